@@ -136,18 +136,33 @@ impl ProblemList {
     }
 
     fn add_by_key(&mut self, cause: ProblemCause, key: ServerKey) {
+        // Some causes share an id, and Prometheus rejects a repeated series.
+        let mut same_id = self
+            .problems
+            .iter()
+            .filter(|problem| problem.id() == cause.id());
+        if same_id.any(|problem| problem.servers.contains(&key)) {
+            return;
+        }
         match self
             .problems
             .iter_mut()
             .find(|problem| problem.cause == cause)
         {
-            Some(problem) if problem.servers.contains(&key) => {}
             Some(problem) => problem.servers.push(key),
             None => self.problems.push(Problem {
                 cause,
                 servers: vec![key],
             }),
         }
+    }
+
+    /// Returns the causes of the problems that name `server`.
+    fn causes_of(&self, server: &ServerObservation) -> impl Iterator<Item = &ProblemCause> {
+        let problems = self.problems.iter();
+        problems
+            .filter(|problem| problem.affects(server))
+            .map(|problem| &problem.cause)
     }
 
     /// Records a problem that concerns no particular server.

@@ -66,6 +66,22 @@ impl<'a> ClusterView<'a> {
         }
     }
 
+    /// Returns whether Raft has a leader, even if it is not known which response is the leader's.
+    /// An overridden leader does not claim its role, so its URL may have got another id.
+    pub(super) fn has_leader(&self) -> bool {
+        let has_uncertain_ids = self
+            .servers()
+            .any(|server| matches!(server.key(), ServerKey::Url(_)));
+        let is_leader_named = self
+            .servers()
+            .filter_map(|server| {
+                self.observations
+                    .server(server.response()?.leader_id.as_deref()?)
+            })
+            .any(|named| !self.is_down(named));
+        self.leader.is_some() || (has_uncertain_ids && is_leader_named)
+    }
+
     /// Returns all servers, including those that could not be matched to a member.
     pub(super) fn servers(&self) -> impl Iterator<Item = &'a ServerObservation> + use<'a> {
         self.observations.all_servers()
@@ -170,7 +186,7 @@ impl<'a> ClusterView<'a> {
                 && !self.is_leader(server)
                 && server.is_sequencing() != Some(true)
         };
-        // Servers that cannot elect a leader may be cut off from each other, and not from the third.
+        // If the responding voters are partitioned, a returning one can give one of them a quorum.
         let can_elect = self.leader.is_some() || self.observations.leader_changes > 0;
         lacks_blocks
             && can_elect

@@ -46,7 +46,7 @@ pub(crate) fn choose_next_step(
     let action = status
         .problems
         .iter()
-        .filter(|problem| !is_beside_the_point(&view, problem))
+        .filter(|problem| !is_irrelevant(&view, problem))
         .flat_map(|problem| actions_for(&view, status, problem))
         .find(|action| is_safe(&view, status, action))
         .unwrap_or_else(|| action_without_cause(&view, status));
@@ -61,7 +61,7 @@ pub(crate) fn choose_next_step(
 }
 
 /// Returns whether solving `problem` would lead away from what the cluster needs now.
-fn is_beside_the_point(view: &ClusterView<'_>, problem: &Problem) -> bool {
+fn is_irrelevant(view: &ClusterView<'_>, problem: &Problem) -> bool {
     // The old sequencer joins the cluster only after the handover, and must not restart before it.
     let is_about_old_sequencer = view
         .sequencer_before_handover()
@@ -119,6 +119,12 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             if affected.iter().any(|server| view.can_publish(server)) =>
         {
             vec![return_to_raft(view, servers)]
+        }
+        // Only a leader can change an address, and the return of a silent voter may bring one.
+        ProblemCause::WrongRaftAddress | ProblemCause::RaftAddressChanged { .. }
+            if view.leader.is_none() && view.voters().any(|server| server.response().is_none()) =>
+        {
+            Vec::new()
         }
         ProblemCause::WrongRaftAddress => vec![Action::FollowRunbook(Runbook::ChangeAddress)],
         ProblemCause::RaftAddressChanged { .. } => update_raft_address(view, &affected),
@@ -588,9 +594,9 @@ fn break_transfer_loop(
     status: &ClusterStatus,
     pair: &[&ServerObservation],
 ) -> Vec<Action> {
-    // `conductor_resume` fails without an op-node, so a voter that has one is paused if possible.
+    // The present leader is paused, so that the step does not depend on another transfer.
     let mut leaders = pair.to_vec();
-    leaders.sort_by_key(|server| is_op_node_lost(server));
+    leaders.sort_by_key(|server| !view.is_leader(server));
     let mut targets = followers_without_fault(view, status);
     targets.sort_by_key(|server| server.is_healthy() != Some(true));
 

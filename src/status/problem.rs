@@ -137,6 +137,8 @@ pub(crate) enum ProblemCause {
         chain_block: u64,
     },
     ConductorPaused,
+    /// op-node has no peer-to-peer API, so every health check fails.
+    P2pDisabled,
     /// The head is old. Either blocks are produced faster than time passes, or no sequencer is seen
     /// and the op-nodes import old blocks.
     CatchingUp {
@@ -146,8 +148,6 @@ pub(crate) enum ProblemCause {
     FallingBehind {
         age_seconds: u64,
     },
-    /// op-node has no peer-to-peer API, so every health check fails.
-    P2pDisabled,
     TooFewPeers {
         connected: u64,
         required: u64,
@@ -289,7 +289,6 @@ impl ProblemCause {
         match self {
             ProblemCause::MembershipMismatch
             | ProblemCause::ProxyDisabled
-            | ProblemCause::Intermittent { .. }
             | ProblemCause::CatchingUp { .. }
             | ProblemCause::FallingBehind { .. }
             | ProblemCause::SafeHeadStalled { .. } => FailoverImpact::None,
@@ -348,6 +347,7 @@ impl ProblemCause {
             | ProblemCause::MultipleLeaders
             | ProblemCause::NoLeader { .. }
             | ProblemCause::WaitingForInitialLeader
+            | ProblemCause::Intermittent { .. }
             | ProblemCause::ChainHalted { .. } => FailoverImpact::BlocksFailover,
         }
     }

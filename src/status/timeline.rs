@@ -10,10 +10,10 @@
 //! | Health after a problem | When health has lasted for a failover |
 //! | No new block | After a block time and a failover |
 //! | Problems | When no problem has appeared or disappeared for a failover |
-//! | Problems that keep changing | After the patience, which is twice a block time and a failover |
+//! | Problems that keep changing | After the time limit of 2 x (block time + failover) |
 //!
-//! A sample that is spoiled by a lost request is skipped, and there is no verdict while a request
-//! is within its timeout. A [`Goal`] can ask more of health, as `status --wait` does.
+//! A sample is skipped if it lacks a response because a request was lost, or is still within its
+//! timeout. A [`Goal`] can ask more of health, as `status --wait` does.
 //!
 //! Durations are elapsed time, and ages are measured by the clock of the responding server, because
 //! the local clock may be wrong.
@@ -54,7 +54,7 @@ pub(super) struct Sample {
     pub observations: Observations,
     /// The time since the start of the check at which the op-nodes had responded.
     pub taken_at: Duration,
-    /// Whether a request that the sample counts as timed out can still get its response.
+    /// Whether the sample lacks a slow server that may still respond within the timeout.
     pub has_open_requests: bool,
 }
 
@@ -97,6 +97,8 @@ pub(super) struct Timeline {
     progress: ProgressTracker,
     pace: PaceTracker,
     leaders: LeaderTracker,
+    /// The time of the last sample in which a server named a responding leader.
+    leader_named_at: Option<Duration>,
     problems: ProblemHistory,
     lost_requests: LostRequests,
     /// The last block of each local Raft log, when the log was first read.
@@ -108,7 +110,7 @@ pub(super) struct Timeline {
     healthy_start: Option<HealthyStart>,
     /// The time from which the samples have missed the goal, apart from spells of health that were
     /// shorter than a failover.
-    troubled_since: Option<Duration>,
+    failing_since: Option<Duration>,
 }
 
 impl Timeline {
@@ -119,6 +121,7 @@ impl Timeline {
             progress: ProgressTracker::new(failover),
             pace: PaceTracker::default(),
             leaders: LeaderTracker::default(),
+            leader_named_at: None,
             problems: ProblemHistory::default(),
             lost_requests: LostRequests::default(),
             first_log_heads: BTreeMap::new(),
@@ -126,7 +129,7 @@ impl Timeline {
             has_seen_cluster: false,
             last_problem: None,
             healthy_start: None,
-            troubled_since: None,
+            failing_since: None,
         }
     }
 
@@ -139,19 +142,16 @@ impl Timeline {
         self.has_seen_cluster |= !observations.is_empty();
         self.add_chain_progress(observations, now);
         self.add_log_growth(observations);
-        let has_lost_request = self.lost_requests.record(observations, now);
+        if sample.has_open_requests {
+            return Decision::SampleAgain(Awaited::Evidence);
+        }
+        self.lost_requests.record(observations, now);
 
         let status = classify(observations);
-        let decision = if self.goal.accepts(status.state) {
+        if self.goal.accepts(status.state) {
             self.record_health(observations, &status, now)
         } else {
-            self.record_trouble(observations, &status, has_lost_request, now)
-        };
-        match decision {
-            Decision::Passed | Decision::Failed if sample.has_open_requests => {
-                Decision::SampleAgain(Awaited::Evidence)
-            }
-            decision => decision,
+            self.record_failure(observations, &status, now)
         }
     }
 
@@ -193,7 +193,11 @@ impl Timeline {
         if self.progress.has_just_advanced(now) {
             self.leaders = LeaderTracker::default();
         }
-        observations.leader_changes = self.leaders.record(named_leaders(observations));
+        let leaders = named_leaders(observations);
+        if !leaders.is_empty() {
+            self.leader_named_at = Some(now);
+        }
+        observations.leader_changes = self.leaders.record(leaders);
     }
 
     /// Notes for each local server whether its Raft log has got a block since the first sample.
@@ -214,6 +218,10 @@ impl Timeline {
         status: &ClusterStatus,
         now: Duration,
     ) -> Decision {
+        // An op-node that is not seen counts as not checked, so its fault would go unnoticed.
+        if self.lost_requests.has_any_to_backend(now) {
+            return Decision::SampleAgain(Awaited::Evidence);
+        }
         self.problems.record(&[], now);
         let start = *self.healthy_start.get_or_insert(HealthyStart {
             at: now,
@@ -222,7 +230,7 @@ impl Timeline {
         // A check that is running at the deadline is completed, so that a short wait is no stricter
         // than a single check.
         if let (Some(wait), Some(problem)) = (self.goal.wait, &self.last_problem)
-            && start.at > wait.time_left.max(self.patience(observations))
+            && start.at > wait.time_left.max(self.time_limit(observations))
         {
             observations.interrupting_problem = Some(problem.to_string());
             return Decision::Failed;
@@ -230,8 +238,8 @@ impl Timeline {
 
         let duration = now.saturating_sub(start.at);
         if duration >= self.failover {
-            self.troubled_since = None;
-        } else if self.goal.follows_problem || self.last_problem.is_some() {
+            self.failing_since = None;
+        } else if self.goal.has_previous_check_failed || self.last_problem.is_some() {
             return Decision::SampleAgain(Awaited::Recovery);
         }
         if status.state == State::Standby && duration <= block_time(observations) + self.failover {
@@ -246,19 +254,22 @@ impl Timeline {
     }
 
     /// Decides about a sample that has missed the goal.
-    fn record_trouble(
+    fn record_failure(
         &mut self,
         observations: &Observations,
         status: &ClusterStatus,
-        has_lost_request: bool,
         now: Duration,
     ) -> Decision {
-        let duration = now.saturating_sub(*self.troubled_since.get_or_insert(now));
+        let duration = now.saturating_sub(*self.failing_since.get_or_insert(now));
         // However the cluster and the network behave, the check must end.
-        if duration > 2 * self.patience(observations) && self.sample_count > MIN_SAMPLE_COUNT {
+        if duration > 2 * self.time_limit(observations) && self.sample_count > MIN_SAMPLE_COUNT {
             return Decision::Failed;
         }
-        if has_lost_request {
+        // No server names a leader in the middle of a transfer.
+        let is_between_leaders = self
+            .leader_named_at
+            .is_some_and(|at| at < now && now.saturating_sub(at) < GLITCH);
+        if is_between_leaders || self.lost_requests.has_any(now) {
             return Decision::SampleAgain(Awaited::Evidence);
         }
         if !self.has_seen_cluster {
@@ -280,7 +291,7 @@ impl Timeline {
         Decision::SampleAgain(problem.map_or(Awaited::Evidence, Awaited::Confirmation))
     }
 
-    /// Returns whether a sample represents a cluster that has been troubled for `duration`.
+    /// Returns whether a sample represents a cluster that has missed the goal for `duration`.
     fn is_conclusive(
         &self,
         observations: &Observations,
@@ -298,15 +309,15 @@ impl Timeline {
         }
 
         let chain = &observations.chain;
-        let patience = self.patience(observations);
-        let is_patience_over = duration > patience;
+        let time_limit = self.time_limit(observations);
+        let is_over_limit = duration > time_limit;
         let min_duration = match chain.progress {
             ChainProgress::Undecided => return false,
             // A sample from the middle of a leadership transfer shows too little.
             ChainProgress::Stalled => {
                 return observations.leader_changes == 0
                     || do_servers_agree_on_leader(observations)
-                    || is_patience_over;
+                    || is_over_limit;
             }
             // The problems of the servers change with each leader.
             _ if ClusterView::new(observations).is_leadership_rotating() => {
@@ -314,9 +325,9 @@ impl Timeline {
             }
             // If the blocks are only a little late, new ones may arrive in time.
             ChainProgress::Syncing
-                if chain.head_age_seconds.unwrap_or(0).unsigned_abs() <= patience.as_secs() =>
+                if chain.head_age_seconds.unwrap_or(0).unsigned_abs() <= time_limit.as_secs() =>
             {
-                return is_patience_over;
+                return is_over_limit;
             }
             // The latest block may have been the last one of a sequencer that has just stopped.
             ChainProgress::Advancing if !ClusterView::new(observations).has_active_sequencer() => {
@@ -329,15 +340,19 @@ impl Timeline {
         if !chain.is_head_old() && self.pace.has_gained_within(self.failover, now) {
             return false;
         }
-        if is_patience_over {
+        if is_over_limit {
             // A server that keeps failing must not count as ready because it is up at the moment.
-            return !self.problems.has_lost_problem_within(self.failover, now);
+            return !self.problems.has_problem_ended_within(self.failover, now);
         }
         duration > min_duration && self.problems.unchanged_for(now) > min_duration
     }
 
     /// Returns the time after which a cluster whose problems keep changing gets a verdict too.
-    fn patience(&self, observations: &Observations) -> Duration {
+    fn time_limit(&self, observations: &Observations) -> Duration {
+        // If no op-node is visible, there is no block to wait for.
+        if observations.chain.progress == ChainProgress::Unknown {
+            return 2 * self.failover;
+        }
         2 * (block_time(observations) + self.failover)
     }
 }

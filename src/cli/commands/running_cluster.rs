@@ -19,7 +19,9 @@ use crate::cluster::MembersFile;
 use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::raft::Server;
 use crate::status::observation::Observations;
-use crate::status::observe::{RpcTarget, StatusTimeouts, Watch, observe_local, observe_targets};
+use crate::status::observe::{
+    CheckRequest, RpcTarget, StatusTimeouts, observe_local, observe_targets,
+};
 use crate::verify::Report;
 
 /// The output format for a running cluster.
@@ -67,7 +69,7 @@ impl RunningClusterCheck<'_> {
     /// of the cluster in the worst state.
     pub(super) fn run(&self, targets: &Targets) -> Result<Verdict, Failure> {
         check_distinct_reports(self.junit, self.html)?;
-        self.write(&self.query(targets, StatusTimeouts::default(), Watch::default())?)
+        self.write(&self.query(targets, StatusTimeouts::default(), CheckRequest::default())?)
     }
 
     /// Checks the clusters of the `targets` once. The cluster in the worst state comes first.
@@ -75,14 +77,14 @@ impl RunningClusterCheck<'_> {
         &self,
         targets: &Targets,
         timeouts: StatusTimeouts,
-        watch: Watch<'_>,
+        request: CheckRequest<'_>,
     ) -> Result<Vec<ClusterReport>, Failure> {
         let mut reports = match targets {
-            Targets::Local => self.query_local(timeouts, watch)?,
-            Targets::Remote(targets) => vec![self.query_remote(targets, timeouts, watch)?],
+            Targets::Local => self.query_local(timeouts, request)?,
+            Targets::Remote(targets) => vec![self.query_remote(targets, timeouts, request)?],
         };
         for report in &mut reports {
-            report.goal = watch.goal;
+            report.goal = request.goal;
         }
         Ok(worst_first(reports))
     }
@@ -90,7 +92,7 @@ impl RunningClusterCheck<'_> {
     fn query_local(
         &self,
         timeouts: StatusTimeouts,
-        watch: Watch<'_>,
+        request: CheckRequest<'_>,
     ) -> Result<Vec<ClusterReport>, Failure> {
         let processes = Processes::for_discovery();
         let Discovery { conductors, gaps } = processes.discover();
@@ -103,7 +105,7 @@ impl RunningClusterCheck<'_> {
             notice(format_args!("note: {gap}"));
         }
 
-        let mut clusters = observe_local(&conductors, processes.own_netns_id(), timeouts, watch);
+        let mut clusters = observe_local(&conductors, processes.own_netns_id(), timeouts, request);
         for cluster in &mut clusters {
             if let Ok(observations) = &mut cluster.observations {
                 self.set_expected_members(observations)?;
@@ -116,7 +118,7 @@ impl RunningClusterCheck<'_> {
         &self,
         targets: &RpcTargets,
         timeouts: StatusTimeouts,
-        watch: Watch<'_>,
+        request: CheckRequest<'_>,
     ) -> Result<ClusterReport, Failure> {
         let processes = Processes::for_discovery();
         let local_conductors = if targets.targets.iter().any(RpcTarget::is_listed) {
@@ -129,7 +131,7 @@ impl RunningClusterCheck<'_> {
             &local_conductors,
             processes.own_netns_id(),
             timeouts,
-            watch,
+            request,
         );
         if !observations.is_empty() {
             self.set_expected_members(&mut observations)?;
@@ -193,7 +195,7 @@ pub(super) fn query_local_clusters(
         conductors,
         processes.own_netns_id(),
         StatusTimeouts::default(),
-        Watch::default(),
+        CheckRequest::default(),
     );
     worst_first(ClusterReport::from_local_clusters(clusters))
 }

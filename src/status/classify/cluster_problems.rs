@@ -63,7 +63,7 @@ fn check_leadership(view: &ClusterView<'_>, problems: &mut ProblemList) {
         .servers()
         .filter_map(ServerObservation::response)
         .any(|response| !response.has_override && !response.members.is_empty());
-    if view.leader.is_none() && (would_know_leader || view.is_quorum_down()) {
+    if !view.has_leader() && (would_know_leader || view.is_quorum_down()) {
         let voters = view.voters().count();
         let identified = view
             .voters()

@@ -9,8 +9,8 @@
 use super::ProblemList;
 use crate::status::cluster_status::BlockProduction;
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{Backend, NoResponse, ServerObservation, TransferKind};
-use crate::status::problem::{ProblemCause, Scope};
+use crate::status::observation::{Backend, Identity, NoResponse, ServerObservation, TransferKind};
+use crate::status::problem::{FailoverImpact, ProblemCause};
 
 /// Adds a problem if one of the two halts has happened. `problems` must have those of the servers.
 pub(super) fn find(
@@ -27,8 +27,7 @@ pub(super) fn find(
         for server in pair {
             problems.add(ProblemCause::TransferLoop, server);
         }
-    }
-    if let Some(leader) = view.responding_leader()
+    } else if let Some(leader) = view.responding_leader()
         && view.observations.leader_changes == 0
         && leader.is_paused() == Some(false)
         && is_unhealthy(leader)
@@ -56,6 +55,13 @@ pub(super) fn would_next_transfer_halt(view: &ClusterView<'_>) -> bool {
     let Some(leader) = view.leader else {
         return false;
     };
+    // A server whose id is only assumed may have any place in the order.
+    if view
+        .voters()
+        .any(|server| server.identity == Identity::Assumed && is_unhealthy(server))
+    {
+        return true;
+    }
     if view.transfer_kind() == Some(TransferKind::RoundRobin) {
         let mut successors: Vec<_> = view
             .voters()
@@ -81,38 +87,45 @@ pub(super) fn would_next_transfer_halt(view: &ClusterView<'_>) -> bool {
     })
 }
 
-/// Returns the first two voters, if both are unhealthy while leadership keeps changing.
+/// Returns the first two voters, if both are unhealthy and keep the leadership between them.
+///
+/// The changes of leader need not be seen. A voter that cannot stop its dead sequencer waits up to
+/// 2 s before each transfer, while the other passes leadership back within milliseconds.
 fn looping_pair<'a>(view: &ClusterView<'a>) -> Option<[&'a ServerObservation; 2]> {
-    if !view.is_leadership_rotating() || view.transfer_kind() == Some(TransferKind::RoundRobin) {
+    if view.transfer_kind() == Some(TransferKind::RoundRobin) {
         return None;
     }
     let pair = *reached_voters(view).first_chunk::<2>()?;
-    pair.iter()
-        .all(|server| is_unhealthy(server))
-        .then_some(pair)
+    let has_leadership =
+        view.is_leadership_rotating() || pair.iter().any(|server| view.is_leader(server));
+    let do_both_transfer = pair
+        .iter()
+        .all(|server| is_unhealthy(server) && server.is_paused() == Some(false));
+    (has_leadership && do_both_transfer).then_some(pair)
 }
 
-/// Returns whether `pair` has faults that another voter lacks. After a power failure leadership
-/// loops too, but no voter could sequence then. A long halt makes every server unhealthy, so the
-/// health flags alone seldom tell.
+/// Returns whether another voter lacks what keeps `pair` from sequencing. After a power failure
+/// leadership loops too, but no voter could sequence then. A long halt makes every server
+/// unhealthy, so the health flags alone seldom tell.
 fn could_another_voter_sequence(
     view: &ClusterView<'_>,
     pair: [&ServerObservation; 2],
     problems: &ProblemList,
 ) -> bool {
-    let has_fault = |server: &ServerObservation| {
-        let mut problems = problems.problems.iter();
-        problems.any(|problem| {
-            problem.cause.scope() == Scope::Server
-                && !problem.cause.only_fails_health_check()
-                && problem.affects(server)
+    let cannot_pair_start = pair.iter().all(|server| {
+        problems.causes_of(server).any(|cause| {
+            cause.failover_impact() == FailoverImpact::CannotStart
+                || *cause == ProblemCause::P2pDisabled
         })
-    };
-    let has_pair_faults = pair.into_iter().all(has_fault);
-    reached_voters(view)
-        .into_iter()
-        .skip(pair.len())
-        .any(|server| !has_fault(server) && (has_pair_faults || !is_unhealthy(server)))
+    });
+    let mut others = reached_voters(view).into_iter().skip(pair.len());
+    others.any(|server| {
+        let is_only_healthy_one = view.is_leadership_rotating() && !is_unhealthy(server);
+        (cannot_pair_start || is_only_healthy_one)
+            && problems
+                .causes_of(server)
+                .all(ProblemCause::only_fails_health_check)
+    })
 }
 
 /// Returns the voters that receive the leader's entries, in the order of the membership.

@@ -161,9 +161,14 @@ pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
                     can_take_over(view, status, server)
                 })
         }
-        SequencerEffect::Reconnects(key) => holds_for_all(view, slice::from_ref(key), |server| {
-            server.identity == Identity::Confirmed
-        }),
+        SequencerEffect::Reconnects(key) => {
+            // If every voter is paused, as on a standby site, no sequencer can start.
+            let are_all_paused = view.voters().all(|server| server.is_paused() == Some(true));
+            (may_start || are_all_paused)
+                && holds_for_all(view, slice::from_ref(key), |server| {
+                    server.identity == Identity::Confirmed
+                })
+        }
         SequencerEffect::Stops(keys) => holds_for_all(view, keys, |server| can_stop(view, server)),
         SequencerEffect::StopsByChoice(keys) => holds_for_all(view, keys, |server| {
             does_leader_continue_without(view, server)
@@ -274,6 +279,6 @@ fn does_leader_continue_without(view: &ClusterView<'_>, server: &ServerObservati
 
 /// Returns whether Raft has a leader. Overrides hide it, if a quorum of the voters has one.
 pub(super) fn can_raft_commit(view: &ClusterView<'_>) -> bool {
-    view.leader.is_some()
+    view.has_leader()
         || view.voters().filter(|server| server.has_override()).count() >= view.quorum()
 }

@@ -10,7 +10,7 @@ use crate::raft::{Server, Suffrage};
 use crate::status::observation::{Observations, ServerObservation};
 
 /// Counts a member as a voter if any server lists it as one, and no server knows a leader.
-pub(super) fn restore_voters(observations: &mut Observations) {
+pub(super) fn correct_voters_from_responses(observations: &mut Observations) {
     if names_leader(observations) {
         return;
     }
@@ -24,7 +24,7 @@ pub(super) fn restore_voters(observations: &mut Observations) {
 
 /// Reads the voters and the initial leader from the files of a local server that may be waiting for
 /// the first election. Its response alone is the same as that of a real nonvoter.
-pub(super) fn restore_members_from_files(
+pub(super) fn correct_voters_from_files(
     observations: &mut Observations,
     local: &mut LocalConductor,
     timeout: Duration,
@@ -74,7 +74,7 @@ mod tests {
                 .server("c", |server| {
                     server.member.as_mut().unwrap().suffrage = Suffrage::Nonvoter
                 });
-            restore_voters(&mut observations);
+            correct_voters_from_responses(&mut observations);
             assert_eq!(observations.servers[2].is_voter(), is_voter);
         }
     }

@@ -8,7 +8,7 @@ use super::local_server::{LocalConductor, are_settings_hidden, run_beside};
 
 use super::roster::Roster;
 use super::sampler::Sampler;
-use super::watch::{Watch, watch_for_leader, watch_status};
+use super::watch::{CheckRequest, watch_for_leader, watch_status};
 use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, StartupStage};
 use crate::raft::Server;
@@ -67,7 +67,7 @@ pub(crate) fn observe_local(
     conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
     timeouts: StatusTimeouts,
-    watch: Watch<'_>,
+    request: CheckRequest<'_>,
 ) -> Vec<LocalCluster> {
     let has_several_namespaces = conductors
         .windows(2)
@@ -107,7 +107,7 @@ pub(crate) fn observe_local(
             _ => Vantage::MemberHost,
         };
         run_beside(first, own_netns_id, || {
-            observe_cluster(group, vantage, timeouts, watch)
+            observe_cluster(group, vantage, timeouts, request)
         })?
     });
     for (group, result) in groups.iter().zip(results) {
@@ -233,7 +233,7 @@ fn observe_cluster(
     locals: &[LocalConductor],
     vantage: Vantage,
     timeouts: StatusTimeouts,
-    watch: Watch<'_>,
+    request: CheckRequest<'_>,
 ) -> Result<Observations, NotObserved> {
     let first = &locals[0];
     if are_settings_hidden(&first.process) && first.members.is_empty() {
@@ -241,7 +241,7 @@ fn observe_cluster(
     }
     let is_running = locals.iter().any(|local| local.process.pid.is_some());
     if !is_running && first.members.is_empty() {
-        return observe_without_members(first, vantage, timeouts, watch);
+        return observe_without_members(first, vantage, timeouts, request);
     }
     if !locals.iter().any(LocalConductor::is_hosted_here) {
         return Err(NotObserved::PossibleCopy);
@@ -252,7 +252,7 @@ fn observe_cluster(
     if !is_running && sampler.is_other_chain() {
         return Err(NotObserved::OtherChain);
     }
-    Ok(watch_status(&mut sampler, first_sample, watch))
+    Ok(watch_status(&mut sampler, first_sample, request))
 }
 
 /// Returns the observations of a server about which only its process id is known.
@@ -274,7 +274,7 @@ fn observe_without_members(
     local: &LocalConductor,
     vantage: Vantage,
     timeouts: StatusTimeouts,
-    watch: Watch<'_>,
+    request: CheckRequest<'_>,
 ) -> Result<Observations, NotObserved> {
     match local.facts.state {
         StateCondition::Unknown => return Err(NotObserved::UnreadableState),
@@ -293,7 +293,7 @@ fn observe_without_members(
     if first_sample.observations.highest_op_node().is_none() {
         return Ok(first_sample.observations);
     }
-    Ok(watch_status(&mut sampler, first_sample, watch))
+    Ok(watch_status(&mut sampler, first_sample, request))
 }
 
 /// Keeps one op-conductor for each server id, preferably the one that listens.

@@ -27,7 +27,7 @@ pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_l
 pub(crate) use remote::observe_targets;
 pub(crate) use state_probe::run_state_probe;
 pub(crate) use target::{RpcTarget, RpcTargetError};
-pub(crate) use watch::Watch;
+pub(crate) use watch::CheckRequest;
 
 /// How long the observer waits.
 #[derive(Debug, Clone, Copy)]

@@ -9,7 +9,7 @@ use super::network::NetworkView;
 use super::roster::Roster;
 use super::sampler::Sampler;
 use super::target::RpcTarget;
-use super::watch::{Watch, watch_status};
+use super::watch::{CheckRequest, watch_status};
 use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, StartupStage};
 use crate::status::observation::{Observations, Vantage};
@@ -24,7 +24,7 @@ pub(crate) fn observe_targets(
     local_conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
     timeouts: StatusTimeouts,
-    watch: Watch<'_>,
+    request: CheckRequest<'_>,
 ) -> Observations {
     // By default, the system repeats a lost DNS query after 5 s, and waits as long again.
     let network = NetworkView::from_system(timeouts.remote_request.max(Duration::from_secs(10)));
@@ -65,7 +65,7 @@ pub(crate) fn observe_targets(
         timeouts,
     );
     let first_sample = sampler.sample();
-    watch_status(&mut sampler, first_sample, watch)
+    watch_status(&mut sampler, first_sample, request)
 }
 
 /// Returns the index of the target that stands for a local server. An equal server id is not

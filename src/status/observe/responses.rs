@@ -202,6 +202,11 @@ pub(super) fn decode_proxied(response: &Result<BatchResponse, NoResponse>) -> Pr
         Ok(response) => response,
         // Either backend may be the one that hangs.
         Err(reason) => {
+            // It is op-conductor that has refused the connection, and not a backend.
+            let reason = match reason {
+                NoResponse::Refused => &NoResponse::ConnectionFailed,
+                other => other,
+            };
             return ProxiedBackends {
                 proxy: ProxyState::Unknown,
                 op_node: Backend::Failed(reason.clone()),

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::StatusTimeouts;
 use super::branches::{compare_branches, find_last_common_block};
-use super::first_election::{restore_members_from_files, restore_voters};
+use super::first_election::{correct_voters_from_files, correct_voters_from_responses};
 use super::lag::confirm_lag;
 use super::local_server::{LocalConductor, run_in_namespace};
 use super::network::{NetworkView, probe_raft_port};
@@ -140,7 +140,6 @@ impl<'a> Sampler<'a> {
             self.observe_server(contact, response)
         });
         let taken_at = self.elapsed();
-        let has_open_requests = self.silent_addresses.has_open_requests();
         self.contacts = responses.into_iter().map(|(contact, _)| contact).collect();
         let mut samples = Vec::new();
         for (contact, result) in self.contacts.iter().zip(results) {
@@ -160,7 +159,7 @@ impl<'a> Sampler<'a> {
             }
         }
         drop_duplicate_responses(&mut observations);
-        restore_voters(&mut observations);
+        correct_voters_from_responses(&mut observations);
 
         self.observe_chain(&mut observations);
         confirm_lag(&mut observations, |server| self.query_head(server));
@@ -170,7 +169,7 @@ impl<'a> Sampler<'a> {
         Sample {
             observations,
             taken_at,
-            has_open_requests,
+            has_open_requests: self.silent_addresses.take_has_open_requests(),
         }
     }
 
@@ -193,7 +192,7 @@ impl<'a> Sampler<'a> {
 
         for local in &mut self.locals {
             local.find_supervisor();
-            restore_members_from_files(observations, local, self.timeouts.files);
+            correct_voters_from_files(observations, local, self.timeouts.files);
         }
         // The entire log is needed only to find blocks that a halted chain has lost.
         if is_advancing {

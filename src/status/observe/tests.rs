@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{RpcTarget, StatusTimeouts, Watch, observe_targets};
+use super::{CheckRequest, RpcTarget, StatusTimeouts, observe_targets};
 use crate::http_server::{Response, serve};
 use crate::payload::Hash;
 use crate::status::classify::classify;
@@ -89,7 +89,7 @@ impl MockCluster {
             failover,
             ..StatusTimeouts::default()
         };
-        let observations = observe_targets(&targets, &[], None, timeouts, Watch::default());
+        let observations = observe_targets(&targets, &[], None, timeouts, CheckRequest::default());
         let refused_calls = cluster.lock().unwrap().refused_calls;
         (observations, refused_calls)
     }

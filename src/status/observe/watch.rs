@@ -17,15 +17,15 @@ const HEALTHY_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What a check is looking for, and who is told about its progress.
 #[derive(Clone, Copy)]
-pub(crate) struct Watch<'a> {
+pub(crate) struct CheckRequest<'a> {
     pub goal: Goal,
     /// This is called after each sample but the last.
     pub on_progress: &'a (dyn Fn(&Awaited) + Sync),
 }
 
-impl Default for Watch<'_> {
+impl Default for CheckRequest<'_> {
     fn default() -> Self {
-        Watch {
+        CheckRequest {
             goal: Goal::default(),
             on_progress: &|_| {},
         }
@@ -37,9 +37,9 @@ impl Default for Watch<'_> {
 pub(super) fn watch_status(
     sampler: &mut Sampler<'_>,
     mut sample: Sample,
-    watch: Watch<'_>,
+    request: CheckRequest<'_>,
 ) -> Observations {
-    let mut timeline = Timeline::new(watch.goal, sampler.timeouts().failover);
+    let mut timeline = Timeline::new(request.goal, sampler.timeouts().failover);
     let mut earlier_log_heads = log_heads(&sample.observations);
     let mut is_repeating_diagnosis = false;
     loop {
@@ -58,7 +58,7 @@ pub(super) fn watch_status(
                 is_repeating_diagnosis = true;
             }
             Decision::SampleAgain(awaited) => {
-                (watch.on_progress)(&awaited);
+                (request.on_progress)(&awaited);
                 if matches!(awaited, Awaited::HealthyPeriod(_)) {
                     pause = HEALTHY_SAMPLE_INTERVAL;
                 }

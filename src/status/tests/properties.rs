@@ -268,8 +268,7 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
         }
         Action::BreakTransferLoop { leader, target, .. } => {
             let paused = find(observations, leader);
-            observations.leader_changes >= 2
-                && reports(paused, |response| response.is_healthy == Some(false))
+            reports(paused, |response| response.is_healthy == Some(false))
                 && sequencing(paused) != Some(true)
                 && can_receive_leadership(observations, find(observations, target))
         }

@@ -87,8 +87,9 @@ fn broken_leader_is_replaced_before_it_is_repaired() {
     without_client.assert_confirmed_step(transfer_from_a_to("c"));
     without_client
         .clone()
+        .behind("b", 0)
         .unhealthy(&ALL)
-        .assert_confirmed_step(transfer_from_a_to("c"));
+        .assert_confirmed_step(transfer_from_a_to("b"));
     without_client
         .paused(&["c"])
         .assert_step(check(&["a"], Dependency::ExecutionClient));

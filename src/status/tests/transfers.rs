@@ -57,11 +57,14 @@ fn loop_between_two_voters_ends_with_a_pause_and_a_transfer() {
         .halted()
         .op_node("c", |op_node| op_node.peer_count = Some(0));
     let by_url = Cluster::healthy().progress(ChainProgress::Unknown);
-    for cluster in [with_members, by_url] {
-        let cluster = without_op_nodes(cluster, &["a", "b"])
-            .unhealthy(&ALL)
-            .leader(None)
-            .rotating();
+    let between_leaders = |cluster: &Cluster| cluster.clone().leader(None).rotating();
+    for cluster in [
+        between_leaders(&with_members),
+        between_leaders(&by_url),
+        with_members,
+        by_url,
+    ] {
+        let cluster = without_op_nodes(cluster, &["a", "b"]).unhealthy(&ALL);
         let status = cluster.status();
         assert_eq!(
             (status.state, status.problems[0].id()),

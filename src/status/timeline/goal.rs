@@ -16,8 +16,8 @@ const ASSUMED_HEALTH_DELAY: Duration = Duration::from_secs(30);
 pub(crate) struct Goal {
     /// Whether a standby site passes too.
     pub allows_standby: bool,
-    /// Whether the previous check has failed, so that one good sample proves no recovery.
-    pub follows_problem: bool,
+    /// If this is set, one good sample proves no recovery.
+    pub has_previous_check_failed: bool,
     pub wait: Option<Wait>,
 }
 

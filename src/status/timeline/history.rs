@@ -55,7 +55,7 @@ impl ProblemHistory {
     }
 
     /// Returns whether a problem that was more than a glitch has disappeared within `duration`.
-    pub(super) fn has_lost_problem_within(&self, duration: Duration, now: Duration) -> bool {
+    pub(super) fn has_problem_ended_within(&self, duration: Duration, now: Duration) -> bool {
         self.sightings.iter().any(|(key, seen)| {
             !self.current.contains(key)
                 && seen.last.saturating_sub(seen.first) >= GLITCH
@@ -81,34 +81,84 @@ enum Receiver {
     Proxy,
 }
 
-/// For each program whose latest request was lost, the time since which all have been.
+/// The failures of the requests to one program.
+#[derive(Debug, Clone, Copy, Default)]
+struct Failures {
+    /// The time since which every request has failed, unless the latest one has not.
+    since: Option<Duration>,
+    outage_count: usize,
+    failed_sample_count: usize,
+}
+
+/// Tells the requests that were lost on their way from those to a program that is failing.
 #[derive(Debug, Default)]
-pub(super) struct LostRequests(BTreeMap<(ServerKey, Receiver), Duration>);
+pub(super) struct LostRequests {
+    failures: BTreeMap<(ServerKey, Receiver), Failures>,
+    sample_count: usize,
+}
 
 impl LostRequests {
-    /// Records a sample, and returns whether it lacks a response that the next one may well have.
-    pub(super) fn record(&mut self, observations: &Observations, now: Duration) -> bool {
-        let mut failing = BTreeMap::new();
-        for server in observations.all_servers() {
-            let proxy_failure = match &server.execution_client {
-                Backend::Failed(reason) => Some(reason),
-                _ => None,
-            };
-            for (receiver, failure) in [
-                (Receiver::Conductor, server.conductor.as_ref().err()),
-                (Receiver::OpNode, server.op_node_rpc_failure.as_ref()),
-                (Receiver::Proxy, proxy_failure),
-            ] {
-                if failure.is_some_and(NoResponse::may_be_lost_request) {
-                    let key = (server.key(), receiver);
-                    let since = self.0.get(&key).copied().unwrap_or(now);
-                    failing.insert(key, since);
-                }
+    pub(super) fn record(&mut self, observations: &Observations, now: Duration) {
+        self.sample_count += 1;
+        let failed = failed_receivers(observations);
+        for (key, failures) in &mut self.failures {
+            if !failed.contains(key) {
+                failures.since = None;
             }
         }
-        self.0 = failing;
-        self.0
-            .values()
-            .any(|since| now.saturating_sub(*since) < GLITCH)
+        for key in failed {
+            let failures = self.failures.entry(key).or_default();
+            failures.failed_sample_count += 1;
+            if failures.since.is_none() {
+                failures.since = Some(now);
+                failures.outage_count += 1;
+            }
+        }
     }
+
+    /// Returns whether the latest sample lacks a response that the next one may well have.
+    pub(super) fn has_any(&self, now: Duration) -> bool {
+        self.failures
+            .values()
+            .any(|failures| self.is_lost(failures, now))
+    }
+
+    /// Like [`Self::has_any`], but only for the responses of op-nodes and execution clients.
+    pub(super) fn has_any_to_backend(&self, now: Duration) -> bool {
+        self.failures.iter().any(|((_, receiver), failures)| {
+            *receiver != Receiver::Conductor && self.is_lost(failures, now)
+        })
+    }
+
+    fn is_lost(&self, failures: &Failures, now: Duration) -> bool {
+        // Behind a gateway, a program in a crash loop causes many short outages. Packet loss spoils
+        // far less than a quarter of the samples.
+        let is_frequent =
+            failures.outage_count > 2 && 4 * failures.failed_sample_count > self.sample_count;
+        !is_frequent
+            && failures
+                .since
+                .is_some_and(|since| now.saturating_sub(since) < GLITCH)
+    }
+}
+
+/// Returns the programs whose request has failed in a way that the network or a gateway can cause.
+fn failed_receivers(observations: &Observations) -> BTreeSet<(ServerKey, Receiver)> {
+    let mut failed = BTreeSet::new();
+    for server in observations.all_servers() {
+        let proxy_failure = match &server.execution_client {
+            Backend::Failed(reason) => Some(reason),
+            _ => None,
+        };
+        for (receiver, failure) in [
+            (Receiver::Conductor, server.conductor.as_ref().err()),
+            (Receiver::OpNode, server.op_node_rpc_failure.as_ref()),
+            (Receiver::Proxy, proxy_failure),
+        ] {
+            if failure.is_some_and(NoResponse::may_be_lost_request) {
+                failed.insert((server.key(), receiver));
+            }
+        }
+    }
+    failed
 }

@@ -122,6 +122,33 @@ fn lost_request_decides_nothing() {
 }
 
 #[test]
+fn lost_request_does_not_hide_a_lagging_op_node() {
+    let outcome = check(Goal::default(), &[], |at| {
+        let cluster = Cluster::healthy().with_members_file().behind("c", 9);
+        if at > 0.5 {
+            return cluster;
+        }
+        cluster.server("c", |server| {
+            server.op_node = Backend::Reachable;
+            server.op_node_rpc_failure = Some(NoResponse::HttpStatus(502));
+        })
+    });
+    assert_eq!(outcome.problem_ids, ["op_node_behind"]);
+}
+
+#[test]
+fn frequent_short_outages_are_not_ignored() {
+    let outcome = check(wait(5), &[], |at| {
+        if at % 2.0 < 0.9 {
+            Cluster::healthy().silent("c", NoResponse::HttpStatus(502), PortState::Unknown)
+        } else {
+            Cluster::healthy()
+        }
+    });
+    assert_eq!(outcome.state, State::Degraded);
+}
+
+#[test]
 fn open_request_delays_the_verdict() {
     let mut timeline = Timeline::new(Goal::default(), Duration::from_secs(5));
     for (has_open_requests, expected) in [

@@ -28,10 +28,15 @@ fn transfer_loop(cluster: &mut LocalCluster, _: &Followers) {
     cluster.wait_for_lost_server(Viewpoint::Url(&first), &second, "op_node_down");
     cluster.devnet.stop_program(&first, "op-node");
 
-    cluster.wait_for_state(Viewpoint::Url(&third), "halted", &["transfer_loop"]);
-    let viewpoint = Viewpoint::ServerWithMembersFile(&third);
-    let report = cluster.wait_for_state(viewpoint, "halted", &["transfer_loop"]);
-    assert_eq!(report.servers_with("transfer_loop"), ["s0", "s1"]);
+    let [_, report] = [
+        Viewpoint::Url(&third),
+        Viewpoint::ServerWithMembersFile(&third),
+    ]
+    .map(|viewpoint| {
+        let report = cluster.wait_for_state(viewpoint, "halted", &[]);
+        assert_eq!(report.servers_with("transfer_loop"), ["s0", "s1"]);
+        report
+    });
     cluster.paste_step(&report, "conductor_pause");
     wait_for_blocks(&third, 2);
 

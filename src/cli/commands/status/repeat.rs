@@ -12,7 +12,7 @@ use crate::cli::render::cluster_status::{
     ClusterReport, Situation, describe_awaited, describe_failed_check,
 };
 use crate::cli::render::output::{LineStream, PipeReader, notice, stdout_reader};
-use crate::status::observe::{StatusTimeouts, Watch};
+use crate::status::observe::{CheckRequest, StatusTimeouts};
 use crate::status::timeline::{Awaited, Goal, Wait};
 
 /// The pause between two checks.
@@ -57,7 +57,7 @@ impl RepeatedCheck<'_> {
             {
                 notice(message);
             }
-            goal.follows_problem = true;
+            goal.has_previous_check_failed = true;
             sleep(REPEAT_INTERVAL);
         }
     }
@@ -101,7 +101,7 @@ impl RepeatedCheck<'_> {
                 return Ok(verdict);
             }
             printed = situations;
-            goal.follows_problem = verdict != Verdict::Passed;
+            goal.has_previous_check_failed = verdict != Verdict::Passed;
             sleep(REPEAT_INTERVAL);
         }
     }
@@ -111,8 +111,8 @@ impl RepeatedCheck<'_> {
         goal: Goal,
         on_progress: &(dyn Fn(&Awaited) + Sync),
     ) -> Result<Vec<ClusterReport>, Failure> {
-        let watch = Watch { goal, on_progress };
-        self.check.query(&self.targets, self.timeouts, watch)
+        let request = CheckRequest { goal, on_progress };
+        self.check.query(&self.targets, self.timeouts, request)
     }
 }
 
