@@ -40,6 +40,8 @@ struct Segment {
 #[derive(Debug, Clone)]
 pub(crate) struct BlockTree {
     segments: Vec<Segment>,
+    /// The first invalid block of each branch that has one.
+    invalid_blocks: Vec<Block>,
 }
 
 impl BlockTree {
@@ -52,6 +54,7 @@ impl BlockTree {
         };
         BlockTree {
             segments: vec![history],
+            invalid_blocks: Vec::new(),
         }
     }
 
@@ -113,8 +116,25 @@ impl BlockTree {
         head
     }
 
+    /// Makes every execution client but its producer's reject `block` and its descendants.
+    pub(super) fn mark_invalid(&mut self, block: Block) {
+        if self.last_valid(block) == block {
+            self.invalid_blocks.push(block);
+        }
+    }
+
+    /// Returns the last block up to `head` that a correct execution client accepts.
+    pub(crate) fn last_valid(&self, head: Block) -> Block {
+        let mut invalid_blocks = self.invalid_blocks.iter();
+        match invalid_blocks.find(|&&block| self.contains(head, block)) {
+            Some(block) => self.ancestor(head, block.number - 1).unwrap(),
+            None => head,
+        }
+    }
+
     /// Makes peers accept all blocks, as they do once a descendant has a valid signature.
     pub(crate) fn publish_all(&mut self) {
+        self.invalid_blocks.clear();
         for segment in &mut self.segments {
             segment.is_published = true;
         }

@@ -4,14 +4,15 @@
 
 use serde_json::{Value, json};
 
-use super::raft::Member;
-use super::world::{Liveness, Process, World};
+use super::raft::{Member, Suffrage};
+use super::world::{Liveness, Process, TICK_MS, World};
+use crate::common::SplitMix;
 use crate::common::http_server::{ErrorObject, RpcResult};
 
-/// The value of `--healthcheck.interval`, which is also the pause after a failed action.
-const INTERVAL_MS: u64 = 1_000;
+/// The mean of the random pause after a failed action.
+const RETRY_MS: u64 = 1_000;
 /// The methods that op-conductor forwards to op-node. (op-conductor/rpc/api.go)
-const NODE_PROXY_METHODS: [&str; 4] = [
+pub(crate) const NODE_PROXY_METHODS: [&str; 4] = [
     "admin_sequencerActive",
     "optimism_syncStatus",
     "optimism_rollupConfig",
@@ -24,6 +25,15 @@ pub(crate) enum Health {
     Healthy,
     Unhealthy,
     ConnectionDown,
+}
+
+/// The way in which an unhealthy leader chooses its successor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TransferKind {
+    /// Raft chooses, which is the default.
+    LongestLog,
+    /// `--raft.round-robin-leader-transfer` is set.
+    RoundRobin,
 }
 
 /// The three facts on which the control loop acts.
@@ -49,7 +59,12 @@ pub(crate) struct Conductor {
     pub(crate) has_proxy: bool,
     /// Whether rollup-boost reports that its builder is down.
     pub(crate) is_builder_down: bool,
+    /// The result of the latest health check. Before the first one, it is `Healthy`.
     pub(crate) health: Health,
+    /// The time of the start, from which the health check's interval counts.
+    pub(crate) started_at_ms: u64,
+    /// Whether op-conductor believes that it has transferred the leadership that it still has.
+    believes_transferred: bool,
     /// Whether op-conductor believes that its sequencer is active. It asks only when it resumes.
     believes_active: bool,
     previous: LoopState,
@@ -67,6 +82,8 @@ impl Conductor {
             has_proxy: true,
             is_builder_down: false,
             health: Health::Healthy,
+            started_at_ms: 0,
+            believes_transferred: false,
             believes_active: false,
             previous: LoopState::default(),
             retry_at_ms: 0,
@@ -90,13 +107,16 @@ impl World {
         if self.servers[server].conductor.liveness != Liveness::Running {
             return;
         }
-        if self.now_ms.is_multiple_of(INTERVAL_MS) {
+        let uptime_ms = self.now_ms - self.servers[server].conductor.started_at_ms;
+        if uptime_ms.is_multiple_of(self.health_interval_ms) {
             self.servers[server].conductor.health = self.check_health(server);
         }
+        let is_raft_leader = self.is_raft_leader(server);
+        self.servers[server].conductor.believes_transferred &= is_raft_leader;
         let conductor = &self.servers[server].conductor;
         // The loop follows Raft's leadership, and ignores an override.
         let state = LoopState {
-            is_leader: self.is_raft_leader(server),
+            is_leader: is_raft_leader && !conductor.believes_transferred,
             is_healthy: conductor.health == Health::Healthy,
             is_active: conductor.believes_active,
         };
@@ -104,18 +124,29 @@ impl World {
         if conductor.is_paused || is_waiting {
             return;
         }
-        match self.act(server, state) {
-            Ok(()) => self.servers[server].conductor.previous = state,
-            Err(_) => self.servers[server].conductor.retry_at_ms = self.now_ms + INTERVAL_MS,
+        let result = self.act(server, state);
+        let has_stepped_down = state.is_leader && !self.is_raft_leader(server);
+        let conductor = &mut self.servers[server].conductor;
+        if has_stepped_down {
+            // The loop runs as a follower before leadership can return.
+            conductor.previous = LoopState {
+                is_leader: false,
+                is_active: conductor.believes_active,
+                ..state
+            };
+        } else if result.is_ok() {
+            conductor.previous = state;
+        } else {
+            conductor.retry_at_ms = self.now_ms + RETRY_MS;
         }
     }
 
     /// Checks a server's health. (op-conductor/health/monitor.go healthCheck)
-    fn check_health(&self, server: usize) -> Health {
+    pub(crate) fn check_health(&self, server: usize) -> Health {
         let node = &self.servers[server].node;
         if node.liveness != Liveness::Running {
             Health::ConnectionDown
-        } else if self.head_age_ms(server) > self.unsafe_interval_ms {
+        } else if self.is_starting(server) || self.head_age_ms(server) > self.unsafe_interval_ms {
             Health::Unhealthy
         } else if !node.flags.has_p2p {
             Health::ConnectionDown
@@ -141,7 +172,7 @@ impl World {
                 if may_start && self.start_own_sequencer(server).is_ok() {
                     return Ok(());
                 }
-                Ok(self.transfer_leadership(server, None)?)
+                Ok(self.give_up_leadership(server)?)
             }
             (true, false, true) => {
                 if previous.is_leader && !previous.is_healthy && !previous.is_active && is_connected
@@ -149,22 +180,48 @@ impl World {
                     return Err("waiting for sequencing to become healthy by itself".into());
                 }
                 let stop_result = self.stop_own_sequencer(server);
-                self.transfer_leadership(server, None)?;
+                self.give_up_leadership(server)?;
                 stop_result
             }
         }
+    }
+
+    /// Transfers leadership to a voter, whatever its health is. (transferLeader)
+    fn give_up_leadership(&mut self, server: usize) -> Result<(), &'static str> {
+        let cluster = self.servers[server].conductor.cluster.unwrap();
+        match self.transfer_kind {
+            TransferKind::LongestLog => self.transfer_leadership(server, None)?,
+            TransferKind::RoundRobin => {
+                // After a timeout, Raft rejects the next attempt as "in progress". That counts as
+                // success, and so does the lack of another voter. (transferLeaderRoundRobin)
+                let next = self.clusters[cluster].voters_from(server).get(1).copied();
+                if next.is_none() || self.transfer_leadership(server, next).is_err() {
+                    self.servers[server].conductor.believes_transferred = true;
+                    return Ok(());
+                }
+            }
+        }
+        // Real transfers take milliseconds. An irregular delay of a few ticks lets a client see
+        // each leader of a loop, however regularly it samples.
+        let successor = self.clusters[cluster].leader.unwrap();
+        let tick_count = 1 + SplitMix(self.now_ms).below(3);
+        self.servers[successor].conductor.retry_at_ms = self.now_ms + tick_count * TICK_MS;
+        Ok(())
     }
 
     /// Starts the sequencer on Raft's unsafe head. (startSequencer)
     fn start_own_sequencer(&mut self, server: usize) -> Result<(), ErrorObject> {
         let cluster = self.servers[server].conductor.cluster.unwrap();
         let head = self.clusters[cluster].unsafe_head.ok_or("no unsafe head")?;
-        let node = &mut self.servers[server].node;
-        if node.is_client_down || node.liveness != Liveness::Running || !node.flags.has_admin_api {
+        if !self.can_import(server) || !self.servers[server].node.flags.has_admin_api {
             return Err("failed to reach the sequencer".into());
         }
+        let node = &mut self.servers[server].node;
         // op-conductor posts the block if op-node lacks only this one.
-        if head.number == node.head.number + 1 && self.blocks.contains(head, node.head) {
+        if head.number == node.head.number + 1
+            && self.blocks.contains(head, node.head)
+            && self.blocks.last_valid(head) == head
+        {
             node.head = head;
         }
         if node.head != head {
@@ -240,6 +297,16 @@ impl World {
                     Some(target.ok_or("leadership transfer timeout")?),
                 )?;
             }
+            "conductor_addServerAsVoter" | "conductor_addServerAsNonvoter" => {
+                let suffrage = if method.ends_with("AsVoter") {
+                    Suffrage::Voter
+                } else {
+                    Suffrage::Nonvoter
+                };
+                let id = params[0].as_str().unwrap_or_default();
+                let address = params[1].as_str().unwrap_or_default();
+                self.update_member(server, id, address, suffrage)?;
+            }
             _ => return self.query_conductor(server, method, params),
         }
         Ok(Value::Null)
@@ -291,9 +358,15 @@ impl World {
     }
 
     fn member_json(&self, member: &Member) -> Value {
+        let owner = &self.servers[member.address_of];
+        let address = if member.has_old_address {
+            &owner.old_raft_address
+        } else {
+            &owner.raft_address
+        };
         json!({
             "id": self.servers[member.server].id,
-            "addr": self.servers[member.address_of].raft_address,
+            "addr": address,
             "suffrage": u8::from(!member.is_voter),
         })
     }

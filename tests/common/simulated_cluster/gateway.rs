@@ -57,6 +57,8 @@ pub(crate) struct Gateway {
     pub(crate) blocked_methods: Vec<&'static str>,
     /// The failure of every request, none of which reaches the process.
     pub(crate) outage: Option<Failure>,
+    /// The difference between the gateway's clock, which sets the `Date` header, and the server's.
+    pub(crate) clock_offset_seconds: i64,
 }
 
 /// A call that a client has sent.
@@ -82,6 +84,7 @@ impl Call {
             "override",
             "transfer",
             "post",
+            "addServer",
         ];
         matches!(name, "pause" | "resume" | "stop")
             || verbs.iter().any(|verb| name.starts_with(verb)) && !self.is_trial_start()

@@ -20,14 +20,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 pub(crate) use chain::Block;
-pub(crate) use conductor::Health;
+pub(crate) use conductor::{Health, NODE_PROXY_METHODS, TransferKind};
 use gateway::Hook;
 pub(crate) use gateway::{Call, Failure, Gateway, Interference};
 use jiff::Timestamp;
 pub(crate) use node::{Node, NodeFlags};
 use serde_json::Value;
-use world::TICK_MS;
-pub(crate) use world::{Liveness, Process, Server, World};
+pub(crate) use world::{Liveness, Process, Server, TICK_MS, World};
 
 use super::http_server::{
     ErrorObject, HttpServer, Request, Response, RpcResult, exchange, has_client_left, json_rpc_body,
@@ -47,9 +46,37 @@ pub(crate) enum Layout {
 pub(crate) struct SimulatedCluster {
     state: Arc<Mutex<State>>,
     addresses: BTreeMap<Process, SocketAddr>,
-    /// Each proxy with the processes behind it.
-    proxies: Vec<(HttpServer, Vec<Process>)>,
+    proxies: Vec<(HttpServer, Route)>,
 }
+
+/// The processes to which a port passes its requests.
+#[derive(Debug, Clone)]
+enum Route {
+    /// The port belongs to this process.
+    Direct(Process),
+    /// A proxy passes requests to these processes in turn.
+    InTurn(Vec<Process>),
+    /// A gateway passes requests for the path `/seq-N` to the op-conductor of the server `N`.
+    ByPath,
+}
+
+impl Route {
+    /// Returns the processes that a request for `path` can reach.
+    fn backends(&self, path: &str) -> Vec<Process> {
+        match self {
+            Route::Direct(process) => vec![*process],
+            Route::InTurn(backends) => backends.clone(),
+            Route::ByPath => {
+                let number = path.trim_matches('/').strip_prefix("seq-");
+                let server = number.and_then(|number| number.parse().ok());
+                Vec::from_iter(server.map(Process::Conductor))
+            }
+        }
+    }
+}
+
+/// A function that runs after each tick in which the world follows the clock.
+type TickHook = Box<dyn FnMut(&mut World) + Send>;
 
 /// The world, and all that lies between it and its clients.
 pub(crate) struct State {
@@ -58,6 +85,9 @@ pub(crate) struct State {
     pub(crate) calls: Vec<Call>,
     /// The difference between the clocks of all servers and that of this host.
     pub(crate) clock_offset_seconds: i64,
+    /// The longest time for which this host has delayed a request, without the simulated delays.
+    pub(crate) max_host_delay: Duration,
+    pub(crate) after_tick: Option<TickHook>,
     gateways: BTreeMap<Process, Gateway>,
     hooks: Vec<Hook>,
     ports: Vec<(Process, HttpServer)>,
@@ -80,6 +110,8 @@ impl SimulatedCluster {
                 world,
                 calls: Vec::new(),
                 clock_offset_seconds: 0,
+                max_host_delay: Duration::ZERO,
+                after_tick: None,
                 gateways: BTreeMap::new(),
                 hooks: Vec::new(),
                 ports: Vec::new(),
@@ -111,12 +143,14 @@ impl SimulatedCluster {
             }
             state.world.servers[server].host = host.to_string();
             state.world.servers[server].raft_address = raft.to_string();
+            let old_host = Ipv4Addr::new(127, 75, subnet, u8::try_from(server + 101).unwrap());
+            state.world.servers[server].old_raft_address = format!("{old_host}:{}", raft.port());
         }
         cluster
     }
 
     fn open_rpc_port(&mut self, process: Process, address: SocketAddr) -> SocketAddr {
-        let port = self.listen(address, vec![process]);
+        let port = self.listen(address, Route::Direct(process));
         let address = port.address();
         self.addresses.insert(process, address);
         self.state().ports.push((process, port));
@@ -126,22 +160,36 @@ impl SimulatedCluster {
     /// Starts a proxy on 127.0.0.1 that passes requests to `backends` in turn, and returns its URL.
     /// With one backend, it is a forwarded port. With several, it is a load balancer.
     pub(crate) fn start_proxy(&mut self, backends: Vec<Process>) -> String {
-        let proxy = self.listen((Ipv4Addr::LOCALHOST, 0).into(), backends.clone());
+        self.open_proxy(Route::InTurn(backends))
+    }
+
+    /// Starts one gateway for all op-conductors, and returns URLs that differ only in their paths.
+    pub(crate) fn start_path_gateway(&mut self) -> Vec<String> {
+        let url = self.open_proxy(Route::ByPath);
+        let servers = self.state().world.indexes();
+        servers
+            .map(|server| format!("{url}/seq-{server}"))
+            .collect()
+    }
+
+    fn open_proxy(&mut self, route: Route) -> String {
+        let proxy = self.listen((Ipv4Addr::LOCALHOST, 0).into(), route.clone());
         let url = format!("http://{}", proxy.address());
-        self.proxies.push((proxy, backends));
+        self.proxies.push((proxy, route));
         url
     }
 
-    fn listen(&self, address: SocketAddr, backends: Vec<Process>) -> HttpServer {
+    fn listen(&self, address: SocketAddr, route: Route) -> HttpServer {
         let state = Arc::downgrade(&self.state);
         let request_count = AtomicUsize::new(0);
         HttpServer::start(address, move |stream| {
+            let accepted_at = Instant::now();
             exchange(stream, |request| {
                 let Some(state) = state.upgrade() else {
                     return Response::Disconnect;
                 };
                 let turn = request_count.fetch_add(1, Ordering::Relaxed);
-                route(&state, &backends, turn, request, stream)
+                pass_request(&state, &route, turn, request, stream, accepted_at)
             })
         })
     }
@@ -157,14 +205,12 @@ impl SimulatedCluster {
 
     /// Returns the processes that a request to `url` can reach. The scheme may be omitted.
     pub(crate) fn processes_at(&self, url: &str) -> Vec<Process> {
-        let address = url
-            .trim_start_matches("http://")
-            .trim_end_matches('/')
-            .parse()
-            .ok();
-        for (proxy, backends) in &self.proxies {
+        let url = url.trim_start_matches("http://");
+        let (authority, path) = url.split_once('/').unwrap_or((url, ""));
+        let address = authority.parse().ok();
+        for (proxy, route) in &self.proxies {
             if Some(proxy.address()) == address {
-                return backends.clone();
+                return route.backends(path);
             }
         }
         let processes = self.addresses.keys().copied();
@@ -175,18 +221,23 @@ impl SimulatedCluster {
 }
 
 /// Passes a request to the backend whose `turn` it is, among those that are up.
-fn route(
+fn pass_request(
     state: &Mutex<State>,
-    backends: &[Process],
+    route: &Route,
     turn: usize,
     request: &Request,
     stream: &TcpStream,
+    accepted_at: Instant,
 ) -> Response {
     let mut guard = StateGuard::new(state);
-    let mut backends = backends.to_vec();
+    guard.max_host_delay = guard.max_host_delay.max(accepted_at.elapsed());
+    let mut backends = route.backends(request.head.split(' ').nth(1).unwrap_or_default());
     backends.retain(|&process| guard.world.liveness(process) != Liveness::Down);
     if backends.is_empty() {
-        return Failure::BAD_GATEWAY.response(&Value::Null);
+        return match route {
+            Route::Direct(_) => Response::Disconnect,
+            Route::InTurn(_) | Route::ByPath => Failure::BAD_GATEWAY.response(&Value::Null),
+        };
     }
     let process = backends[turn % backends.len()];
     let delay = guard.gateway(process).delay;
@@ -258,7 +309,9 @@ impl State {
         match request_failure {
             Some(failure) => failure.response(&request),
             None => {
-                Response::new("200 OK", &body).with_date(self.world.unix_time(self.world.now_ms))
+                let offset = self.gateway(process).clock_offset_seconds;
+                let date = self.world.unix_time(self.world.now_ms) + offset;
+                Response::new("200 OK", &body).with_date(date)
             }
         }
     }
@@ -311,7 +364,15 @@ impl StateGuard<'_> {
         if let Some(advanced_to) = state.advanced_to {
             let elapsed_ms = u64::try_from(advanced_to.elapsed().as_millis()).unwrap();
             let whole_ticks_ms = elapsed_ms - elapsed_ms % TICK_MS;
-            state.world.advance(whole_ticks_ms);
+            let State {
+                world, after_tick, ..
+            } = &mut *state;
+            for _ in 0..whole_ticks_ms / TICK_MS {
+                world.advance(TICK_MS);
+                if let Some(hook) = after_tick {
+                    hook(world);
+                }
+            }
             state.advanced_to = Some(advanced_to + Duration::from_millis(whole_ticks_ms));
         }
         StateGuard(state)

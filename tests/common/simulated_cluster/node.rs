@@ -57,6 +57,13 @@ pub(crate) struct Node {
     /// Whether `admin_overrideLeader` is in force. Only a restart ends it.
     pub(crate) has_override: bool,
     pub(crate) is_client_down: bool,
+    /// The head of an execution client that has lost blocks while the node was running. The node
+    /// imports and builds nothing until it is restarted.
+    pub(crate) client_head: Option<Block>,
+    /// Whether the execution client builds blocks that all others reject.
+    pub(crate) builds_invalid_blocks: bool,
+    /// The time until which a node that has just started is still looking for its head.
+    pub(crate) starting_until_ms: u64,
     pub(crate) is_l1_down: bool,
     /// Blocks pass only between nodes with the same value. The rest of the network has 0.
     pub(crate) partition: usize,
@@ -80,6 +87,9 @@ impl Node {
             is_active: false,
             has_override: false,
             is_client_down: false,
+            client_head: None,
+            builds_invalid_blocks: false,
+            starting_until_ms: 0,
             is_l1_down: false,
             partition: 0,
             lag_ms: 0,
@@ -92,6 +102,8 @@ impl Node {
         self.liveness = Liveness::Down;
         self.is_active = false;
         self.has_override = false;
+        self.head = self.client_head.take().unwrap_or(self.head);
+        self.starting_until_ms = 0;
         self.in_flight = None;
         self.last_sealed = None;
     }
@@ -129,10 +141,21 @@ impl World {
     /// Returns whether a server is sequencing, and has all that it needs to build blocks.
     pub(crate) fn is_producing(&self, server: usize) -> bool {
         let node = &self.servers[server].node;
-        self.is_sequencing(server)
-            && node.liveness == Liveness::Running
+        self.is_sequencing(server) && self.can_import(server) && (node.is_kona || !node.is_l1_down)
+    }
+
+    /// Returns whether a node and its execution client can add a block to their head.
+    pub(crate) fn can_import(&self, server: usize) -> bool {
+        let node = &self.servers[server].node;
+        node.liveness == Liveness::Running
             && !node.is_client_down
-            && (node.is_kona || !node.is_l1_down)
+            && node.client_head.is_none()
+            && !self.is_starting(server)
+    }
+
+    /// Returns whether a node has not found its head yet.
+    pub(crate) fn is_starting(&self, server: usize) -> bool {
+        self.now_ms < self.servers[server].node.starting_until_ms
     }
 
     fn can_commit(&self, server: usize) -> bool {
@@ -158,9 +181,11 @@ impl World {
     /// Seals the next block of a server, and commits it if op-conductor accepts it.
     pub(crate) fn produce_block(&mut self, server: usize) {
         let node = &mut self.servers[server].node;
-        let block = self
-            .blocks
-            .add_child(node.head, server, node.flags.has_signing_key);
+        let is_accepted = node.flags.has_signing_key && !node.builds_invalid_blocks;
+        let block = self.blocks.add_child(node.head, server, is_accepted);
+        if node.builds_invalid_blocks {
+            self.blocks.mark_invalid(block);
+        }
         node.head = block;
         node.last_sealed = Some(block);
         if self.can_commit(server) {
@@ -172,7 +197,7 @@ impl World {
     pub(crate) fn gossip(&mut self) {
         for receiver in self.indexes() {
             let node = &self.servers[receiver].node;
-            if node.is_client_down || node.liveness != Liveness::Running {
+            if !self.can_import(receiver) {
                 continue;
             }
             let mut sent = node
@@ -200,7 +225,7 @@ impl World {
     }
 
     /// Returns the number of a node's peers, which include one replica that is not simulated.
-    pub(super) fn peer_count(&self, server: usize) -> usize {
+    pub(crate) fn peer_count(&self, server: usize) -> usize {
         let node = &self.servers[server].node;
         let peers = self
             .indexes()
@@ -231,6 +256,9 @@ impl World {
             self.check_leadership(server)?;
             if node.is_active {
                 return Err("sequencer already running".into());
+            }
+            if self.is_starting(server) {
+                return Err("no prestate, cannot determine if sequencer start is safe".into());
             }
             if *hash != node.head.hash() {
                 return Err("block hash does not match".into());
@@ -339,6 +367,12 @@ impl World {
 
     fn sync_status(&self, server: usize) -> Value {
         let node = &self.servers[server].node;
+        if self.is_starting(server) {
+            let hash = format!("0x{:064x}", 0);
+            let zeros = json!({"hash": hash, "number": 0, "parentHash": hash, "timestamp": 0});
+            let keys = ["current_l1", "head_l1", "safe_l2", "unsafe_l2"];
+            return Value::from_iter(keys.map(|key| (key, zeros.clone())));
+        }
         let l1_age = if node.is_l1_down {
             L1_OUTAGE_SECONDS
         } else {
@@ -380,11 +414,12 @@ impl World {
         if node.is_client_down {
             return Err("Post: connection refused");
         }
+        let head = node.client_head.unwrap_or(node.head);
         let number = match tag.as_str().and_then(|tag| tag.strip_prefix("0x")) {
             Some(digits) => u64::from_str_radix(digits, 16).unwrap(),
-            None => node.head.number,
+            None => head.number,
         };
-        Ok(self.blocks.ancestor(node.head, number))
+        Ok(self.blocks.ancestor(head, number))
     }
 
     fn block_ref(&self, block: Block) -> Value {

@@ -8,13 +8,24 @@ use super::world::{Liveness, World};
 /// The time from the loss of a leader to the election of the next one.
 const ELECTION_MS: u64 = 1_500;
 
+/// The role that a call asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Suffrage {
+    Voter,
+    Nonvoter,
+}
+
 /// An entry of a cluster's configuration.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Member {
     pub(crate) server: usize,
     /// The server whose Raft address the entry has. Any other than `server` is a mistake.
     pub(crate) address_of: usize,
+    /// Whether the server has moved, and the entry still has its old address.
+    pub(crate) has_old_address: bool,
     pub(crate) is_voter: bool,
+    /// Whether the latest entry of the log reached the server when it was appended.
+    has_latest_entry: bool,
 }
 
 impl Member {
@@ -22,8 +33,15 @@ impl Member {
         Member {
             server,
             address_of: server,
+            has_old_address: false,
             is_voter: true,
+            has_latest_entry: true,
         }
+    }
+
+    /// Returns whether the address of the entry leads to its server.
+    pub(crate) fn has_right_address(&self) -> bool {
+        self.address_of == self.server && !self.has_old_address
     }
 }
 
@@ -60,7 +78,7 @@ impl Raft {
     }
 
     /// Returns the voters in a circle that begins at the server `first`.
-    fn voters_from(&self, first: usize) -> Vec<usize> {
+    pub(super) fn voters_from(&self, first: usize) -> Vec<usize> {
         let mut voters = self.voters();
         voters.sort_by_key(|&server| server < first);
         voters
@@ -74,7 +92,7 @@ impl World {
         receiver.liveness == Liveness::Running
             && receiver.cluster == Some(cluster)
             && receiver.partition == self.servers[sender].conductor.partition
-            && (member.address_of == member.server || sender == member.server)
+            && (member.has_right_address() || sender == member.server)
     }
 
     fn has_quorum(&self, cluster: usize, server: usize) -> bool {
@@ -123,15 +141,43 @@ impl World {
                     && raft
                         .members
                         .iter()
-                        .any(|member| member.address_of == server)
+                        .any(|member| member.address_of == server && !member.has_old_address)
             });
-            self.clusters[cluster].leader = winner;
+            if let Some(winner) = winner {
+                self.install_leader(cluster, winner);
+            }
             self.clusters[cluster].election_at_ms = self.now_ms + ELECTION_MS;
         }
     }
 
-    /// Transfers leadership to `target`, or else to the next voter that the leader reaches.
-    /// (hashicorp/raft raft.go leadershipTransfer, op-conductor's transferLeaderRoundRobin)
+    /// Makes `server` the leader, which begins its term with an empty entry.
+    fn install_leader(&mut self, cluster: usize, server: usize) {
+        self.clusters[cluster].leader = Some(server);
+        self.append_entry(cluster, server);
+    }
+
+    fn append_entry(&mut self, cluster: usize, leader: usize) {
+        for index in 0..self.clusters[cluster].members.len() {
+            let member = self.clusters[cluster].members[index];
+            self.clusters[cluster].members[index].has_latest_entry =
+                self.reaches(cluster, leader, &member);
+        }
+    }
+
+    /// Returns the first of the other voters with the longest log, which may have failed since the
+    /// latest entry. (hashicorp/raft raft.go pickServer)
+    fn pick_successor(&self, cluster: usize, leader: usize) -> Option<usize> {
+        let mut members = self.clusters[cluster].members.iter();
+        let successor = members.find(|member| {
+            member.is_voter
+                && member.server != leader
+                && (member.has_latest_entry || self.reaches(cluster, leader, member))
+        });
+        successor.map(|member| member.server)
+    }
+
+    /// Transfers leadership to `target`, or else to the voter that Raft picks.
+    /// (hashicorp/raft raft.go leadershipTransfer)
     pub(crate) fn transfer_leadership(
         &mut self,
         leader: usize,
@@ -144,16 +190,41 @@ impl World {
             return Err("cannot transfer leadership to itself");
         }
         let cluster = self.servers[leader].conductor.cluster.unwrap();
-        let voters = self.clusters[cluster].voters_from(leader);
-        if voters.len() == 1 {
-            return Err("cannot find peer");
+        let successor = target
+            .or_else(|| self.pick_successor(cluster, leader))
+            .ok_or("cannot find peer")?;
+        if !self.clusters[cluster].voters().contains(&successor)
+            || self.known_leader(successor) != Some(leader)
+        {
+            return Err("leadership transfer timeout");
         }
-        let successor = voters.into_iter().find(|&server| {
-            server != leader
-                && target.is_none_or(|target| target == server)
-                && self.known_leader(server) == Some(leader)
-        });
-        self.clusters[cluster].leader = Some(successor.ok_or("leadership transfer timeout")?);
+        self.install_leader(cluster, successor);
+        Ok(())
+    }
+
+    /// Sets the address of the member `id`. Adding a new server is not simulated. A voter that is
+    /// added as a nonvoter stays a voter. (hashicorp/raft configuration.go nextConfiguration)
+    pub(super) fn update_member(
+        &mut self,
+        leader: usize,
+        id: &str,
+        address: &str,
+        suffrage: Suffrage,
+    ) -> Result<(), &'static str> {
+        if !self.is_raft_leader(leader) {
+            return Err("node is not the leader");
+        }
+        let cluster = self.servers[leader].conductor.cluster.unwrap();
+        let mut members = self.clusters[cluster].members.iter_mut();
+        let member = members
+            .find(|member| self.servers[member.server].id == id)
+            .ok_or("new servers are not simulated")?;
+        let mut servers = self.servers.iter();
+        let owner = servers.position(|server| server.raft_address == address);
+        member.address_of = owner.unwrap_or(member.server);
+        member.has_old_address = owner.is_none();
+        member.is_voter |= suffrage == Suffrage::Voter;
+        self.append_entry(cluster, leader);
         Ok(())
     }
 
@@ -161,6 +232,7 @@ impl World {
     /// (op-conductor/consensus/raft_fsm.go Apply)
     pub(super) fn commit(&mut self, leader: usize, block: Block) {
         let cluster = self.servers[leader].conductor.cluster.unwrap();
+        self.append_entry(cluster, leader);
         let head = &mut self.clusters[cluster].unsafe_head;
         if head.is_none_or(|head| head.number < block.number) {
             *head = Some(block);

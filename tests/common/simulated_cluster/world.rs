@@ -7,19 +7,28 @@ use std::ops::Range;
 use serde_json::Value;
 
 use super::chain::{Block, BlockTree};
-use super::conductor::Conductor;
+use super::conductor::{Conductor, TransferKind};
 use super::node::Node;
 use super::raft::{Member, Raft};
 use crate::common::http_server::RpcResult;
 
 /// The step in which time passes.
-pub(super) const TICK_MS: u64 = 100;
+pub(crate) const TICK_MS: u64 = 100;
 
 /// A program on the server with this index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Process {
     Conductor(usize),
     Node(usize),
+}
+
+impl Process {
+    /// Returns the index of the server.
+    pub(crate) fn server(self) -> usize {
+        match self {
+            Process::Conductor(server) | Process::Node(server) => server,
+        }
+    }
 }
 
 /// The state of a process.
@@ -38,6 +47,8 @@ pub(crate) struct Server {
     pub(crate) id: String,
     pub(crate) host: String,
     pub(crate) raft_address: String,
+    /// An address at which nothing listens. See [`Member::has_old_address`].
+    pub(crate) old_raft_address: String,
     pub(crate) node: Node,
     /// On a server outside any cluster, op-conductor is always down.
     pub(crate) conductor: Conductor,
@@ -52,6 +63,9 @@ pub(crate) struct World {
     pub(crate) block_time_ms: u64,
     /// The value of `--healthcheck.unsafe-interval`.
     pub(crate) unsafe_interval_ms: u64,
+    /// The value of `--healthcheck.interval`.
+    pub(crate) health_interval_ms: u64,
+    pub(crate) transfer_kind: TransferKind,
     /// The time since the genesis block.
     pub(crate) now_ms: u64,
     /// The time of the genesis block, in seconds since the Unix epoch.
@@ -73,6 +87,8 @@ impl World {
             blocks: BlockTree::new(),
             block_time_ms,
             unsafe_interval_ms: 10_000,
+            health_interval_ms: 1_000,
+            transfer_kind: TransferKind::LongestLog,
             now_ms: head_number * block_time_ms,
             genesis_time: 0,
             max_producer_count: 0,
@@ -87,6 +103,7 @@ impl World {
             id: id.to_owned(),
             host: String::new(),
             raft_address: String::new(),
+            old_raft_address: String::new(),
             node: Node::new(Block::initial(self.now_ms / self.block_time_ms)),
             conductor: Conductor::new(),
         });
@@ -146,6 +163,7 @@ impl World {
         match process {
             Process::Conductor(server) => {
                 self.servers[server].conductor.liveness = Liveness::Running;
+                self.servers[server].conductor.started_at_ms = self.now_ms;
                 _ = self.resume(server);
             }
             Process::Node(server) => self.servers[server].node.liveness = Liveness::Running,
