@@ -1,12 +1,14 @@
 //! Generates the way in which the program reaches a cluster, and the faults on that way.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
 use tempfile::NamedTempFile;
 
 use super::run::{Run, label};
-use crate::common::simulated_cluster::{Failure, Interference, Process, SimulatedCluster};
+use crate::common::SplitMix;
+use crate::common::simulated_cluster::{Failure, Gateway, Interference, Process, SimulatedCluster};
 
 /// The ways in which a gateway fails.
 pub(super) const GATEWAY_FAILURES: [Failure; 10] = [
@@ -22,17 +24,39 @@ pub(super) const GATEWAY_FAILURES: [Failure; 10] = [
     Failure::Hang,
 ];
 
-/// The arguments of `status`.
+/// The groups of methods that a random filter blocks as a whole.
+const METHOD_GROUPS: [&[&str]; 14] = [
+    &["admin_conductorEnabled"],
+    &["admin_conductorEnabled", "admin_sequencerActive"],
+    &["conductor_active"],
+    &["conductor_clusterMembership"],
+    &["conductor_leaderOverridden"],
+    &["conductor_paused"],
+    &["conductor_sequencerHealthy"],
+    &["conductor_stopped"],
+    &["eth_getBlockByNumber", "eth_chainId"],
+    &["opp2p_peerStats", "opp2p_self"],
+    &["optimism_outputAtBlock"],
+    &["optimism_rollupConfig"],
+    &["optimism_syncStatus"],
+    &["optimism_version", "rpc_modules"],
+];
+
+/// The addresses that `status` is given.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum View {
     OneUrl,
     AllUrls,
     /// The URL of each op-conductor is a port on this host.
     ForwardedPorts,
+    /// The URLs of the op-conductors differ only in their paths.
+    PathGateway,
     MembersFile,
 }
 
-const VIEWS: [View; 7] = [
+const VIEWS: [View; 9] = [
+    View::PathGateway,
+    View::MembersFile,
     View::OneUrl,
     View::AllUrls,
     View::AllUrls,
@@ -55,6 +79,12 @@ pub(super) enum AccessFault {
     Duplicate,
     Swapped,
     Misnamed,
+    /// Single responses of all processes are lost, again and again.
+    Lossy,
+    /// The gateways of all op-conductors and of all nodes each block a random set of methods.
+    RandomFilter,
+    /// The clock of all gateways is wrong by a few seconds.
+    GatewayClock,
 }
 
 pub(super) const ACCESS_FAULTS: [AccessFault; 8] = [
@@ -68,9 +98,20 @@ pub(super) const ACCESS_FAULTS: [AccessFault; 8] = [
     AccessFault::Misnamed,
 ];
 
+/// The further faults for `status`.
+const STATUS_ACCESS_FAULTS: [AccessFault; 6] = [
+    AccessFault::Lossy,
+    AccessFault::Lossy,
+    AccessFault::RandomFilter,
+    AccessFault::RandomFilter,
+    AccessFault::RandomFilter,
+    AccessFault::GatewayClock,
+];
+
 pub(super) fn labels() -> Vec<String> {
     let mut labels = VIEWS.map(|view| label("view", view)).to_vec();
     labels.extend(ACCESS_FAULTS.map(|fault| label("access", fault)));
+    labels.extend(STATUS_ACCESS_FAULTS.map(|fault| label("access", fault)));
     labels
 }
 
@@ -112,6 +153,42 @@ pub(super) fn disturb_gateway(
                 ];
             }
         }
+        AccessFault::Lossy => {
+            let mut random = SplitMix(run.random.next());
+            let mut last_losses = BTreeMap::new();
+            state.intercept(move |world, call, _| {
+                // Several requests succeed between two losses, so that no loss looks like an outage.
+                let (time_ms, call_count) = last_losses.entry(call.process).or_insert((0, 0));
+                *call_count += 1;
+                if *call_count < 25 || world.now_ms < *time_ms + 1_500 || !random.one_in(10) {
+                    return None;
+                }
+                *time_ms = world.now_ms;
+                *call_count = 0;
+                let failures = [Failure::Disconnect, Failure::BAD_GATEWAY];
+                Some(failures[random.index(failures.len())].into())
+            });
+        }
+        AccessFault::RandomFilter => {
+            for program in [Process::Conductor, Process::Node] {
+                let groups = METHOD_GROUPS.iter().filter(|_| run.random.one_in(6));
+                let methods: Vec<&str> = groups.copied().flatten().copied().collect();
+                run.log(format!("{:?} and its peers lack {methods:?}", program(0)));
+                for server in state.world.indexes() {
+                    state.gateway(program(server)).blocked_methods = methods.clone();
+                }
+            }
+        }
+        AccessFault::GatewayClock => {
+            let offset = run.choose(&[-4, 3, 11]);
+            run.log(format!("the clock of the gateways is off by {offset} s"));
+            for server in state.world.indexes() {
+                state
+                    .gateway(Process::Conductor(server))
+                    .clock_offset_seconds = offset;
+                state.gateway(Process::Node(server)).clock_offset_seconds = offset;
+            }
+        }
         AccessFault::LoadBalancer
         | AccessFault::Duplicate
         | AccessFault::Swapped
@@ -124,13 +201,21 @@ pub(super) struct Access {
     pub(super) view: View,
     pub(super) fault: Option<AccessFault>,
     pub(super) args: Vec<String>,
+    /// The servers in the order of the arguments or of the members file.
+    pub(super) servers: Vec<usize>,
+    /// The URL that is given for the op-conductor of each of `servers`.
+    pub(super) conductor_urls: Vec<String>,
+    /// The processes whose URL leads to another process, or to several.
+    pub(super) misdirected: Vec<Process>,
+    pub(super) gateways: BTreeMap<Process, Gateway>,
     _members_file: NamedTempFile,
 }
 
 impl Access {
-    /// Returns a random view, which has a fault in one of three cases.
+    /// Returns a random view, which has a fault in two of five cases.
     pub(super) fn generate(run: &mut Run, cluster: &mut SimulatedCluster) -> Access {
-        let fault = run.random.one_in(3).then(|| run.choose(&ACCESS_FAULTS));
+        let faults = [&ACCESS_FAULTS[..], &STATUS_ACCESS_FAULTS].concat();
+        let fault = (run.random.below(5) < 2).then(|| run.choose(&faults));
         let view = match fault {
             Some(AccessFault::FewMethods | AccessFault::Swapped | AccessFault::Misnamed) => {
                 View::MembersFile
@@ -139,6 +224,10 @@ impl Access {
             Some(AccessFault::Duplicate) => run.choose(&[View::AllUrls, View::MembersFile]),
             _ => run.choose(&VIEWS),
         };
+        let clock_offset = run.choose(&[0, 0, 0, 0, -3, 3, -40, 600]);
+        cluster.state().clock_offset_seconds = clock_offset;
+        run.count("server clocks are off by", format!("{clock_offset} s"));
+        run.log(format!("the servers' clocks are off by {clock_offset} s"));
         Access::new(run, cluster, view, fault)
     }
 
@@ -158,29 +247,48 @@ impl Access {
         run.log(format!("view: {view:?}, in the order {servers:?}"));
 
         let conductors: Vec<Process> = servers.iter().copied().map(Process::Conductor).collect();
-        let mut names = Vec::new();
-        let mut conductor_urls = Vec::new();
-        let mut node_urls = Vec::new();
-        for &server in &servers {
-            names.push(world.servers[server].id.clone());
-            node_urls.push(cluster.url(Process::Node(server)));
-            conductor_urls.push(match view {
-                View::ForwardedPorts => cluster.start_proxy(vec![Process::Conductor(server)]),
-                _ => cluster.url(Process::Conductor(server)),
-            });
-        }
+        let nodes: Vec<Process> = servers.iter().copied().map(Process::Node).collect();
+        let mut names: Vec<String> = servers
+            .iter()
+            .map(|&server| world.servers[server].id.clone())
+            .collect();
+        let mut node_urls: Vec<String> = nodes.iter().map(|&node| cluster.url(node)).collect();
+        let mut conductor_urls: Vec<String> = match view {
+            View::ForwardedPorts => conductors
+                .iter()
+                .map(|&process| cluster.start_proxy(vec![process]))
+                .collect(),
+            View::PathGateway => {
+                let urls = cluster.start_path_gateway();
+                servers.iter().map(|&server| urls[server].clone()).collect()
+            }
+            _ => conductors
+                .iter()
+                .map(|&process| cluster.url(process))
+                .collect(),
+        };
 
+        let mut misdirected = Vec::new();
         if let Some(fault) = fault {
-            let (process, urls) = if view == View::MembersFile && run.random.one_in(2) {
-                (Process::Node(servers[0]), &mut node_urls)
+            let (processes, urls) = if view == View::MembersFile && run.random.one_in(2) {
+                (&nodes, &mut node_urls)
             } else {
-                (conductors[0], &mut conductor_urls)
+                (&conductors, &mut conductor_urls)
             };
-            disturb_gateway(run, cluster, fault, process);
+            disturb_gateway(run, cluster, fault, processes[0]);
             match fault {
-                AccessFault::LoadBalancer => urls[0] = cluster.start_proxy(conductors),
-                AccessFault::Duplicate => urls[0] = format!("{}/", urls[1]),
-                AccessFault::Swapped => urls.swap(0, 1),
+                AccessFault::LoadBalancer => {
+                    urls[0] = cluster.start_proxy(conductors.clone());
+                    misdirected.push(processes[0]);
+                }
+                AccessFault::Duplicate => {
+                    urls[0] = format!("{}/", urls[1]);
+                    misdirected.extend(&processes[..2]);
+                }
+                AccessFault::Swapped => {
+                    urls.swap(0, 1);
+                    misdirected.extend(&processes[..2]);
+                }
                 AccessFault::Misnamed => {
                     names = names.iter().map(|id| format!("host-{id}")).collect();
                 }
@@ -204,28 +312,25 @@ impl Access {
 
         let mut args = vec!["status".to_owned()];
         match view {
-            View::OneUrl => args.push(conductor_urls.remove(0)),
-            View::AllUrls | View::ForwardedPorts => args.extend(conductor_urls),
+            View::OneUrl => args.push(conductor_urls[0].clone()),
             View::MembersFile => args.push(format!("--members={}", members_file.path().display())),
+            _ => args.extend(conductor_urls.clone()),
         }
+        let mut state = cluster.state();
+        let gateways = conductors
+            .into_iter()
+            .chain(nodes)
+            .map(|process| (process, state.gateway(process).clone()))
+            .collect();
         Access {
             view,
             fault,
             args,
+            servers,
+            conductor_urls,
+            misdirected,
+            gateways,
             _members_file: members_file,
         }
-    }
-
-    /// Returns whether every address is right, and leads to its process.
-    pub(super) fn is_reliable(&self) -> bool {
-        matches!(
-            self.fault,
-            None | Some(AccessFault::Slow | AccessFault::FewMethods | AccessFault::Misnamed)
-        )
-    }
-
-    /// Returns whether the program can query every op-conductor and every node.
-    pub(super) fn is_complete(&self) -> bool {
-        self.view == View::MembersFile && self.is_reliable()
     }
 }

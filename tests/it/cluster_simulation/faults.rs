@@ -3,11 +3,16 @@
 use serde_json::{Value, json};
 
 use super::run::{Run, label};
-use crate::common::simulated_cluster::{Liveness, NodeFlags, Process, Server, World};
+use crate::common::simulated_cluster::{Liveness, Process, Server, World};
 
 /// The time after which a world has shown all consequences of a change. It covers a failed health
 /// check, an election, and several leadership transfers.
 pub(super) const SETTLE_MS: u64 = 30_000;
+
+/// Returns [`SETTLE_MS`], extended for a world whose health checks are rare.
+pub(super) fn settle_ms(world: &World) -> u64 {
+    SETTLE_MS + 2 * (world.health_interval_ms - 1_000)
+}
 
 /// Something that goes wrong on one server, or that an operator does to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,10 +52,18 @@ pub(super) enum Fault {
     /// The membership has the Raft address of another server for this one.
     DuplicateRaftAddress,
     LeadershipTransfer,
+    /// The host is off, and its packets are dropped.
+    HostLoss,
+    /// The execution client loses its latest blocks, and its node keeps running.
+    ClientRollback,
+    /// The execution client builds blocks that all others reject.
+    InvalidBlocks,
+    /// The server has a new Raft address, and the membership has the old one.
+    ChangedRaftAddress,
 }
 
-/// All faults. Those that lead to a step with a command are listed more than once.
-const FAULTS: &[Fault] = &[
+/// The faults for both commands. Those that lead to a step with a command are listed more than once.
+pub(super) const FAULTS: &[Fault] = &[
     Fault::HostCrash,
     Fault::HostCrash,
     Fault::ConductorCrash,
@@ -89,8 +102,24 @@ const FAULTS: &[Fault] = &[
     Fault::LeadershipTransfer,
 ];
 
+/// The further faults for `status`. Those that cause a transfer or an election are listed again.
+pub(super) const STATUS_FAULTS: &[Fault] = &[
+    Fault::HostLoss,
+    Fault::HostLoss,
+    Fault::HostCrash,
+    Fault::NodeCrash,
+    Fault::NodeCrash,
+    Fault::NodeCrash,
+    Fault::ClientRollback,
+    Fault::ClientRollback,
+    Fault::InvalidBlocks,
+    Fault::ChangedRaftAddress,
+    Fault::ChangedRaftAddress,
+];
+
 pub(super) fn labels() -> Vec<String> {
-    FAULTS.iter().map(|fault| label("fault", fault)).collect()
+    let faults = FAULTS.iter().chain(STATUS_FAULTS);
+    faults.map(|fault| label("fault", fault)).collect()
 }
 
 /// Returns a world with one paused cluster, whose servers have the lowest indexes.
@@ -137,18 +166,7 @@ pub(super) fn inject_faults(run: &mut Run, world: &mut World, count: usize) -> V
     let mut victims = Vec::new();
     for _ in 0..count {
         let fault = run.choose(FAULTS);
-        let any_server = run.random.index(world.servers.len());
-        let servers = match run.random.below(8) {
-            0 if fault != Fault::SelfBootstrap => world.clusters[0].servers(),
-            1 => world
-                .indexes()
-                .filter(|&server| server != any_server)
-                .take(2)
-                .collect(),
-            2 | 3 => vec![world.clusters[0].leader.unwrap_or(any_server)],
-            _ => vec![any_server],
-        };
-        for server in servers {
+        for server in choose_victims(run, world, fault) {
             if inject(world, fault, server) {
                 run.count("fault", fault);
                 run.log(format!("{fault:?} on {}", world.servers[server].id));
@@ -163,8 +181,23 @@ pub(super) fn inject_faults(run: &mut Run, world: &mut World, count: usize) -> V
     victims
 }
 
+/// Returns the servers that `fault` hits: all members, two servers, the leader, or any server.
+pub(super) fn choose_victims(run: &mut Run, world: &World, fault: Fault) -> Vec<usize> {
+    let any_server = run.random.index(world.servers.len());
+    match run.random.below(8) {
+        0 if fault != Fault::SelfBootstrap => world.clusters[0].servers(),
+        1 => world
+            .indexes()
+            .filter(|&server| server != any_server)
+            .take(2)
+            .collect(),
+        2 | 3 => vec![world.clusters[0].leader.unwrap_or(any_server)],
+        _ => vec![any_server],
+    }
+}
+
 /// Applies a fault to a server. Returns `false` if the fault is impossible there.
-fn inject(world: &mut World, fault: Fault, server: usize) -> bool {
+pub(super) fn inject(world: &mut World, fault: Fault, server: usize) -> bool {
     let is_follower = world
         .known_leader(server)
         .is_some_and(|leader| leader != server);
@@ -236,50 +269,23 @@ fn inject(world: &mut World, fault: Fault, server: usize) -> bool {
             members[server].address_of = members[(server + 1) % members.len()].address_of;
         }
         Fault::LeadershipTransfer => return world.transfer_leadership(server, None).is_ok(),
+        Fault::HostLoss => {
+            inject(world, Fault::HostCrash, server);
+            world.servers[server].node.liveness = Liveness::Frozen;
+            world.servers[server].conductor.liveness = Liveness::Frozen;
+        }
+        Fault::ClientRollback if node.liveness == Liveness::Running => {
+            node.client_head = world.blocks.ancestor(node.head, node.head.number - 5);
+        }
+        Fault::InvalidBlocks => node.builds_invalid_blocks = true,
+        Fault::ChangedRaftAddress if is_follower && conductor.cluster == Some(0) => {
+            world.clusters[0].members[server].has_old_address = true;
+            world.restart(Process::Conductor(server));
+        }
         _ => return false,
     }
     if world.servers[server].node.flags != old_flags {
         world.restart(Process::Node(server));
     }
     true
-}
-
-/// Repairs the programs, the flags and the network of a server. Unless a program must be restarted
-/// for that, pauses, overrides and the state of the sequencer remain.
-pub(super) fn repair_server(world: &mut World, server: usize) {
-    repair_node(world, server);
-    repair_conductor(world, server);
-}
-
-pub(super) fn repair_node(world: &mut World, server: usize) {
-    let Server {
-        node, conductor, ..
-    } = &mut world.servers[server];
-    let flags = NodeFlags {
-        has_conductor: conductor.cluster.is_some(),
-        ..NodeFlags::MEMBER
-    };
-    node.is_client_down = false;
-    node.is_l1_down = false;
-    node.partition = 0;
-    node.lag_ms = 0;
-    if node.liveness != Liveness::Running || node.flags != flags {
-        node.flags = flags;
-        world.restart(Process::Node(server));
-    }
-}
-
-pub(super) fn repair_conductor(world: &mut World, server: usize) {
-    let Some(member) = world.clusters[0].members.get_mut(server) else {
-        return;
-    };
-    member.address_of = server;
-    let conductor = &mut world.servers[server].conductor;
-    conductor.partition = 0;
-    conductor.has_proxy = true;
-    conductor.is_builder_down = false;
-    if conductor.liveness != Liveness::Running || conductor.cluster != Some(0) {
-        conductor.cluster = Some(0);
-        world.restart(Process::Conductor(server));
-    }
 }

@@ -1,6 +1,6 @@
 //! Judges a change by comparing its consequences with what would have happened without it.
 
-use super::faults::SETTLE_MS;
+use super::faults::settle_ms;
 use super::truth::produces_steadily;
 use crate::common::simulated_cluster::{Block, World};
 
@@ -21,8 +21,8 @@ pub(super) enum Harm {
 pub(super) fn find_harm(before: &World, after: &World, witnesses: &[usize]) -> Vec<Harm> {
     let mut control = before.clone();
     let mut result = after.clone();
-    control.advance(SETTLE_MS);
-    result.advance(SETTLE_MS);
+    control.advance(settle_ms(before));
+    result.advance(settle_ms(before));
 
     let mut harm = Vec::new();
     if result.max_producer_count > control.max_producer_count.max(1) {

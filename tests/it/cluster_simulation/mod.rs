@@ -5,19 +5,30 @@
 //! library.
 
 mod access;
+mod claims;
+mod defects;
 mod faults;
 mod handover;
 mod harm;
+mod history;
 mod operator;
+mod options;
+mod problems;
+mod repairs;
 mod run;
+mod runbooks;
+mod scenario;
 mod status;
+mod steps;
+mod tolerance;
 mod truth;
+mod visibility;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use run::{Run, Severity, Violation};
 
@@ -31,8 +42,8 @@ const ORDINARY_SEEDS: &[u64] = &[
     211, 280, 356, 372, 454, 468, 559, 637, 643, 789, 3144, 4634, 5274, 5328, 10333, 11874,
     1000593, 5001316, 6001597, 7000437, 8000404, 9000421,
 ];
-/// How often a seed is tried before a result counts that a timeout could explain.
-const MAX_ATTEMPTS: usize = 3;
+/// How often a seed is tried on a slow host, before its failure is discarded.
+const MAX_ATTEMPTS: usize = 2;
 /// The pause between the starts of two workers, which spreads the load of their first commands.
 const START_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -43,29 +54,32 @@ struct Summary {
     failed_seeds: Vec<u64>,
 }
 
-/// Runs one seed, and repeats it while its failure may be due to a busy host.
+/// Runs one seed. A failure that a slow host explains is repeated, and in the end discarded.
 fn run_seed(seed: u64) -> (Run, Result<(), Violation>) {
+    let simulate = if seed % 3 == 2 {
+        handover::simulate
+    } else {
+        status::simulate
+    };
     let mut attempt = 1;
     loop {
-        let mut run = Run::new(seed, attempt);
+        let mut run = Run::new(seed);
         if attempt > 1 {
-            run.count("seeds", "repeated");
+            run.count("slow host", "repeated");
         }
-        let simulate = if seed % 3 == 2 {
-            handover::simulate
-        } else {
-            status::simulate
-        };
         let result = catch_unwind(AssertUnwindSafe(|| simulate(&mut run)))
             .unwrap_or_else(|_| Err(Violation::safety("panic", "see the message above")));
-        match &result {
-            Err(violation)
-                if violation.severity == Severity::IfRepeated && attempt < MAX_ATTEMPTS =>
-            {
-                attempt += 1;
-            }
-            _ => return (run, result),
+        let is_excused = result.as_ref().is_err_and(|violation| {
+            violation.severity == Severity::UnlessSlow && run.was_host_slow()
+        });
+        if !is_excused {
+            return (run, result);
         }
+        if attempt == MAX_ATTEMPTS {
+            run.count("slow host", "discarded");
+            return (run, Ok(()));
+        }
+        attempt += 1;
     }
 }
 
@@ -97,7 +111,12 @@ fn assert_seeds_pass(seeds: &[u64]) {
                     let Some(seed) = queue.lock().unwrap().next() else {
                         break;
                     };
+                    let start = Instant::now();
                     let (run, result) = run_seed(seed);
+                    if result.is_ok() && env_number("CLUSTER_VERBOSE", 0) > 0 {
+                        let seconds = start.elapsed().as_secs();
+                        println!("seed {seed} passes in {seconds} s\n{}\n", run.history());
+                    }
                     summary.lock().unwrap().add(seed, run, result);
                 }
             });
@@ -110,6 +129,7 @@ fn assert_seeds_pass(seeds: &[u64]) {
     for label in [
         faults::labels(),
         access::labels(),
+        scenario::labels(),
         status::labels(),
         handover::labels(),
     ]

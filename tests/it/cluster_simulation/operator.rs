@@ -1,33 +1,38 @@
 //! An operator who does what a step of `status` says, and nothing else.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::faults::{SETTLE_MS, repair_server};
+use super::access::Access;
+use super::faults::settle_ms;
+use super::repairs::{repair_conductor, repair_host, repair_node, repair_raft_address};
 use super::run::{Violation, elements};
-use super::truth::{is_forked, names_server};
+use super::runbooks::{replay_blocks, resolve_fork, return_to_raft, start_manually};
 use crate::common::program::launcher;
 use crate::common::simulated_cluster::{Call, Process, SimulatedCluster, World};
 
-/// A stand-in for curl that prints its arguments and a form feed to stderr, and reports success.
-const FAKE_CURL: &str =
-    r#"curl() { printf '%s\t' "$@" >&2; printf '\f' >&2; echo '{"result":null}'; }"#;
+/// Stand-ins for curl and sleep, which print their arguments and a form feed to stderr, and succeed.
+const FAKE_PROGRAMS: &str = r#"
+curl() { printf '%s\t' "$@" >&2; printf '\f' >&2; echo '{"result":null}'; }
+sleep() { printf 'sleep %s\f' "$1" >&2; }"#;
 
 /// One part of a step that changes the cluster.
 #[derive(Debug, Clone)]
 pub(super) enum Change {
     Call(Call),
+    Sleep {
+        duration_ms: u64,
+    },
     RestartNode(usize),
     /// The procedure "Return to Raft after an override".
     ReturnToRaft,
 }
 
 /// Returns the changes that `step` asks for. A conditional command is included if its condition is
-/// true in `world`. `is_seen_in_full` says whether `status` could query every process.
+/// true in `world`.
 pub(super) fn read_changes(
     step: &Value,
     world: &World,
     cluster: &SimulatedCluster,
-    is_seen_in_full: bool,
 ) -> Result<Vec<Change>, Violation> {
     let text = step["text"].as_str().unwrap_or_default().to_lowercase();
     let is_return_to_raft = text.contains("halt to return to raft");
@@ -47,8 +52,11 @@ pub(super) fn read_changes(
             let is_true = match condition {
                 "no_other_sequencer" => !has_other_sequencer,
                 "branch_chosen" | "op_node_restarted" => true,
-                // The schema says to treat an unknown condition as false.
-                _ => false,
+                "address_changed" => {
+                    let mut members = world.clusters[0].members.iter();
+                    members.any(|member| !member.has_right_address())
+                }
+                _ => return Err(Violation::safety("unknown condition", condition)),
             };
             if !is_true {
                 return Ok(Vec::new());
@@ -56,28 +64,25 @@ pub(super) fn read_changes(
         }
         command = &only_if["command"];
     }
-    // The procedure compares all heads, and finds a fork that `status` could not see. It then leads
-    // to the runbook that resolves the fork, which is not simulated.
-    if is_return_to_raft && is_forked(world) && !is_seen_in_full {
-        return Ok(Vec::new());
-    }
     if is_return_to_raft {
         return Ok(vec![Change::ReturnToRaft]);
     }
 
     let mut changes = Vec::new();
     let mut later_restarts = Vec::new();
-    for call in read_calls(command.as_str().unwrap_or_default(), cluster)? {
-        match call.process {
-            Process::Conductor(server) if conditions(step).contains(&"op_node_restarted") => {
-                changes.insert(0, Change::RestartNode(server));
+    for change in read_command(command.as_str().unwrap_or_default(), cluster)? {
+        if let Change::Call(call) = &change {
+            match call.process {
+                Process::Conductor(server) if conditions(step).contains(&"op_node_restarted") => {
+                    changes.insert(0, Change::RestartNode(server));
+                }
+                Process::Node(server) if text.contains("afterwards, restart") => {
+                    later_restarts.push(Change::RestartNode(server));
+                }
+                _ => {}
             }
-            Process::Node(server) if text.contains("afterwards, restart") => {
-                later_restarts.push(Change::RestartNode(server));
-            }
-            _ => {}
         }
-        changes.push(Change::Call(call));
+        changes.push(change);
     }
     changes.extend(later_restarts);
     Ok(changes)
@@ -94,20 +99,25 @@ pub(super) fn conditions(step: &Value) -> Vec<&str> {
     }
 }
 
-/// Runs a printed command in a shell, and returns the calls that it would send.
-fn read_calls(command: &str, cluster: &SimulatedCluster) -> Result<Vec<Call>, Violation> {
+/// Runs a printed command in a shell, and returns its calls and its pauses.
+fn read_command(command: &str, cluster: &SimulatedCluster) -> Result<Vec<Change>, Violation> {
     if !command.contains("curl ") {
         return Ok(Vec::new());
     }
     let output = launcher("/bin/sh")
-        .args(["-c", &format!("{FAKE_CURL}\n{command}")])
+        .args(["-c", &format!("{FAKE_PROGRAMS}\n{command}")])
         .output()
         .unwrap();
     if !output.status.success() {
         return Err(Violation::safety("command does not run", command));
     }
-    let mut calls = Vec::new();
+    let mut changes = Vec::new();
     for line in String::from_utf8_lossy(&output.stderr).split_terminator('\x0c') {
+        if let Some(seconds) = line.strip_prefix("sleep ") {
+            let duration_ms = seconds.parse::<u64>().unwrap() * 1_000;
+            changes.push(Change::Sleep { duration_ms });
+            continue;
+        }
         let processes: Vec<Process> = line
             .split('\t')
             .flat_map(|argument| cluster.processes_at(argument))
@@ -120,13 +130,13 @@ fn read_calls(command: &str, cluster: &SimulatedCluster) -> Result<Vec<Call>, Vi
         };
         let body = line.split('\t').find(|argument| argument.starts_with('{'));
         let request: Value = serde_json::from_str(body.unwrap()).unwrap();
-        calls.push(Call {
+        changes.push(Change::Call(Call {
             process,
             method: request["method"].as_str().unwrap().to_owned(),
             params: request["params"].clone(),
-        });
+        }));
     }
-    Ok(calls)
+    Ok(changes)
 }
 
 /// Returns the world after `changes`. As in the printed commands, the first failure ends the calls.
@@ -140,6 +150,7 @@ pub(super) fn apply(world: &World, changes: &[Change]) -> World {
                 let result = world.call(call.process, &call.method, &call.params);
                 has_failed = result.is_err();
             }
+            Change::Sleep { duration_ms } => world.advance(*duration_ms),
             Change::RestartNode(server) => world.restart(Process::Node(*server)),
             Change::ReturnToRaft => return_to_raft(&mut world),
         }
@@ -149,84 +160,86 @@ pub(super) fn apply(world: &World, changes: &[Change]) -> World {
     world
 }
 
-fn return_to_raft(world: &mut World) {
-    call_all(world, "conductor_pause", &Value::Null);
-    for server in world.clusters[0].servers() {
-        if world.servers[server].node.is_active || world.servers[server].node.has_override {
-            world.servers[server].node.flags.has_conductor = true;
-            world.restart(Process::Node(server));
-        }
-    }
-    call_all(world, "conductor_overrideLeader", &json!([false]));
-    start_manually(world);
-}
-
-/// Follows "Start the sequencer manually" in docs/runbooks/chain-halted.md.
-fn start_manually(world: &mut World) {
-    call_all(world, "conductor_pause", &Value::Null);
-    world.advance(2_000);
-    let voters = world.clusters[0].voters();
-    let highest = voters
-        .iter()
-        .map(|&server| world.servers[server].node.head.number)
-        .max();
-    for &server in &voters {
-        let head = world.servers[server].node.head;
-        if Some(head.number) != highest || voters.iter().any(|&voter| world.is_producing(voter)) {
-            continue;
-        }
-        if let Some(leader) = world.clusters[0].leader {
-            _ = world.transfer_leadership(leader, Some(server));
-        }
-        if world.is_raft_leader(server) {
-            _ = world.call(
-                Process::Node(server),
-                "admin_startSequencer",
-                &json!([head.hash()]),
-            );
-        }
-    }
-    world.advance(SETTLE_MS);
-    call_all(world, "conductor_resume", &Value::Null);
-}
-
-fn call_all(world: &mut World, method: &str, params: &Value) {
-    for server in world.clusters[0].servers() {
-        _ = world.call(Process::Conductor(server), method, params);
-    }
-}
-
-/// Follows a step without a command on a halted chain.
-///
-/// The operator finds and repairs what is broken on the servers that the report names. A step that
-/// leads to a runbook or to the Raft log on a host, which is not simulated, ends in a manual start.
-pub(super) fn investigate(world: &mut World, report: &Value) {
-    let step = &report["step"];
+/// Follows a step without a command. The operator looks only at the servers and the programs that
+/// the step names, and repairs what is broken there.
+pub(super) fn follow_instructions(world: &mut World, step: &Value, access: &Access) {
     let text = step["text"].as_str().unwrap_or_default();
-    for index in world.clusters[0].servers() {
-        let server = &world.servers[index];
-        let has_problem = elements(&report["problems"])
-            .iter()
-            .any(|problem| names_server(problem, server));
-        if has_problem
-            || text.contains(&server.id)
-            || text.contains(&server.raft_address)
-            || text.contains("L1") && server.node.is_l1_down
-        {
-            repair_server(world, index);
+    let servers = access.servers_named_in(world, text);
+    let text = text.to_lowercase();
+    match step["action"].as_str().unwrap_or_default() {
+        "check_dependency" => check_dependency(world, &text, &servers),
+        // The log of op-conductor names the program that fails its health check or its calls.
+        "check_logs" | "check_unhealthy_server" => {
+            for server in servers {
+                repair_host(world, server);
+            }
+        }
+        "check_raft_connectivity" => {
+            for server in servers {
+                world.servers[server].conductor.partition = 0;
+            }
+        }
+        "verify_other_servers" | "start_servers" | "transfer_leadership" => {
+            if text.contains("leader's host") {
+                run_status_on_hosts(world, &Vec::from_iter(world.clusters[0].leader));
+            } else {
+                run_status_on_hosts(world, &servers);
+            }
+        }
+        "choose_branch" => resolve_fork(world),
+        "compare_unsafe_heads" => start_manually(world),
+        "follow_runbook" => follow_runbook(world, &text),
+        _ => {}
+    }
+}
+
+fn check_dependency(world: &mut World, text: &str, servers: &[usize]) {
+    if text.contains("l1 ") {
+        for server in &mut world.servers {
+            server.node.is_l1_down = false;
         }
     }
-    world.advance(SETTLE_MS);
+    for &server in servers {
+        if text.contains("op-node") || text.contains("execution client") {
+            repair_node(world, server);
+        }
+        if text.contains("restart op-conductor") || text.contains("restart its op-conductor") {
+            world.restart(Process::Conductor(server));
+        }
+    }
+}
 
-    let leads_to_runbook = [
-        "transfer_leadership",
-        "follow_runbook",
-        "compare_unsafe_heads",
-        "verify_other_servers",
-    ]
-    .iter()
-    .any(|action| step["action"] == *action);
-    if leads_to_runbook && world.producers().is_empty() {
+/// Stands in for `status` on the hosts of `servers`. There it finds the faults of the local
+/// programs, and compares the Raft log with the chain.
+fn run_status_on_hosts(world: &mut World, servers: &[usize]) {
+    for &server in servers {
+        repair_host(world, server);
+        repair_raft_address(world, server);
+    }
+    world.advance(settle_ms(world));
+    let raft_head = world.clusters[0].unsafe_head;
+    let differs_from_log = servers
+        .iter()
+        .any(|&server| Some(world.servers[server].node.head) != raft_head);
+    if world.producers().is_empty() && differs_from_log && !replay_blocks(world) {
         start_manually(world);
+    }
+}
+
+fn follow_runbook(world: &mut World, text: &str) {
+    if text.contains("start the sequencer manually") {
+        start_manually(world);
+    } else if text.contains("replay blocks") {
+        replay_blocks(world);
+    }
+    // These procedures begin by finding the server, in the membership or by its own cluster.
+    for server in world.clusters[0].servers() {
+        if text.contains("address") && world.clusters[0].leader.is_some() {
+            repair_raft_address(world, server);
+        }
+        if text.contains("replace-server.md") && world.servers[server].conductor.cluster != Some(0)
+        {
+            repair_conductor(world, server);
+        }
     }
 }

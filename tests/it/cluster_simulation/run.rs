@@ -1,20 +1,30 @@
 //! The random numbers, the history and the statistics of one seed.
 
+use std::cell::Cell;
 use std::fmt::{Debug, Display};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use crate::common::SplitMix;
 use crate::common::program::program;
-use crate::common::simulated_cluster::{Liveness, SimulatedCluster, World};
+use crate::common::simulated_cluster::{Health, Liveness, SimulatedCluster, World};
+
+/// How often the world catches up with the clock while the program runs.
+const DRIVE_INTERVAL: Duration = Duration::from_millis(50);
+/// The delay of a thread or a request beyond which the host counts as slow. Several such delays in
+/// one request would exhaust the shortest timeout of the program, which is one second.
+const MAX_HOST_DELAY: Duration = Duration::from_millis(300);
 
 /// When a failed check fails the test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Severity {
     /// The result is wrong however slow the host is.
     Always,
-    /// The result would be right after a timeout, so it counts only if the seed keeps failing.
-    IfRepeated,
+    /// A slow host could explain the result, so it counts only if the host was not slow.
+    UnlessSlow,
 }
 
 /// A failed check.
@@ -36,7 +46,7 @@ impl Violation {
 
     pub(super) fn usefulness(check: &'static str, detail: impl Display) -> Violation {
         Violation {
-            severity: Severity::IfRepeated,
+            severity: Severity::UnlessSlow,
             ..Violation::safety(check, detail)
         }
     }
@@ -48,8 +58,8 @@ pub(super) struct Run {
     /// The faults and verdicts that have occurred.
     pub(super) labels: Vec<String>,
     history: Vec<String>,
-    /// The number of this attempt at the seed, from 1.
-    attempt: usize,
+    /// The longest time for which the host has delayed a thread or a request.
+    host_delay: Cell<Duration>,
 }
 
 /// Returns the name under which a fault or a verdict is counted.
@@ -58,13 +68,18 @@ pub(super) fn label(group: &str, value: impl Debug) -> String {
 }
 
 impl Run {
-    pub(super) fn new(seed: u64, attempt: usize) -> Run {
+    pub(super) fn new(seed: u64) -> Run {
         Run {
             random: SplitMix(seed),
             labels: Vec::new(),
             history: Vec::new(),
-            attempt,
+            host_delay: Cell::default(),
         }
+    }
+
+    /// Returns whether the host was slow at any time while the program ran.
+    pub(super) fn was_host_slow(&self) -> bool {
+        self.host_delay.get() > MAX_HOST_DELAY
     }
 
     pub(super) fn choose<T: Copy>(&mut self, choices: &[T]) -> T {
@@ -91,7 +106,13 @@ impl Run {
             for (word, applies) in [
                 (" leader", world.is_raft_leader(index)),
                 (" paused", server.conductor.is_paused),
-                (" down", server.node.liveness != Liveness::Running),
+                (" unhealthy", server.conductor.health != Health::Healthy),
+                (
+                    " no-conductor",
+                    server.conductor.liveness != Liveness::Running,
+                ),
+                (" no-node", server.node.liveness != Liveness::Running),
+                (" starting", world.is_starting(index)),
                 (" active", server.node.is_active),
                 (" producing", world.is_producing(index)),
             ] {
@@ -108,14 +129,8 @@ impl Run {
     }
 }
 
-/// Returns whether a subcommand has `--timeout`, which `status` lacks in older releases.
-fn has_timeout_flag(subcommand: &str) -> bool {
-    let help = program().args([subcommand, "--help"]).output().unwrap();
-    String::from_utf8_lossy(&help.stdout).contains("--timeout")
-}
-
 /// Runs the program, and returns its exit status and its JSON output. The time of the world passes
-/// only meanwhile. Each repetition of a seed has longer timeouts.
+/// only meanwhile.
 pub(super) fn run_program(
     run: &Run,
     cluster: &SimulatedCluster,
@@ -124,16 +139,34 @@ pub(super) fn run_program(
     cluster.state().calls.clear();
     let mut command = program();
     command.args(args).arg("--format=json");
-    if run.attempt > 1 && has_timeout_flag(&args[0]) {
-        let seconds = if args[0] == "status" { 3 } else { 10 };
-        command.arg(format!("--timeout={}s", seconds * run.attempt));
-    }
-    let output = command.output().unwrap();
-    cluster.state().stop_clock();
+    let has_exited = AtomicBool::new(false);
+    let (output, thread_delay) = thread::scope(|scope| {
+        let driver = scope.spawn(|| drive_world(cluster, &has_exited));
+        let output = command.output();
+        cluster.state().stop_clock();
+        has_exited.store(true, Ordering::Relaxed);
+        (output.unwrap(), driver.join().unwrap())
+    });
+    let request_delay = cluster.state().max_host_delay;
+    run.host_delay
+        .set(run.host_delay.get().max(thread_delay).max(request_delay));
     match (output.status.code(), serde_json::from_slice(&output.stdout)) {
         (Some(exit_status @ 0..=2), Ok(json)) => Ok((exit_status, json)),
         _ => Err(Violation::safety("no JSON result", format!("{output:?}"))),
     }
+}
+
+/// Advances the world until the program exits, so that ports open and close on time also without a
+/// request. Returns the longest time by which this thread woke up late.
+fn drive_world(cluster: &SimulatedCluster, has_exited: &AtomicBool) -> Duration {
+    let mut max_delay = Duration::ZERO;
+    while !has_exited.load(Ordering::Relaxed) {
+        let start = Instant::now();
+        thread::sleep(DRIVE_INTERVAL);
+        drop(cluster.state());
+        max_delay = max_delay.max(start.elapsed().saturating_sub(DRIVE_INTERVAL));
+    }
+    max_delay
 }
 
 /// Returns the elements of a JSON array, or none for any other value.

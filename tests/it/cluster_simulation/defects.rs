@@ -1,0 +1,252 @@
+//! What is wrong with the members of the first cluster at one moment, and whether that is visible.
+
+use super::access::Access;
+use super::truth::{best_server, lag_ms};
+use crate::common::simulated_cluster::{Health, Liveness, NodeFlags, Process, Server, World};
+
+/// The age or lag beyond which a head is late. It covers two of the longest blocks, slow gossip, and
+/// the rounding of timestamps to seconds.
+pub(super) const LATE_MS: u64 = 8_000;
+
+/// What a report must make of a defect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Evidence {
+    /// No response that the program can expect shows the defect.
+    Hidden,
+    /// The defect contradicts `HEALTHY`, but may follow from a defect of another server.
+    Symptom,
+    /// The defect contradicts `HEALTHY`, and a problem must name its server.
+    Cause,
+}
+
+/// A fact about a process that does not hold in a faultless cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Defect {
+    pub(super) process: Process,
+    pub(super) description: &'static str,
+    pub(super) evidence: Evidence,
+}
+
+impl Defect {
+    pub(super) fn is_visible(&self) -> bool {
+        self.evidence != Evidence::Hidden
+    }
+}
+
+/// The description of a possible defect, whether it is present, and its evidence if it is.
+type Fact = (&'static str, bool, Evidence);
+
+/// Returns the defects of all members.
+pub(super) fn find_defects(world: &World, access: &Access) -> Vec<Defect> {
+    let mut defects = Vec::new();
+    for member in &world.clusters[0].members {
+        let server = member.server;
+        for (process, facts) in [
+            (
+                Process::Conductor(server),
+                conductor_facts(world, access, server),
+            ),
+            (Process::Node(server), node_facts(world, access, server)),
+        ] {
+            for (description, is_present, mut evidence) in facts {
+                // A nonvoter takes no part in a failover, so it matters only if it produces blocks.
+                if !member.is_voter && description != "produces blocks as a follower" {
+                    evidence = Evidence::Hidden;
+                }
+                if is_present {
+                    defects.push(Defect {
+                        process,
+                        description,
+                        evidence,
+                    });
+                }
+            }
+        }
+    }
+    defects
+}
+
+fn cause_if(is_visible: bool) -> Evidence {
+    if is_visible {
+        Evidence::Cause
+    } else {
+        Evidence::Hidden
+    }
+}
+
+fn symptom_if(is_visible: bool) -> Evidence {
+    cause_if(is_visible).min(Evidence::Symptom)
+}
+
+fn conductor_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
+    let process = Process::Conductor(server);
+    let conductor = &world.servers[server].conductor;
+    let responds = access.conductor_responds(world, server);
+    let answers =
+        |method| responds && conductor.cluster == Some(0) && !access.blocks(process, method);
+    let is_membership_visible = !access.responding_voters(world).is_empty();
+    // A pause is right while another sequencer produces the blocks.
+    let has_other_producer = world
+        .producers()
+        .iter()
+        .any(|&other| !world.is_raft_leader(other));
+    let pause_evidence = if has_other_producer {
+        symptom_if(answers("conductor_paused"))
+    } else {
+        cause_if(answers("conductor_paused"))
+    };
+    vec![
+        (
+            "is down",
+            conductor.liveness != Liveness::Running,
+            cause_if(is_membership_visible && access.leads_to(world, process)),
+        ),
+        ("is paused", conductor.is_paused, pause_evidence),
+        (
+            "has an override",
+            conductor.has_override,
+            cause_if(answers("conductor_leaderOverridden")),
+        ),
+        (
+            "is unhealthy",
+            conductor.health != Health::Healthy,
+            cause_if(answers("conductor_sequencerHealthy")),
+        ),
+        (
+            "is in another cluster",
+            conductor.cluster != Some(0),
+            cause_if(responds && is_membership_visible),
+        ),
+        (
+            "has no leader",
+            world.known_leader(server).is_none(),
+            symptom_if(responds),
+        ),
+        (
+            "has a wrong Raft address",
+            !world.clusters[0].members[server].has_right_address(),
+            symptom_if(responds),
+        ),
+        ("has no proxy", !conductor.has_proxy, Evidence::Hidden),
+        (
+            "has no builder",
+            conductor.is_builder_down,
+            Evidence::Hidden,
+        ),
+    ]
+}
+
+fn node_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
+    let process = Process::Node(server);
+    let Server {
+        node, conductor, ..
+    } = &world.servers[server];
+    let is_leader = world.is_raft_leader(server);
+    let is_member = access.conductor_responds(world, server) && conductor.cluster == Some(0);
+    let answers = |method| is_member && access.can_query_node(world, server, method);
+    let shows_head = is_member && access.sees_head(world, server);
+    let shows_sequencer =
+        shows_head && answers("admin_sequencerActive") && node.flags.has_admin_api;
+    // A node may listen on loopback, so only its op-conductor can confirm that it is down.
+    let shows_failure = is_member
+        && (is_leader || access.leads_to(world, process))
+        && access.forwards(world, server, "optimism_syncStatus");
+    let shows_client =
+        is_leader && shows_head && access.forwards(world, server, "eth_getBlockByNumber");
+
+    let best = best_server(world);
+    let is_comparable = shows_head && access.sees_head(world, best);
+    let shows_branch = is_comparable
+        && [server, best].iter().all(|&other| {
+            world.can_import(other) && access.can_query_node(world, other, "optimism_outputAtBlock")
+        });
+    let is_on_other_branch = !world
+        .blocks
+        .are_on_one_branch(node.head, world.servers[best].node.head);
+    let age_ms = world.head_age_ms(server);
+    let is_late = age_ms > LATE_MS + access.clock_error_ms();
+    vec![
+        (
+            "is down",
+            node.liveness != Liveness::Running,
+            cause_if(shows_failure),
+        ),
+        (
+            "has no head",
+            world.is_starting(server),
+            cause_if(answers("optimism_syncStatus")),
+        ),
+        (
+            "produces blocks as a follower",
+            !is_leader && world.is_producing(server),
+            symptom_if(shows_sequencer),
+        ),
+        (
+            "is stopped as the leader",
+            is_leader && !node.is_active,
+            symptom_if(shows_sequencer),
+        ),
+        (
+            "produces no blocks as the leader",
+            is_leader && !world.is_producing(server),
+            symptom_if(shows_head && is_late),
+        ),
+        (
+            "is behind",
+            lag_ms(world, server, best) > LATE_MS,
+            symptom_if(is_comparable),
+        ),
+        (
+            "is on another branch",
+            is_on_other_branch,
+            symptom_if(shows_branch),
+        ),
+        ("has no L1", node.is_l1_down, cause_if(shows_head)),
+        (
+            "has no admin API",
+            !node.flags.has_admin_api,
+            cause_if(shows_head && answers("admin_sequencerActive") && answers("rpc_modules")),
+        ),
+        (
+            "does not use op-conductor",
+            !node.flags.has_conductor,
+            cause_if(shows_sequencer && answers("admin_conductorEnabled")),
+        ),
+        (
+            "has no execution client",
+            node.is_client_down,
+            cause_if(shows_client),
+        ),
+        (
+            "is ahead of its execution client",
+            node.client_head.is_some(),
+            cause_if(shows_client),
+        ),
+        (
+            "has an old head",
+            age_ms > world.block_time_ms + 1_000,
+            Evidence::Hidden,
+        ),
+        (
+            "has a wrong flag",
+            node.flags != NodeFlags::MEMBER,
+            Evidence::Hidden,
+        ),
+        ("has an override", node.has_override, Evidence::Hidden),
+        (
+            "sequences as a follower",
+            node.is_active && !is_leader,
+            Evidence::Hidden,
+        ),
+        (
+            "has a bad connection",
+            node.partition != 0 || node.lag_ms > 1_000,
+            Evidence::Hidden,
+        ),
+        (
+            "builds invalid blocks",
+            node.builds_invalid_blocks,
+            Evidence::Hidden,
+        ),
+    ]
+}
