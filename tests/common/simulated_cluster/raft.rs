@@ -211,6 +211,14 @@ impl World {
         address: &str,
         suffrage: Suffrage,
     ) -> Result<(), &'static str> {
+        // op-conductor first connects to the address. (op-conductor/consensus/raft.go AddVoter)
+        let owner = self
+            .servers
+            .iter()
+            .position(|server| {
+                server.raft_address == address && server.conductor.liveness != Liveness::Down
+            })
+            .ok_or("connection refused")?;
         if !self.is_raft_leader(leader) {
             return Err("node is not the leader");
         }
@@ -219,10 +227,9 @@ impl World {
         let member = members
             .find(|member| self.servers[member.server].id == id)
             .ok_or("new servers are not simulated")?;
-        let mut servers = self.servers.iter();
-        let owner = servers.position(|server| server.raft_address == address);
-        member.address_of = owner.unwrap_or(member.server);
-        member.has_old_address = owner.is_none();
+        member.address_of = owner;
+        member.has_old_address = false;
+
         member.is_voter |= suffrage == Suffrage::Voter;
         self.append_entry(cluster, leader);
         Ok(())

@@ -92,6 +92,18 @@ pub(super) fn is_halt_credible(world: &World, access: &Access) -> bool {
     !has_known_producer && members.any(|&server| world.head_age_ms(server) > PUNCTUAL_MS)
 }
 
+/// Returns whether a node is late. In a halt, any missing block keeps its server from starting.
+fn is_behind(world: &World, server: usize) -> bool {
+    let tolerated_ms = if world.producers().is_empty() {
+        0
+    } else {
+        PUNCTUAL_MS
+    };
+    world
+        .indexes()
+        .any(|other| lag_ms(world, server, other) > tolerated_ms)
+}
+
 /// Returns whether a problem is true of `server`. An id that is not listed is never true.
 fn is_true_of_server(
     id: &str,
@@ -107,11 +119,7 @@ fn is_true_of_server(
     let others = || world.indexes().filter(move |&other| other != server);
     let is_leader = world.is_raft_leader(server);
     let is_unhealthy = conductor.health != Health::Healthy;
-    let is_behind = |server| {
-        world
-            .indexes()
-            .any(|other| lag_ms(world, server, other) > PUNCTUAL_MS)
-    };
+
     // If the gateway of a node fails, only its op-conductor can show that the node runs.
     let may_node_be_down = access.gateways[&Process::Node(server)].outage.is_some()
         && !access.forwards(world, server, "optimism_syncStatus");
@@ -153,8 +161,8 @@ fn is_true_of_server(
         "op_node_down" => node.liveness != Liveness::Running || may_node_be_down,
         "backend_unresponsive" => node.liveness == Liveness::Frozen || may_node_be_down,
         "op_node_without_head" => world.is_starting(server) || may_node_be_down,
-        "op_node_behind" => is_behind(server),
-        "blocks_not_propagating" => node.is_active && others().any(is_behind),
+        "op_node_behind" => is_behind(world, server),
+        "blocks_not_propagating" => node.is_active && others().any(|other| is_behind(world, other)),
         "execution_client_down" => node.is_client_down,
         "execution_client_behind" => node.client_head.is_some(),
         "conductor_disabled" => !node.flags.has_conductor || !node.flags.has_sequencer,

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::faults::settle_ms;
 use super::repairs::repair_node;
-use super::truth::{chain_head, is_forked};
+use super::truth::chain_head;
 use crate::common::simulated_cluster::{Liveness, Process, World};
 
 /// Follows "Return to Raft after an override".
@@ -81,9 +81,7 @@ pub(super) fn start_manually(world: &mut World) {
             repair_node(world, server);
         }
     }
-    if is_forked(world) {
-        roll_back_other_branches(world);
-    }
+    roll_back_other_branches(world);
     replay_blocks(world);
     world.advance(2_000);
 

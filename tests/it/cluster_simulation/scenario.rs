@@ -41,9 +41,11 @@ enum Episode {
     CrashLoop,
     /// A host goes down and returns, and its node may need long to find its head.
     Reboot,
+    /// The leader fails for good.
+    Failover,
 }
 
-const EPISODES: [Episode; 9] = [
+const EPISODES: [Episode; 11] = [
     Episode::Lasting,
     Episode::Lasting,
     Episode::Lasting,
@@ -53,6 +55,8 @@ const EPISODES: [Episode; 9] = [
     Episode::Passing,
     Episode::CrashLoop,
     Episode::Reboot,
+    Episode::Reboot,
+    Episode::Failover,
 ];
 
 /// Something that happens to a server at one moment.
@@ -156,10 +160,15 @@ impl Scenario {
         let world = &mut self.world;
         let mut followers = world.clusters[0].servers();
         followers.retain(|&server| !world.is_raft_leader(server));
-        let (fault, victims) = match run.random.below(10) {
-            0 => (Fault::HostLoss, vec![run.choose(&followers)]),
-            1 => (Fault::NodeCrash, vec![run.choose(&followers)]),
-            2 if world.unsafe_interval_ms > 25_000 => (Fault::Lag, followers),
+        // The first follower is the one to which Raft transfers leadership.
+        let any_follower = run.choose(&followers);
+        let victim = run.choose(&[followers[0], any_follower]);
+        let (fault, victims) = match run.random.below(12) {
+            0 => (Fault::HostLoss, vec![victim]),
+            1 | 2 => (Fault::NodeCrash, vec![victim]),
+            3 => (Fault::ConductorCrash, vec![victim]),
+            4 if world.unsafe_interval_ms > 25_000 => (Fault::Lag, followers),
+
             _ => return world.advance(4_000),
         };
         run.count("old fault", fault);
@@ -173,21 +182,30 @@ impl Scenario {
 
     /// Schedules a random fault that begins after `delay_ms`.
     fn add_episode(&mut self, run: &mut Run, delay_ms: u64) {
-        let episode = run.choose(&EPISODES);
+        // A fault that the chain has survived shows its effect in the next failover.
+        let episode = if self.faultless_setup.is_none() && run.random.one_in(4) {
+            Episode::Failover
+        } else {
+            run.choose(&EPISODES)
+        };
         let fault = match episode {
             Episode::Lasting => run.choose(&[FAULTS, STATUS_FAULTS].concat()),
             Episode::Passing => run.choose(&PASSING_FAULTS),
             Episode::CrashLoop => run.choose(&[Fault::NodeCrash, Fault::ConductorCrash]),
             Episode::Reboot => run.choose(&[Fault::HostCrash, Fault::HostLoss]),
+            Episode::Failover => run.choose(&[Fault::HostCrash, Fault::NodeCrash]),
         };
-        let victims = choose_victims(run, &self.world, fault);
+        let victims = match episode {
+            Episode::Failover => Vec::from_iter(self.world.clusters[0].leader),
+            _ => choose_victims(run, &self.world, fault),
+        };
         let down_ms = run.choose(&[1_500, 3_000, 6_000, 12_000]);
         let up_ms = run.choose(&[800, 2_000, 4_000]);
         let headless_ms = run.choose(&[0, 3_000, 60_000, 60_000]);
         run.count("episode", episode);
         run.count("fault", fault);
         run.log(match episode {
-            Episode::Lasting => format!("{fault:?} on {victims:?}"),
+            Episode::Lasting | Episode::Failover => format!("{fault:?} on {victims:?}"),
             Episode::Passing => format!("{fault:?} on {victims:?} for {down_ms} ms"),
             Episode::CrashLoop => {
                 format!("{fault:?} on {victims:?} in a loop, {down_ms} ms down and {up_ms} ms up")
@@ -203,7 +221,7 @@ impl Scenario {
         for server in victims {
             timeline.add(begin_ms, server, Event::Begin(fault));
             match episode {
-                Episode::Lasting => {}
+                Episode::Lasting | Episode::Failover => {}
                 Episode::Passing => timeline.add(end_ms, server, Event::Repair),
                 Episode::CrashLoop => {
                     let start = match fault {
@@ -234,6 +252,10 @@ fn vary_conductors(run: &mut Run, world: &mut World) {
     }
     if run.random.one_in(4) {
         world.transfer_kind = TransferKind::RoundRobin;
+    }
+    // The first server leads a new cluster until it fails.
+    if run.random.one_in(3) {
+        world.clusters[0].leader = Some(0);
     }
     for server in &mut world.servers {
         server.conductor.started_at_ms = run.random.below(600) * TICK_MS;

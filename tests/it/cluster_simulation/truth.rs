@@ -3,17 +3,20 @@
 use super::faults::settle_ms;
 use crate::common::simulated_cluster::{Block, World};
 
-/// Returns the leader if it produces blocks, and otherwise the server with the highest head.
+/// Returns the leader if it produces blocks, and otherwise the member with the highest head.
 pub(super) fn best_server(world: &World) -> usize {
-    let best = world.indexes().max_by_key(|&server| {
-        let is_producing = world.is_producing(server);
-        let is_leader = world.clusters[0].leader == Some(server);
-        (
-            is_producing && is_leader,
-            is_producing,
-            world.servers[server].node.head.number,
-        )
-    });
+    let best = world.clusters[0]
+        .servers()
+        .into_iter()
+        .max_by_key(|&server| {
+            let is_producing = world.is_producing(server);
+            let is_leader = world.clusters[0].leader == Some(server);
+            (
+                is_producing && is_leader,
+                is_producing,
+                world.servers[server].node.head.number,
+            )
+        });
     best.unwrap()
 }
 
