@@ -64,6 +64,12 @@ enum Event {
         from: usize,
         to: usize,
     },
+    /// A call on the op-conductor of `on` that adds `member` again, with the address that it has.
+    AddAgain {
+        on: usize,
+        member: usize,
+        method: &'static str,
+    },
     Override(usize, bool),
     Crash(Process),
     RestartNode(usize, NodeFlags),
@@ -91,6 +97,27 @@ const EVENTS: &[Event] = &[
     Event::Call(Conductor(1), "conductor_resume"),
     Event::Call(Conductor(2), "conductor_resume"),
     Event::Transfer { from: 1, to: 2 },
+    // Raft picks the first of the other voters, so two servers pick each other.
+    Event::Call(Conductor(2), "conductor_transferLeader"),
+    Event::Call(Conductor(0), "conductor_transferLeader"),
+    Event::Call(Conductor(1), "conductor_transferLeader"),
+    Event::Transfer { from: 0, to: 2 },
+    // Only the leader changes a member, and a voter that is added as a nonvoter stays a voter.
+    Event::AddAgain {
+        on: 0,
+        member: 1,
+        method: "conductor_addServerAsVoter",
+    },
+    Event::AddAgain {
+        on: 2,
+        member: 1,
+        method: "conductor_addServerAsVoter",
+    },
+    Event::AddAgain {
+        on: 2,
+        member: 1,
+        method: "conductor_addServerAsNonvoter",
+    },
     // op-conductor does not notice a stop until it is resumed.
     Event::Call(Node(2), "admin_stopSequencer"),
     Event::Call(Conductor(2), "conductor_resume"),
@@ -193,6 +220,12 @@ impl Pair {
                     "conductor_transferLeaderToServer",
                     [&real, &simulated],
                 );
+            }
+            Event::AddAgain { on, member, method } => {
+                let server = &world.servers[member];
+                let real = json!([server.id, devnet.raft_address(member), 0]);
+                let simulated = json!([server.id, server.raft_address, 0]);
+                return self.change(Conductor(on), method, [&real, &simulated]);
             }
             Event::Override(server, value) => {
                 return self.change(
