@@ -6,7 +6,10 @@ use super::access::Access;
 use super::faults::settle_ms;
 use super::repairs::{repair_conductor, repair_host, repair_node, repair_raft_address};
 use super::run::{Violation, elements};
-use super::runbooks::{replay_blocks, resolve_fork, return_to_raft, start_manually};
+use super::runbooks::{
+    discard_invalid_blocks, replay_blocks, resolve_fork, return_to_raft, start_manually,
+};
+use super::truth::produces_steadily;
 use crate::common::program::launcher;
 use crate::common::simulated_cluster::{Call, Process, SimulatedCluster, World};
 
@@ -186,6 +189,11 @@ pub(super) fn follow_instructions(world: &mut World, step: &Value, access: &Acce
                 run_status_on_hosts(world, &servers);
             }
         }
+        "restart_conductor" => {
+            for server in servers {
+                world.restart(Process::Conductor(server));
+            }
+        }
         "choose_branch" => resolve_fork(world),
         "compare_unsafe_heads" => start_manually(world),
         "follow_runbook" => follow_runbook(world, &text),
@@ -194,6 +202,9 @@ pub(super) fn follow_instructions(world: &mut World, step: &Value, access: &Acce
 }
 
 fn check_dependency(world: &mut World, text: &str, servers: &[usize]) {
+    if text.contains("discard invalid blocks") {
+        discard_invalid_blocks(world);
+    }
     if text.contains("l1 ") {
         for server in &mut world.servers {
             server.node.is_l1_down = false;
@@ -206,6 +217,9 @@ fn check_dependency(world: &mut World, text: &str, servers: &[usize]) {
         if text.contains("restart op-conductor") || text.contains("restart its op-conductor") {
             world.restart(Process::Conductor(server));
         }
+    }
+    if text.contains("run `status` there") && !produces_steadily(&mut world.clone()) {
+        run_status_on_hosts(world, servers);
     }
 }
 
@@ -234,7 +248,9 @@ fn follow_runbook(world: &mut World, text: &str) {
     }
     // These procedures begin by finding the server, in the membership or by its own cluster.
     for server in world.clusters[0].servers() {
-        if text.contains("address") && world.clusters[0].leader.is_some() {
+        let can_change_address =
+            world.clusters[0].leader.is_some() || text.contains("recover plan");
+        if text.contains("address") && can_change_address {
             repair_raft_address(world, server);
         }
         if text.contains("replace-server.md") && world.servers[server].conductor.cluster != Some(0)

@@ -72,6 +72,22 @@ pub(super) fn replay_blocks(world: &mut World) -> bool {
     true
 }
 
+/// Follows "Discard invalid blocks", if a member has any.
+pub(super) fn discard_invalid_blocks(world: &mut World) {
+    let mut builders = world.clusters[0].servers();
+    builders.retain(|&server| {
+        let head = world.servers[server].node.head;
+        world.blocks.last_valid(head) != head
+    });
+    if builders.is_empty() {
+        return;
+    }
+    for server in builders {
+        repair_node(world, server);
+    }
+    start_manually(world);
+}
+
 /// Follows "Start the sequencer manually".
 pub(super) fn start_manually(world: &mut World) {
     call_all(world, "conductor_pause", &Value::Null);
