@@ -76,6 +76,7 @@ fn run_seed(seed: u64) -> (Run, Result<(), Violation>) {
             return (run, result);
         }
         if attempt == MAX_ATTEMPTS {
+            println!("seed {seed} is discarded on a slow host: {result:?}");
             run.count("slow host", "discarded");
             return (run, Ok(()));
         }

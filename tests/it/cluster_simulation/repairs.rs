@@ -122,7 +122,8 @@ pub(super) fn without_hidden_faults(world: &World, access: &Access) -> World {
             conductor.health = Health::Healthy;
             repair_conductor(&mut seen, server);
             repair_raft_address(&mut seen, server);
-            if world.servers[server].conductor.is_paused {
+            // A resume also makes op-conductor notice that its sequencer has stopped.
+            if world.servers[server].conductor.is_paused || looks_sound(Process::Node(server)) {
                 _ = seen.resume(server);
             }
         }

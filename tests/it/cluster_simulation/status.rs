@@ -44,6 +44,7 @@ pub(super) struct Observation<'a> {
     pub(super) access: &'a Access,
     pub(super) options: Options,
     pub(super) history: History,
+    pub(super) was_host_slow: bool,
     pub(super) exit_status: i32,
     /// The status of the cluster, which is `null` if the command printed only an error.
     pub(super) report: Value,
@@ -78,6 +79,7 @@ fn observe<'a>(
         access,
         options,
         history,
+        was_host_slow: run.was_host_slow(),
         exit_status,
         report: json["live"][0].clone(),
     };
@@ -253,6 +255,15 @@ impl Observation<'_> {
             0
         };
         2_000 + 4 * u64::try_from(delay.as_millis()).unwrap() + hang_ms
+    }
+
+    /// Returns the states that the report can describe. On a slow host, it can be as old as the run.
+    pub(super) fn reported_states(&self) -> Vec<&World> {
+        if self.was_host_slow {
+            self.history.recent_states(self.history.duration_ms())
+        } else {
+            self.history.recent_states(self.notice_ms())
+        }
     }
 
     /// Returns the end of the run. What holds in all these moments must be in the report.

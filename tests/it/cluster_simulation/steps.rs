@@ -17,7 +17,7 @@ impl Observation<'_> {
         cluster: &SimulatedCluster,
     ) -> Result<(), Violation> {
         let mut violations = Vec::new();
-        for world in self.history.recent_states(self.notice_ms()) {
+        for world in self.reported_states() {
             let mut world = world.clone();
             world.max_producer_count = 0;
             let changes = read_changes(&self.report["step"], &world, cluster)?;

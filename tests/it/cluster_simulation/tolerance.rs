@@ -18,7 +18,7 @@ impl Observation<'_> {
             return Ok(());
         };
         let mut details = Vec::new();
-        for world in self.history.recent_states(self.notice_ms()) {
+        for world in self.reported_states() {
             let mut world = without_hidden_faults(world, self.access);
             // Only a server's own host shows the flag, so the program assumes the default.
             world.transfer_kind = TransferKind::LongestLog;
@@ -43,7 +43,9 @@ impl Observation<'_> {
         let is_simple = self.history.events.is_empty()
             && self.history.moments.iter().all(|world| {
                 let defects = find_defects(world, self.access);
-                world.producers().len() == 1
+                world.clusters[0]
+                    .leader
+                    .is_some_and(|leader| world.producers() == [leader])
                     && defects.iter().all(|defect| {
                         let server = defect.process.server();
                         !is_up(server)
