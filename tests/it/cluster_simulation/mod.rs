@@ -34,13 +34,26 @@ use run::{Run, Severity, Violation};
 
 use crate::common::env_number;
 
-/// The seeds of `cargo test`. Most of them fail with release 0.5.0, or if one rule of `status` or
-/// `handover` is disabled. A change to the generators gives each seed another world, so choose the
-/// seeds again after one.
+/// The seeds of `cargo test`. A change to the generators gives each seed another world, so choose
+/// the seeds again after one.
+#[rustfmt::skip]
 const ORDINARY_SEEDS: &[u64] = &[
-    0, 2, 6, 10, 13, 19, 28, 54, 56, 60, 64, 72, 75, 82, 102, 111, 122, 123, 156, 162, 167, 178,
-    211, 280, 356, 372, 454, 468, 559, 637, 643, 789, 3144, 4634, 5274, 5328, 10333, 11874,
-    1000593, 5001316, 6001597, 7000437, 8000404, 9000421,
+    // These seeds of `status` fail with release 0.6.0.
+    1341, // A longer timeout hides a halt.
+    28, 399, 420, // One good sample passes a server that has restarted.
+    250, 822, // A stale health flag outranks an op-node that is down.
+    64, 255, // Late blocks are taken for those of an external sequencer.
+    357, 55, 54, // One lost response makes the state unknown.
+    564, 592, // The next transfer would loop.
+    352, // The step points to the dead minority.
+    1338, // A migration is not left paused.
+    61, // The Raft addresses have changed.
+    459, // An execution client is behind its op-node.
+    363, 75, // A method filter is taken for a fault.
+    // These seeds of `status` reach further states and steps.
+    106, 195, 180, 706, 202, 15, 162, 634, 144, 906, 883, 141, 147, 840,
+    // These are seeds of `handover`.
+    2, 56, 122, 167, 356, 4634,
 ];
 /// How often a seed is tried on a slow host, before its failure is discarded.
 const MAX_ATTEMPTS: usize = 2;
