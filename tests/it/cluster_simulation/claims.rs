@@ -199,6 +199,7 @@ impl Observation<'_> {
         let shows_leader = match world.clusters[0].leader {
             Some(leader) => {
                 responding.contains(&leader)
+                    && access.can_identify(world, leader)
                     && (access.sees_head(world, leader)
                         || access.forwards(world, leader, "optimism_syncStatus")
                             && world.liveness(Process::Node(leader)) == Liveness::Down)

@@ -39,7 +39,7 @@ use crate::common::env_number;
 #[rustfmt::skip]
 const ORDINARY_SEEDS: &[u64] = &[
     // These seeds of `status` fail with release 0.6.0.
-    1341, // A longer timeout hides a halt.
+    2713, 8398, // A longer timeout hides a halt.
     28, 399, 420, // One good sample passes a server that has restarted.
     250, 822, // A stale health flag outranks an op-node that is down.
     64, 255, // Late blocks are taken for those of an external sequencer.

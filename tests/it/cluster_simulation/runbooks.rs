@@ -28,7 +28,7 @@ pub(super) fn resolve_fork(world: &mut World) {
     match world.producers()[..] {
         [] => start_manually(world),
         [server] if world.is_raft_leader(server) => {
-            call_all(world, "conductor_resume", &Value::Null)
+            call_all(world, "conductor_resume", &Value::Null);
         }
         _ => return_to_raft(world),
     }

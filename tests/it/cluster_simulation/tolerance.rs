@@ -28,7 +28,7 @@ impl Observation<'_> {
             world.advance(3_000);
             match find_fatal_failures(&world, u32::try_from(count).unwrap()) {
                 Some((failure, servers)) => {
-                    details.push(format!("{failure:?} on {servers:?} halts the chain"))
+                    details.push(format!("{failure:?} on {servers:?} halts the chain"));
                 }
                 None => return Ok(()),
             }

@@ -79,6 +79,13 @@ impl Access {
         methods.all(|method| self.can_call(world, Process::Conductor(server), method))
     }
 
+    /// Returns whether the responses of a leader can be matched with its id. With an override, it
+    /// does not name itself, so its address must.
+    pub(super) fn can_identify(&self, world: &World, leader: usize) -> bool {
+        !world.servers[leader].conductor.has_override
+            || !matches!(self.view, View::ForwardedPorts | View::PathGateway)
+    }
+
     /// Returns whether a server's op-conductor passes `method` on. A follower returns only errors.
     pub(super) fn forwards(&self, world: &World, server: usize, method: &str) -> bool {
         self.conductor_responds(world, server)
