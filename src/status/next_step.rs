@@ -187,9 +187,12 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::TransferLoop => break_transfer_loop(view, status, &affected),
         ProblemCause::TransferStuck => replace_idle_leader(view, status),
         ProblemCause::WaitingForInitialLeader => match affected[..] {
-            [server] if server.local.is_some() => {
-                Vec::from_iter(repair_servers(view, &ProblemCause::ServerDown, &affected))
-            }
+            [server] if server.local.is_some() => Vec::from_iter(repair_servers(
+                view,
+                status,
+                &ProblemCause::ServerDown,
+                &affected,
+            )),
             _ => vec![Action::StartInitialLeader { servers }],
         },
         ProblemCause::NoLeader { .. } => Vec::from_iter(check_election(view)),
@@ -237,7 +240,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         }
         ProblemCause::ServerDown | ProblemCause::ServerUnreachable => {
             let mut actions = Vec::from_iter(before_restoring_quorum(view, status));
-            actions.extend(repair_servers(view, &problem.cause, &affected));
+            actions.extend(repair_servers(view, status, &problem.cause, &affected));
             actions
         }
         ProblemCause::DatabasesDeleted
@@ -250,7 +253,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         | ProblemCause::ConductorStopped
         | ProblemCause::ConductorOfOtherUser
         | ProblemCause::ConductorFrozen(_) => {
-            Vec::from_iter(repair_servers(view, &problem.cause, &affected))
+            Vec::from_iter(repair_servers(view, status, &problem.cause, &affected))
         }
     }
 }
@@ -624,6 +627,10 @@ fn replace_idle_leader(view: &ClusterView<'_>, status: &ClusterStatus) -> Vec<Ac
             server: leader.key(),
         });
     }
+    // No follower can take over, so the cause has to be found on the leader.
+    if let Some(leader) = view.leader.filter(|leader| leader.local.is_none()) {
+        actions.push(inspect_servers(&[leader]));
+    }
     actions
 }
 
@@ -792,6 +799,7 @@ fn before_restoring_quorum(view: &ClusterView<'_>, status: &ClusterStatus) -> Op
 /// only there can the preconditions be observed.
 fn repair_servers(
     view: &ClusterView<'_>,
+    status: &ClusterStatus,
     cause: &ProblemCause,
     affected: &[&ServerObservation],
 ) -> Option<Action> {
@@ -799,7 +807,7 @@ fn repair_servers(
         .iter()
         .find_map(|server| Some((*server, server.local.as_ref()?)))
     else {
-        return repair_remote_servers(view, cause, affected);
+        return repair_remote_servers(view, status, cause, affected);
     };
     let key = server.key();
     Some(match cause {
@@ -820,6 +828,7 @@ fn repair_servers(
 
 fn repair_remote_servers(
     view: &ClusterView<'_>,
+    status: &ClusterStatus,
     cause: &ProblemCause,
     affected: &[&ServerObservation],
 ) -> Option<Action> {
@@ -830,7 +839,14 @@ fn repair_remote_servers(
     if view.is_quorum_down() {
         return Some(restore_quorum(view));
     }
-    if let Some(action) = check_election(view) {
+    // A wrong address explains why the responding voters elect no leader without this one.
+    let has_wrong_address = status.problems.iter().any(|problem| {
+        matches!(
+            problem.cause,
+            ProblemCause::WrongRaftAddress | ProblemCause::RaftAddressChanged { .. }
+        )
+    });
+    if !has_wrong_address && let Some(action) = check_election(view) {
         return Some(action);
     }
     let servers = server_keys(affected);

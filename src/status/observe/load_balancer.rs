@@ -10,8 +10,9 @@ const MAX_CHANGES: usize = 2;
 pub(super) struct BalancerDetector {
     last: Option<ConductorObservation>,
     change_count: usize,
-    /// Whether the URL has responded both as a sole member and as a follower among several.
-    has_changed_cluster: bool,
+    /// How often the URL has changed between a sole member and a follower among several. A server
+    /// that bootstraps itself does so once.
+    cluster_change_count: usize,
 }
 
 impl BalancerDetector {
@@ -26,13 +27,16 @@ impl BalancerDetector {
             {
                 self.change_count += 1;
             }
-            self.has_changed_cluster |= is_sole_member(&last) && is_follower(response)
-                || is_follower(&last) && is_sole_member(response);
+            if is_sole_member(&last) && is_follower(response)
+                || is_follower(&last) && is_sole_member(response)
+            {
+                self.cluster_change_count += 1;
+            }
         }
     }
 
     pub(super) fn is_balancer(&self) -> bool {
-        self.change_count > MAX_CHANGES || self.has_changed_cluster
+        self.change_count > MAX_CHANGES || self.cluster_change_count > 1
     }
 }
 

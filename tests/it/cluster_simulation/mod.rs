@@ -52,7 +52,11 @@ const ORDINARY_SEEDS: &[u64] = &[
     363, 75, // A method filter is taken for a fault.
     // These seeds of `status` reach further states and steps.
     106, 195, 180, 706, 202, 15, 162, 634, 144, 906, 883, 141, 147, 840,
-    // These are seeds of `handover`.
+    20_113, // A server bootstraps itself during the check, and is no load balancer.
+    20_506, // No follower can take over from a leader that is stuck.
+    30_517, // A wrong Raft address prevents an election while a voter is down.
+    // These are seeds of `handover`. With release 0.6.0, the first two strand other nodes.
+    44, 296,
     2, 56, 122, 167, 356, 4634,
 ];
 /// How often a seed is tried on a slow host, before its failure is discarded.
