@@ -16,7 +16,7 @@ pub(super) struct Witness {
     pub(super) identity: Identity,
 }
 
-/// What the responses of a witness show about it.
+/// The relation of a witness to the two op-nodes of the handover, according to its responses.
 #[derive(Debug)]
 pub(super) enum Identity {
     /// The op-node is on the chain, and is not the old op-node.

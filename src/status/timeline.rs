@@ -68,7 +68,7 @@ pub(super) enum Decision {
     SampleAgain(Awaited),
 }
 
-/// What a check is waiting for.
+/// The reason why a check needs another sample.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Awaited {
     /// A response, or the next block.

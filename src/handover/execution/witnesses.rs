@@ -33,7 +33,7 @@ impl WitnessHead {
     }
 }
 
-/// What the witnesses have shown at one time about the blocks after the switch.
+/// The unsafe heads of the witnesses at one time, relative to the last block before the switch.
 #[derive(Debug)]
 pub(super) struct WitnessHeads {
     last_old_block: Block,

@@ -15,7 +15,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// shortest interval of a health check, so that no failed one is missed.
 const HEALTHY_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What a check is looking for, and who is told about its progress.
+/// The goal of a check, and the receiver of its progress.
 #[derive(Clone, Copy)]
 pub(crate) struct CheckRequest<'a> {
     pub goal: Goal,

@@ -1,4 +1,4 @@
-//! What a check must see before it passes.
+//! The conditions under which a check passes.
 
 use std::time::Duration;
 

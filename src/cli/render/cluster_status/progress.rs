@@ -1,4 +1,4 @@
-//! What `status --wait` and `status --watch` say between two reports.
+//! The messages of `status --wait` and `status --watch` between two reports.
 
 use super::ClusterReport;
 use super::text::state_word;
@@ -36,7 +36,7 @@ fn describe_period(period: HealthyPeriod) -> String {
     )
 }
 
-/// Returns the line that says why `--wait` goes on after a check.
+/// Returns the line that says why `--wait` continues after a check.
 pub(crate) fn describe_failed_check(report: &ClusterReport) -> String {
     let state = report.state();
     let hint = if state == State::Standby {
