@@ -1,15 +1,19 @@
 //! Takes one sample of a cluster: queries its servers, and then reads the local logs.
 
+mod diagnosis;
+mod requests;
+
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use requests::Destination;
+
 use super::StatusTimeouts;
-use super::branches::{compare_branches, find_last_common_block};
-use super::first_election::{correct_voters_from_files, correct_voters_from_responses};
+use super::branches::compare_branches;
+use super::first_election::correct_voters_from_responses;
 use super::lag::confirm_lag;
-use super::local_server::{LocalConductor, run_in_namespace};
-use super::network::{NetworkView, probe_raft_port};
+use super::local_server::LocalConductor;
+use super::network::NetworkView;
 use super::op_node_urls::{NodeResponses, are_different, find_wrong_urls};
 use super::raft_log::LogExtent;
 use super::responses::{
@@ -23,11 +27,10 @@ use crate::host::threads::{join, map_concurrently};
 use crate::payload::{Ancestry, Hash};
 use crate::raft::Server;
 use crate::rpc::responses::{ExecutionBlock, OutputAtBlock, RollupConfig, SyncStatus};
-use crate::rpc::{BatchResponse, CallError, Query, RpcAddress, StatusClient};
-use crate::status::cluster_view::ClusterView;
+use crate::rpc::{Query, RpcAddress};
 use crate::status::observation::{
-    Backend, BlockRef, ChainProgress, Identity, NoResponse, NodeApi, Observations,
-    OpNodeObservation, PortState, ProxyState, RpcEndpoint, ServerObservation, Vantage,
+    Backend, BlockRef, Identity, NoResponse, NodeApi, Observations, OpNodeObservation, PortState,
+    ProxyState, RpcEndpoint, ServerObservation, Vantage,
 };
 use crate::status::timeline::Sample;
 
@@ -41,18 +44,6 @@ struct ServerSample {
     proxied: Option<ProxiedBackends>,
     direct_config: Option<RollupConfig>,
     proxied_config: Option<RollupConfig>,
-}
-
-/// Something to which every sample sends the same request.
-#[derive(Debug, Clone, PartialEq)]
-enum Destination {
-    /// A program can answer one batch while another one hangs, so the batch is part of this.
-    Rpc {
-        address: RpcAddress,
-        netns_pid: Option<u32>,
-        queries: &'static [Query],
-    },
-    RaftPort(Vec<SocketAddr>),
 }
 
 /// Takes samples of one cluster, and remembers what earlier samples have shown.
@@ -171,86 +162,6 @@ impl<'a> Sampler<'a> {
             taken_at,
             has_open_requests: self.silent_addresses.take_has_open_requests(),
         }
-    }
-
-    /// Adds the facts that are too costly or too noisy to gather in every sample.
-    pub(super) fn diagnose(&mut self, observations: &mut Observations) {
-        let is_advancing = matches!(
-            observations.chain.progress,
-            ChainProgress::Advancing | ChainProgress::BeforeGenesis { .. }
-        );
-        self.diagnose_backends(observations);
-
-        let deadline = self.elapsed() + self.timeouts.failover;
-        observations.chain.last_common_block =
-            find_last_common_block(observations, |server, number| {
-                if self.elapsed() > deadline {
-                    return None;
-                }
-                self.query_block_hash(server, number)
-            });
-
-        for local in &mut self.locals {
-            local.find_supervisor();
-            correct_voters_from_files(observations, local, self.timeouts.files);
-        }
-        // The entire log is needed only to find blocks that a halted chain has lost.
-        if is_advancing {
-            self.update_local_facts(observations);
-        } else {
-            self.observe_local_servers(observations, LogExtent::Complete);
-        }
-    }
-
-    /// Finds out whether the op-node or the execution client of a suspicious server has failed.
-    fn diagnose_backends(&self, observations: &mut Observations) {
-        let view = ClusterView::new(observations);
-        let results = map_concurrently(&observations.servers, |server| {
-            let is_unhealthy = server.is_healthy() == Some(false);
-            if !is_unhealthy && !view.is_stalled() && !view.is_behind(server) {
-                return (None, false);
-            }
-            let (lacks_head, backends) = join(
-                || self.does_client_lack_head(server),
-                || self.query_follower_proxy(server),
-            );
-            (backends, lacks_head == Ok(Some(true)))
-        });
-        for (server, result) in observations.servers.iter_mut().zip(results) {
-            let (backends, lacks_head) = result.unwrap_or_default();
-            if let Some(backends) = backends {
-                add_proxied_backends(server, backends);
-            }
-            server.is_client_behind |= lacks_head;
-        }
-    }
-
-    /// Queries the backends of a responding op-conductor, unless the sample has already done so.
-    fn query_follower_proxy(&self, server: &ServerObservation) -> Option<ProxiedBackends> {
-        if server.response().is_none() || server.proxy != ProxyState::Unknown {
-            return None;
-        }
-        let contact = self.contact(server)?;
-        let response = self.query(
-            contact,
-            contact.conductor.as_ref()?,
-            &FOLLOWER_PROXY_QUERIES,
-        );
-        Some(decode_proxied(&response))
-    }
-
-    /// Asks an op-node for its own unsafe head by number, which it looks up in its execution client.
-    /// A client that was killed restarts without its last blocks, and op-node does not notice.
-    fn does_client_lack_head(&self, server: &ServerObservation) -> Option<bool> {
-        let contact = self.contact(server)?;
-        let query = Query::OutputAtBlock(server.op_node.status()?.unsafe_head.number);
-        let address = if server.op_node_rpc.is_some() && server.op_node_rpc_failure.is_none() {
-            contact.op_node.as_ref()?
-        } else {
-            contact.conductor.as_ref()?
-        };
-        let response = self.query(contact, address, &[query]).ok()?;
-        Some(response.error(query) == Some(CallError::BlockNotFound))
     }
 
     /// Queries every op-conductor once, including those that the responses lead to.
@@ -628,86 +539,6 @@ impl<'a> Sampler<'a> {
         self.contacts
             .iter()
             .find(|contact| contact.id.as_ref() == Some(&server.id))
-    }
-
-    fn query(
-        &self,
-        contact: &Contact,
-        address: &RpcAddress,
-        queries: &[Query],
-    ) -> Result<BatchResponse, NoResponse> {
-        self.with_network(contact, |network| {
-            network.query(address, queries, self.request_timeout)
-        })
-        .unwrap_or(Err(NoResponse::ConnectionFailed))
-    }
-
-    /// Like [`Self::query`], for a request that every sample sends. It does not wait for an address
-    /// that is known to be silent.
-    fn poll(
-        &self,
-        contact: &Contact,
-        address: &RpcAddress,
-        queries: &'static [Query],
-    ) -> Result<BatchResponse, NoResponse> {
-        let destination = Destination::Rpc {
-            address: address.clone(),
-            netns_pid: contact.namespace().and_then(|local| local.process.pid),
-            queries,
-        };
-        let timeout = self.request_timeout;
-        let result = self.with_network(contact, |network| {
-            let address = address.clone();
-            let ips = network.resolve(&address.host);
-            self.silent_addresses.send(&destination, timeout, move || {
-                let result = StatusClient::new(timeout).query(&address, &ips, queries);
-                Some(result.map_err(NoResponse::from))
-                    .filter(|result| !matches!(result, Err(NoResponse::Timeout)))
-            })
-        });
-        result
-            .ok_or(NoResponse::ConnectionFailed)?
-            .ok_or(NoResponse::Timeout)?
-    }
-
-    /// Returns the response together with the time that it took.
-    fn timed_poll(
-        &self,
-        contact: &Contact,
-        address: &RpcAddress,
-        queries: &'static [Query],
-    ) -> (Result<BatchResponse, NoResponse>, Duration) {
-        let started = Instant::now();
-        (self.poll(contact, address, queries), started.elapsed())
-    }
-
-    fn poll_raft_port(&self, endpoints: Vec<SocketAddr>) -> PortState {
-        let destination = Destination::RaftPort(endpoints.clone());
-        let timeout = self.timeouts.first_request;
-        let state = self.silent_addresses.send(&destination, timeout, move || {
-            let started = Instant::now();
-            let state = probe_raft_port(&endpoints, timeout);
-            // The lack of a route is an answer too, if it comes quickly.
-            let has_timed_out = state == PortState::Unreachable && started.elapsed() >= timeout;
-            (!has_timed_out).then_some(state)
-        });
-        state.unwrap_or(PortState::Unreachable)
-    }
-
-    /// Runs `work` with the network in which the addresses of `contact` are valid. Returns `None`
-    /// if that network cannot be entered.
-    fn with_network<T: Send>(
-        &self,
-        contact: &Contact,
-        work: impl FnOnce(&NetworkView) -> T + Send,
-    ) -> Option<T> {
-        match &contact.local {
-            Some(local) if local.is_in_other_namespace => {
-                run_in_namespace(&local.process, || work(&local.network)).ok()
-            }
-            Some(local) => Some(work(&local.network)),
-            None => Some(work(self.network)),
-        }
     }
 }
 

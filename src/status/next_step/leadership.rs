@@ -1,0 +1,185 @@
+//! The actions for a leader that cannot sequence.
+
+use super::{Action, Dependency, compare_heads, inspect_servers, start_sequencer};
+use crate::status::cluster_status::{BlockProduction, ClusterStatus};
+use crate::status::cluster_view::{ClusterView, server_keys};
+use crate::status::observation::{Identity, ServerObservation};
+use crate::status::problem::FailoverImpact;
+
+/// Gets a halted chain going whose leader does not sequence.
+///
+/// A transfer is preferred, because the new leader's op-conductor compares its op-node with Raft
+/// before it starts the sequencer.
+pub(super) fn restart_sequencing(view: &ClusterView<'_>, status: &ClusterStatus) -> Vec<Action> {
+    let (Some(leader), BlockProduction::Halted) = (view.responding_leader(), status.production)
+    else {
+        return Vec::new();
+    };
+    let mut actions = transfer_to_each(view, &standbys(view, status));
+    actions.extend(start_sequencer(view, leader));
+    // The leader's own host shows more than the runbook does.
+    if leader.local.is_some() {
+        actions.push(compare_heads(view));
+    }
+    actions
+}
+
+/// Ends the loop between the two voters of `pair`, by a transfer to another voter.
+pub(super) fn break_transfer_loop(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    pair: &[&ServerObservation],
+) -> Vec<Action> {
+    // The present leader is paused, so that the step does not depend on another transfer.
+    let mut leaders = pair.to_vec();
+    leaders.sort_by_key(|server| !view.is_leader(server));
+    let mut targets = followers_without_fault(view, status);
+    targets.sort_by_key(|server| server.is_healthy() != Some(true));
+
+    let mut actions = Vec::new();
+    for target in targets {
+        let Some(member) = &target.member else {
+            continue;
+        };
+        actions.extend(leaders.iter().map(|leader| Action::BreakTransferLoop {
+            leader: leader.key(),
+            target: target.key(),
+            target_address: member.address.clone(),
+        }));
+    }
+    actions
+}
+
+/// Gets a halted chain going whose unhealthy leader has stopped trying to transfer leadership.
+pub(super) fn replace_idle_leader(view: &ClusterView<'_>, status: &ClusterStatus) -> Vec<Action> {
+    let mut actions = transfer_to_each(view, &successors(view, status));
+    if let [leader] = Vec::from_iter(view.voters())[..]
+        && view.is_leader(leader)
+    {
+        actions.push(Action::RestartIdleLeader {
+            server: leader.key(),
+        });
+    }
+    // No follower can take over, so the cause has to be found on the leader.
+    if let Some(leader) = view.leader.filter(|leader| leader.local.is_none()) {
+        actions.push(inspect_servers(&[leader]));
+    }
+    actions
+}
+
+/// Moves leadership away from an unhealthy leader. A server that was already unhealthy when it
+/// became the leader does not do so by itself. (op-conductor/conductor/service.go action)
+pub(super) fn replace_unhealthy_leader(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+) -> Vec<Action> {
+    if view.leader.and_then(ServerObservation::is_healthy) != Some(false) {
+        return Vec::new();
+    }
+    transfer_to_each(view, &standbys(view, status))
+}
+
+/// Returns the actions for a failure outside op-conductor. If the leader is affected, a transfer
+/// comes first, because it takes a second and a repair can take hours.
+pub(super) fn repair_dependency(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    affected: &[&ServerObservation],
+    dependency: Dependency,
+) -> Vec<Action> {
+    let mut actions = Vec::new();
+    if affected.iter().any(|server| view.is_leader(server)) {
+        let mut targets = successors(view, status);
+        targets.retain(|target| affected.iter().all(|server| server.id != target.id));
+        // All servers may share the same L1 endpoint.
+        if dependency == Dependency::L1 {
+            targets.retain(|server| server.op_node.status().is_some());
+        }
+        actions = transfer_to_each(view, &targets);
+    }
+    actions.push(Action::CheckDependency {
+        servers: server_keys(affected),
+        dependency,
+    });
+    actions
+}
+
+/// Returns the followers that fail no condition. Those whose op-node was seen come first.
+fn standbys<'a>(view: &ClusterView<'a>, status: &ClusterStatus) -> Vec<&'a ServerObservation> {
+    let mut standbys: Vec<_> = possible_successors(view, status)
+        .filter(|server| {
+            status
+                .server(&server.key())
+                .is_some_and(|server| server.is_ready)
+        })
+        .collect();
+    standbys.sort_by_key(|server| server.op_node.status().is_none());
+    standbys
+}
+
+/// Returns the standbys or, after a halt that has made every server unhealthy, the followers that
+/// have no other problem.
+fn successors<'a>(view: &ClusterView<'a>, status: &ClusterStatus) -> Vec<&'a ServerObservation> {
+    let is_long_halt = status.production == BlockProduction::Halted
+        && !view.is_leadership_rotating()
+        && view
+            .voters()
+            .all(|server| server.is_healthy() != Some(true));
+    if is_long_halt {
+        followers_without_fault(view, status)
+    } else {
+        standbys(view, status)
+    }
+}
+
+/// Returns the followers that have no problem, except that they may fail their health check.
+fn followers_without_fault<'a>(
+    view: &ClusterView<'a>,
+    status: &ClusterStatus,
+) -> Vec<&'a ServerObservation> {
+    possible_successors(view, status)
+        .filter(|server| {
+            status
+                .problems
+                .iter()
+                .all(|problem| problem.cause.only_fails_health_check() || !problem.affects(server))
+        })
+        .collect()
+}
+
+/// Returns the followers that are not paused, or none if no successor could start.
+fn possible_successors<'a>(
+    view: &ClusterView<'a>,
+    status: &ClusterStatus,
+) -> impl Iterator<Item = &'a ServerObservation> {
+    // A problem that names no server, such as the halt itself, is the reason for the transfer.
+    let is_blocked = status.problems.iter().any(|problem| {
+        view.failover_impact(problem) == FailoverImpact::BlocksFailover
+            && !problem.servers.is_empty()
+    });
+    view.voters().filter(move |server| {
+        !is_blocked && !view.is_leader(server) && server.is_paused() == Some(false)
+    })
+}
+
+/// Returns a leadership transfer to each of the `targets`. There is none unless the leader
+/// responds, because it must receive the call.
+fn transfer_to_each(view: &ClusterView<'_>, targets: &[&ServerObservation]) -> Vec<Action> {
+    targets
+        .iter()
+        .filter_map(|target| transfer(view.responding_leader()?, target))
+        .collect()
+}
+
+pub(super) fn transfer(leader: &ServerObservation, target: &ServerObservation) -> Option<Action> {
+    // The call names the target by id, but an uncertain id may belong to another server than the
+    // one that was checked.
+    if target.identity != Identity::Confirmed || target.id == leader.id {
+        return None;
+    }
+    Some(Action::TransferLeadership {
+        leader: leader.key(),
+        target: target.key(),
+        target_address: target.member.as_ref()?.address.clone(),
+    })
+}

@@ -1,0 +1,93 @@
+//! The queries that explain a failed check. They are sent once, after its last sample.
+
+use super::{Sampler, add_proxied_backends};
+use crate::host::threads::{join, map_concurrently};
+use crate::rpc::{CallError, Query};
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::{ChainProgress, Observations, ProxyState, ServerObservation};
+use crate::status::observe::branches::find_last_common_block;
+use crate::status::observe::first_election::correct_voters_from_files;
+use crate::status::observe::raft_log::LogExtent;
+use crate::status::observe::responses::{FOLLOWER_PROXY_QUERIES, ProxiedBackends, decode_proxied};
+
+impl Sampler<'_> {
+    /// Adds the facts that are too costly or too noisy to gather in every sample.
+    pub(in crate::status::observe) fn diagnose(&mut self, observations: &mut Observations) {
+        let is_advancing = matches!(
+            observations.chain.progress,
+            ChainProgress::Advancing | ChainProgress::BeforeGenesis { .. }
+        );
+        self.diagnose_backends(observations);
+
+        let deadline = self.elapsed() + self.timeouts.failover;
+        observations.chain.last_common_block =
+            find_last_common_block(observations, |server, number| {
+                if self.elapsed() > deadline {
+                    return None;
+                }
+                self.query_block_hash(server, number)
+            });
+
+        for local in &mut self.locals {
+            local.find_supervisor();
+            correct_voters_from_files(observations, local, self.timeouts.files);
+        }
+        // The entire log is needed only to find blocks that a halted chain has lost.
+        if is_advancing {
+            self.update_local_facts(observations);
+        } else {
+            self.observe_local_servers(observations, LogExtent::Complete);
+        }
+    }
+
+    /// Finds out whether the op-node or the execution client of a suspicious server has failed.
+    fn diagnose_backends(&self, observations: &mut Observations) {
+        let view = ClusterView::new(observations);
+        let results = map_concurrently(&observations.servers, |server| {
+            let is_unhealthy = server.is_healthy() == Some(false);
+            if !is_unhealthy && !view.is_stalled() && !view.is_behind(server) {
+                return (None, false);
+            }
+            let (lacks_head, backends) = join(
+                || self.does_client_lack_head(server),
+                || self.query_follower_proxy(server),
+            );
+            (backends, lacks_head == Ok(Some(true)))
+        });
+        for (server, result) in observations.servers.iter_mut().zip(results) {
+            let (backends, lacks_head) = result.unwrap_or_default();
+            if let Some(backends) = backends {
+                add_proxied_backends(server, backends);
+            }
+            server.is_client_behind |= lacks_head;
+        }
+    }
+
+    /// Queries the backends of a responding op-conductor, unless the sample has already done so.
+    fn query_follower_proxy(&self, server: &ServerObservation) -> Option<ProxiedBackends> {
+        if server.response().is_none() || server.proxy != ProxyState::Unknown {
+            return None;
+        }
+        let contact = self.contact(server)?;
+        let response = self.query(
+            contact,
+            contact.conductor.as_ref()?,
+            &FOLLOWER_PROXY_QUERIES,
+        );
+        Some(decode_proxied(&response))
+    }
+
+    /// Asks an op-node for its own unsafe head by number, which it looks up in its execution client.
+    /// A client that was killed restarts without its last blocks, and op-node does not notice.
+    fn does_client_lack_head(&self, server: &ServerObservation) -> Option<bool> {
+        let contact = self.contact(server)?;
+        let query = Query::OutputAtBlock(server.op_node.status()?.unsafe_head.number);
+        let address = if server.op_node_rpc.is_some() && server.op_node_rpc_failure.is_none() {
+            contact.op_node.as_ref()?
+        } else {
+            contact.conductor.as_ref()?
+        };
+        let response = self.query(contact, address, &[query]).ok()?;
+        Some(response.error(query) == Some(CallError::BlockNotFound))
+    }
+}
