@@ -406,7 +406,7 @@ fn reconcile_log(view: &ClusterView<'_>, servers: &[&ServerObservation]) -> Acti
         .filter(|leader| servers.iter().any(|server| server.id == leader.id))
     else {
         return Action::CheckLeaderLog {
-            leader: view.leader.map(|leader| leader.key()),
+            leader: view.leader.map(ServerObservation::key),
         };
     };
     if view.has_active_sequencer() {

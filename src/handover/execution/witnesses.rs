@@ -163,7 +163,7 @@ fn query_head_until(
     loop {
         match query_head(witness, parties, last_old_block) {
             Err(NoEvidence::Inconclusive(_)) if Instant::now() < deadline => {
-                thread::sleep(POLL_INTERVAL)
+                thread::sleep(POLL_INTERVAL);
             }
             result => return result,
         }

@@ -150,7 +150,7 @@ fn restore_quorum(view: &ClusterView<'_>) -> Action {
     });
     Action::RestoreQuorum {
         down: server_keys(&down),
-        survivor: survivor.map(|server| server.key()),
+        survivor: survivor.map(ServerObservation::key),
     }
 }
 

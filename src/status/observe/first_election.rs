@@ -72,7 +72,7 @@ mod tests {
                 .leader(leader)
                 .demoted_by_itself(&["b", "c"])
                 .server("c", |server| {
-                    server.member.as_mut().unwrap().suffrage = Suffrage::Nonvoter
+                    server.member.as_mut().unwrap().suffrage = Suffrage::Nonvoter;
                 });
             correct_voters_from_responses(&mut observations);
             assert_eq!(observations.servers[2].is_voter(), is_voter);

@@ -95,7 +95,7 @@ fn changed_address_is_told_to_the_leader_or_needs_a_recovery() {
     let cluster = Cluster::healthy()
         .conductors(&["c"], |response| response.leader_id = None)
         .server("c", |server| {
-            server.announced_address = Some(address.clone())
+            server.announced_address = Some(address.clone());
         });
     cluster
         .assert_state(State::Degraded, &["wrong_raft_address"])

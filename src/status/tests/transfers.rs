@@ -10,7 +10,7 @@ const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
 fn without_op_nodes(cluster: Cluster, ids: &[&str]) -> Cluster {
     ids.iter().fold(cluster.unhealthy(ids), |cluster, id| {
         cluster.server(id, |server| {
-            server.op_node = Backend::Failed(NoResponse::BackendError)
+            server.op_node = Backend::Failed(NoResponse::BackendError);
         })
     })
 }
@@ -41,7 +41,7 @@ fn round_robin_transfer_to_a_dead_voter_leaves_no_tolerance() {
     let cluster = Cluster::with_voters(&FIVE)
         .on_host("a")
         .local("a", |local| {
-            local.transfer_kind = Some(TransferKind::RoundRobin)
+            local.transfer_kind = Some(TransferKind::RoundRobin);
         });
     cluster.clone().down("b").assert_tolerance(Some(0));
     assert!(!assumes_kind(
