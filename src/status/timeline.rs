@@ -36,7 +36,7 @@ use pace::PaceTracker;
 use progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
 
 use super::classify::classify;
-use super::cluster_status::{ClusterStatus, State};
+use super::cluster_status::{BlockProduction, ClusterStatus};
 use super::cluster_view::ClusterView;
 use super::observation::{
     Backend, BlockRef, ChainProgress, Observations, Pace, ServerKey, ServerObservation,
@@ -107,6 +107,8 @@ pub(super) struct Timeline {
     has_seen_cluster: bool,
     /// The root cause of the latest sample that had problems.
     last_problem: Option<Problem>,
+    /// The time since which every sample with a new block has attributed it to an external sequencer.
+    external_since: Option<Duration>,
     healthy_start: Option<HealthyStart>,
     /// The time from which the samples have missed the goal, apart from spells of health that were
     /// shorter than a failover.
@@ -128,6 +130,7 @@ impl Timeline {
             sample_count: 0,
             has_seen_cluster: false,
             last_problem: None,
+            external_since: None,
             healthy_start: None,
             failing_since: None,
         }
@@ -148,11 +151,32 @@ impl Timeline {
         self.lost_requests.record(observations, now);
 
         let status = classify(observations);
+        if status.production == BlockProduction::External {
+            self.external_since.get_or_insert(now);
+        } else if observations.chain.progress != ChainProgress::Undecided
+            && !self.lost_requests.has_any(now)
+        {
+            self.external_since = None;
+        }
         if self.goal.accepts(status.state) {
             self.record_health(observations, &status, now)
         } else {
             self.record_failure(observations, &status, now)
         }
+    }
+
+    /// Returns whether the sample points to an external sequencer, but too few have done so. The
+    /// latest block may have been the last one of a sequencer that has just stopped, or that of a
+    /// sequencer in a crash loop that was active between two samples.
+    fn is_external_unproven(
+        &self,
+        observations: &Observations,
+        status: &ClusterStatus,
+        now: Duration,
+    ) -> bool {
+        let duration = now.saturating_sub(self.external_since.unwrap_or(now));
+        status.production == BlockProduction::External
+            && duration <= block_time(observations) + self.failover
     }
 
     /// Sets the facts about the chain and its leaders that depend on earlier samples.
@@ -236,14 +260,14 @@ impl Timeline {
             return Decision::Failed;
         }
 
+        if self.is_external_unproven(observations, status, now) {
+            return Decision::SampleAgain(Awaited::Evidence);
+        }
         let duration = now.saturating_sub(start.at);
         if duration >= self.failover {
             self.failing_since = None;
         } else if self.goal.has_previous_check_failed || self.last_problem.is_some() {
             return Decision::SampleAgain(Awaited::Recovery);
-        }
-        if status.state == State::Standby && duration <= block_time(observations) + self.failover {
-            return Decision::SampleAgain(Awaited::Evidence);
         }
         match self.goal.wait {
             Some(wait) => wait
@@ -256,13 +280,16 @@ impl Timeline {
     /// Decides about a sample that has missed the goal.
     fn record_failure(
         &mut self,
-        observations: &Observations,
+        observations: &mut Observations,
         status: &ClusterStatus,
         now: Duration,
     ) -> Decision {
         let duration = now.saturating_sub(*self.failing_since.get_or_insert(now));
         // However the cluster and the network behave, the check must end.
         if duration > 2 * self.time_limit(observations) && self.sample_count > MIN_SAMPLE_COUNT {
+            if self.is_external_unproven(observations, status, now) {
+                observations.chain.progress = ChainProgress::Undecided;
+            }
             return Decision::Failed;
         }
         // No server names a leader in the middle of a transfer.
@@ -283,6 +310,7 @@ impl Timeline {
             self.healthy_start = None;
         }
         if self.sample_count >= MIN_SAMPLE_COUNT
+            && !self.is_external_unproven(observations, status, now)
             && self.is_conclusive(observations, status, duration, now)
         {
             return Decision::Failed;

@@ -60,8 +60,13 @@ pub(super) fn replace_idle_leader(view: &ClusterView<'_>, status: &ClusterStatus
             server: leader.key(),
         });
     }
-    // No follower can take over, so the cause has to be found on the leader.
-    if let Some(leader) = view.leader.filter(|leader| leader.local.is_none()) {
+    // If not even a repair would let a follower take over, the cause has to be found on the leader.
+    let has_repairable_follower = view
+        .voters()
+        .any(|server| server.response().is_some() && server.has_failed_backend());
+    if !has_repairable_follower
+        && let Some(leader) = view.leader.filter(|leader| leader.local.is_none())
+    {
         actions.push(inspect_servers(&[leader]));
     }
     actions

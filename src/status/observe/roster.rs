@@ -321,8 +321,12 @@ impl Roster {
     ) {
         // If a file lists n1, n2 and n4 for the members n1, n2 and n3, its names are Raft ids, and
         // n4 is a server outside the membership. It must not be taken for n3.
-        let are_names_raft_ids =
-            self.members.is_empty() || evidence.iter().any(|target| target.listed.is_some());
+        let are_names_raft_ids = self.members.is_empty()
+            || self
+                .targets
+                .iter()
+                .flat_map(|target| &target.listings)
+                .any(|listing| self.members.iter().any(|member| member.id == listing.id));
         if are_names_raft_ids {
             for &index in leftovers {
                 if evidence[index].listed.is_none()

@@ -149,6 +149,22 @@ fn frequent_short_outages_are_not_ignored() {
 }
 
 #[test]
+fn sequencer_that_keeps_restarting_is_not_an_external_one() {
+    for period in [3.0, 3.5, 4.0, 5.0] {
+        let outcome = check(Goal::default(), &[], |at| {
+            Cluster::healthy()
+                .with_members_file()
+                .unreachable("c")
+                .sequencing("a", Some(at % period < 0.5))
+        });
+        assert!(
+            !outcome.problem_ids.contains(&"external_sequencer"),
+            "{outcome:?}"
+        );
+    }
+}
+
+#[test]
 fn open_request_delays_the_verdict() {
     let mut timeline = Timeline::new(Goal::default(), Duration::from_secs(5));
     for (has_open_requests, expected) in [
