@@ -55,6 +55,7 @@ const ORDINARY_SEEDS: &[u64] = &[
     20_113, // A server bootstraps itself during the check, and is no load balancer.
     20_506, // No follower can take over from a leader that is stuck.
     30_517, // A wrong Raft address prevents an election while a voter is down.
+    1_000_255, // A members file has other names, and the Raft addresses have changed.
     // These are seeds of `handover`. With release 0.6.0, the first two strand other nodes.
     44, 296,
     2, 56, 122, 167, 356, 4634,

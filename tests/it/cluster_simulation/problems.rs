@@ -1,12 +1,12 @@
 //! The meaning of each problem id, as a statement about the world.
 
-use super::access::{Access, View};
+use super::access::{Access, AccessFault, View};
 use super::defects::find_defects;
 use super::history::{History, is_head_still};
 use super::run::{Violation, elements};
 use super::status::Observation;
 use super::truth::{is_forked, lag_ms};
-use crate::common::simulated_cluster::{Health, Liveness, Process, Server, World};
+use crate::common::simulated_cluster::{Health, Liveness, Process, Server, TransferKind, World};
 
 /// The age or lag below which no head may be called late.
 const PUNCTUAL_MS: u64 = 2_500;
@@ -123,8 +123,9 @@ fn is_true_of_server(
     // If the gateway of a node fails, only its op-conductor can show that the node runs.
     let may_node_be_down = access.gateways[&Process::Node(server)].outage.is_some()
         && !access.forwards(world, server, "optimism_syncStatus");
-    // Without a members file, only its Raft address tells which URL belongs to a member.
-    let is_misplaced = access.view != View::MembersFile && !members[server].has_right_address();
+    // Without the ids in a members file, only its Raft address tells which URL belongs to a member.
+    let lacks_ids = access.view != View::MembersFile || access.fault == Some(AccessFault::Misnamed);
+    let is_misplaced = lacks_ids && !members[server].has_right_address();
 
     match id {
         "server_down" => conductor.liveness == Liveness::Down || is_misplaced,
@@ -137,7 +138,15 @@ fn is_true_of_server(
         "proxy_disabled" => {
             !conductor.has_proxy || access.blocks(Process::Conductor(server), "optimism_syncStatus")
         }
-        "own_cluster" | "other_cluster" | "not_a_member" => conductor.cluster != Some(0),
+        "own_cluster" | "other_cluster" => conductor.cluster != Some(0),
+        // If no op-conductor of the cluster responds, no response has its membership.
+        "not_a_member" => {
+            conductor.cluster != Some(0)
+                || world.indexes().all(|other| {
+                    world.servers[other].conductor.cluster != Some(0)
+                        || !access.conductor_responds(world, other)
+                })
+        }
         "wrong_url" => access
             .misdirected
             .iter()
@@ -149,6 +158,8 @@ fn is_true_of_server(
         "multiple_leaders" => {
             world.claims_leadership(server) && others().any(|other| world.claims_leadership(other))
         }
+        // From a monitoring host, the default transfer is assumed.
+        "transfer_loop" if world.transfer_kind == TransferKind::RoundRobin => is_unhealthy,
         "transfer_loop" => is_leader && is_unhealthy && history.leader_change_count() >= 2,
         "transfer_stuck" => {
             is_leader && is_unhealthy && !conductor.is_paused && !world.is_producing(server)
