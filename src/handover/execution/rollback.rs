@@ -26,7 +26,7 @@ const WITNESS_RETRY_TIME: Duration = Duration::from_secs(3);
 /// The reason why the new sequencer publishes no blocks. The old one is never restarted without
 /// such a reason, because two sequencers fork the chain.
 ///
-/// Each witness_heads dates from after the sequencer's last block.
+/// The heads of the witnesses date from after the sequencer's last block.
 #[derive(Debug, Clone, Copy)]
 enum NewSequencer<'a> {
     /// No call to start it has taken effect.
@@ -465,7 +465,7 @@ impl Handover<'_> {
     }
 
     /// Names the blocks of the new sequencer that the old one, which continues from `parent`, does
-    /// not build on. Other nodes may have those blocks, unless the `witness_heads` shows otherwise.
+    /// not build on. Other nodes may have those blocks, unless the `witness_heads` show otherwise.
     fn report_abandoned_blocks(
         &self,
         parent: Block,
