@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Awaited;
 use crate::status::cluster_status::State;
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{ChainProgress, Observations};
+use crate::status::observation::{ChainProgress, Observations, OpNodeObservation};
 
 /// The sum of the health check's interval and its unsafe interval that is assumed if no flags can
 /// be read. The supplied deployments have 11 s.
@@ -66,13 +66,13 @@ impl Wait {
         first_block: Option<u64>,
         duration: Duration,
     ) -> Option<Awaited> {
-        let lowest_block = lowest_block_of_voters(observations);
+        let op_nodes = op_nodes_of_voters(observations);
         let period = match self.healthy_for {
             Some(duration) => Some(HealthyPeriod {
                 duration,
                 source: PeriodSource::User,
             }),
-            None if lowest_block.is_some() => None,
+            None if op_nodes.is_some() => None,
             None => Some(health_check_delay(observations)),
         };
         if let Some(period) = period.filter(|period| duration < period.duration) {
@@ -82,18 +82,20 @@ impl Wait {
             observations.chain.progress,
             ChainProgress::BeforeGenesis { .. }
         );
-        let lacks_new_block = lowest_block.is_some() && lowest_block <= first_block;
+        // The sequencer follows nobody, and health already requires that its head is fresh.
+        let lacks_new_block = op_nodes.iter().flatten().any(|op_node| {
+            op_node.is_sequencing != Some(true) && Some(op_node.unsafe_head.number) <= first_block
+        });
         (has_begun && lacks_new_block).then_some(Awaited::NewBlock)
     }
 }
 
-/// Returns the lowest unsafe head of all voters, or `None` unless each of them was seen.
-fn lowest_block_of_voters(observations: &Observations) -> Option<u64> {
-    // `None` is lower than any number.
+/// Returns the op-nodes of all voters, or `None` unless each of them was seen.
+fn op_nodes_of_voters(observations: &Observations) -> Option<Vec<&OpNodeObservation>> {
     ClusterView::new(observations)
         .voters()
-        .map(|server| Some(server.op_node.status()?.unsafe_head.number))
-        .min()?
+        .map(|server| server.op_node.status())
+        .collect()
 }
 
 /// Returns how long op-conductor can take to notice that its op-node gets no blocks.
