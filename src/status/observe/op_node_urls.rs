@@ -58,7 +58,12 @@ fn may_be_op_node_of(
     let (Some(direct), Some(proxied)) = (node.direct.status(), leader.proxied) else {
         return false;
     };
-    (leader.direct.status().is_none() || contradicts_proxy(leader))
+    // An op-node without an admin API does not show whether it is the leader's.
+    let is_leader_unconfirmed = leader
+        .direct
+        .status()
+        .is_none_or(|op_node| op_node.is_sequencing.is_none());
+    (is_leader_unconfirmed || contradicts_proxy(leader))
         && node.proxied.is_none()
         && direct.is_sequencing == Some(true)
         && proxied.is_sequencing == Some(true)

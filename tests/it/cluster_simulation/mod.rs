@@ -56,6 +56,7 @@ const ORDINARY_SEEDS: &[u64] = &[
     20_506, // No follower can take over from a leader that is stuck.
     30_517, // A wrong Raft address prevents an election while a voter is down.
     1_000_255, // A members file has other names, and the Raft addresses have changed.
+    2_003_454, // A swapped URL makes the leader's op-node appear twice.
     // These are seeds of `handover`. With release 0.6.0, the first two strand other nodes.
     44, 296,
     2, 56, 122, 167, 356, 4634,
