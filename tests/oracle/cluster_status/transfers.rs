@@ -1,8 +1,16 @@
 //! The two halts that a leadership transfer causes, and the printed commands that end them.
 
-use super::cluster::{LocalCluster, wait_for_blocks};
+use std::slice;
+
+use serde_json::json;
+
+use super::cluster::{LocalCluster, RAFT_PORT, wait_for_blocks};
 use super::report::Viewpoint;
 use super::{Followers, Scenario};
+use crate::devnet::rpc;
+
+/// How often a test tries to cause a halt that depends on a race.
+const MAX_ATTEMPTS: usize = 8;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     ("the first two voters lose their op-nodes", transfer_loop),
@@ -43,6 +51,38 @@ fn transfer_loop(cluster: &mut LocalCluster, _: &Followers) {
     cluster.restart_nodes(&[first, second]);
 }
 
+/// Stops the op-node of the leader `first` while `second` is down, and returns whether the chain
+/// halts. If `third` takes over instead, leadership is given back.
+///
+/// The halt needs the failed transfer to be still "in progress" at the next attempt, which is a
+/// race. An earlier transfer to the same server makes the failed one block for longer.
+/// (hashicorp/raft raft.go `leadershipTransfer`)
+fn try_to_get_stuck(cluster: &mut LocalCluster, [first, second, third]: [&String; 3]) -> bool {
+    cluster.wait_for_lost_server(Viewpoint::Server(first), second, "server_down");
+    let target = json!([cluster.server_id(second), format!("{second}:{RAFT_PORT}")]);
+    rpc::call_with(
+        &rpc::conductor_url(first),
+        "conductor_transferLeaderToServer",
+        &target,
+    );
+    cluster.devnet.stop_program(first, "op-node");
+
+    let report = cluster.wait_for_report(Viewpoint::ServerWithMembersFile(third), |report| {
+        let has_failed_over = report.state == "degraded" && report.leader.as_deref() == Some("s2");
+        has_failed_over || report.has_problem("transfer_stuck")
+    });
+    if report.has_problem("transfer_stuck") {
+        return true;
+    }
+    cluster.restart_nodes(slice::from_ref(first));
+    cluster.start_conductor(second);
+    cluster.repair();
+    cluster.transfer_leadership(first);
+    wait_for_blocks(third, 2);
+    cluster.devnet.stop_program(second, "op-conductor");
+    false
+}
+
 fn stuck_transfer(cluster: &mut LocalCluster, _: &Followers) {
     for host in cluster.hosts() {
         let flags = cluster.conductor_flags.get_mut(&host).unwrap();
@@ -53,10 +93,9 @@ fn stuck_transfer(cluster: &mut LocalCluster, _: &Followers) {
     cluster.repair();
     let [first, second, third] = lead_from_first_voter(cluster);
     cluster.devnet.stop_program(&second, "op-conductor");
-    cluster.wait_for_lost_server(Viewpoint::Server(&first), &second, "server_down");
-    cluster.devnet.stop_program(&first, "op-node");
     let viewpoint = Viewpoint::ServerWithMembersFile(&third);
-    cluster.wait_for_state(viewpoint, "halted", &["transfer_stuck"]);
+    let is_stuck = (0..MAX_ATTEMPTS).any(|_| try_to_get_stuck(cluster, [&first, &second, &third]));
+    assert!(is_stuck, "leadership was transferred in every attempt");
 
     // The return of the op-node does not end this halt.
     cluster.restart_nodes(&[first]);
