@@ -243,9 +243,10 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::BlocksNotPropagating => {
             repair_dependency(view, status, &affected, Dependency::BlockGossip)
         }
-        ProblemCause::OpNodeBehind { .. } => {
-            repair_dependency(view, status, &affected, Dependency::BlockImport)
-        }
+        ProblemCause::OpNodeBehind { .. } => match isolated_server_with_head(view, status) {
+            Some(source) => repair_dependency(view, status, &[source], Dependency::Peers),
+            None => repair_dependency(view, status, &affected, Dependency::BlockImport),
+        },
         ProblemCause::ServerDown | ProblemCause::ServerUnreachable => {
             let mut actions = Vec::from_iter(before_restoring_quorum(view, status));
             actions.extend(repair_servers(view, status, &problem.cause, &affected));
@@ -264,6 +265,24 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             Vec::from_iter(repair_servers(view, status, &problem.cause, &affected))
         }
     }
+}
+
+/// Returns the only server that has the head of a stalled chain, if it lacks peers. The others are
+/// then behind because it cannot send them its blocks.
+fn isolated_server_with_head<'a>(
+    view: &ClusterView<'a>,
+    status: &ClusterStatus,
+) -> Option<&'a ServerObservation> {
+    let mut with_head = view
+        .servers()
+        .filter(|server| view.blocks_behind(server) == Some(0));
+    let (Some(server), None) = (with_head.next(), with_head.next()) else {
+        return None;
+    };
+    let lacks_peers = status.problems.iter().any(|problem| {
+        matches!(problem.cause, ProblemCause::TooFewPeers { .. }) && problem.affects(server)
+    });
+    (view.is_stalled() && lacks_peers).then_some(server)
 }
 
 /// Returns the action for a cluster that is not healthy, but has no problem with a known fix.

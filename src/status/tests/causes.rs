@@ -40,6 +40,17 @@ fn dead_minority_does_not_explain_a_halt() {
 }
 
 #[test]
+fn op_nodes_are_behind_because_the_one_with_the_head_has_no_peers() {
+    Cluster::healthy()
+        .with_members_file()
+        .halted()
+        .behind("a", 4)
+        .behind("b", 4)
+        .op_node("c", |op_node| op_node.peer_count = Some(0))
+        .assert_step(check(&["c"], Dependency::Peers));
+}
+
+#[test]
 fn followers_that_demote_themselves_wait_for_the_initial_leader() {
     let waiting = Cluster::healthy()
         .on_host("c")
