@@ -102,7 +102,15 @@ const MESSAGES_WITHOUT_SECTION: &[&str] = &[
 #[test]
 fn every_symptom_phrase_appears_in_upstream_source() {
     let source = read_upstream_source(&[
-        (OPTIMISM, &["op-conductor", "op-node", "op-service/dial"]),
+        (
+            OPTIMISM,
+            &[
+                "op-conductor",
+                "op-node",
+                "op-service/dial",
+                "op-service/eth",
+            ],
+        ),
         (BOLT, &[""]),
         (BBOLT, &[""]),
         ("github.com/ethereum/go-ethereum", &["rpc"]),
