@@ -244,7 +244,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             repair_dependency(view, status, &affected, Dependency::BlockGossip)
         }
         ProblemCause::OpNodeBehind { .. } => match isolated_server_with_head(view, status) {
-            Some(source) => repair_dependency(view, status, &[source], Dependency::Peers),
+            Some((source, dependency)) => repair_dependency(view, status, &[source], dependency),
             None => repair_dependency(view, status, &affected, Dependency::BlockImport),
         },
         ProblemCause::ServerDown | ProblemCause::ServerUnreachable => {
@@ -267,22 +267,28 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
     }
 }
 
-/// Returns the only server that has the head of a stalled chain, if it lacks peers. The others are
-/// then behind because it cannot send them its blocks.
+/// Returns the only server that has the head of a stalled chain, and the reason why it has no
+/// peers, if it has none. The others are then behind because it cannot send them its blocks.
 fn isolated_server_with_head<'a>(
     view: &ClusterView<'a>,
     status: &ClusterStatus,
-) -> Option<&'a ServerObservation> {
+) -> Option<(&'a ServerObservation, Dependency)> {
     let mut with_head = view
         .servers()
         .filter(|server| view.blocks_behind(server) == Some(0));
     let (Some(server), None) = (with_head.next(), with_head.next()) else {
         return None;
     };
-    let lacks_peers = status.problems.iter().any(|problem| {
-        matches!(problem.cause, ProblemCause::TooFewPeers { .. }) && problem.affects(server)
-    });
-    (view.is_stalled() && lacks_peers).then_some(server)
+    let mut problems = status
+        .problems
+        .iter()
+        .filter(|problem| problem.affects(server));
+    let dependency = problems.find_map(|problem| match problem.cause {
+        ProblemCause::TooFewPeers { .. } => Some(Dependency::Peers),
+        ProblemCause::P2pDisabled => Some(Dependency::OpNodeFlags),
+        _ => None,
+    })?;
+    view.is_stalled().then_some((server, dependency))
 }
 
 /// Returns the action for a cluster that is not healthy, but has no problem with a known fix.
