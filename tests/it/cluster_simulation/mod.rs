@@ -58,6 +58,7 @@ const ORDINARY_SEEDS: &[u64] = &[
     1_000_255, // A members file has other names, and the Raft addresses have changed.
     2_003_454, // A swapped URL makes the leader's op-node appear twice.
     2_005_509, // Only an op-node without p2p has the head.
+    2_004_769, // An idle leader needs a second transfer, after a replay.
     // These are seeds of `handover`. With release 0.6.0, the first two strand other nodes.
     44, 296,
     2, 56, 122, 167, 356, 4634,

@@ -162,19 +162,18 @@ fn follow_steps(
 ) -> Result<(), Violation> {
     let access = observation.access;
     let mut steps: Vec<Value> = Vec::new();
+    let mut has_just_transferred = false;
     loop {
         let world = observation.history.last();
         let step = &observation.report["step"];
         let must_end_halt = access.is_complete() && !produces_steadily(&mut world.clone());
         let mut changes = read_changes(step, world, cluster)?;
-        // If a transfer has not ended the halt, its step refers to the leader's host instead.
-        let is_transfer = |step: &Value| step["action"] == "transfer_leadership";
-        if is_transfer(step)
-            && steps.last().is_some_and(is_transfer)
-            && step["text"].to_string().contains("`status`")
-        {
+        // If a transfer has not ended the halt, its step refers to the leader's host first.
+        let is_transfer = step["action"] == "transfer_leadership";
+        if is_transfer && has_just_transferred && step["text"].to_string().contains("`status`") {
             changes.clear();
         }
+        has_just_transferred = is_transfer && !changes.is_empty();
         if changes.is_empty() && !must_end_halt {
             return Ok(());
         }

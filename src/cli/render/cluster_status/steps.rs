@@ -197,8 +197,8 @@ fn transfer_leadership(
     );
     // No server can start if Raft ends at another block than the op-nodes, which no query shows.
     if observations.chain.progress != ChainProgress::Advancing {
-        text += ". If the chain stays halted, do not repeat the transfer, but run `status` on the \
-                 leader's host";
+        text += ". If the chain stays halted, follow `status` on the leader's host before you \
+                 transfer again";
     }
     let call = transfer_call(leader, target, target_address);
     call_step(ActionId::TransferLeadership, &text, &call, observations)
