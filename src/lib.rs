@@ -88,6 +88,7 @@ pub mod payload;
 pub mod plan;
 pub mod raft;
 pub mod recover;
+mod replay;
 pub mod report;
 pub mod restore;
 mod rpc;

@@ -16,6 +16,9 @@ groups:
           severity: critical
         annotations:
           summary: The chain of {{ $labels.cluster }} is halted.
+          description: >-
+            Act now, unless `replay --watch` runs on the hosts. While leadership rotates, blocks that the execution clients
+            have lost can leave the Raft logs within minutes.
           runbook: docs/runbooks/chain-halted.md
 
       - alert: OpConductorSplitBrain

@@ -39,7 +39,7 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 use commands::gate;
 use commands::{
     backup, backups, compact, completions, explain, generate, handover, info, log, man, pages,
-    recover, restore, salvage, snapshot, status, undo, verify,
+    recover, replay, restore, salvage, snapshot, status, undo, verify,
 };
 use failure::{Failure, Verdict};
 use render::output::{self, StdoutContent, notice};
@@ -101,6 +101,7 @@ enum Subcommand {
     Restore(Box<restore::Options>),
     Undo(Box<undo::Options>),
     Recover(recover::Options),
+    Replay(Box<replay::Options>),
     Handover(handover::Options),
     #[cfg(feature = "gate")]
     Gate(Box<gate::Options>),
@@ -142,6 +143,7 @@ impl Subcommand {
             Subcommand::Restore(options) => options.run(),
             Subcommand::Undo(options) => options.run(),
             Subcommand::Recover(options) => options.run(),
+            Subcommand::Replay(options) => options.run(),
             Subcommand::Handover(options) => options.run(),
             Subcommand::Completions(options) => options.run(aliases::declare(command())),
             Subcommand::Man(options) => options.run(reference_definition()),
@@ -175,6 +177,7 @@ impl Subcommand {
             | Subcommand::Snapshot(_)
             | Subcommand::Backup(_)
             | Subcommand::Backups(_)
+            | Subcommand::Replay(_)
             | Subcommand::Handover(_)
             | Subcommand::Completions(_)
             | Subcommand::Man(_)

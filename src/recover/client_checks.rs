@@ -92,8 +92,8 @@ impl<'a> ClientComparison<'a> {
                     ),
                 )
                 .hint(
-                    "replay the missing blocks from the Raft log, or let the client sync, and run \
-                     this command again (\"Replay blocks\" in docs/runbooks/chain-halted.md)",
+                    "send the client the missing blocks with `replay`, or let it sync, and run this \
+                     command again",
                 );
             }
             findings.push(finding);
@@ -123,12 +123,8 @@ impl<'a> ClientComparison<'a> {
                 if self.ancestry.relation(latest, self.head) == Relation::Unknown {
                     message += " (its branch was not checked)";
                 }
-                let hint = format!(
-                    "if no other client has the missing blocks, replay them from block {} of the \
-                     old Raft log, which `recover apply` keeps in .replaced-<time> (\"Replay \
-                     blocks\" in docs/runbooks/chain-halted.md)",
-                    latest.number + 1
-                );
+                let hint = "if no other client has the missing blocks, run `replay` on the source \
+                            server, which also reads the old Raft log in .replaced-<time>";
                 Some(
                     Finding::warning(FindingId::RecoveryExecutionClientMismatch, message)
                         .hint(hint),

@@ -153,16 +153,15 @@ fn check_source_head(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Finding> {
                               head. If that branch is canonical, such as after a reorg, allow \
                               this check to discard the stored blocks"
             .to_owned(),
-        Fate::Above => match first_replayable_index(seen, head) {
-            Some(index) => format!(
-                "replay the blocks: read each with `log {index} --payload` and so on, and send \
-                 it to every op-node with admin_postUnsafePayload. op-conductor sends the last \
-                 block itself"
-            ),
-            None => "first roll back every execution client to the planned block or its \
-                     parent. To keep the source server's head, do not pass another head"
-                .to_owned(),
-        },
+        Fate::Above if first_replayable_index(seen, head).is_some() => {
+            "send these blocks to the execution clients with `replay`, instead of discarding them"
+                .to_owned()
+        }
+        Fate::Above => {
+            "first roll back every execution client to the planned block or its parent. \
+                        To keep the source server's head, do not pass another head"
+                .to_owned()
+        }
     };
     let message = format!(
         "the plan continues from block {}, and discards {} from the source server {}",

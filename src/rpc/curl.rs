@@ -16,7 +16,7 @@ pub(crate) struct Curl {
 impl Curl {
     /// A filter that prints a response, and fails unless the response has a result. The status of
     /// curl is not enough, because a JSON-RPC error arrives with HTTP status 200.
-    pub(crate) const REQUIRE_RESULT: &str = r#"awk '1; /"result":/ {ok=1} END {exit !ok}'"#;
+    const REQUIRE_RESULT: &str = r#"awk '1; /"result":/ {ok=1} END {exit !ok}'"#;
 
     /// Returns the invocation that honours the proxy environment variables.
     pub(crate) fn new() -> Curl {

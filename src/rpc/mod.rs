@@ -9,6 +9,7 @@
 //! | [`ConductorClient`], [`OpNodeClient`] | query one op-conductor or op-node | no |
 //! | [`StatusClient`] | sends batches of queries, without a proxy | no |
 //! | [`ConductorControl`], [`OpNodeControl`] | pause op-conductors, stop and start sequencers | yes |
+//! | [`ReplayClient`] | posts blocks to op-node, without a proxy | yes |
 //!
 //! The exception is `gate`, which sends arbitrary requests to the containers that it has started.
 //! [`Curl`] sends nothing, but builds the commands that the output suggests to an operator.
@@ -32,6 +33,7 @@ mod op_node;
 mod proxy_settings;
 mod proxy_transport;
 mod rejection;
+mod replay_client;
 pub(crate) mod responses;
 mod secrets;
 mod status_client;
@@ -60,6 +62,7 @@ pub(crate) use jsonrpc::{decode_object, decode_part, decode_unredacted_error, ke
 pub use op_node::{Block, Chain};
 pub(crate) use op_node::{OpNodeClient, OpNodeControl};
 pub(crate) use rejection::StartRejection;
+pub(crate) use replay_client::{ReplayCallError, ReplayClient};
 pub(crate) use status_client::{BatchError, BatchResponse, Query, StatusClient};
 pub(crate) use system_resolver::resolve_with_system;
 pub(crate) use url::is_loopback;

@@ -111,8 +111,55 @@ pub(crate) struct BlockHash {
 #[derive(Debug, Deserialize)]
 pub(crate) struct ExecutionBlock {
     /// The number in hexadecimal.
-    pub(crate) number: String,
+    number: String,
     pub(crate) hash: Hash,
+    /// The time in hexadecimal.
+    timestamp: Option<String>,
+}
+
+impl ExecutionBlock {
+    pub(crate) fn number(&self) -> Option<u64> {
+        parse_quantity(&self.number)
+    }
+
+    /// Returns the block as op-node would refer to it, unless a field is missing or invalid.
+    pub(crate) fn to_block_info(&self) -> Option<BlockInfo> {
+        Some(BlockInfo {
+            number: self.number()?,
+            hash: self.hash,
+            parent_hash: None,
+            timestamp: parse_quantity(self.timestamp.as_ref()?)?.try_into().ok()?,
+        })
+    }
+}
+
+/// The result of `eth_syncing`.
+#[derive(Debug, Deserialize)]
+#[serde(untagged, rename_all_fields = "camelCase")]
+pub(crate) enum SyncProgress {
+    Idle(bool),
+    Active {
+        current_block: String,
+        highest_block: String,
+    },
+}
+
+impl SyncProgress {
+    /// Returns whether the client is fetching blocks. op-geth also reports progress while it only
+    /// indexes transactions.
+    pub(crate) fn is_fetching_blocks(&self) -> bool {
+        match self {
+            SyncProgress::Idle(is_syncing) => *is_syncing,
+            SyncProgress::Active {
+                current_block,
+                highest_block,
+            } => parse_quantity(highest_block) > parse_quantity(current_block),
+        }
+    }
+}
+
+fn parse_quantity(text: &str) -> Option<u64> {
+    u64::from_str_radix(text.strip_prefix("0x")?, 16).ok()
 }
 
 /// The result of `optimism_outputAtBlock`.

@@ -46,6 +46,7 @@ pub(crate) enum Query {
     /// The latest block is the only one that a pruned execution client is sure to have.
     LatestBlock,
     Block(u64),
+    Syncing,
 }
 
 impl Query {
@@ -67,6 +68,7 @@ impl Query {
             Query::Modules => "rpc_modules",
             Query::OutputAtBlock(_) => "optimism_outputAtBlock",
             Query::LatestBlock | Query::Block(_) => "eth_getBlockByNumber",
+            Query::Syncing => "eth_syncing",
         }
     }
 
@@ -178,6 +180,18 @@ impl StatusClient {
         ips: &[IpAddr],
         queries: &[Query],
     ) -> Result<BatchResponse, BatchError> {
+        let (body, clock) = self.send(address, ips, encode_batch(queries))?;
+        let decoded = BatchResponse::decode(queries, &body).ok_or(BatchError::InvalidResponse)?;
+        Ok(BatchResponse { clock, ..decoded })
+    }
+
+    /// Sends `body`, and returns that of the response together with the server's time.
+    pub(super) fn send(
+        &self,
+        address: &RpcAddress,
+        ips: &[IpAddr],
+        body: String,
+    ) -> Result<(Vec<u8>, Option<i64>), BatchError> {
         if ips.is_empty() {
             return Err(BatchError::UnresolvedHost);
         }
@@ -189,7 +203,7 @@ impl StatusClient {
             request = request.header(name, value);
         }
         let mut response = request
-            .send(encode_batch(queries))
+            .send(body)
             .map_err(|error| request_error(&error, address))?;
         if response.status() != 200 {
             return Err(BatchError::HttpStatus(response.status().as_u16()));
@@ -201,10 +215,7 @@ impl StatusClient {
             .read_to_vec()
             .map_err(|error| request_error(&error, address))?;
 
-        let mut decoded =
-            BatchResponse::decode(queries, &body).ok_or(BatchError::InvalidResponse)?;
-        decoded.clock = server_time(&response);
-        Ok(decoded)
+        Ok((body, server_time(&response)))
     }
 
     fn agent(&self, address: &RpcAddress, ips: &[IpAddr]) -> Agent {
@@ -277,6 +288,7 @@ mod tests {
             "conductor_sequencerHealthy",
             "conductor_stopped",
             "eth_getBlockByNumber",
+            "eth_syncing",
             "opp2p_peerStats",
             "opp2p_self",
             "optimism_outputAtBlock",
@@ -302,6 +314,7 @@ mod tests {
             Query::ConductorEnabled,
             Query::LatestBlock,
             Query::Block(1),
+            Query::Syncing,
         ];
         let calls: Vec<Value> = serde_json::from_str(&encode_batch(&queries)).unwrap();
         assert_eq!(calls.len(), queries.len());

@@ -1,7 +1,7 @@
 //! The status of a running cluster, which is the result of classifying the observations.
 
 use super::observation::ServerKey;
-use super::problem::Problem;
+use super::problem::{Problem, ProblemCause};
 use crate::payload::Hash;
 
 /// The overall state of a cluster.
@@ -68,6 +68,17 @@ impl ClusterStatus {
     /// Returns how many voters can fail without halting the chain, or `None` if that is unknown.
     pub(crate) fn fault_tolerance(&self) -> Option<usize> {
         self.quorum?.fault_tolerance
+    }
+
+    /// Returns whether leadership keeps changing without new blocks. Each change adds an entry to
+    /// the Raft log, which keeps only a limited number.
+    pub(crate) fn is_log_being_displaced(&self) -> bool {
+        self.problems.iter().any(|problem| {
+            matches!(
+                problem.cause,
+                ProblemCause::LeadershipRotating | ProblemCause::TransferLoop
+            )
+        })
     }
 
     pub(crate) fn server(&self, key: &ServerKey) -> Option<&ClassifiedServer> {

@@ -138,7 +138,13 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::RaftAddressChanged { .. } => update_raft_address(view, &affected),
         ProblemCause::RaftAheadOfChain { .. } => {
             let replay = affected.iter().find_map(|server| replay_blocks(server));
-            vec![replay.unwrap_or(Action::FollowRunbook(Runbook::ReplayBlocks))]
+            let search = || {
+                affected
+                    .iter()
+                    .find_map(|server| find_missing_blocks(server))
+            };
+            let action = replay.or_else(search);
+            vec![action.unwrap_or(Action::FollowRunbook(Runbook::ManualStart))]
         }
         ProblemCause::LogBehindChain { .. }
             if view.is_advancing() && affected.iter().all(|server| !server.has_log_grown) =>
@@ -215,7 +221,11 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             repair_dependency(view, status, &affected, Dependency::ExecutionClient)
         }
         ProblemCause::ExecutionClientBehind => {
-            repair_dependency(view, status, &affected, Dependency::ClientHead)
+            replay_or_repair(view, status, &affected, Dependency::ClientHead)
+        }
+        // With `--syncmode=execution-layer`, op-node has no head until it receives a block.
+        ProblemCause::OpNodeWithoutHead if !view.is_advancing() => {
+            replay_or_repair(view, status, &affected, Dependency::OpNode)
         }
         ProblemCause::OpNodeDown | ProblemCause::OpNodeWithoutHead => {
             repair_dependency(view, status, &affected, Dependency::OpNode)
@@ -398,23 +408,60 @@ fn return_to_raft(view: &ClusterView<'_>, servers: Vec<ServerKey>) -> Action {
 
 // A Raft log that disagrees with the chain.
 
-/// Replays blocks from a log that continues the head of the same server's op-node without a gap.
+/// Replays the blocks that the execution client of a local server lacks, unless `replay` is known
+/// to refuse that.
 fn replay_blocks(server: &ServerObservation) -> Option<Action> {
-    let local = server.local.as_ref()?;
-    let log = local.log?;
+    let log = server.local.as_ref()?.log?;
     let comparison = log.comparison?;
-    let head = server.op_node.status()?.unsafe_head;
-    // If the log has a gap, the state from before a recovery may still have the blocks. The
-    // comparison counts only if it was made with the head that this op-node has.
-    let has_blocks = comparison.relation == LogRelation::Ahead || local.replaced_dir.is_some();
-    if !has_blocks || comparison.head.hash != head.hash {
-        return None;
-    }
-    Some(Action::ReplayBlocks {
+    let may_have_blocks = matches!(
+        comparison.relation,
+        LogRelation::Ahead | LogRelation::AheadWithGap { last_missing: None }
+    );
+    let first_block = comparison.head.number.checked_add(1)?;
+    let last_block = log.last_block?.number;
+    // The log may have been compared with the head of another server.
+    let is_own_head = server.client_head == Some(comparison.head)
+        || server.op_node.status()?.unsafe_head == comparison.head && !server.is_client_behind;
+    // op-conductor posts a single missing block itself.
+    let is_useful = first_block < last_block && server.is_sequencing() != Some(true);
+    (may_have_blocks && is_own_head && is_useful).then(|| Action::ReplayBlocks {
         server: server.key(),
-        first_block: head.number.checked_add(1)?,
-        last_block: log.last_block?.number,
+        first_block,
+        last_block,
     })
+}
+
+/// Names the blocks that a local server has neither in its execution client nor in any source.
+fn find_missing_blocks(server: &ServerObservation) -> Option<Action> {
+    let comparison = server.local.as_ref()?.log?.comparison?;
+    match comparison.relation {
+        LogRelation::AheadWithGap {
+            last_missing: Some(last_block),
+        } => Some(Action::FindMissingBlocks {
+            server: server.key(),
+            first_block: comparison.head.number.checked_add(1)?,
+            last_block,
+        }),
+        LogRelation::AheadButRolledBack => None,
+        // The blocks may be there, but this server's op-node cannot take them now.
+        _ => Some(Action::FollowRunbook(Runbook::ReplayBlocks)),
+    }
+}
+
+/// Returns a replay to one of the `affected` servers, and then the repairs of their op-nodes.
+fn replay_or_repair(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    affected: &[&ServerObservation],
+    dependency: Dependency,
+) -> Vec<Action> {
+    let mut actions = repair_dependency(view, status, affected, dependency);
+    if let Some(replay) = affected.iter().find_map(|server| replay_blocks(server)) {
+        // A transfer to a server that has the blocks ends a halt sooner.
+        let is_transfer = |action: &&Action| matches!(action, Action::TransferLeadership { .. });
+        actions.insert(actions.iter().take_while(is_transfer).count(), replay);
+    }
+    actions
 }
 
 /// Returns the next step of a manual start, for servers whose log lacks the head of the chain.
@@ -492,7 +539,9 @@ fn start_sequencer(view: &ClusterView<'_>, leader: &ServerObservation) -> Option
             log_block: last_block.number,
         }),
         // A start would discard the committed blocks above the head.
-        LogRelation::Ahead | LogRelation::AheadWithGap => None,
+        LogRelation::Ahead | LogRelation::AheadWithGap { .. } | LogRelation::AheadButRolledBack => {
+            None
+        }
     }
 }
 

@@ -28,6 +28,7 @@ const LAYERS: [&str; 23] = [
     "recover",
     "salvage",
     "handover",
+    "replay",
     "gate",
     "cli",
 ];

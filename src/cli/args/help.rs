@@ -28,6 +28,7 @@ Back up and repair:
   undo         List the state that commands have replaced, or bring it back
   salvage      Repair a corrupt server, or extract its readable data
   recover      Recover from a lost quorum, or change addresses or unsafe head
+  replay       Bring back blocks that the execution clients lost in a crash
 ";
 /// The subcommands that only the long help lists.
 const OTHER_COMMANDS: &str = "\

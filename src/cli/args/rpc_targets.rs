@@ -1,4 +1,4 @@
-//! Resolves the op-conductor URLs of `status` and `verify`, which are given as arguments or in a
+//! Resolves the op-conductor URLs of `status`, `verify` and `replay`, which are given as arguments or in a
 //! members file.
 
 use std::borrow::Cow;
@@ -10,7 +10,7 @@ use super::input_file::error_context;
 use super::members_file;
 use super::secret::{self, Secret};
 use crate::cli::failure::Failure;
-use crate::rpc::RpcError;
+use crate::rpc::{RpcAddress, RpcError};
 use crate::status::observe::{RpcTarget, RpcTargetError};
 use crate::text::redact_url;
 
@@ -94,6 +94,17 @@ pub(crate) fn from_urls(urls: &[&str], headers: &[Secret]) -> Result<RpcTargets,
     Ok(RpcTargets {
         name: first_address(&targets),
         targets,
+    })
+}
+
+/// Validates the `url` in `flag`, and the `headers` that are sent to it.
+pub(crate) fn address(flag: &str, url: &Secret, headers: &[Secret]) -> Result<RpcAddress, Failure> {
+    let header_lines = resolve_headers(headers)?;
+    let headers: Vec<&str> = header_lines.iter().map(Cow::as_ref).collect();
+    let url = secret::resolve_one(flag, url.expose())?;
+    RpcAddress::parse(&url, &headers).map_err(|error| match error {
+        RpcError::Header { .. } => Failure::new(error).context(HEADER_FLAG),
+        _ => Failure::new(error).context(flag),
     })
 }
 

@@ -119,6 +119,15 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     Err("expected a duration with a unit, such as 1s or 500ms, of at most 24h".to_owned())
 }
 
+/// Parses a duration that must not be zero.
+pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = parse_duration(text)?;
+    if timeout.is_zero() {
+        return Err("expected a duration of more than zero".to_owned());
+    }
+    Ok(timeout)
+}
+
 /// Returns a parser for the path of a report. It requires the parent directory to exist, so that
 /// the subcommand fails before its work and not after it.
 pub(crate) fn report_path_in_existing_dir() -> impl TypedValueParser<Value = PathBuf> {

@@ -15,6 +15,7 @@ pub(crate) mod log;
 pub(crate) mod man;
 pub(crate) mod pages;
 pub(crate) mod recover;
+pub(crate) mod replay;
 pub(crate) mod restore;
 mod running_cluster;
 pub(crate) mod salvage;

@@ -14,7 +14,7 @@ use super::verify::{CheckOptions, check_state_files};
 use crate::cli::args::argv::Argv;
 use crate::cli::args::expected::ExpectedCluster;
 use crate::cli::args::rpc_targets;
-use crate::cli::args::values::parse_duration;
+use crate::cli::args::values::{parse_duration, parse_timeout};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::CiFormat;
 use crate::cli::render::output_file::check_distinct_reports;
@@ -111,14 +111,6 @@ pub(crate) struct Options {
 
     #[command(flatten)]
     checks: CheckOptions,
-}
-
-fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let timeout = parse_duration(text)?;
-    if timeout.is_zero() {
-        return Err("expected a duration of more than zero".to_owned());
-    }
-    Ok(timeout)
 }
 
 /// Describes a flag of `verify` in terms of a running cluster, or hides it if it applies only to

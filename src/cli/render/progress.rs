@@ -46,6 +46,11 @@ impl ProgressBar {
         )
     }
 
+    /// Creates a bar that counts blocks. The operation reports their total.
+    pub(crate) fn blocks(label: &'static str) -> ProgressBar {
+        ProgressBar::new(label, 0, "{human_pos} of {human_len} blocks", 1)
+    }
+
     /// Creates a bar for an operation that prints each entry. It is disabled if stdout is a
     /// terminal, where it would be mixed with the entries.
     pub(crate) fn printed_entries(label: &'static str, total: u64) -> ProgressBar {

@@ -6,7 +6,7 @@ mod usability;
 
 use std::fs;
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub use check::{StateFile, check};
 
 use crate::durable::{IoError, ReadError, open_file, read_file};
 use crate::payload::{Head, StoredHead};
-use crate::raft::{self, META_FILE, STATE_FILE, SnapshotMeta, decode_meta};
+use crate::raft::{self, Index, META_FILE, STATE_FILE, SnapshotMeta, decode_meta};
 use crate::report::{Finding, FindingId};
 use crate::state::Error;
 use crate::state::dir::SNAPSHOTS_DIR;
@@ -145,6 +145,14 @@ pub fn heads_of_snapshots(path: &Path) -> Result<Vec<StoredHead>, Error> {
         .iter()
         .filter_map(|meta| read_snapshot_head(path, meta))
         .collect())
+}
+
+/// Returns the state file of the newest snapshot in the server directory `path`, and the last index
+/// that it covers.
+pub(super) fn newest_state_file(path: &Path) -> Result<Option<(PathBuf, Index)>, IoError> {
+    let directory = path.join(SNAPSHOTS_DIR);
+    let newest = list(&directory)?.listed.into_iter().next();
+    Ok(newest.map(|meta| (directory.join(&meta.id).join(STATE_FILE), meta.index)))
 }
 
 /// Reads the unsafe head of the newest snapshot in the server directory `path`.

@@ -64,7 +64,9 @@ fn lost_blocks_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Opti
     let chain_block = view.highest_block()?;
     let is_ahead = match log.comparison?.relation {
         LogRelation::Ahead => true,
-        LogRelation::AheadWithGap => view.is_leader(server) || current_log(view, server).is_some(),
+        LogRelation::AheadWithGap { .. } | LogRelation::AheadButRolledBack => {
+            view.is_leader(server) || current_log(view, server).is_some()
+        }
         LogRelation::Behind | LogRelation::AtHead | LogRelation::OtherBranch => false,
     };
     // op-conductor posts a single missing block itself. (op-conductor/conductor/service.go,

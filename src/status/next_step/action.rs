@@ -58,9 +58,16 @@ pub(crate) enum Action {
     /// Restart the op-nodes of these servers, which may have an override that no query shows. Then
     /// call `conductor_overrideLeader` with `false` on the servers, all of which respond.
     ClearOverride { servers: Vec<ServerKey> },
-    /// Post the blocks from `first_block` on, from the log of a local server to its op-node. The
-    /// other hosts need the same, so the operator should run `status` on each.
+    /// Run `replay` for a local server, which lacks these blocks. The other hosts need the same, so
+    /// the operator should run `status` on each.
     ReplayBlocks {
+        server: ServerKey,
+        first_block: u64,
+        last_block: u64,
+    },
+    /// Look elsewhere for these blocks, which a local server needs and no longer has, or give them
+    /// up.
+    FindMissingBlocks {
         server: ServerKey,
         first_block: u64,
         last_block: u64,

@@ -62,6 +62,7 @@ impl<'a> SequencerEffect<'a> {
             Action::ClearOverride { servers } => SequencerEffect::ClearsOverride(servers),
             Action::RestoreDeletedDatabases { .. } => SequencerEffect::Rescues,
             Action::ReplayBlocks { .. }
+            | Action::FindMissingBlocks { .. }
             | Action::StartConductor { .. }
             | Action::RestartConductor { .. }
             | Action::RestartIdleLeader { .. }

@@ -37,9 +37,6 @@ pub(crate) struct LocalServer {
     pub initial_leader: Option<String>,
     /// The Raft log, if it could be read. It is not read for a stopped server.
     pub log: Option<LogObservation>,
-    /// The state from before a recovery, if its log has the blocks between the op-node's head and
-    /// Raft's last block. It is looked for only if the current log lacks them.
-    pub replaced_dir: Option<PathBuf>,
 }
 
 impl LocalServer {
@@ -62,7 +59,6 @@ impl LocalServer {
             transfer_kind: None,
             initial_leader: None,
             log: None,
-            replaced_dir: None,
         }
     }
 }
@@ -149,7 +145,8 @@ pub(crate) struct LogObservation {
 /// How a log relates to the unsafe head of an op-node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogComparison {
-    /// The head of this server's op-node or, if that was not seen, the highest head.
+    /// The head of this server's op-node or, if that was not seen, the highest head. In a diagnosis,
+    /// the execution client's head takes the place of a head that it lacks, or of a missing one.
     pub head: BlockRef,
     pub relation: LogRelation,
 }
@@ -161,11 +158,16 @@ pub(crate) enum LogRelation {
     Behind,
     /// The last block is the head.
     AtHead,
-    /// The log's blocks above the head form a gapless chain whose first parent is the head, so they
-    /// can be replayed.
+    /// The blocks above the head form a gapless chain whose first parent is the head, so they can be
+    /// replayed. Some may be saved blocks, or be in a log that a recovery has replaced.
     Ahead,
     /// The log has later blocks, but they cannot be shown to continue the head without a gap.
-    AheadWithGap,
+    AheadWithGap {
+        /// The highest block that no source has. This is `None` if only the log's tail was read.
+        last_missing: Option<u64>,
+    },
+    /// Raft's head is higher, but the log ends with another block.
+    AheadButRolledBack,
     /// Raft's branch has another block at the height of the head.
     OtherBranch,
 }

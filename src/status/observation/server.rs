@@ -42,6 +42,9 @@ pub(crate) struct ServerObservation {
     pub execution_client: Backend<()>,
     /// Whether the execution client lacks the block that its op-node reports as the unsafe head.
     pub is_client_behind: bool,
+    /// The execution client's latest block. It is queried only on a local server whose op-node
+    /// does not report that block.
+    pub client_head: Option<BlockRef>,
     /// The server's process and files, if it is on the local host.
     pub local: Option<LocalServer>,
     /// Whether the local Raft log has got a block since the first sample.
@@ -69,6 +72,7 @@ impl ServerObservation {
             op_node_rpc_failure: None,
             execution_client: Backend::NotVisible,
             is_client_behind: false,
+            client_head: None,
             local: None,
             has_log_grown: false,
         }

@@ -63,7 +63,7 @@ pub(super) fn run_in_namespace<T: Send>(
 }
 
 /// Like [`run_in_namespace`], but needs no privileges for this process's own namespace.
-pub(super) fn run_beside<T: Send>(
+pub(crate) fn run_beside<T: Send>(
     process: &ConductorProcess,
     own_netns_id: Option<u64>,
     work: impl FnOnce() -> T + Send,
@@ -211,9 +211,9 @@ impl LocalConductor {
                 let response = self
                     .responsive_dir()
                     .and_then(|dir| request.run_with_timeout(dir, timeout).ok());
-                let response = response.unwrap_or_default();
-                self.facts.log = response.log.or(self.facts.log);
-                self.facts.replaced_dir = response.replaced_dir;
+                self.facts.log = response
+                    .and_then(|response| response.log)
+                    .or(self.facts.log);
             }
         }
         if self.facts.log.is_some() && self.facts.state == StateCondition::Unknown {

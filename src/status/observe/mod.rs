@@ -16,6 +16,7 @@ mod roster;
 mod sampler;
 mod silent_addresses;
 mod state_probe;
+mod survey;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -24,8 +25,13 @@ mod watch;
 use std::time::Duration;
 
 pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_local};
+pub(crate) use local_server::run_beside;
+pub(crate) use network::NetworkView;
 pub(crate) use remote::observe_targets;
 pub(crate) use state_probe::run_state_probe;
+#[cfg(test)]
+pub(crate) use survey::SurveyedServer;
+pub(crate) use survey::{ClusterAccess, Producer, Survey, survey_cluster};
 pub(crate) use target::{RpcTarget, RpcTargetError};
 pub(crate) use watch::CheckRequest;
 

@@ -15,7 +15,7 @@ use crate::status::observation::{ConductorObservation, NoResponse, PortState};
 
 /// The network as the user or a local op-conductor sees it.
 #[derive(Debug)]
-pub(super) enum NetworkView {
+pub(crate) enum NetworkView {
     /// Names are resolved by the system's resolver.
     System {
         timeout: Duration,
@@ -26,7 +26,7 @@ pub(super) enum NetworkView {
 }
 
 impl NetworkView {
-    pub(super) fn from_system(timeout: Duration) -> NetworkView {
+    pub(crate) fn from_system(timeout: Duration) -> NetworkView {
         NetworkView::System {
             timeout,
             cache: Mutex::default(),
@@ -34,12 +34,12 @@ impl NetworkView {
     }
 
     /// Returns the network of an op-conductor whose file system starts at `root`.
-    pub(super) fn from_root(root: &Path, timeout: Duration) -> NetworkView {
+    pub(crate) fn from_root(root: &Path, timeout: Duration) -> NetworkView {
         NetworkView::Conductor(NameResolver::from_root(root, timeout))
     }
 
     /// Returns the addresses of `host`, or none if the lookup fails. Each name is looked up once.
-    pub(super) fn resolve(&self, host: &str) -> Vec<IpAddr> {
+    pub(crate) fn resolve(&self, host: &str) -> Vec<IpAddr> {
         match self {
             NetworkView::Conductor(resolver) => resolver.lookup(host).unwrap_or_default(),
             NetworkView::System { timeout, cache } => {
@@ -93,7 +93,7 @@ impl NetworkView {
         self.resolve(host).into_iter().any(is_own_address)
     }
 
-    pub(super) fn query(
+    pub(crate) fn query(
         &self,
         address: &RpcAddress,
         queries: &[Query],

@@ -26,8 +26,7 @@ pub(crate) fn observe_targets(
     timeouts: StatusTimeouts,
     request: CheckRequest<'_>,
 ) -> Observations {
-    // By default, the system repeats a lost DNS query after 5 s, and waits as long again.
-    let network = NetworkView::from_system(timeouts.remote_request.max(Duration::from_secs(10)));
+    let network = system_network(timeouts);
     let mut targets = distinct_targets(targets, &network);
     let inspected = map_concurrently(local_conductors, |process| {
         let mut local = run_beside(process, own_netns_id, || {
@@ -66,6 +65,11 @@ pub(crate) fn observe_targets(
     );
     let first_sample = sampler.sample();
     watch_status(&mut sampler, first_sample, request)
+}
+
+pub(super) fn system_network(timeouts: StatusTimeouts) -> NetworkView {
+    // By default, the system repeats a lost DNS query after 5 s, and waits as long again.
+    NetworkView::from_system(timeouts.remote_request.max(Duration::from_secs(10)))
 }
 
 /// Returns the index of the target that stands for a local server. An equal server id is not
@@ -137,7 +141,7 @@ fn is_served_by(target: &RpcTarget, process: &ConductorProcess, network: &Networ
 
 /// Merges the URLs that lead to the same server, because each would otherwise count as a member
 /// that is up. The result is sorted, so that nothing depends on the order of the arguments.
-fn distinct_targets(targets: &[RpcTarget], network: &NetworkView) -> Vec<RpcTarget> {
+pub(super) fn distinct_targets(targets: &[RpcTarget], network: &NetworkView) -> Vec<RpcTarget> {
     let mut sorted = targets.to_vec();
     for (target, number) in sorted.iter_mut().zip(1..) {
         target.url_number = Some(number);

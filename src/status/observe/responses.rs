@@ -242,8 +242,7 @@ pub(super) fn decode_proxied(response: &Result<BatchResponse, NoResponse>) -> Pr
 fn is_client_behind(response: &BatchResponse) -> Option<bool> {
     let head = response.result::<SyncStatus>(Query::SyncStatus)?.unsafe_l2;
     let latest: ExecutionBlock = response.result(Query::LatestBlock)?;
-    let number = u64::from_str_radix(latest.number.strip_prefix("0x")?, 16).ok()?;
-    Some(head.number.saturating_sub(number) > 1)
+    Some(head.number.saturating_sub(latest.number()?) > 1)
 }
 
 fn proxied_backend<T>(status: Option<T>, error: Option<CallError>) -> Backend<T> {

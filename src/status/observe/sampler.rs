@@ -27,7 +27,7 @@ use crate::host::threads::{join, map_concurrently};
 use crate::payload::{Ancestry, Hash};
 use crate::raft::Server;
 use crate::rpc::responses::{ExecutionBlock, OutputAtBlock, RollupConfig, SyncStatus};
-use crate::rpc::{Query, RpcAddress};
+use crate::rpc::{CallError, Query, RpcAddress};
 use crate::status::observation::{
     Backend, BlockRef, Identity, NoResponse, NodeApi, Observations, OpNodeObservation, PortState,
     ProxyState, RpcEndpoint, ServerObservation, Vantage,
@@ -478,11 +478,8 @@ impl<'a> Sampler<'a> {
             else {
                 continue;
             };
-            let head = server
-                .op_node
-                .status()
-                .map(|op_node| op_node.unsafe_head)
-                .or(highest_head);
+            let op_node_head = server.op_node.status().map(|op_node| op_node.unsafe_head);
+            let head = server.client_head.or(op_node_head).or(highest_head);
             if server.response().is_some() {
                 local.mark_listening();
             }
@@ -514,7 +511,7 @@ impl<'a> Sampler<'a> {
     }
 
     /// Asks the op-node or else the execution client of `server` for the hash of a block.
-    fn query_block_hash(&self, server: &ServerObservation, number: u64) -> Option<Hash> {
+    pub(super) fn query_block_hash(&self, server: &ServerObservation, number: u64) -> Option<Hash> {
         let contact = self.contact(server)?;
         let query = Query::OutputAtBlock(number);
         let from_op_node = contact.op_node.as_ref().and_then(|address| {
@@ -532,7 +529,27 @@ impl<'a> Sampler<'a> {
             .query(contact, contact.conductor.as_ref()?, &[query])
             .ok()?
             .result(query)?;
-        (block.number == format!("{number:#x}")).then_some(block.hash)
+        (block.number() == Some(number)).then_some(block.hash)
+    }
+
+    /// Asks whether the execution client of `server` has a block with this number. This works
+    /// through a follower too, because op-conductor forwards the call before it checks for
+    /// leadership. (op-conductor/rpc/node_proxy.go OutputAtBlock)
+    pub(super) fn query_has_block(&self, server: &ServerObservation, number: u64) -> Option<bool> {
+        let contact = self.contact(server)?;
+        let query = Query::OutputAtBlock(number);
+        let op_node = contact.op_node.as_ref().filter(|_| !server.has_wrong_url);
+        op_node
+            .into_iter()
+            .chain(&contact.conductor)
+            .find_map(|address| {
+                let response = self.query(contact, address, &[query]).ok()?;
+                match response.error(query) {
+                    Some(CallError::BlockNotFound) => Some(false),
+                    Some(CallError::NotLeader) => Some(true),
+                    _ => response.result::<OutputAtBlock>(query).map(|_| true),
+                }
+            })
     }
 
     fn contact(&self, server: &ServerObservation) -> Option<&Contact> {

@@ -5,13 +5,13 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::raft_log::{LogExtent, find_replaced_log, observe_log};
+use super::raft_log::{LogExtent, observe_log};
 use crate::durable::parent;
 use crate::host::{SubprocessError, UserAccount, run_self_with_timeout};
 use crate::raft::{Index, Server};
@@ -53,7 +53,6 @@ pub(super) struct ProbeResponse {
     pub(super) members: Vec<Server>,
     pub(super) initial_leader: Option<String>,
     pub(super) log: Option<LogObservation>,
-    pub(super) replaced_dir: Option<PathBuf>,
     pub(super) condition: Option<StateCondition>,
     pub(super) has_complete_history: Option<bool>,
 }
@@ -91,11 +90,7 @@ impl ProbeRequest {
                 }
             }
             ProbeRequest::Log { head, extent } => {
-                response.log = observe_log(dir, *head, *extent);
-                if *extent == LogExtent::Complete {
-                    response.replaced_dir =
-                        response.log.and_then(|log| find_replaced_log(dir, log));
-                }
+                response.log = observe_log(dir, *head, *extent).ok();
             }
             ProbeRequest::Verify { user } => response.condition = check_state(dir, user.as_deref()),
             ProbeRequest::History => response.has_complete_history = has_complete_history(dir),

@@ -47,13 +47,18 @@ pub(crate) enum RpcTargetError {
 impl RpcTarget {
     /// Validates the URL of an op-conductor, and headers of the form `Name: value`.
     pub(crate) fn from_url(url: &str, headers: &[&str]) -> Result<RpcTarget, RpcError> {
-        Ok(RpcTarget {
+        Ok(RpcTarget::from_address(RpcAddress::parse(url, headers)?))
+    }
+
+    /// Returns the target for the op-conductor at `address`.
+    pub(crate) fn from_address(address: RpcAddress) -> RpcTarget {
+        RpcTarget {
             listings: Vec::new(),
             local: None,
-            conductor: RpcAddress::parse(url, headers)?,
+            conductor: address,
             op_node: None,
             url_number: None,
-        })
+        }
     }
 
     /// Returns a target for each member of `list`, which is one of the lists of `file`.

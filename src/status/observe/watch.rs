@@ -10,7 +10,7 @@ use crate::status::observation::{
 use crate::status::timeline::{Awaited, Decision, Goal, Sample, Timeline};
 
 /// The pause between two samples.
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// The pause between two samples of a cluster that only has to stay healthy. It is less than the
 /// shortest interval of a health check, so that no failed one is missed.
 const HEALTHY_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);

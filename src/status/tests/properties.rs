@@ -442,7 +442,10 @@ fn can_start_sequencer(observations: &Observations, leader: &ServerObservation) 
     let has_later_block = log.comparison.is_some_and(|comparison| {
         matches!(
             comparison.relation,
-            LogRelation::Ahead | LogRelation::AheadWithGap | LogRelation::OtherBranch
+            LogRelation::Ahead
+                | LogRelation::AheadWithGap { .. }
+                | LogRelation::AheadButRolledBack
+                | LogRelation::OtherBranch
         )
     });
     let has_highest_head = leader

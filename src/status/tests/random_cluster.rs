@@ -185,7 +185,13 @@ impl RandomClusters {
                     (Some(2), LogRelation::Behind),
                     (Some(HEAD + 1), LogRelation::Ahead),
                     (Some(HEAD + 9), LogRelation::Ahead),
-                    (Some(HEAD + 9), LogRelation::AheadWithGap),
+                    (
+                        Some(HEAD + 9),
+                        LogRelation::AheadWithGap {
+                            last_missing: Some(HEAD + 4),
+                        },
+                    ),
+                    (Some(HEAD + 9), LogRelation::AheadButRolledBack),
                     (Some(HEAD + 9), LogRelation::OtherBranch),
                 ]);
                 cluster.log(id, last_block, relation)

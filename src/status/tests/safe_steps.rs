@@ -118,7 +118,7 @@ fn server_is_not_replaced_because_of_a_guessed_port() {
 }
 
 #[test]
-fn blocks_are_replayed_before_a_recovery_or_from_the_state_that_it_replaced() {
+fn blocks_are_replayed_before_a_recovery() {
     let replay = Action::ReplayBlocks {
         server: key("c"),
         first_block: HEAD + 1,
@@ -126,18 +126,33 @@ fn blocks_are_replayed_before_a_recovery_or_from_the_state_that_it_replaced() {
     };
     let halted = Cluster::healthy().on_host("c").halted().leader(None);
     halted
-        .clone()
         .down("a")
         .down("b")
         .log("c", Some(HEAD + 6), LogRelation::Ahead)
-        .assert_confirmed_step(replay.clone());
-    halted
-        .rotating()
-        .log("c", Some(HEAD + 6), LogRelation::AheadWithGap)
-        .local("c", |local| {
-            local.replaced_dir = Some(".replaced-1/c".into());
-        })
         .assert_confirmed_step(replay);
+}
+
+#[test]
+fn blocks_are_replayed_from_the_head_of_a_client_that_is_behind_its_op_node() {
+    let mut cluster = Cluster::healthy().on_host("c").halted().rotating().log(
+        "c",
+        Some(HEAD),
+        LogRelation::Ahead,
+    );
+    for server in &mut cluster.observations.servers {
+        server.is_client_behind = true;
+        if let Some(log) = server.local.as_mut().and_then(|local| local.log.as_mut()) {
+            let client_head = &mut log.comparison.as_mut().unwrap().head;
+            client_head.number = HEAD - 5;
+            server.client_head = Some(*client_head);
+        }
+    }
+    assert!(cluster.status().is_log_being_displaced());
+    cluster.assert_confirmed_step(Action::ReplayBlocks {
+        server: key("c"),
+        first_block: HEAD - 4,
+        last_block: HEAD,
+    });
 }
 
 #[test]

@@ -370,8 +370,22 @@ fn lost_blocks_are_replayed_only_if_they_continue_the_head() {
 
     halted
         .clone()
-        .log("a", Some(HEAD + 18), LogRelation::AheadWithGap)
-        .assert_confirmed_step(Action::FollowRunbook(Runbook::ReplayBlocks));
+        .log(
+            "a",
+            Some(HEAD + 18),
+            LogRelation::AheadWithGap {
+                last_missing: Some(HEAD + 4),
+            },
+        )
+        .assert_confirmed_step(Action::FindMissingBlocks {
+            server: key("a"),
+            first_block: HEAD + 1,
+            last_block: HEAD + 4,
+        });
+    halted
+        .clone()
+        .log("a", Some(HEAD + 18), LogRelation::AheadButRolledBack)
+        .assert_confirmed_step(Action::FollowRunbook(Runbook::ManualStart));
 
     let reorged = halted.log("a", Some(HEAD + 18), LogRelation::OtherBranch);
     assert_eq!(reorged.status().problems[0].id(), "raft_on_other_branch");

@@ -228,8 +228,8 @@ fn client_mismatch_finding(
         "if this execution client does not catch up, search its log for INVALID. Leave the Raft \
          state unchanged"
     } else if can_catch_up {
-        "wait until this execution client reaches the unsafe head or its parent, or replay the \
-         missing blocks to it"
+        "wait until this execution client reaches the unsafe head or its parent, or send it the \
+         missing blocks with `replay`"
     } else {
         "leave this execution client unchanged, and store its latest block as the unsafe head with \
          `recover plan --execution-rpc URL`"

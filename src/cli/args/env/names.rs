@@ -26,7 +26,7 @@ pub(super) const GO_TOOL_FLAGS: [&str; 7] = [
 ];
 /// The flags that override a safety check. They have no variable, because a forgotten one would
 /// disable the check permanently.
-pub(super) const SAFETY_OVERRIDE_FLAGS: [&str; 2] = ["ALLOW", "NO_HASH_CHECK"];
+pub(super) const SAFETY_OVERRIDE_FLAGS: [&str; 3] = ["ALLOW", "NO_HASH_CHECK", "YES"];
 
 /// The flags of `status` that `verify` does not have.
 const STATUS_ONLY_FLAGS: [&str; 5] = ["MEMBERS", "NETWORK", "WAIT", "WATCH", "TIMEOUT"];

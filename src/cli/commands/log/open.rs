@@ -18,7 +18,7 @@ use crate::state::{ServerDirs, read_committed};
 const META_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Opens the state at `path`, and fails unless it is that of one server.
-pub(super) fn open_server(path: &Path) -> Result<ShownState, Failure> {
+pub(crate) fn open_server(path: &Path) -> Result<ShownState, Failure> {
     let state = ShownState::open(path)?;
     ensure_single_server(state.directory())
         .map_err(|failure| state.replace_temp_path_in(failure))?;

@@ -81,6 +81,7 @@ pub(crate) enum ActionId {
     BeginSequencing,
     WaitForExecutionClients,
     ReplayBlocks,
+    FindMissingBlocks,
     LeaveExecutionClientsUnchanged,
     PauseConductors,
     KeepPaused,

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::cli::render::actions::systemctl_command;
-use crate::cli::render::shell::{direct_curl_command, direct_replay_blocks_command};
+use crate::cli::render::shell::direct_curl_command;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::host::Supervisor;
 use crate::status::observation::{
@@ -46,22 +46,11 @@ pub(super) fn send(call: &ServerCall<'_>, observations: &Observations) -> Option
     Some(commands.join(" &&\n"))
 }
 
-/// Returns the command that posts blocks from the log of a local server to its op-node.
-pub(super) fn replay_blocks(
-    key: &ServerKey,
-    first_block: u64,
-    observations: &Observations,
-) -> Option<String> {
-    let server = observations.find(key)?;
-    let local = server.local.as_ref()?;
-    let dir = local.replaced_dir.as_ref().or(local.dir.as_ref())?;
-    let url = command_url(server, Receiver::OpNode)?;
-    Some(direct_replay_blocks_command(
-        netns_pid(server, observations),
-        &shell_quote_path(dir),
-        first_block,
-        &url,
-    ))
+/// Returns the `replay` command for a local server, which finds the URLs in op-conductor's flags.
+/// The step has the confirmation as its condition, so the command does not ask again.
+pub(super) fn replay_blocks(key: &ServerKey, observations: &Observations) -> Option<String> {
+    let dir = find_local(observations, key)?.dir.as_ref()?;
+    Some(on_directory("replay --yes", dir))
 }
 
 /// Returns the command that copies the deleted databases of a running op-conductor back, and then

@@ -14,6 +14,7 @@ use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::host::Supervisor;
 use crate::payload::Hash;
 use crate::raft::Suffrage;
+use crate::replay::BlockRange;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{
     Action, ChosenStep, Dependency, KeepRunningReason, PauseReason, Runbook,
@@ -85,6 +86,11 @@ fn render_action(
             first_block,
             last_block,
         } => replay_blocks(server, *first_block, *last_block, observations),
+        Action::FindMissingBlocks {
+            server,
+            first_block,
+            last_block,
+        } => find_missing_blocks(server, *first_block, *last_block),
         Action::AbandonOtherBranches { servers, leader } => {
             abandon_other_branches(servers, leader, observations)
         }
@@ -333,34 +339,33 @@ fn replay_blocks(
     last_block: u64,
     observations: &Observations,
 ) -> RenderedStep {
-    let mut replay = format!(
-        "Replay blocks {first_block} to {last_block} from the Raft log of {} to its op-node",
+    // op-node accepts the request for a block that its execution client then rejects.
+    let text = format!(
+        "Replay blocks {first_block} to {last_block} to the op-node of {}, and then run `status` on \
+         each of the other hosts. If op-node has logged these blocks as invalid, follow \
+         {DISCARD_BLOCKS} instead",
         one_line(server.as_str())
     );
-    if observations.leader_changes > 0 {
-        replay += ". Do it now or pause every op-conductor, because each change of leader pushes \
-                   older blocks out of the log";
-    }
-    // op-node accepts the request for a block that its execution client then rejects.
-    replay += &format!(
-        ". If op-node has logged these blocks as invalid, or a replay has not helped, follow \
-         {DISCARD_BLOCKS} instead"
+    let step = step(
+        ActionId::ReplayBlocks,
+        &text,
+        commands::replay_blocks(server, observations),
     );
-    let step = match commands::replay_blocks(server, first_block, observations) {
-        Some(command) => step(
-            ActionId::ReplayBlocks,
-            &format!("{replay}. After the replay, run `status` on each of the other hosts"),
-            Some(command),
-        ),
-        None => manual_step(
-            ActionId::ReplayBlocks,
-            &format!("{replay}. Otherwise follow \"Replay blocks\" there"),
-        ),
-    };
     step.with_condition(
         ConditionId::BlocksValid,
         "no op-node has rejected these blocks as invalid",
     )
+}
+
+fn find_missing_blocks(server: &ServerKey, first: u64, last: u64) -> RenderedStep {
+    let text = format!(
+        "Find {}, which {} has neither in its Raft log nor among its saved blocks. Run `status` on \
+         each of the other hosts, which may still have them, or let the execution clients sync from \
+         a replica. If no copy exists, give them up, and follow {MANUAL_START}",
+        BlockRange { first, last },
+        one_line(server.as_str())
+    );
+    manual_step(ActionId::FindMissingBlocks, &text)
 }
 
 /// Returns a step that sends `call`. If an address cannot be printed, the step describes the call.
@@ -865,7 +870,8 @@ fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedSt
         Dependency::BlockImport => format!(
             "Read the log of op-node on {ids}, and check its peers and the JWT secret that it \
              shares with the execution client. If it is importing blocks, wait. If it logs them as \
-             invalid, follow {DISCARD_BLOCKS}"
+             invalid, follow {DISCARD_BLOCKS}. If it lacks blocks that no peer sends, run `replay` \
+             on its host"
         ),
         Dependency::BlockCommit => format!(
             "Read the log of op-node on {ids}, whose sequencer is active but completes no block. \

@@ -19,6 +19,11 @@ const MAX_LISTED_PROBLEMS: usize = 2;
 /// The cell for a value that is not known from here.
 const UNKNOWN: &str = "?";
 
+const DISPLACED_LOG_WARNING: &str = "each change of leader pushes older entries out of the Raft \
+    logs, so blocks that the execution clients have lost can be gone within minutes. Unless \
+    `replay --watch` runs on the hosts, act now, or pause every op-conductor, run `replay`, and \
+    then resume them.";
+
 /// Renders each cluster with its next step.
 pub(crate) fn render_text(reports: &[ClusterReport], verbosity: Verbosity) -> String {
     let mut sections = Vec::new();
@@ -88,6 +93,10 @@ fn status_sections(
             )
         });
         details += &not_checked_line(&essential);
+    }
+
+    if status.is_log_being_displaced() {
+        details += &wrap("Warning: ", 2, DISPLACED_LOG_WARNING);
     }
 
     let mut sections = vec![

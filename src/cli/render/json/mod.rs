@@ -15,6 +15,7 @@ pub(crate) mod log;
 pub(crate) mod log_stats;
 pub(crate) mod pages;
 pub(crate) mod recover;
+pub(crate) mod replay;
 pub(crate) mod restore;
 pub(crate) mod salvage;
 pub(crate) mod server;

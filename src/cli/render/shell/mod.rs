@@ -6,9 +6,7 @@ mod rpc_calls;
 use std::path::Path;
 
 pub(crate) use fold::fold_command;
-pub(crate) use rpc_calls::{
-    direct_curl_command, direct_replay_blocks_command, leader_call_command, replay_blocks_command,
-};
+pub(crate) use rpc_calls::{direct_curl_command, leader_call_command};
 
 use super::output_file::{unused_name, unused_plan_name};
 use super::text::shell_quote_path;

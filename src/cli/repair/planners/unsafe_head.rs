@@ -58,11 +58,10 @@ pub(super) fn plan_lagging_clients(
 /// Returns the step that brings lagging execution clients to block `head`: a replay if a log has
 /// the missing blocks, and otherwise a wait.
 pub(super) fn catch_up_clients(head: u64, context: &RepairContext<'_>) -> RepairStep {
-    let Some((node, first_block)) = blocks_for_clients(context.report) else {
+    let Some((node, _)) = blocks_for_clients(context.report) else {
         return step::wait_for_clients(head);
     };
-    step::replay_blocks(&context.server_dir(&node.id).path, first_block)
-        .only_if(condition::no_other_sequencer())
+    step::replay_blocks(&context.server_dir(&node.id).path).only_if(condition::no_other_sequencer())
 }
 
 /// Returns the steps of a recovery that takes its unsafe head from an execution client.

@@ -4,7 +4,6 @@ use std::path::Path;
 
 use super::{RepairStep, Starts};
 use crate::cli::render::actions::ActionId;
-use crate::cli::render::shell::replay_blocks_command;
 use crate::cli::render::text::shell_quote_path;
 
 /// Starts sequencing on a cluster that has no unsafe head.
@@ -23,11 +22,14 @@ pub(crate) fn wait_for_clients(head: u64) -> RepairStep {
     RepairStep::new(ActionId::WaitForExecutionClients, Starts::NoServer, text)
 }
 
-/// Sends the blocks from `first_block` on, out of the log in `state_dir`, to each op-node.
-pub(crate) fn replay_blocks(state_dir: &Path, first_block: u64) -> RepairStep {
-    let text = "On each host, replay the missing blocks. Replace OP-NODE with the RPC address of \
-                the local op-node.";
-    let command = replay_blocks_command(&shell_quote_path(state_dir), first_block, "OP-NODE");
+/// Sends the blocks that each op-node lacks, out of the log in `state_dir`.
+pub(crate) fn replay_blocks(state_dir: &Path) -> RepairStep {
+    let text = "Replay the missing blocks to each server. Replace OP-NODE and CLIENT with the RPC \
+                URLs of its op-node and its execution client.";
+    let command = format!(
+        "op-conductor-init replay --yes {} --node-rpc OP-NODE --execution-rpc CLIENT",
+        shell_quote_path(state_dir)
+    );
     RepairStep::new(ActionId::ReplayBlocks, Starts::NoServer, text).command(command)
 }
 

@@ -2,9 +2,12 @@
 
 use super::{Sampler, add_proxied_backends};
 use crate::host::threads::{join, map_concurrently};
-use crate::rpc::{CallError, Query};
+use crate::rpc::responses::ExecutionBlock;
+use crate::rpc::{Query, RpcAddress};
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{ChainProgress, Observations, ProxyState, ServerObservation};
+use crate::status::observation::{
+    Backend, BlockRef, ChainProgress, NoResponse, Observations, ProxyState, ServerObservation,
+};
 use crate::status::observe::branches::find_last_common_block;
 use crate::status::observe::first_election::correct_voters_from_files;
 use crate::status::observe::raft_log::LogExtent;
@@ -32,8 +35,14 @@ impl Sampler<'_> {
             local.find_supervisor();
             correct_voters_from_files(observations, local, self.timeouts.files);
         }
-        // The entire log is needed only to find blocks that a halted chain has lost.
-        if is_advancing {
+        for server in &mut observations.servers {
+            server.client_head = self.query_local_client_head(server);
+        }
+        // The entire log is needed only to find blocks that an execution client has lost.
+        let has_client_head = observations
+            .all_servers()
+            .any(|server| server.client_head.is_some());
+        if is_advancing && !has_client_head {
             self.update_local_facts(observations);
         } else {
             self.observe_local_servers(observations, LogExtent::Complete);
@@ -80,14 +89,24 @@ impl Sampler<'_> {
     /// Asks an op-node for its own unsafe head by number, which it looks up in its execution client.
     /// A client that was killed restarts without its last blocks, and op-node does not notice.
     fn does_client_lack_head(&self, server: &ServerObservation) -> Option<bool> {
+        let head = server.op_node.status()?.unsafe_head;
+        Some(!self.query_has_block(server, head.number)?)
+    }
+
+    /// Asks the execution client of a local server for its latest block, if op-node reports another
+    /// one or none.
+    fn query_local_client_head(&self, server: &ServerObservation) -> Option<BlockRef> {
+        let has_no_head = matches!(server.op_node, Backend::Failed(NoResponse::NoHead { .. }));
+        if !server.is_client_behind && !has_no_head {
+            return None;
+        }
         let contact = self.contact(server)?;
-        let query = Query::OutputAtBlock(server.op_node.status()?.unsafe_head.number);
-        let address = if server.op_node_rpc.is_some() && server.op_node_rpc_failure.is_none() {
-            contact.op_node.as_ref()?
-        } else {
-            contact.conductor.as_ref()?
-        };
-        let response = self.query(contact, address, &[query]).ok()?;
-        Some(response.error(query) == Some(CallError::BlockNotFound))
+        let url = contact.local.as_ref()?.process.flags.get("execution.rpc")?;
+        let response = self
+            .query(contact, &RpcAddress::from_url(url)?, &[Query::LatestBlock])
+            .ok()?;
+        response
+            .result::<ExecutionBlock>(Query::LatestBlock)?
+            .to_block_info()
     }
 }

@@ -308,7 +308,8 @@ fn remedy_hint(remedy: &PlanRemedy) -> Message {
     let text = match remedy {
         PlanRemedy::RepairFromLeader => return other_leader_hint(),
         PlanRemedy::ReplayBlocks { from } => format!(
-            "replay the blocks from index {from} to the execution clients, and run this command again"
+            "send the blocks from index {from} on to the execution clients with `replay`, and run this \
+             command again"
         ),
         PlanRemedy::StopServers => {
             "stop every op-conductor and sequencer, and run this command again".to_owned()

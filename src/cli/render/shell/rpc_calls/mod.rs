@@ -68,42 +68,5 @@ fn loop_header(addresses: &[String]) -> String {
     format!("for c in {}", quoted.join(" "))
 }
 
-/// Returns a command that replays the blocks of the log in `quoted_dir`, from `first_block` on, to
-/// the op-node at `node`.
-///
-/// The command stops at the first block that cannot be read or that op-node does not accept.
-pub(crate) fn replay_blocks_command(quoted_dir: &str, first_block: u64, node: &str) -> String {
-    replay_blocks(&Curl::new(), quoted_dir, first_block, node)
-}
-
-/// Returns the same command as [`replay_blocks_command`], with curl as in [`direct_curl_command`].
-pub(crate) fn direct_replay_blocks_command(
-    netns_pid: Option<u32>,
-    quoted_dir: &str,
-    first_block: u64,
-    node: &str,
-) -> String {
-    replay_blocks(&Curl::direct(netns_pid), quoted_dir, first_block, node)
-}
-
-/// Returns a command that uses `curl` to replay blocks.
-///
-/// Each block goes through a pipe, because Linux limits an argument to 128 KiB. A pipeline ignores
-/// the status of `log`, so a failure of `log` appends an entry without a payload, which ends the
-/// loop.
-fn replay_blocks(curl: &Curl, quoted_dir: &str, first_block: u64, node: &str) -> String {
-    let node = Curl::quote_address(node);
-    // Without a slash, `log` could treat the directory as an index or as one of its subcommands.
-    let prefix = if quoted_dir.contains('/') { "" } else { "./" };
-    let filter = Curl::REQUIRE_RESULT;
-    format!(
-        r#"(op-conductor-init log {prefix}{quoted_dir} --block {first_block}.. --payload --format json || echo '{{}}') |
-(while read -r b; do b=$(printf %s "$b" | jq -c '{{jsonrpc:"2.0",id:1,
-  method:"admin_postUnsafePayload",params:[.payload // error]}}') &&
-printf %s "$b" | {curl} -d @- {node} |
-{filter} || exit; done)"#
-    )
-}
-
 #[cfg(test)]
 mod tests;

@@ -166,61 +166,10 @@ fn direct_command_bypasses_proxies() {
     assert!(
         !curl_arguments(&curl_command(&addresses, "conductor_pause", &[])).contains("--noproxy")
     );
-    assert!(direct_replay_blocks_command(None, "state", 1, "node:1").contains(" --noproxy '*' "));
 }
 
 #[test]
 fn address_with_a_leading_dash_is_not_a_flag_of_curl() {
     let command = curl_command(&["-o:8547".to_owned()], "conductor_pause", &[]);
     assert_eq!(call_servers("", &command, &[]).0, ["http://-o:8547"]);
-}
-
-/// Replays three blocks of 200 kB to an op-node that sends `response`, from a `log` command that
-/// exits with `log_status`. Returns the numbers of the posted blocks, and whether the replay
-/// succeeded.
-fn replay(response: &str, log_status: u8) -> (Vec<u64>, bool) {
-    let dir = tempfile::tempdir().unwrap();
-    let mut log = String::new();
-    for number in 1..=3 {
-        let entry = json!({"payload": {"number": number, "data": "f".repeat(200_000)}});
-        log += &format!("{entry}\n");
-    }
-    std::fs::write(dir.path().join("log"), log).unwrap();
-    std::fs::write(dir.path().join("response"), response).unwrap();
-    // `env` makes the arguments pass through exec, where their length is limited.
-    let setup = format!(
-        r#"read_log() {{ cat log; return {log_status}; }}; curl() {{ env true "$@" && cat >>requests && echo >>requests && cat response; }}"#
-    );
-    let command = replay_blocks_command("state", 1, "127.0.0.1:9545")
-        .replace("op-conductor-init", "read_log");
-    let output = run_printed(&setup, &command, dir.path());
-    let numbers = read_lines(&dir.path().join("requests"))
-        .iter()
-        .map(|line| {
-            serde_json::from_str::<Value>(line).unwrap()["params"][0]["number"]
-                .as_u64()
-                .unwrap()
-        })
-        .collect();
-    (numbers, output.status.success())
-}
-
-#[test]
-#[ignore = "extended: needs jq"]
-fn replay_sends_blocks_that_are_larger_than_an_argument() {
-    assert_eq!(replay(SUCCESS, 0), (vec![1, 2, 3], true));
-}
-
-#[test]
-#[ignore = "extended: needs jq"]
-fn replay_stops_at_the_first_failure() {
-    for response in FAILURES {
-        assert_eq!(replay(response, 0), (vec![1], false), "{response}");
-    }
-}
-
-#[test]
-#[ignore = "extended: needs jq"]
-fn replay_fails_if_the_log_cannot_be_read_to_its_end() {
-    assert_eq!(replay(SUCCESS, 2), (vec![1, 2, 3], false));
 }

@@ -1,0 +1,186 @@
+//! Finds the op-node that receives the blocks, its execution client, and their cluster.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+use clap::Args;
+
+use crate::cli::args::rpc_targets;
+use crate::cli::args::secret::Secret;
+use crate::cli::failure::Failure;
+use crate::cli::render::text::shell_quote_path;
+use crate::host::{ConductorProcess, Discovery, Processes};
+use crate::replay::Node;
+use crate::rpc::RpcAddress;
+use crate::status::observe::{ClusterAccess, RpcTarget, run_beside};
+
+const GIVE_URLS: &str = "pass the state directory, --node-rpc, --execution-rpc and --conductor-rpc";
+
+#[derive(Debug, Args)]
+pub(super) struct DestinationOptions {
+    /// RPC URL of the op-node that receives the blocks [default: that of the local op-conductor]
+    #[arg(long, value_name = "URL", requires = "execution_rpc")]
+    node_rpc: Option<Secret>,
+
+    /// RPC URL of that op-node's execution client
+    #[arg(long, value_name = "URL", requires = "node_rpc")]
+    execution_rpc: Option<Secret>,
+
+    /// RPC URL of an op-conductor of the cluster, which is searched for other sequencers. The other
+    /// members are expected on the same port
+    #[arg(long, value_name = "URL", conflicts_with = "members")]
+    conductor_rpc: Option<Secret>,
+
+    /// The config.toml of op-conductor-ops, in place of --conductor-rpc
+    #[arg(long, value_name = "FILE")]
+    members: Option<PathBuf>,
+
+    /// Network of the cluster, if the file of --members has several
+    #[arg(long, value_name = "NAME", requires = "members")]
+    network: Option<String>,
+
+    /// HTTP header for the given URLs and those of --members. Pass 'Name: value', or @FILE with one
+    /// header per line. Repeatable
+    #[arg(long, value_name = "HEADER")]
+    rpc_header: Vec<Secret>,
+}
+
+pub(super) struct Destination {
+    op_node: RpcAddress,
+    client: RpcAddress,
+    pub(super) cluster: ClusterAccess,
+    /// The op-conductor of this host from whose flags the addresses were taken.
+    local: Option<ConductorProcess>,
+    own_netns_id: Option<u64>,
+}
+
+impl DestinationOptions {
+    /// Returns the given programs, or else those of a local op-conductor. If there are several,
+    /// `state_dir` selects one.
+    pub(super) fn resolve(&self, state_dir: Option<&Path>) -> Result<Destination, Failure> {
+        let address = |flag, url| rpc_targets::address(flag, url, &self.rpc_header);
+        let targets = match (&self.members, &self.conductor_rpc) {
+            (Some(path), _) => {
+                rpc_targets::from_members_file(path, self.network.as_deref(), &self.rpc_header)?
+                    .targets
+            }
+            (None, Some(url)) => vec![RpcTarget::from_address(address("--conductor-rpc", url)?)],
+            (None, None) => Vec::new(),
+        };
+        if let (Some(op_node), Some(client)) = (&self.node_rpc, &self.execution_rpc) {
+            return Ok(Destination {
+                op_node: address("--node-rpc", op_node)?,
+                client: address("--execution-rpc", client)?,
+                cluster: ClusterAccess::Named(targets),
+                local: None,
+                own_netns_id: None,
+            });
+        }
+
+        let processes = Processes::for_discovery();
+        let process = choose_conductor(processes.discover(), state_dir)?;
+        Ok(Destination {
+            op_node: flag_address(&process, "node.rpc")?,
+            client: flag_address(&process, "execution.rpc")?,
+            cluster: if targets.is_empty() {
+                ClusterAccess::Local(Box::new(process.clone()))
+            } else {
+                ClusterAccess::Named(targets)
+            },
+            local: Some(process),
+            own_netns_id: processes.own_netns_id(),
+        })
+    }
+}
+
+fn choose_conductor(
+    discovery: Discovery,
+    state_dir: Option<&Path>,
+) -> Result<ConductorProcess, Failure> {
+    let Discovery {
+        mut conductors,
+        gaps,
+    } = discovery;
+    if let Some(dir) = state_dir
+        && conductors
+            .iter()
+            .any(|conductor| conductor.uses_directory(dir))
+    {
+        conductors.retain(|conductor| conductor.uses_directory(dir));
+    }
+    if conductors.len() > 1 {
+        let dirs = conductors
+            .iter()
+            .filter_map(|conductor| conductor.dir.as_deref());
+        let dirs: Vec<String> = dirs.map(shell_quote_path).collect();
+        let hint = format!(
+            "pass one of these directories: {}. Or {GIVE_URLS}",
+            dirs.join(", ")
+        );
+        return Err(Failure::new(anyhow!("this host has several op-conductors")).hint(hint));
+    }
+    conductors.pop().ok_or_else(|| {
+        let caveat = gaps
+            .first()
+            .map(|gap| format!(" ({gap})"))
+            .unwrap_or_default();
+        Failure::new(anyhow!("no op-conductor was found on this host{caveat}")).hint(GIVE_URLS)
+    })
+}
+
+fn flag_address(process: &ConductorProcess, flag: &str) -> Result<RpcAddress, Failure> {
+    process
+        .flags
+        .get(flag)
+        .and_then(RpcAddress::from_url)
+        .ok_or_else(|| {
+            Failure::new(anyhow!(
+                "no HTTP URL was found in --{flag} of the local op-conductor"
+            ))
+            .hint(format!(
+                "run this command as the user of op-conductor or as root, or {GIVE_URLS}"
+            ))
+        })
+}
+
+impl Destination {
+    /// Returns the state directory of the local op-conductor, if the addresses are its own.
+    pub(super) fn local_dir(&self) -> Option<&Path> {
+        self.local.as_ref()?.dir.as_deref()
+    }
+
+    pub(super) fn node(&self) -> Node {
+        let root = self.local.as_ref().map(|process| process.root.clone());
+        Node::new(self.op_node.clone(), self.client.clone(), root)
+    }
+
+    /// Runs `work` in the network namespace in which the addresses are valid.
+    pub(super) fn run_beside<T: Send>(
+        &self,
+        work: impl FnOnce() -> T + Send,
+    ) -> Result<T, Failure> {
+        match &self.local {
+            Some(process) => run_beside(process, self.own_netns_id, work).map_err(|error| {
+                Failure::new(error).hint(format!("run this command as root, or {GIVE_URLS}"))
+            }),
+            None => Ok(work()),
+        }
+    }
+
+    /// Returns a destination that stays valid when op-conductor restarts. The namespaces of a
+    /// container do not.
+    pub(super) fn into_lasting(mut self) -> Result<Destination, Failure> {
+        let Some(process) = self.local.take() else {
+            return Ok(self);
+        };
+        if process.netns_id != self.own_netns_id || process.root != Path::new("/") {
+            let error =
+                anyhow!("--watch cannot follow an op-conductor in a container or a sandbox");
+            return Err(Failure::new(error).hint(GIVE_URLS));
+        }
+        if matches!(self.cluster, ClusterAccess::Local(_)) {
+            self.cluster = ClusterAccess::Named(vec![RpcTarget::from_address(process.rpc)]);
+        }
+        Ok(self)
+    }
+}

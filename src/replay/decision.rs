@@ -1,0 +1,221 @@
+//! Decides whether blocks may be posted, and which ones.
+//!
+//! A replay can let the leader start its sequencer. That is refused if another sequencer or another
+//! branch is seen. If one merely cannot be ruled out, the plan has a doubt, which only an operator
+//! can accept: a halt that loses nothing is better than a fork.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use super::Obstacle;
+use super::node::OpNodeState;
+use super::situation::Situation;
+use crate::status::observe::{Producer, Survey};
+
+/// The lag of an execution client from which its op-node is reset. A single block can be on its way.
+const MIN_RESET_LAG: u64 = 2;
+
+/// Consecutive block numbers, including both ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub(crate) struct BlockRange {
+    pub first: u64,
+    pub last: u64,
+}
+
+impl fmt::Display for BlockRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.first == self.last {
+            write!(f, "block {}", self.first)
+        } else {
+            write!(f, "blocks {} to {}", self.first, self.last)
+        }
+    }
+}
+
+/// The blocks to post, and the conditions for it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Plan {
+    /// This is `None` if the client lacks only a block that is left to op-conductor.
+    pub blocks: Option<BlockRange>,
+    /// Raft's head, if it is not known to be committed. The leader's op-conductor posts that block.
+    pub left_to_conductor: Option<u64>,
+    /// Whether op-node must first be reset to the head of its client.
+    pub needs_reset: bool,
+    pub assurance: Assurance,
+}
+
+/// How well the cluster rules out that a replay leads to a second sequencer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Assurance {
+    /// The leader produces this chain already, so the op-node only catches up.
+    CatchUp,
+    /// Every voter is in order and idle. A sequencer at another site still cannot be seen.
+    IdleCluster,
+    Doubt(Obstacle),
+}
+
+/// Returns the plan for a client that is behind.
+pub(super) fn decide(situation: &Situation) -> Result<Plan, Obstacle> {
+    let head = situation.raft_head.number;
+    // op-node builds on a block only after its commit, so all blocks below the head are committed.
+    let last = if is_head_published(situation) {
+        head
+    } else {
+        head - 1
+    };
+    let first = situation.client_head.number + 1;
+    let mut plan = Plan {
+        blocks: (first <= last).then_some(BlockRange { first, last }),
+        left_to_conductor: (last < head).then_some(head),
+        needs_reset: false,
+        assurance: assess_cluster(situation)?,
+    };
+    if plan.blocks.is_some() {
+        plan.needs_reset = needs_reset(situation, &situation.op_node.clone()?)?;
+    }
+    Ok(plan)
+}
+
+fn is_head_published(situation: &Situation) -> bool {
+    let cluster = &situation.cluster;
+    let heads = cluster.servers.iter().filter_map(|server| server.head);
+    heads
+        .chain(situation.op_node_head())
+        .map(|head| head.hash)
+        .chain(
+            cluster
+                .producer
+                .as_ref()
+                .and_then(|leader| leader.head_hash),
+        )
+        .any(|hash| hash == situation.raft_head.hash)
+}
+
+/// Returns whether op-node must be reset before it accepts the child of its client's head.
+fn needs_reset(situation: &Situation, op_node: &OpNodeState) -> Result<bool, Obstacle> {
+    if op_node.is_sequencing {
+        return Err(Obstacle::OpNodeSequencing);
+    }
+    let client = situation.client_head.number;
+    let op_node = match op_node.head {
+        Some(head) if head.hash != situation.client_head.hash => head.number,
+        _ => return Ok(false),
+    };
+    if op_node <= client {
+        return Err(Obstacle::ClientAhead { client, op_node });
+    }
+    match situation.is_client_syncing {
+        Some(true) => Err(Obstacle::ClientSyncing),
+        Some(false) if op_node - client >= MIN_RESET_LAG => Ok(true),
+        _ => Err(Obstacle::OpNodeAhead { client, op_node }),
+    }
+}
+
+/// Checks that nothing in the cluster contradicts the replay, and returns how much is known.
+pub(super) fn assess_cluster(situation: &Situation) -> Result<Assurance, Obstacle> {
+    let cluster = &situation.cluster;
+    if cluster.is_forked || situation.has_other_branch {
+        return Err(Obstacle::ChainForked);
+    }
+    if let Some(server) = cluster
+        .servers
+        .iter()
+        .find(|server| server.publishes_outside_raft)
+    {
+        return Err(Obstacle::OtherSequencer {
+            server: server.name.clone(),
+        });
+    }
+    if let Some(producer) = &cluster.producer {
+        return assess_producer(situation, producer);
+    }
+
+    // A leader would start on Raft's head, and so abandon any later block.
+    let head = situation.raft_head.number;
+    if situation
+        .op_node_head()
+        .is_some_and(|own_head| own_head.number > head)
+    {
+        let server = "this op-node".to_owned();
+        return Err(Obstacle::LaterBlock { server, head });
+    }
+    if let Some(server) = cluster
+        .servers
+        .iter()
+        .find(|server| server.has_later_block == Some(true))
+    {
+        let server = server.name.clone();
+        return Err(Obstacle::LaterBlock { server, head });
+    }
+    Ok(find_doubt(cluster).map_or(Assurance::IdleCluster, Assurance::Doubt))
+}
+
+/// Checks that the leader produces the branch that is replayed. It may not have imported Raft's head
+/// yet, because it commits a block first.
+fn assess_producer(situation: &Situation, producer: &Producer) -> Result<Assurance, Obstacle> {
+    let head = &situation.raft_head;
+    let is_same_branch = match (producer.head_hash, producer.parent_hash) {
+        (Some(hash), _) => hash == head.hash,
+        (None, Some(hash)) => hash == head.parent_hash,
+        (None, None) => {
+            return Ok(Assurance::Doubt(Obstacle::OpNodeUnknown {
+                server: producer.name.clone(),
+            }));
+        }
+    };
+    if is_same_branch {
+        Ok(Assurance::CatchUp)
+    } else {
+        Err(Obstacle::ChainForked)
+    }
+}
+
+/// Returns the sign that an operator has taken over a cluster whose leader produces no blocks.
+pub(super) fn find_intervention(cluster: &Survey) -> Option<Obstacle> {
+    if cluster.producer.is_some() {
+        return None;
+    }
+    cluster.servers.iter().find_map(|server| {
+        let name = server.name.clone();
+        if server.has_override {
+            Some(Obstacle::LeaderOverride { server: name })
+        } else if server.is_voter && server.is_paused {
+            Some(Obstacle::ConductorPaused { server: name })
+        } else {
+            None
+        }
+    })
+}
+
+/// Returns the reason why not all voters can be seen, if there is one.
+pub(super) fn find_unseen_voter(cluster: &Survey) -> Option<Obstacle> {
+    let mut voters = cluster
+        .servers
+        .iter()
+        .filter(|server| server.is_voter)
+        .peekable();
+    if voters.peek().is_none() {
+        return Some(Obstacle::MembersUnknown);
+    }
+    let server = voters.find(|voter| !voter.is_confirmed)?.name.clone();
+    Some(Obstacle::VoterUnreachable { server })
+}
+
+/// Returns the first reason why a cluster without a producing leader may not be idle. A host that
+/// continues with an override behind a broken link looks exactly like a host that is off.
+fn find_doubt(cluster: &Survey) -> Option<Obstacle> {
+    if let Some(doubt) = find_intervention(cluster).or_else(|| find_unseen_voter(cluster)) {
+        return Some(doubt);
+    }
+    cluster.servers.iter().find_map(|server| {
+        let name = server.name.clone();
+        if server.is_sequencing {
+            Some(Obstacle::OtherSequencer { server: name })
+        } else if server.is_voter && server.has_later_block.is_none() {
+            Some(Obstacle::OpNodeUnknown { server: name })
+        } else {
+            None
+        }
+    })
+}

@@ -1,0 +1,188 @@
+//! A replay that an operator runs.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::decision::{Assurance, Plan, decide};
+use super::posting::Posting;
+use super::situation::{Examination, Situation};
+use super::{BlockRange, Obstacle, Replay};
+use crate::report::Progress;
+use crate::state::raft_chain::{Error, RaftChain, Trace};
+
+/// The time for which a client must stand still before its op-node is reset.
+const STANDSTILL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The result of a replay or of its dry run.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Report {
+    /// The number of Raft's unsafe head.
+    pub raft_head: Option<u64>,
+    /// The blocks that the client has imported, or would get.
+    pub blocks: Option<BlockRange>,
+    /// Raft's head, if the client lacks it and it is not known to be committed.
+    pub left_to_conductor: Option<u64>,
+    /// Whether op-node was reset, or would be.
+    pub resets_op_node: bool,
+    /// Whether the operator must confirm that no other sequencer is active.
+    pub needs_confirmation: bool,
+    /// What could not be checked, so that the confirmation has to cover it.
+    pub doubt: Option<Obstacle>,
+    /// Whether a block has been posted, or op-node has been reset.
+    pub has_begun: bool,
+    pub obstacle: Option<Obstacle>,
+}
+
+/// Blocks that can be posted now.
+struct Prepared {
+    chain: RaftChain,
+    situation: Situation,
+    trace: Trace,
+    blocks: BlockRange,
+}
+
+/// Returns what [`run`] would do, and changes nothing.
+pub(crate) fn dry_run(replay: &Replay) -> Result<Report, Error> {
+    Ok(prepare(replay)?.0)
+}
+
+/// Replays the blocks that the client lacks. `is_confirmed` states that no other sequencer is active
+/// for this chain. `progress` counts blocks.
+pub(crate) fn run(
+    replay: &Replay,
+    is_confirmed: bool,
+    progress: &dyn Progress,
+) -> Result<Report, Error> {
+    let mut has_reset = false;
+    loop {
+        let (planned, prepared) = prepare(replay)?;
+        let mut report = Report {
+            blocks: None,
+            resets_op_node: has_reset,
+            has_begun: has_reset,
+            ..planned.clone()
+        };
+        let Some(prepared) = prepared else {
+            return Ok(report);
+        };
+        if planned.needs_confirmation && !is_confirmed {
+            report.obstacle = Some(Obstacle::NotConfirmed);
+            return Ok(report);
+        }
+
+        if planned.resets_op_node {
+            if has_reset {
+                report.obstacle = Some(prepared.situation.failed_reset());
+                return Ok(report);
+            }
+            if let Err(obstacle) = reset_and_wait(replay, &prepared.situation) {
+                report.obstacle = Some(obstacle);
+                return Ok(report);
+            }
+            has_reset = true;
+            continue;
+        }
+
+        let posting = Posting {
+            replay,
+            chain: &prepared.chain,
+            blocks: prepared.blocks,
+            accepts_doubt: is_confirmed,
+            progress,
+        };
+        let outcome = posting.run(prepared.trace.into_reader(), prepared.situation.client_head)?;
+        report.has_begun = true;
+        report.blocks = outcome.imported;
+        report.obstacle = outcome.obstacle;
+        return Ok(report);
+    }
+}
+
+/// Examines the client until it stands still, or until that does not matter for the result.
+fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
+    let started = Instant::now();
+    let mut report = Report::default();
+    let Some(chain) = replay.read_chain()? else {
+        report.obstacle = Some(Obstacle::NoBlocks);
+        return Ok((report, None));
+    };
+    report.raft_head = Some(chain.head.number);
+
+    let mut earlier_client_head = None;
+    let (situation, trace, plan) = loop {
+        match replay.examine(&chain)? {
+            Examination::UpToDate => return Ok((report, None)),
+            Examination::Blocked(obstacle) => {
+                report.obstacle = Some(obstacle);
+                return Ok((report, None));
+            }
+            Examination::Behind(situation, trace) => {
+                let plan = decide(&situation);
+                let stands_still = earlier_client_head == Some(situation.client_head);
+                if stands_still || !requires_standstill(&plan) {
+                    break (*situation, trace, plan);
+                }
+                earlier_client_head = Some(situation.client_head);
+            }
+            Examination::Moving => {}
+        }
+        if started.elapsed() > replay.timeout.max(2 * STANDSTILL) {
+            report.obstacle = Some(Obstacle::ClientSyncing);
+            return Ok((report, None));
+        }
+        sleep(STANDSTILL);
+    };
+
+    let plan = match plan {
+        Ok(plan) => plan,
+        Err(obstacle) => {
+            report.obstacle = Some(obstacle);
+            return Ok((report, None));
+        }
+    };
+    report.blocks = plan.blocks;
+    report.left_to_conductor = plan.left_to_conductor;
+    report.resets_op_node = plan.needs_reset;
+    report.needs_confirmation = plan.blocks.is_some() && plan.assurance != Assurance::CatchUp;
+    if let Assurance::Doubt(doubt) = plan.assurance {
+        report.doubt = Some(doubt);
+    }
+    let prepared = plan.blocks.map(|blocks| Prepared {
+        chain,
+        situation,
+        trace,
+        blocks,
+    });
+    Ok((report, prepared))
+}
+
+/// Returns whether a decision rests on a difference between op-node and its client, which also
+/// occurs for a moment during any import.
+fn requires_standstill(plan: &Result<Plan, Obstacle>) -> bool {
+    matches!(
+        plan,
+        Ok(Plan {
+            needs_reset: true,
+            ..
+        }) | Err(Obstacle::ClientAhead { .. } | Obstacle::OpNodeAhead { .. })
+    )
+}
+
+/// Resets op-node, and waits until it has the head of its client or the timeout has passed.
+fn reset_and_wait(replay: &Replay, situation: &Situation) -> Result<(), Obstacle> {
+    replay.node.reset_op_node()?;
+    let started = Instant::now();
+    while started.elapsed() < replay.timeout {
+        let head = replay.node.op_node_state()?.head;
+        if head.is_some_and(|head| head.number <= situation.client_head.number) {
+            break;
+        }
+        // The client may get the blocks from its peers instead.
+        if replay.node.client_head()? != situation.client_head {
+            break;
+        }
+        sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}

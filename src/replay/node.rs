@@ -1,0 +1,180 @@
+//! The op-node that receives the blocks, and its execution client.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::Obstacle;
+use crate::payload::Hash;
+use crate::rpc::responses::{BlockInfo, ExecutionBlock, RollupConfig, SyncProgress, SyncStatus};
+use crate::rpc::{
+    BatchResponse, CallError, Query, ReplayCallError, ReplayClient, RpcAddress, StatusClient,
+};
+use crate::status::observation::NoResponse;
+use crate::status::observe::NetworkView;
+
+/// Timeout for a name lookup, and for a request that changes nothing.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// An op-node and its execution client.
+#[derive(Debug)]
+pub(crate) struct Node {
+    op_node: Program,
+    client: Program,
+}
+
+#[derive(Debug)]
+struct Program {
+    address: RpcAddress,
+    /// The root of the file system whose settings resolve the host name, if it is not this one.
+    root: Option<PathBuf>,
+    /// The addresses of the host. They are looked up again after a failure, because a restarted
+    /// container can have a new one.
+    ips: Mutex<Vec<IpAddr>>,
+}
+
+/// The responses of the op-node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct OpNodeState {
+    /// This is `None` while op-node starts and, with `--syncmode=execution-layer`, until it receives
+    /// a block.
+    pub head: Option<BlockInfo>,
+    pub is_sequencing: bool,
+    pub block_time: Option<Duration>,
+}
+
+impl Node {
+    /// Creates a node whose host names are resolved as in the file system at `root`, if it is given.
+    pub(crate) fn new(op_node: RpcAddress, client: RpcAddress, root: Option<PathBuf>) -> Node {
+        Node {
+            op_node: Program::new(op_node, root.clone()),
+            client: Program::new(client, root),
+        }
+    }
+
+    pub(crate) fn op_node_address(&self) -> &RpcAddress {
+        &self.op_node.address
+    }
+
+    pub(super) fn client_head(&self) -> Result<BlockInfo, Obstacle> {
+        self.client_block(Query::LatestBlock)
+    }
+
+    /// Returns the hash of the block `number` in the chain of the client, whose head is `head`.
+    pub(super) fn client_hash_at(&self, number: u64, head: &BlockInfo) -> Result<Hash, Obstacle> {
+        if number == head.number {
+            return Ok(head.hash);
+        }
+        Ok(self.client_block(Query::Block(number))?.hash)
+    }
+
+    fn client_block(&self, query: Query) -> Result<BlockInfo, Obstacle> {
+        let response = self.client.query(&[query]).map_err(Obstacle::ClientDown)?;
+        response
+            .result::<ExecutionBlock>(query)
+            .and_then(|block| block.to_block_info())
+            .ok_or(Obstacle::ClientDown(NoResponse::InvalidResponse))
+    }
+
+    /// Returns whether the client fetches blocks from its peers, or `None` if it does not say.
+    pub(super) fn is_client_syncing(&self) -> Option<bool> {
+        let response = self.client.query(&[Query::Syncing]).ok()?;
+        let progress: SyncProgress = response.result(Query::Syncing)?;
+        Some(progress.is_fetching_blocks())
+    }
+
+    pub(super) fn op_node_state(&self) -> Result<OpNodeState, Obstacle> {
+        let queries = [
+            Query::SyncStatus,
+            Query::SequencerActive,
+            Query::RollupConfig,
+        ];
+        let response = self.op_node.query(&queries).map_err(Obstacle::OpNodeDown)?;
+        let status: SyncStatus = response
+            .result(Query::SyncStatus)
+            .ok_or(Obstacle::OpNodeDown(NoResponse::InvalidResponse))?;
+        Ok(OpNodeState {
+            head: Some(status.unsafe_l2).filter(|head| head.hash != Hash::default()),
+            is_sequencing: decode_sequencer_active(&response)?,
+            block_time: response
+                .result::<RollupConfig>(Query::RollupConfig)
+                .and_then(|config| config.block_time()),
+        })
+    }
+
+    /// Posts the envelope of the block `number`. op-node may import it before it responds.
+    pub(super) fn post_block(
+        &self,
+        number: u64,
+        envelope: Value,
+        timeout: Duration,
+    ) -> Result<(), Obstacle> {
+        let client = ReplayClient::new(timeout.max(QUERY_TIMEOUT));
+        self.op_node
+            .send(|address, ips| client.post_block(address, ips, envelope))
+            .map_err(|error| match error {
+                ReplayCallError::BadBlockHash => Obstacle::CorruptBlock { number },
+                error => call_obstacle(error),
+            })
+    }
+
+    pub(super) fn reset_op_node(&self) -> Result<(), Obstacle> {
+        self.op_node
+            .send(|address, ips| ReplayClient::new(QUERY_TIMEOUT).reset(address, ips))
+            .map_err(call_obstacle)
+    }
+}
+
+fn decode_sequencer_active(response: &BatchResponse) -> Result<bool, Obstacle> {
+    response.result(Query::SequencerActive).ok_or_else(|| {
+        match response.error(Query::SequencerActive) {
+            Some(error) => call_obstacle(ReplayCallError::Rejected(error)),
+            None => Obstacle::OpNodeDown(NoResponse::InvalidResponse),
+        }
+    })
+}
+
+fn call_obstacle(error: ReplayCallError) -> Obstacle {
+    match error {
+        ReplayCallError::NoResponse(error) => Obstacle::OpNodeDown(error.into()),
+        ReplayCallError::Rejected(
+            CallError::UnknownMethod | CallError::MethodNotFound | CallError::Filtered,
+        ) => Obstacle::AdminApiMissing,
+        ReplayCallError::Rejected(_) | ReplayCallError::BadBlockHash => {
+            Obstacle::OpNodeDown(NoResponse::InvalidResponse)
+        }
+    }
+}
+
+impl Program {
+    fn new(address: RpcAddress, root: Option<PathBuf>) -> Program {
+        Program {
+            address,
+            root,
+            ips: Mutex::default(),
+        }
+    }
+
+    fn query(&self, queries: &[Query]) -> Result<BatchResponse, NoResponse> {
+        let client = StatusClient::new(QUERY_TIMEOUT);
+        Ok(self.send(|address, ips| client.query(address, ips, queries))?)
+    }
+
+    fn send<T, E>(
+        &self,
+        request: impl FnOnce(&RpcAddress, &[IpAddr]) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let mut ips = self.ips.lock().unwrap_or_else(PoisonError::into_inner);
+        if ips.is_empty() {
+            let network = match &self.root {
+                Some(root) => NetworkView::from_root(root, QUERY_TIMEOUT),
+                None => NetworkView::from_system(QUERY_TIMEOUT),
+            };
+            *ips = network.resolve(&self.address.host);
+        }
+        request(&self.address, &ips).inspect_err(|_| ips.clear())
+    }
+}

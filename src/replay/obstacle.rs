@@ -1,0 +1,175 @@
+//! The reasons why blocks are not replayed, each with the way forward.
+
+use super::BlockRange;
+use crate::status::observation::NoResponse;
+
+const MANUAL_START: &str = "\"Start the sequencer manually\" in docs/runbooks/chain-halted.md";
+const RUN_STATUS: &str = "run `status --members config.toml`, and follow its next step";
+const REPLAY_BY_HAND: &str =
+    "if the blocks are wanted and no other sequencer is active, run `replay` without --watch";
+
+/// A reason why a replay does not begin, or does not reach its end.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Obstacle {
+    // The blocks.
+    #[error("the Raft log has no block")]
+    NoBlocks,
+    #[error("neither the Raft log nor the saved blocks have {0}")]
+    BlocksMissing(BlockRange),
+    #[error("block {number} of the execution client is not on the branch that Raft has")]
+    OtherBranch { number: u64 },
+    #[error(
+        "the Raft log ends with block {last}, which has replaced the branch that led to block \
+         {head}"
+    )]
+    RolledBack { head: u64, last: u64 },
+    #[error("block {number} is corrupt in the source")]
+    CorruptBlock { number: u64 },
+    #[error("op-node has accepted block {number}, but the execution client has not imported it")]
+    NotImported { number: u64 },
+
+    // The op-node that receives them, and its client.
+    #[error("cannot query the execution client: {0}")]
+    ClientDown(NoResponse),
+    #[error("the execution client is syncing")]
+    ClientSyncing,
+    #[error(
+        "op-node has gone back to block {op_node}, but its execution client is at block {client}. \
+         L1 has probably reorganized"
+    )]
+    ClientAhead { client: u64, op_node: u64 },
+    #[error("cannot query op-node: {0}")]
+    OpNodeDown(NoResponse),
+    #[error("op-node does not serve its admin API at this URL")]
+    AdminApiMissing,
+    #[error(
+        "op-node reports block {op_node}, but its execution client is at block {client}, so \
+         op-node ignores the blocks in between"
+    )]
+    OpNodeAhead { client: u64, op_node: u64 },
+    #[error("this op-node is sequencing")]
+    OpNodeSequencing,
+
+    // The cluster.
+    #[error("the members of the cluster are not known")]
+    MembersUnknown,
+    #[error("op-conductor on {server} does not respond as a member of this cluster")]
+    VoterUnreachable { server: String },
+    #[error("op-conductor on {server} is paused")]
+    ConductorPaused { server: String },
+    #[error("{server} has a leader override")]
+    LeaderOverride { server: String },
+    #[error("cannot tell which blocks {server} has")]
+    OpNodeUnknown { server: String },
+    #[error("{server} is sequencing, but is not a leader that produces blocks")]
+    OtherSequencer { server: String },
+    #[error("an op-node of the cluster is on another branch than the Raft log")]
+    ChainForked,
+    #[error("{server} has a later block than this Raft log, which ends at block {head}")]
+    LaterBlock { server: String, head: u64 },
+    #[error("a replay can let the leader start its sequencer, and that has not been confirmed")]
+    NotConfirmed,
+
+    // The history of the watcher.
+    #[error("an operator has taken over, and the chain has not advanced since")]
+    OperatorTookOver,
+    #[error(
+        "blocks were removed from the chain without a crash, as in an L1 reorg or a rollback, and \
+         the chain has not passed them since"
+    )]
+    BlocksDropped,
+    #[error("the execution client keeps falling behind after a replay")]
+    TooManyAttempts,
+}
+
+impl Obstacle {
+    /// Returns the stable id for the JSON output.
+    pub(crate) fn id(&self) -> &'static str {
+        match self {
+            Obstacle::NoBlocks => "no_blocks",
+            Obstacle::BlocksMissing(_) => "blocks_missing",
+            Obstacle::OtherBranch { .. } => "other_branch",
+            Obstacle::RolledBack { .. } => "rolled_back",
+            Obstacle::CorruptBlock { .. } => "corrupt_block",
+            Obstacle::NotImported { .. } => "not_imported",
+            Obstacle::ClientDown(_) => "client_down",
+            Obstacle::ClientSyncing => "client_syncing",
+            Obstacle::ClientAhead { .. } => "client_ahead",
+            Obstacle::OpNodeDown(_) => "op_node_down",
+            Obstacle::AdminApiMissing => "admin_api_missing",
+            Obstacle::OpNodeAhead { .. } => "op_node_ahead",
+            Obstacle::OpNodeSequencing => "op_node_sequencing",
+            Obstacle::MembersUnknown | Obstacle::VoterUnreachable { .. } => "voter_unreachable",
+            Obstacle::ConductorPaused { .. } => "conductor_paused",
+            Obstacle::LeaderOverride { .. } => "leader_override",
+            Obstacle::OpNodeUnknown { .. } => "op_node_unknown",
+            Obstacle::OtherSequencer { .. } => "other_sequencer",
+            Obstacle::ChainForked => "chain_forked",
+            Obstacle::LaterBlock { .. } => "later_block",
+            Obstacle::NotConfirmed => "not_confirmed",
+            Obstacle::OperatorTookOver => "operator_took_over",
+            Obstacle::BlocksDropped => "blocks_dropped",
+            Obstacle::TooManyAttempts => "too_many_attempts",
+        }
+    }
+
+    /// Returns whether a program could not be queried, as opposed to having been found unfit.
+    pub(crate) fn is_inconclusive(&self) -> bool {
+        matches!(self, Obstacle::ClientDown(_) | Obstacle::OpNodeDown(_))
+    }
+
+    /// Returns what the operator can do.
+    pub(crate) fn hint(&self) -> String {
+        let hint = match self {
+            Obstacle::NoBlocks | Obstacle::RolledBack { .. } => {
+                &format!("if the chain is halted, follow {MANUAL_START}")
+            }
+            Obstacle::BlocksMissing(_) => &format!(
+                "run `replay` on the other servers, which may still have these blocks, or let the \
+                 execution client sync from a replica that has them. If no copy exists, give them \
+                 up, and follow {MANUAL_START}"
+            ),
+            Obstacle::CorruptBlock { .. } => "replay from the state of another server",
+            Obstacle::NotImported { .. } => {
+                "read the log of op-node. If it calls the block invalid, follow \"Discard invalid \
+                 blocks\" in docs/runbooks/chain-halted.md. If op-node is still starting or the \
+                 client is slow, run `replay` again with a longer --timeout"
+            }
+            Obstacle::ClientDown(_) => "start the execution client, or correct --execution-rpc",
+            Obstacle::ClientSyncing => "wait, and run `replay` if the client stops too early",
+            Obstacle::OpNodeDown(_) => "start op-node, or correct --node-rpc",
+            Obstacle::AdminApiMissing => {
+                "start op-node with --rpc.enable-admin, and give its own URL in --node-rpc"
+            }
+            Obstacle::OpNodeAhead { .. } => {
+                "restart op-node, so that it continues from the block of its execution client"
+            }
+            Obstacle::MembersUnknown => {
+                "start op-conductor, or give its URL in --conductor-rpc or --members"
+            }
+            Obstacle::OpNodeUnknown { .. } => {
+                "start its op-node and its execution client. If op-conductor runs with \
+                 --rpc.enable-proxy=false, give the op-node URLs in --members"
+            }
+            Obstacle::NotConfirmed => {
+                "confirm that no other sequencer is active for this chain (another site, or a \
+                 handover in progress), and add --yes"
+            }
+            Obstacle::VoterUnreachable { .. }
+            | Obstacle::ConductorPaused { .. }
+            | Obstacle::LeaderOverride { .. }
+            | Obstacle::OperatorTookOver
+            | Obstacle::BlocksDropped => REPLAY_BY_HAND,
+            Obstacle::TooManyAttempts => {
+                "check the peers of op-node, and whether the execution client keeps crashing"
+            }
+            Obstacle::OtherBranch { .. }
+            | Obstacle::ClientAhead { .. }
+            | Obstacle::OpNodeSequencing
+            | Obstacle::OtherSequencer { .. }
+            | Obstacle::ChainForked
+            | Obstacle::LaterBlock { .. } => RUN_STATUS,
+        };
+        hint.to_owned()
+    }
+}

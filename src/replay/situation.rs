@@ -1,0 +1,121 @@
+//! Gathers the facts on which a replay is decided.
+
+use super::node::OpNodeState;
+use super::{BlockRange, Obstacle, Replay};
+use crate::payload::Head;
+use crate::rpc::responses::BlockInfo;
+use crate::state::raft_chain::{Error, Position, RaftChain, Trace};
+use crate::status::observe::{Survey, survey_cluster};
+
+/// The facts about an execution client that lacks blocks which lead from its head to Raft's.
+#[derive(Debug, Clone)]
+pub(super) struct Situation {
+    pub raft_head: Head,
+    pub client_head: BlockInfo,
+    /// This is `None` if the client does not say.
+    pub is_client_syncing: Option<bool>,
+    pub op_node: Result<OpNodeState, Obstacle>,
+    pub cluster: Survey,
+    /// Whether this op-node, or a visible one of the cluster, has left the branch that Raft has.
+    pub has_other_branch: bool,
+}
+
+impl Situation {
+    pub(super) fn op_node_head(&self) -> Option<BlockInfo> {
+        self.op_node.as_ref().ok()?.head
+    }
+
+    /// Returns the obstacle for an op-node that is still ahead of its client after a reset. With
+    /// `--l2.follow.source`, a reset has no effect.
+    pub(super) fn failed_reset(&self) -> Obstacle {
+        Obstacle::OpNodeAhead {
+            client: self.client_head.number,
+            op_node: self.op_node_head().unwrap_or_default().number,
+        }
+    }
+}
+
+/// The result of comparing an execution client with Raft.
+#[derive(Debug)]
+pub(super) enum Examination {
+    UpToDate,
+    /// The client lacks these blocks.
+    Behind(Box<Situation>, Trace),
+    /// The client's head changed during the examination.
+    Moving,
+    /// The client cannot be queried, or the blocks that it lacks cannot be replayed.
+    Blocked(Obstacle),
+}
+
+impl Replay {
+    /// Compares the execution client with `chain`, and surveys the cluster if blocks can be replayed.
+    pub(super) fn examine(&self, chain: &RaftChain) -> Result<Examination, Error> {
+        let client_head = match self.node.client_head() {
+            Ok(head) => head,
+            Err(obstacle) => return Ok(Examination::Blocked(obstacle)),
+        };
+        let number = client_head.number.min(chain.head.number);
+        let obstacle = match (chain.locate(client_head)?, chain.superseding_block) {
+            (Position::AtHead, _) => return Ok(Examination::UpToDate),
+            (Position::Above, _) => match self.node.client_hash_at(number, &client_head) {
+                Ok(hash) if hash == chain.head.hash => return Ok(Examination::UpToDate),
+                Ok(_) => Obstacle::OtherBranch { number },
+                Err(obstacle) => obstacle,
+            },
+            (_, Some(last)) => Obstacle::RolledBack {
+                head: chain.head.number,
+                last: last.number,
+            },
+            (Position::OtherBranch, None) => Obstacle::OtherBranch { number },
+            (Position::BelowGap { last_missing }, None) => Obstacle::BlocksMissing(BlockRange {
+                first: number + 1,
+                last: last_missing,
+            }),
+            (Position::Below(trace), None) => {
+                let situation = self.gather(chain, client_head)?;
+                // A survey can take seconds. If the client has moved meanwhile, its op-node would
+                // seem to be ahead of it.
+                match self.node.client_head() {
+                    Ok(head) if head == client_head => {
+                        return Ok(Examination::Behind(Box::new(situation), trace));
+                    }
+                    Ok(_) => return Ok(Examination::Moving),
+                    Err(obstacle) => obstacle,
+                }
+            }
+        };
+        Ok(Examination::Blocked(obstacle))
+    }
+
+    /// Surveys the cluster, and then queries the op-node.
+    pub(super) fn gather(
+        &self,
+        chain: &RaftChain,
+        client_head: BlockInfo,
+    ) -> Result<Situation, Error> {
+        let cluster = survey_cluster(&self.cluster, Some(&chain.head));
+        let op_node = self.node.op_node_state();
+
+        let mut heads: Vec<BlockInfo> = cluster
+            .servers
+            .iter()
+            .filter_map(|server| server.head)
+            .collect();
+        heads.extend(op_node.as_ref().ok().and_then(|op_node| op_node.head));
+        heads.retain(|head| head.hash != client_head.hash);
+        heads.dedup();
+        let mut has_other_branch = false;
+        for head in heads {
+            has_other_branch |= matches!(chain.locate(head)?, Position::OtherBranch);
+        }
+
+        Ok(Situation {
+            raft_head: chain.head,
+            client_head,
+            is_client_syncing: self.node.is_client_syncing(),
+            op_node,
+            cluster,
+            has_other_branch,
+        })
+    }
+}

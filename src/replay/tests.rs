@@ -1,0 +1,207 @@
+//! Tests of the decisions, starting from a cluster that has just had a power failure.
+
+use super::decision::{Assurance, Plan, decide};
+use super::history::{History, StandDownReason};
+use super::node::OpNodeState;
+use super::situation::Situation;
+use super::watcher::check_unattended;
+use super::*;
+use crate::payload::Head;
+use crate::rpc::responses::BlockInfo;
+use crate::state::raft_chain::tests::{block, fork};
+use crate::status::observe::{Producer, Survey, SurveyedServer};
+
+fn info(head: Head) -> BlockInfo {
+    BlockInfo {
+        number: head.number,
+        hash: head.hash,
+        parent_hash: None,
+        timestamp: head.timestamp.try_into().unwrap(),
+    }
+}
+
+/// Returns three idle voters whose clients are at block 4, while Raft is at block 9.
+fn power_failure() -> Situation {
+    let voter = |name: &str| SurveyedServer {
+        name: name.to_owned(),
+        is_voter: true,
+        is_confirmed: true,
+        has_later_block: Some(false),
+        ..SurveyedServer::default()
+    };
+    Situation {
+        raft_head: block(9),
+        client_head: info(block(4)),
+        is_client_syncing: Some(false),
+        op_node: Ok(OpNodeState {
+            head: Some(info(block(4))),
+            is_sequencing: false,
+            block_time: None,
+        }),
+        cluster: Survey {
+            servers: ["a", "b", "c"].map(voter).into(),
+            ..Survey::default()
+        },
+        has_other_branch: false,
+    }
+}
+
+fn changed(change: impl FnOnce(&mut Situation)) -> Situation {
+    let mut situation = power_failure();
+    change(&mut situation);
+    situation
+}
+
+fn with_op_node_head(head: Option<Head>) -> Situation {
+    changed(|situation| situation.op_node.as_mut().unwrap().head = head.map(info))
+}
+
+/// Returns a cluster whose leader produces blocks on top of `head`, although a voter is off.
+fn with_producer(head: Head) -> Situation {
+    changed(|situation| {
+        situation.cluster.servers[0].is_sequencing = true;
+        situation.cluster.servers[0].has_later_block = Some(true);
+        situation.cluster.servers[1].is_confirmed = false;
+        situation.cluster.producer = Some(Producer {
+            name: "a".to_owned(),
+            head_hash: Some(head.hash),
+            parent_hash: Some(head.parent_hash),
+        });
+    })
+}
+
+fn refusal(situation: &Situation) -> &'static str {
+    decide(situation).unwrap_err().id()
+}
+
+/// Returns the reason why the watcher does not post, if there is one.
+fn unattended(situation: &Situation, history: &History) -> Option<&'static str> {
+    let plan = decide(situation).unwrap();
+    Some(check_unattended(&plan, history, situation).err()?.id())
+}
+
+#[test]
+fn last_block_is_posted_only_if_a_node_has_it() {
+    let expected = Plan {
+        blocks: Some(BlockRange { first: 5, last: 8 }),
+        left_to_conductor: Some(9),
+        needs_reset: false,
+        assurance: Assurance::IdleCluster,
+    };
+    assert_eq!(decide(&power_failure()), Ok(expected.clone()));
+    assert_eq!(decide(&with_op_node_head(None)), Ok(expected));
+
+    let published = changed(|situation| situation.cluster.servers[2].head = Some(info(block(9))));
+    for situation in [published, with_producer(block(9))] {
+        let plan = decide(&situation).unwrap();
+        assert_eq!(
+            (plan.blocks.unwrap().last, plan.left_to_conductor),
+            (9, None)
+        );
+    }
+
+    let mut at_parent = with_op_node_head(Some(block(8)));
+    at_parent.client_head = info(block(8));
+    assert_eq!(decide(&at_parent).unwrap().blocks, None);
+}
+
+#[test]
+fn op_node_is_reset_only_if_an_idle_client_is_two_blocks_behind() {
+    let mut ahead = with_op_node_head(Some(block(6)));
+    assert!(decide(&ahead).unwrap().needs_reset);
+    ahead.is_client_syncing = Some(true);
+    assert_eq!(refusal(&ahead), "client_syncing");
+    ahead.is_client_syncing = None;
+    assert_eq!(refusal(&ahead), "op_node_ahead");
+
+    assert_eq!(refusal(&with_op_node_head(Some(block(5)))), "op_node_ahead");
+    assert_eq!(refusal(&with_op_node_head(Some(block(3)))), "client_ahead");
+    assert_eq!(refusal(&with_op_node_head(Some(block(10)))), "later_block");
+}
+
+#[test]
+fn visible_sequencer_or_branch_is_refused() {
+    let cases: [(fn(&mut Situation), &str); 5] = [
+        (
+            |s| s.op_node.as_mut().unwrap().is_sequencing = true,
+            "op_node_sequencing",
+        ),
+        (
+            |s| s.cluster.servers[2].publishes_outside_raft = true,
+            "other_sequencer",
+        ),
+        (
+            |s| s.cluster.servers[2].has_later_block = Some(true),
+            "later_block",
+        ),
+        (|s| s.cluster.is_forked = true, "chain_forked"),
+        (|s| s.has_other_branch = true, "chain_forked"),
+    ];
+    for (change, expected) in cases {
+        assert_eq!(refusal(&changed(change)), expected);
+    }
+    assert_eq!(refusal(&with_producer(fork(9, 9))), "chain_forked");
+}
+
+#[test]
+fn doubt_stops_the_watcher_but_not_an_operator() {
+    let history = History::default();
+    assert_eq!(unattended(&power_failure(), &history), None);
+    assert_eq!(unattended(&with_producer(block(9)), &history), None);
+
+    let cases: [(fn(&mut Survey), &str); 6] = [
+        (|c| c.servers.clear(), "voter_unreachable"),
+        (|c| c.servers[2].is_confirmed = false, "voter_unreachable"),
+        (|c| c.servers[2].is_paused = true, "conductor_paused"),
+        (|c| c.servers[2].has_override = true, "leader_override"),
+        (|c| c.servers[2].has_later_block = None, "op_node_unknown"),
+        (|c| c.servers[2].is_sequencing = true, "other_sequencer"),
+    ];
+    for (change, expected) in cases {
+        let situation = changed(|situation| change(&mut situation.cluster));
+        assert_eq!(unattended(&situation, &history), Some(expected));
+    }
+
+    let silent_nonvoter =
+        changed(|situation| situation.cluster.servers.push(SurveyedServer::default()));
+    assert_eq!(unattended(&silent_nonvoter, &history), None);
+}
+
+#[test]
+fn stand_down_survives_a_restart_until_the_chain_has_advanced() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut history = History::default();
+    history.stand_down(StandDownReason::Operator, info(block(9)).timestamp);
+    history.write(dir.path()).unwrap();
+
+    let mut history = History::read(dir.path()).unwrap().unwrap();
+    history.forget_before(&info(block(9)));
+    assert_eq!(
+        unattended(&power_failure(), &history),
+        Some("operator_took_over")
+    );
+    assert_eq!(unattended(&with_producer(block(9)), &history), None);
+    history.forget_before(&info(block(10)));
+    assert_eq!(unattended(&power_failure(), &history), None);
+}
+
+#[test]
+fn failed_attempt_is_not_repeated_and_successful_ones_are_limited() {
+    let situation = power_failure();
+    let mut history = History::default();
+    history.begin_attempt(&situation);
+    history.mark_stuck(block(4).hash, false);
+    assert_eq!(
+        unattended(&with_op_node_head(None), &history),
+        Some("not_imported")
+    );
+    assert_eq!(unattended(&situation, &history), None);
+
+    for _ in 0..4 {
+        history.begin_attempt(&situation);
+    }
+    history.forget_before(&info(block(9)));
+    assert_eq!(unattended(&situation, &history), Some("too_many_attempts"));
+    history.forget_before(&info(block(10)));
+    assert_eq!(unattended(&situation, &history), None);
+}

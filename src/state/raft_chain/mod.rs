@@ -1,0 +1,367 @@
+//! The blocks that lead to Raft's unsafe head, and whether they continue another block.
+//!
+//! The chain is followed backwards from the head by parent hashes. A block that has left the log
+//! may still be in the snapshot, among the saved blocks, or in a log that a recovery has replaced.
+//! The hashes make those sources as good as the log. Memory does not grow with the length of a log.
+
+mod reverse_scan;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::path::{Path, PathBuf};
+
+use reverse_scan::{LoggedBlock, ReverseScan};
+
+use super::entries::{self, Entries, block_head};
+use super::saved_blocks::{Amount, BlockFile, SavedBlocks};
+use super::snapshots::newest_state_file;
+use crate::durable::{IoError, ReadError, list_replaced_dirs, parent, read_file};
+use crate::payload::{BlockRef, Hash, Head};
+use crate::raft::Index;
+
+/// The longest file that is read as a block. op-node gossips at most 10 MiB.
+const MAX_BLOCK_LEN: u64 = 64 << 20;
+
+/// A reason why blocks could not be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error(transparent)]
+    Log(#[from] entries::Error),
+    #[error(transparent)]
+    Io(#[from] IoError),
+    #[error(transparent)]
+    File(#[from] ReadError),
+    #[error("block {0} left the Raft log while it was being read; run the command again")]
+    Vanished(u64),
+}
+
+/// Raft's unsafe head according to one server, and the places where its ancestors may be.
+#[derive(Debug, Clone)]
+pub(crate) struct RaftChain {
+    dir: PathBuf,
+    /// The entries before this index are not read.
+    start: Index,
+    /// The first block that has the highest number. (op-conductor/consensus/raft_fsm.go Apply)
+    pub head: Head,
+    /// The last block of the log, if it is not the head. The chain was then rolled back or
+    /// reorganized, and has not reached its former height again.
+    pub superseding_block: Option<Head>,
+    snapshot: Option<BlockFile>,
+    saved_dir: Option<PathBuf>,
+    replaced_dirs: Vec<PathBuf>,
+}
+
+/// The position of a block relative to a [`RaftChain`].
+#[derive(Debug, Clone)]
+pub(crate) enum Position {
+    /// The block has a higher number than the head.
+    Above,
+    AtHead,
+    /// These blocks lead from the block's child to the head.
+    Below(Trace),
+    /// The block is lower than the head, but no source has the blocks after it up to this number.
+    BelowGap {
+        last_missing: u64,
+    },
+    OtherBranch,
+}
+
+impl RaftChain {
+    /// Finds the head in the server directory `dir`, from the entry `start` on. Returns `None` if
+    /// neither those entries nor the snapshot have a block.
+    pub(crate) fn read(dir: &Path, start: Index) -> Result<Option<RaftChain>, Error> {
+        let mut entries = Entries::open(dir, start)?;
+        let mut highest: Option<Head> = None;
+        let mut last = None;
+        while let Some(entry) = entries.next_log()? {
+            let Some(block) = block_head(&entry) else {
+                continue;
+            };
+            if highest.is_none_or(|highest| block.number > highest.number) {
+                highest = Some(block);
+            }
+            last = Some((block, entry.index));
+        }
+
+        // The snapshot is read last, because it replaces entries that are compacted in the meantime.
+        let mut snapshot = None;
+        if let Some((path, index)) = newest_state_file(dir)?
+            && let Some(file) = BlockFile::read(path)?
+        {
+            if highest.is_none_or(|highest| file.head.number >= highest.number) {
+                highest = Some(file.head);
+            }
+            // Raft keeps its old entries when it installs a leader's snapshot, so the log can end
+            // long before the snapshot without any rollback.
+            if last.is_some_and(|(_, last_index)| last_index < index) && !has_entry(dir, index)? {
+                last = None;
+            }
+            snapshot = Some(file);
+        }
+
+        Ok(highest.map(|head| RaftChain {
+            dir: dir.to_owned(),
+            start,
+            head,
+            superseding_block: last.map(|(block, _)| block).filter(|last| *last != head),
+            snapshot,
+            saved_dir: None,
+            replaced_dirs: Vec::new(),
+        }))
+    }
+
+    /// Also looks for blocks in `saved_dir`, and in the server's earlier states. A recovery keeps
+    /// only the head, and moves the old log into a `.replaced-*` directory.
+    #[must_use]
+    pub(crate) fn with_other_sources(mut self, saved_dir: Option<&Path>) -> RaftChain {
+        self.saved_dir = saved_dir.map(Path::to_owned);
+        if let Some(id) = self.dir.file_name() {
+            let storage_dir = parent(&self.dir);
+            self.replaced_dirs = list_replaced_dirs(storage_dir)
+                .iter()
+                .map(|name| storage_dir.join(name).join(id))
+                .collect();
+        }
+        self
+    }
+
+    /// Returns the chain that leads to the last block of the log, instead of to the head.
+    pub(crate) fn latest_branch(&self) -> RaftChain {
+        RaftChain {
+            head: self.superseding_block.unwrap_or(self.head),
+            superseding_block: None,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the position of `block`.
+    pub(crate) fn locate(&self, block: impl Into<BlockRef>) -> Result<Position, Error> {
+        let block = block.into();
+        if block.number > self.head.number {
+            return Ok(Position::Above);
+        }
+        if block.number == self.head.number {
+            return Ok(if block.hash == self.head.hash {
+                Position::AtHead
+            } else {
+                Position::OtherBranch
+            });
+        }
+        let trace = self.trace(block.number + 1, Amount::UNLIMITED)?;
+        Ok(if trace.parent.number > block.number {
+            Position::BelowGap {
+                last_missing: trace.parent.number,
+            }
+        } else if trace.parent.hash == block.hash {
+            Position::Below(trace)
+        } else {
+            Position::OtherBranch
+        })
+    }
+
+    /// Follows the chain from the head down to the block `lowest`, as far as the sources and
+    /// `limit` allow.
+    pub(crate) fn trace(&self, lowest: u64, limit: Amount) -> Result<Trace, Error> {
+        let mut walk = Walk {
+            trace: Trace {
+                parent: BlockRef::from(&self.head),
+                pieces: Vec::new(),
+                amount: Amount::default(),
+            },
+            // No sequencer commits the genesis block, and it has no parent.
+            lowest: lowest.max(1),
+            limit,
+        };
+        walk.follow_log(&self.dir, self.start)?;
+        if walk.is_complete() {
+            return Ok(walk.trace);
+        }
+
+        let mut files = Vec::from_iter(self.snapshot.clone());
+        if let Some(dir) = &self.saved_dir {
+            files.extend(SavedBlocks::read(dir)?.files);
+        }
+        // Each source can fill a gap of another one.
+        loop {
+            let found_before = walk.trace.amount;
+            walk.follow_files(&files);
+            for dir in &self.replaced_dirs {
+                // Such a log may have been replaced because it is corrupt.
+                _ = walk.follow_log(dir, Index(0));
+            }
+            if walk.trace.amount == found_before {
+                return Ok(walk.trace);
+            }
+            walk.follow_log(&self.dir, self.start)?;
+        }
+    }
+}
+
+fn has_entry(dir: &Path, index: Index) -> Result<bool, Error> {
+    let mut entries = Entries::open(dir, index)?.with_single_entry_first_chunk();
+    Ok(entries.next_log_up_to(index)?.is_some())
+}
+
+/// The places of consecutive blocks that end with Raft's unsafe head.
+#[derive(Debug, Clone)]
+pub(crate) struct Trace {
+    /// The parent of the lowest block.
+    parent: BlockRef,
+    /// The places, from the highest to the lowest.
+    pieces: Vec<Piece>,
+    amount: Amount,
+}
+
+#[derive(Debug, Clone)]
+enum Piece {
+    /// Entries of a log, none of which holds a block of another branch.
+    Entries {
+        dir: PathBuf,
+        first: Index,
+        last: Index,
+    },
+    File(PathBuf),
+}
+
+/// A [`Trace`] that is being extended downwards.
+struct Walk {
+    trace: Trace,
+    lowest: u64,
+    limit: Amount,
+}
+
+impl Walk {
+    fn is_complete(&self) -> bool {
+        self.trace.parent.number < self.lowest
+    }
+
+    /// Adds `block` to the trace if it is the next one, and if it is within the limit.
+    fn accept(&mut self, block: &Head, len: u64) -> bool {
+        let wanted = self.trace.parent;
+        if self.is_complete() || block.number != wanted.number || block.hash != wanted.hash {
+            return false;
+        }
+        let amount = self.trace.amount.plus(len);
+        if amount.exceeds(self.limit) {
+            self.lowest = block.number.saturating_add(1);
+            return false;
+        }
+        self.trace.amount = amount;
+        self.trace.parent = BlockRef {
+            number: block.number - 1,
+            hash: block.parent_hash,
+            parent_hash: None,
+        };
+        true
+    }
+
+    fn follow_log(&mut self, dir: &Path, start: Index) -> Result<(), Error> {
+        if self.is_complete() {
+            return Ok(());
+        }
+        let mut scan = ReverseScan::new(dir, start)?;
+        // The lowest block of the last piece, as long as that piece can be extended.
+        let mut piece_start: Option<Hash> = None;
+        while !self.is_complete()
+            && let Some(LoggedBlock { index, head, len }) = scan.next_block()?
+        {
+            if self.accept(&head, len) {
+                match self.trace.pieces.last_mut() {
+                    Some(Piece::Entries { first, .. }) if piece_start.is_some() => *first = index,
+                    _ => self.trace.pieces.push(Piece::Entries {
+                        dir: dir.to_owned(),
+                        first: index,
+                        last: index,
+                    }),
+                }
+                piece_start = Some(head.hash);
+            } else if piece_start != Some(head.hash) {
+                // A sequencer commits a block again if its first attempt timed out, so only another
+                // block ends a piece.
+                piece_start = None;
+            }
+        }
+        Ok(())
+    }
+
+    fn follow_files(&mut self, files: &[BlockFile]) {
+        while let Some(file) = files.iter().find(|file| self.accept(&file.head, file.len)) {
+            self.trace.pieces.push(Piece::File(file.path.clone()));
+        }
+    }
+}
+
+impl Trace {
+    /// Returns a reader of the blocks, from the lowest to the head.
+    pub(crate) fn into_reader(self) -> BlockReader {
+        BlockReader {
+            previous: self.parent,
+            remaining_count: self.amount.block_count,
+            pieces: self.pieces,
+            entries: None,
+        }
+    }
+}
+
+/// A block with its encoded payload envelope.
+#[derive(Debug, Clone)]
+pub(crate) struct EncodedBlock {
+    pub head: Head,
+    pub bytes: Vec<u8>,
+}
+
+/// Streams the blocks of a [`Trace`].
+#[derive(Debug)]
+pub(crate) struct BlockReader {
+    previous: BlockRef,
+    remaining_count: u64,
+    /// The unread pieces, with the next one at the end.
+    pieces: Vec<Piece>,
+    /// The piece that is being read, and its last index.
+    entries: Option<(Entries, Index)>,
+}
+
+impl BlockReader {
+    /// Returns the child of the previous block, or `None` after the head.
+    pub(crate) fn next_block(&mut self) -> Result<Option<EncodedBlock>, Error> {
+        if self.remaining_count == 0 {
+            return Ok(None);
+        }
+        let number = self.previous.number + 1;
+        let block = self
+            .read_next()?
+            .filter(|block| block.head.number == number)
+            .filter(|block| block.head.parent_hash == self.previous.hash)
+            .ok_or(Error::Vanished(number))?;
+        self.previous = BlockRef::from(&block.head);
+        self.remaining_count -= 1;
+        Ok(Some(block))
+    }
+
+    fn read_next(&mut self) -> Result<Option<EncodedBlock>, Error> {
+        loop {
+            if let Some((entries, last)) = &mut self.entries {
+                while let Some(entry) = entries.next_log_up_to(*last)? {
+                    if let Some(head) = block_head(&entry)
+                        && head.hash != self.previous.hash
+                    {
+                        let bytes = entry.data.unwrap_or_default().into_owned();
+                        return Ok(Some(EncodedBlock { head, bytes }));
+                    }
+                }
+            }
+            self.entries = match self.pieces.pop() {
+                Some(Piece::Entries { dir, first, last }) => {
+                    Some((Entries::open(&dir, first)?, last))
+                }
+                Some(Piece::File(path)) => {
+                    self.entries = None;
+                    let bytes = read_file(&path, MAX_BLOCK_LEN)?;
+                    let head = Head::peek(&bytes).ok();
+                    return Ok(head.map(|head| EncodedBlock { head, bytes }));
+                }
+                None => return Ok(None),
+            };
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Takes a short look at a cluster, for a command that is about to let a sequencer start.
+//!
+//! Unlike a check of its health, a survey does not wait to see whether a problem lasts.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use super::StatusTimeouts;
+use super::local_server::LocalConductor;
+use super::network::NetworkView;
+use super::remote::{distinct_targets, system_network};
+use super::roster::Roster;
+use super::sampler::Sampler;
+use super::target::RpcTarget;
+use super::watch::SAMPLE_INTERVAL;
+use crate::host::ConductorProcess;
+use crate::host::threads::map_concurrently;
+use crate::payload::{Hash, Head};
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::{BlockRef, Identity, Observations, ServerObservation, Vantage};
+use crate::status::timeline::{Goal, Timeline};
+
+/// The time, beyond one block time, in which an active sequencer must show a new block.
+const PRODUCTION_MARGIN: Duration = Duration::from_secs(1);
+
+/// The way to the op-conductors of a cluster.
+#[derive(Debug, Clone)]
+pub(crate) enum ClusterAccess {
+    /// The cluster of an op-conductor whose network namespace the caller is in.
+    Local(Box<ConductorProcess>),
+    /// The cluster at the user's URLs, of which there may be none.
+    Named(Vec<RpcTarget>),
+}
+
+/// What a cluster showed at one moment.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Survey {
+    pub servers: Vec<SurveyedServer>,
+    /// Whether two op-nodes have different blocks at the same height.
+    pub is_forked: bool,
+    /// The leader, if it is seen to produce blocks.
+    pub producer: Option<Producer>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct SurveyedServer {
+    pub name: String,
+    pub is_voter: bool,
+    /// Whether op-conductor runs and has responded as this member of this cluster.
+    pub is_confirmed: bool,
+    pub is_paused: bool,
+    pub has_override: bool,
+    pub is_sequencing: bool,
+    /// Whether the server is not the leader, and yet its sequencer can publish blocks.
+    pub publishes_outside_raft: bool,
+    /// The unsafe head, if the op-node is visible.
+    pub head: Option<BlockRef>,
+    /// Whether the server has a block above Raft's head. This is `None` if that is not known.
+    pub has_later_block: Option<bool>,
+}
+
+/// A leader that produces blocks, with the hashes in its chain at the height of Raft's head and of
+/// that block's parent. A hash is `None` if the leader did not return it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Producer {
+    pub name: String,
+    pub head_hash: Option<Hash>,
+    pub parent_hash: Option<Hash>,
+}
+
+/// Surveys a cluster. The servers are asked about blocks only if `raft_head` is given, because such
+/// a request makes them log a warning.
+pub(crate) fn survey_cluster(access: &ClusterAccess, raft_head: Option<&Head>) -> Survey {
+    let timeouts = StatusTimeouts::from_request_timeout(StatusTimeouts::default().remote_request);
+    let survey = |network: &NetworkView, roster: Roster, vantage: Vantage| {
+        let mut sampler = Sampler::new(network, roster, Vec::new(), vantage, timeouts);
+        let observations = sample_until_settled(&mut sampler);
+        summarize(&sampler, &observations, raft_head)
+    };
+    match access {
+        ClusterAccess::Local(process) => {
+            let local = LocalConductor::inspect(process, timeouts);
+            let targets = vec![local.target(process.netns_id)];
+            let roster = Roster::new(local.members.clone(), targets);
+            survey(&local.network, roster, Vantage::MemberHost)
+        }
+        ClusterAccess::Named(targets) if targets.is_empty() => Survey::default(),
+        ClusterAccess::Named(targets) => {
+            let network = system_network(timeouts);
+            let roster = Roster::new(Vec::new(), distinct_targets(targets, &network));
+            survey(&network, roster, Vantage::Remote)
+        }
+    }
+}
+
+/// Takes one sample, or as many as are needed to see whether an active sequencer produces blocks.
+fn sample_until_settled(sampler: &mut Sampler<'_>) -> Observations {
+    let mut timeline = Timeline::new(Goal::default(), sampler.timeouts().failover);
+    let mut first_taken_at = None;
+    loop {
+        let mut sample = sampler.sample();
+        timeline.record(&mut sample);
+        let watched_for = sample
+            .taken_at
+            .saturating_sub(*first_taken_at.get_or_insert(sample.taken_at));
+        let observations = sample.observations;
+        let view = ClusterView::new(&observations);
+        let block_time = observations.chain.block_time.unwrap_or_default();
+        if !view.has_active_sequencer()
+            || view.is_advancing()
+            || watched_for > block_time + PRODUCTION_MARGIN
+        {
+            return observations;
+        }
+        sleep(SAMPLE_INTERVAL);
+    }
+}
+
+fn summarize(
+    sampler: &Sampler<'_>,
+    observations: &Observations,
+    raft_head: Option<&Head>,
+) -> Survey {
+    let view = ClusterView::new(observations);
+    let servers: Vec<&ServerObservation> = view.servers().collect();
+    let later_blocks = map_concurrently(&servers, |server| {
+        has_later_block(sampler, server, raft_head?)
+    });
+    let publishers = view.publishers_outside_raft();
+
+    let surveyed = servers
+        .iter()
+        .zip(later_blocks)
+        .map(|(server, has_later_block)| SurveyedServer {
+            name: server.key().as_str().to_owned(),
+            is_voter: server.is_voter(),
+            is_confirmed: is_confirmed(server),
+            is_paused: server.is_paused() == Some(true),
+            has_override: server.has_override(),
+            is_sequencing: server.is_sequencing() == Some(true),
+            publishes_outside_raft: publishers.iter().any(|other| other.id == server.id),
+            head: server.op_node.status().map(|op_node| op_node.unsafe_head),
+            has_later_block: has_later_block.unwrap_or_default(),
+        });
+    let producer = view.responding_leader().filter(|leader| {
+        view.is_advancing() && leader.is_sequencing() == Some(true) && !leader.has_failed_backend()
+    });
+    Survey {
+        servers: surveyed.collect(),
+        is_forked: view.is_forked(),
+        producer: producer.map(|leader| Producer {
+            name: leader.key().as_str().to_owned(),
+            head_hash: raft_head.and_then(|head| sampler.query_block_hash(leader, head.number)),
+            parent_hash: raft_head
+                .and_then(|head| sampler.query_block_hash(leader, head.number.checked_sub(1)?)),
+        }),
+    }
+}
+
+fn is_confirmed(server: &ServerObservation) -> bool {
+    let is_running_member = server.response().is_some_and(|response| {
+        !response.members.is_empty()
+            && response.is_paused.is_some()
+            && response.is_stopped != Some(true)
+    });
+    is_running_member && server.identity != Identity::Guessed && !server.has_wrong_url
+}
+
+fn has_later_block(
+    sampler: &Sampler<'_>,
+    server: &ServerObservation,
+    raft_head: &Head,
+) -> Option<bool> {
+    let op_node = server.op_node.status();
+    if op_node.is_some_and(|op_node| op_node.unsafe_head.number > raft_head.number) {
+        return Some(true);
+    }
+    if op_node.is_none() && server.response().is_none() {
+        return None;
+    }
+    // The execution client is asked too, because an op-node that has just started lags behind it.
+    sampler.query_has_block(server, raft_head.number.checked_add(1)?)
+}
