@@ -87,6 +87,16 @@ impl BlockTree {
         }
     }
 
+    /// Returns the block with `hash`, if a sequencer has produced it.
+    pub(crate) fn find(&self, hash: &str) -> Option<Block> {
+        let segment = usize::from_str_radix(hash.get(2..6)?, 16).ok()?;
+        let block = Block {
+            number: u64::from_str_radix(hash.get(6..)?, 16).ok()?,
+            segment: segment.checked_sub(1)?,
+        };
+        (block.number <= self.segments.get(block.segment)?.last_number).then_some(block)
+    }
+
     /// Returns the block with `number` on the branch that ends in `head`.
     pub(crate) fn ancestor(&self, head: Block, number: u64) -> Option<Block> {
         if number > head.number {

@@ -213,6 +213,11 @@ impl World {
     fn start_own_sequencer(&mut self, server: usize) -> Result<(), ErrorObject> {
         let cluster = self.servers[server].conductor.cluster.unwrap();
         let head = self.clusters[cluster].unsafe_head.ok_or("no unsafe head")?;
+        let node = &self.servers[server].node;
+        if node.awaits_first_block && head.number == node.head.number + 1 {
+            self.receive_block(server, head);
+            return Err("no prestate, cannot determine if sequencer start is safe".into());
+        }
         if !self.can_import(server) || !self.servers[server].node.flags.has_admin_api {
             return Err("failed to reach the sequencer".into());
         }
@@ -358,15 +363,9 @@ impl World {
     }
 
     fn member_json(&self, member: &Member) -> Value {
-        let owner = &self.servers[member.address_of];
-        let address = if member.has_old_address {
-            &owner.old_raft_address
-        } else {
-            &owner.raft_address
-        };
         json!({
             "id": self.servers[member.server].id,
-            "addr": address,
+            "addr": self.member_address(member),
             "suffrage": u8::from(!member.is_voter),
         })
     }

@@ -84,6 +84,7 @@ impl Call {
             "override",
             "transfer",
             "post",
+            "reset",
             "addServer",
         ];
         matches!(name, "pause" | "resume" | "stop")

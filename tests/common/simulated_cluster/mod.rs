@@ -1,4 +1,5 @@
-//! A simulated cluster, which serves the RPC of op-conductor and op-node on loopback.
+//! A simulated cluster, which serves the RPC of op-conductor, op-node and the execution client on
+//! loopback.
 //!
 //! [`World`] has the truth and upstream's rules, and this file connects it to sockets and to the
 //! clock. No thread drives the world. It catches up with the clock whenever it is accessed.
@@ -6,14 +7,18 @@
 
 mod chain;
 mod conductor;
+mod engine;
 mod gateway;
+mod log;
 mod node;
 mod raft;
+mod state_dirs;
 mod world;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::ops::{Deref, DerefMut};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -26,6 +31,7 @@ pub(crate) use gateway::{Call, Failure, Gateway, Interference};
 use jiff::Timestamp;
 pub(crate) use node::{Node, NodeFlags};
 use serde_json::Value;
+use state_dirs::StateDirs;
 pub(crate) use world::{Liveness, Process, Server, TICK_MS, World};
 
 use super::http_server::{
@@ -91,11 +97,14 @@ pub(crate) struct State {
     gateways: BTreeMap<Process, Gateway>,
     hooks: Vec<Hook>,
     ports: Vec<(Process, HttpServer)>,
+    /// The directories of a world that keeps logs.
+    state_dirs: Option<StateDirs>,
     /// The time up to which the world has advanced. If `None`, time stands until the next request.
     advanced_to: Option<Instant>,
 }
 
-/// Exclusive access to the [`State`]. On its release, the ports of crashed processes are closed.
+/// Exclusive access to the [`State`]. On its release, the ports of crashed processes are closed,
+/// and the state directories are brought up to date.
 pub(crate) struct StateGuard<'a>(MutexGuard<'a, State>);
 
 impl SimulatedCluster {
@@ -105,6 +114,7 @@ impl SimulatedCluster {
 
         let subnet = NEXT_SUBNET.fetch_add(1, Ordering::Relaxed);
         let servers = world.indexes();
+        let state_dirs = world.trailing_logs.map(|_| StateDirs::new());
         let mut cluster = SimulatedCluster {
             state: Arc::new(Mutex::new(State {
                 world,
@@ -115,6 +125,7 @@ impl SimulatedCluster {
                 gateways: BTreeMap::new(),
                 hooks: Vec::new(),
                 ports: Vec::new(),
+                state_dirs: None,
                 advanced_to: None,
             })),
             addresses: BTreeMap::new(),
@@ -122,7 +133,7 @@ impl SimulatedCluster {
         };
 
         // On separate hosts, the system chooses the ports of the first server for all of them.
-        let mut ports = [0; 3];
+        let mut ports = [0; 4];
         for server in servers {
             let host = match layout {
                 Layout::Localhost => Ipv4Addr::LOCALHOST,
@@ -133,19 +144,22 @@ impl SimulatedCluster {
             let node = cluster.open_rpc_port(Process::Node(server), (host, ports[0]).into());
             let conductor =
                 cluster.open_rpc_port(Process::Conductor(server), (host, ports[1]).into());
+            let client = cluster.open_rpc_port(Process::Client(server), (host, ports[3]).into());
             let mut state = cluster.state();
             let mut raft = conductor;
             if layout == Layout::SeparateHosts {
                 let port = HttpServer::start((host, ports[2]).into(), |_| Ok(()));
                 raft = port.address();
                 state.ports.push((Process::Conductor(server), port));
-                ports = [node.port(), conductor.port(), raft.port()];
+                ports = [node.port(), conductor.port(), raft.port(), client.port()];
             }
             state.world.servers[server].host = host.to_string();
             state.world.servers[server].raft_address = raft.to_string();
             let old_host = Ipv4Addr::new(127, 75, subnet, u8::try_from(server + 101).unwrap());
             state.world.servers[server].old_raft_address = format!("{old_host}:{}", raft.port());
         }
+        // The logs contain the addresses, so they are written last.
+        cluster.state().state_dirs = state_dirs;
         cluster
     }
 
@@ -201,6 +215,13 @@ impl SimulatedCluster {
 
     pub(crate) fn url(&self, process: Process) -> String {
         format!("http://{}", self.addresses[&process])
+    }
+
+    /// Returns the state directory of a server, in a world that [keeps logs](World::keep_logs).
+    pub(crate) fn state_dir(&self, server: usize) -> PathBuf {
+        let state = self.state();
+        let state_dirs = state.state_dirs.as_ref().unwrap();
+        state_dirs.path(&state.world.servers[server].id)
     }
 
     /// Returns the processes that a request to `url` can reach. The scheme may be omitted.
@@ -278,12 +299,21 @@ impl State {
         self.advanced_to = None;
     }
 
-    fn respond(&mut self, process: Process, request: &Request) -> Response {
+    /// Lets the time pass without waiting for the next request.
+    pub(crate) fn start_clock(&mut self) {
         if self.advanced_to.is_none() {
             self.advanced_to = Some(Instant::now());
-            let now = Timestamp::now().as_second() + self.clock_offset_seconds;
-            self.world.genesis_time += now - self.world.unix_time(self.world.now_ms);
+            self.set_server_clocks();
         }
+    }
+
+    fn set_server_clocks(&mut self) {
+        let now = Timestamp::now().as_second() + self.clock_offset_seconds;
+        self.world.genesis_time += now - self.world.unix_time(self.world.now_ms);
+    }
+
+    fn respond(&mut self, process: Process, request: &Request) -> Response {
+        self.start_clock();
         if let Some((name, value)) = self.gateway(process).required_header
             && request.header(name) != Some(value)
         {
@@ -395,7 +425,19 @@ impl DerefMut for StateGuard<'_> {
 
 impl Drop for StateGuard<'_> {
     fn drop(&mut self) {
-        let State { world, ports, .. } = &mut *self.0;
+        // A program may read the timestamps in a log before it sends its first request.
+        if self.state_dirs.is_some() && self.advanced_to.is_none() {
+            self.set_server_clocks();
+        }
+        let State {
+            world,
+            ports,
+            state_dirs,
+            ..
+        } = &mut *self.0;
+        if let Some(state_dirs) = state_dirs {
+            state_dirs.update(world);
+        }
         for (process, port) in ports {
             if world.liveness(*process) == Liveness::Down {
                 port.close();

@@ -3,6 +3,8 @@
 //! The sequencer follows op-node/rollup/sequencing/sequencer.go, and actor.rs and admin_api_impl.rs
 //! in kona's crates/node/service/src/actors/sequencer.
 
+use std::collections::VecDeque;
+
 use serde_json::{Value, json};
 
 use super::chain::Block;
@@ -15,6 +17,9 @@ const MAX_BLOCKS_PER_TICK: usize = 3;
 const SAFE_LAG_BLOCKS: u64 = 100;
 /// The age of the last L1 block that a node without L1 has seen.
 const L1_OUTAGE_SECONDS: i64 = 1_200;
+
+/// The age beyond which gossip rejects a block. (op-node/p2p/gossip.go BuildBlocksValidator)
+const MAX_GOSSIP_AGE_MS: u64 = 60_000;
 
 /// The parts of a node's configuration that can be missing or wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,8 +63,26 @@ pub(crate) struct Node {
     pub(crate) has_override: bool,
     pub(crate) is_client_down: bool,
     /// The head of an execution client that has lost blocks while the node was running. The node
-    /// imports and builds nothing until it is restarted.
+    /// imports and builds nothing until it is restarted or reset.
     pub(crate) client_head: Option<Block>,
+    /// Whether `eth_syncing` reports progress.
+    pub(crate) is_client_syncing: bool,
+    /// Whether the node gets the blocks that it has missed from its peers, which requires peers of
+    /// the execution client. Otherwise only new blocks arrive, and wait behind a gap.
+    pub(crate) fills_gaps: bool,
+    /// Whether `--syncmode=execution-layer` is set. It takes effect with the next start.
+    pub(crate) has_el_sync: bool,
+    /// Whether the node reports a zero head, because it has received no block in that mode.
+    pub(crate) awaits_first_block: bool,
+    /// The time that `admin_resetDerivationPipeline` takes. With `--l2.follow.source`, it is `None`,
+    /// because the reset never takes effect.
+    pub(crate) reset_delay_ms: Option<u64>,
+    pub(super) reset_at_ms: Option<u64>,
+    /// The time that the execution client takes to import a block from the queue.
+    pub(crate) import_ms: u64,
+    pub(super) next_import_at_ms: u64,
+    /// The blocks that the node has received and not imported, with the lowest number first.
+    pub(super) queue: VecDeque<Block>,
     /// Whether the execution client builds blocks that all others reject.
     pub(crate) builds_invalid_blocks: bool,
     /// The time until which a node that has just started is still looking for its head.
@@ -88,6 +111,15 @@ impl Node {
             has_override: false,
             is_client_down: false,
             client_head: None,
+            is_client_syncing: false,
+            fills_gaps: true,
+            has_el_sync: false,
+            awaits_first_block: false,
+            reset_delay_ms: Some(1_000),
+            reset_at_ms: None,
+            import_ms: 0,
+            next_import_at_ms: 0,
+            queue: VecDeque::new(),
             builds_invalid_blocks: false,
             starting_until_ms: 0,
             is_l1_down: false,
@@ -106,6 +138,14 @@ impl Node {
         self.starting_until_ms = 0;
         self.in_flight = None;
         self.last_sealed = None;
+        self.awaits_first_block = self.has_el_sync;
+        self.reset_at_ms = None;
+        self.queue.clear();
+    }
+
+    /// Returns the latest block of the execution client.
+    pub(crate) fn execution_head(&self) -> Block {
+        self.client_head.unwrap_or(self.head)
     }
 
     /// Returns whether the node neither asks nor informs op-conductor. (op-node/node/conductor.go)
@@ -155,7 +195,8 @@ impl World {
 
     /// Returns whether a node has not found its head yet.
     pub(crate) fn is_starting(&self, server: usize) -> bool {
-        self.now_ms < self.servers[server].node.starting_until_ms
+        let node = &self.servers[server].node;
+        self.now_ms < node.starting_until_ms || node.awaits_first_block
     }
 
     fn can_commit(&self, server: usize) -> bool {
@@ -191,13 +232,27 @@ impl World {
         if self.can_commit(server) {
             self.commit(server, block);
         }
+
+        if self.blocks.last_published(block) != block
+            || self.head_age_ms(server) > MAX_GOSSIP_AGE_MS
+        {
+            return;
+        }
+        for peer in self.indexes() {
+            let node = &self.servers[peer].node;
+            if (!node.fills_gaps || node.awaits_first_block)
+                && node.is_peer_of(&self.servers[server].node)
+            {
+                self.receive_block(peer, block);
+            }
+        }
     }
 
     /// Gives each node the blocks of its peers that continue its own branch.
     pub(crate) fn gossip(&mut self) {
         for receiver in self.indexes() {
             let node = &self.servers[receiver].node;
-            if !self.can_import(receiver) {
+            if !node.fills_gaps || !self.can_import(receiver) {
                 continue;
             }
             let mut sent = node
@@ -353,6 +408,11 @@ impl World {
             }
             "admin_startSequencer" => self.start_sequencer(server, &params[0]),
             "admin_stopSequencer" => self.stop_sequencer(server),
+            "admin_postUnsafePayload" => self.post_unsafe_payload(server, &params[0]),
+            "admin_resetDerivationPipeline" => {
+                node.reset_at_ms = node.reset_delay_ms.map(|delay_ms| self.now_ms + delay_ms);
+                Ok(Value::Null)
+            }
             "admin_overrideLeader" => {
                 if node.is_kona {
                     self.servers[server].conductor.has_override = true;
@@ -396,6 +456,19 @@ impl World {
         ])
     }
 
+    pub(super) fn call_client(&self, server: usize, method: &str, params: &Value) -> RpcResult {
+        let node = &self.servers[server].node;
+        match method {
+            "eth_getBlockByNumber" => self.execution_block(server, &params[0]),
+            "eth_syncing" if node.is_client_syncing => Ok(json!({
+                "currentBlock": format!("{:#x}", node.execution_head().number),
+                "highestBlock": format!("{:#x}", node.head.number),
+            })),
+            "eth_syncing" => Ok(json!(false)),
+            _ => Err(ErrorObject::unknown_method(method)),
+        }
+    }
+
     /// Returns the execution client's result for `eth_getBlockByNumber`.
     pub(super) fn execution_block(&self, server: usize, tag: &Value) -> RpcResult {
         let Some(block) = self.find_block(server, tag)? else {
@@ -414,7 +487,7 @@ impl World {
         if node.is_client_down {
             return Err("Post: connection refused");
         }
-        let head = node.client_head.unwrap_or(node.head);
+        let head = node.execution_head();
         let number = match tag.as_str().and_then(|tag| tag.strip_prefix("0x")) {
             Some(digits) => u64::from_str_radix(digits, 16).unwrap(),
             None => head.number,

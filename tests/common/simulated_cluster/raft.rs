@@ -1,8 +1,9 @@
 //! Raft as op-conductor sees it: the members, the leader, and the last committed block.
 //!
-//! Messages and terms are not simulated. tests/model covers those.
+//! Messages and votes are not simulated. tests/model covers those.
 
 use super::chain::Block;
+use super::log::{ClusterLog, Content};
 use super::world::{Liveness, World};
 
 /// The time from the loss of a leader to the election of the next one.
@@ -55,6 +56,7 @@ pub(crate) struct Raft {
     /// The server that wins the next election if it can. Real Raft may elect any voter.
     pub(crate) favorite: usize,
     election_at_ms: u64,
+    pub(super) log: Option<ClusterLog>,
 }
 
 impl Raft {
@@ -65,6 +67,7 @@ impl Raft {
             unsafe_head: None,
             favorite: 0,
             election_at_ms: 0,
+            log: None,
         }
     }
 
@@ -93,6 +96,16 @@ impl World {
             && receiver.cluster == Some(cluster)
             && receiver.partition == self.servers[sender].conductor.partition
             && (member.has_right_address() || sender == member.server)
+    }
+
+    /// Returns the Raft address that the configuration has for `member`.
+    pub(super) fn member_address(&self, member: &Member) -> &str {
+        let owner = &self.servers[member.address_of];
+        if member.has_old_address {
+            &owner.old_raft_address
+        } else {
+            &owner.raft_address
+        }
     }
 
     fn has_quorum(&self, cluster: usize, server: usize) -> bool {
@@ -153,10 +166,11 @@ impl World {
     /// Makes `server` the leader, which begins its term with an empty entry.
     fn install_leader(&mut self, cluster: usize, server: usize) {
         self.clusters[cluster].leader = Some(server);
-        self.append_entry(cluster, server);
+        self.append_entry(cluster, server, Content::Noop);
     }
 
-    fn append_entry(&mut self, cluster: usize, leader: usize) {
+    fn append_entry(&mut self, cluster: usize, leader: usize, content: Content) {
+        self.append_to_log(cluster, content);
         for index in 0..self.clusters[cluster].members.len() {
             let member = self.clusters[cluster].members[index];
             self.clusters[cluster].members[index].has_latest_entry =
@@ -231,7 +245,7 @@ impl World {
         member.has_old_address = false;
 
         member.is_voter |= suffrage == Suffrage::Voter;
-        self.append_entry(cluster, leader);
+        self.append_entry(cluster, leader, Content::Configuration);
         Ok(())
     }
 
@@ -239,10 +253,10 @@ impl World {
     /// (op-conductor/consensus/raft_fsm.go Apply)
     pub(super) fn commit(&mut self, leader: usize, block: Block) {
         let cluster = self.servers[leader].conductor.cluster.unwrap();
-        self.append_entry(cluster, leader);
         let head = &mut self.clusters[cluster].unsafe_head;
         if head.is_none_or(|head| head.number < block.number) {
             *head = Some(block);
         }
+        self.append_entry(cluster, leader, Content::Command(block));
     }
 }

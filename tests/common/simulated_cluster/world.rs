@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::chain::{Block, BlockTree};
 use super::conductor::{Conductor, TransferKind};
+use super::log::Content;
 use super::node::Node;
 use super::raft::{Member, Raft};
 use crate::common::http_server::RpcResult;
@@ -20,13 +21,15 @@ pub(crate) const TICK_MS: u64 = 100;
 pub(crate) enum Process {
     Conductor(usize),
     Node(usize),
+    /// The execution client.
+    Client(usize),
 }
 
 impl Process {
     /// Returns the index of the server.
     pub(crate) fn server(self) -> usize {
         match self {
-            Process::Conductor(server) | Process::Node(server) => server,
+            Process::Conductor(server) | Process::Node(server) | Process::Client(server) => server,
         }
     }
 }
@@ -66,6 +69,8 @@ pub(crate) struct World {
     /// The value of `--healthcheck.interval`.
     pub(crate) health_interval_ms: u64,
     pub(crate) transfer_kind: TransferKind,
+    /// The value of `--raft.trailing-logs`, if the world [keeps logs](World::keep_logs).
+    pub(super) trailing_logs: Option<u64>,
     /// The time since the genesis block.
     pub(crate) now_ms: u64,
     /// The time of the genesis block, in seconds since the Unix epoch.
@@ -89,6 +94,7 @@ impl World {
             unsafe_interval_ms: 10_000,
             health_interval_ms: 1_000,
             transfer_kind: TransferKind::LongestLog,
+            trailing_logs: None,
             now_ms: head_number * block_time_ms,
             genesis_time: 0,
             max_producer_count: 0,
@@ -125,6 +131,7 @@ impl World {
             conductor.liveness = Liveness::Running;
             conductor.is_paused = true;
         }
+        self.create_log(cluster);
         cluster
     }
 
@@ -133,6 +140,7 @@ impl World {
         let leader = self.clusters[cluster].leader.unwrap();
         self.servers[leader].node.is_active = true;
         self.clusters[cluster].unsafe_head = Some(self.servers[leader].node.head);
+        self.append_to_log(cluster, Content::Command(self.servers[leader].node.head));
         for server in self.clusters[cluster].servers() {
             self.resume(server).unwrap();
         }
@@ -146,6 +154,8 @@ impl World {
         match process {
             Process::Conductor(server) => self.servers[server].conductor.liveness,
             Process::Node(server) => self.servers[server].node.liveness,
+            Process::Client(server) if self.servers[server].node.is_client_down => Liveness::Down,
+            Process::Client(_) => Liveness::Running,
         }
     }
 
@@ -154,6 +164,38 @@ impl World {
         match process {
             Process::Conductor(server) => self.servers[server].conductor.crash(),
             Process::Node(server) => self.servers[server].node.crash(),
+            Process::Client(server) => self.servers[server].node.is_client_down = true,
+        }
+    }
+
+    /// Kills an execution client, which loses its latest `lost_count` blocks. An op-node that keeps
+    /// running keeps its head.
+    pub(crate) fn kill_client(&mut self, server: usize, lost_count: u64) {
+        self.crash(Process::Client(server));
+        let node = &mut self.servers[server].node;
+        let head = node.execution_head();
+        let kept = self
+            .blocks
+            .ancestor(head, head.number - lost_count)
+            .unwrap();
+        if node.liveness == Liveness::Down {
+            node.head = kept;
+        } else if kept != node.head {
+            node.client_head = Some(kept);
+        }
+    }
+
+    /// Ends all programs of a server. Its execution client loses its latest `lost_count` blocks.
+    pub(crate) fn cut_power(&mut self, server: usize, lost_count: u64) {
+        self.crash(Process::Conductor(server));
+        self.crash(Process::Node(server));
+        self.kill_client(server, lost_count);
+    }
+
+    /// Starts all programs of a server.
+    pub(crate) fn boot(&mut self, server: usize) {
+        for program in [Process::Client, Process::Node, Process::Conductor] {
+            self.restart(program(server));
         }
     }
 
@@ -167,6 +209,7 @@ impl World {
                 _ = self.resume(server);
             }
             Process::Node(server) => self.servers[server].node.liveness = Liveness::Running,
+            Process::Client(server) => self.servers[server].node.is_client_down = false,
         }
     }
 
@@ -181,6 +224,7 @@ impl World {
         match process {
             Process::Conductor(server) => self.call_conductor(server, method, params),
             Process::Node(server) => self.call_node(server, method, params),
+            Process::Client(server) => self.call_client(server, method, params),
         }
     }
 
@@ -196,6 +240,7 @@ impl World {
                     && self.stop_waits_for_block(server)
                     && !self.is_producing(server)
             }
+            Process::Client(_) => false,
         }
     }
 
@@ -205,8 +250,10 @@ impl World {
             self.now_ms += TICK_MS;
             for cluster in 0..self.clusters.len() {
                 self.run_election(cluster);
+                self.replicate_log(cluster);
             }
             for server in self.indexes() {
+                self.run_engine(server);
                 self.run_conductor(server);
             }
             self.count_producers();

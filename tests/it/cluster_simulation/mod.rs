@@ -18,6 +18,7 @@ mod repairs;
 mod run;
 mod runbooks;
 mod scenario;
+mod state_dirs;
 mod status;
 mod steps;
 mod tolerance;

@@ -58,6 +58,7 @@ impl Access {
                     && world.clusters[0].members[server].has_right_address()
             }
             Process::Conductor(_) => true,
+            Process::Client(_) => false,
         }
     }
 

@@ -80,6 +80,7 @@ impl Role {
             Process::Node(server) => NODES[server],
             Process::Conductor(0) => Role::OldConductor,
             Process::Conductor(server) => CONDUCTORS[server - 1],
+            Process::Client(_) => panic!("`handover` is not given an execution client"),
         }
     }
 }

@@ -59,8 +59,7 @@ impl TestCluster {
     pub(super) fn calls(&self) -> Vec<(&'static str, String)> {
         let mut calls = Vec::new();
         for call in &self.state().calls {
-            let (Process::Conductor(server) | Process::Node(server)) = call.process;
-            calls.push((IDS[server], call.method.clone()));
+            calls.push((IDS[call.process.server()], call.method.clone()));
         }
         calls
     }

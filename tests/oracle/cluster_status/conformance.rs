@@ -238,6 +238,7 @@ impl Pair {
                 let (host, program) = match process {
                     Conductor(server) => (devnet.host(server), "op-conductor"),
                     Node(server) => (devnet.host(server), "op-node"),
+                    Process::Client(server) => (devnet.host(server), "op-geth"),
                 };
                 devnet.send_signal(&host, program, rustix::process::Signal::KILL);
                 self.simulated.state().world.crash(process);
@@ -277,6 +278,7 @@ impl Pair {
         let real = match process {
             Conductor(server) => self.real.devnet.conductor_url(server),
             Node(server) => self.real.devnet.node_url(server),
+            Process::Client(server) => self.real.devnet.execution_url(server),
         };
         [real, self.simulated.url(process)]
     }

@@ -1,0 +1,98 @@
+//! The way of a single block into the execution client, and the reset of op-node.
+//!
+//! The function names in parentheses are those of op-node/rollup/engine/engine_controller.go.
+
+use serde_json::Value;
+
+use super::chain::Block;
+use super::world::{Liveness, World};
+use crate::common::http_server::RpcResult;
+
+impl World {
+    /// Returns the block in an envelope of `admin_postUnsafePayload`, if its hash is right.
+    pub(crate) fn posted_block(&self, envelope: &Value) -> Option<Block> {
+        let payload = &envelope["executionPayload"];
+        let block = self.blocks.find(payload["blockHash"].as_str()?)?;
+        let parent = self.blocks.ancestor(block, block.number.checked_sub(1)?)?;
+        let is_intact = payload["blockNumber"] == format!("{:#x}", block.number)
+            && payload["parentHash"] == parent.hash();
+        is_intact.then_some(block)
+    }
+
+    /// Checks the hash of a block. The result says nothing about the import. (op-node/node/api.go
+    /// PostUnsafePayload)
+    pub(super) fn post_unsafe_payload(&mut self, server: usize, envelope: &Value) -> RpcResult {
+        let block = self
+            .posted_block(envelope)
+            .ok_or("payload has bad block hash")?;
+        self.receive_block(server, block);
+        Ok(Value::Null)
+    }
+
+    /// Takes a block from gossip or from the admin API. (op-node/rollup/driver/sync_deriver.go
+    /// OnUnsafeL2Payload)
+    pub(super) fn receive_block(&mut self, server: usize, block: Block) {
+        let node = &mut self.servers[server].node;
+        if node.awaits_first_block {
+            // op-node finds a finalized block in its client, skips the sync, and forgets the block
+            // that it was given. (insertUnsafePayload)
+            if !node.is_client_down && node.liveness == Liveness::Running {
+                node.awaits_first_block = false;
+            }
+            return;
+        }
+        if block.number <= node.head.number {
+            return;
+        }
+        if !node.has_el_sync {
+            let position = node
+                .queue
+                .partition_point(|queued| queued.number <= block.number);
+            node.queue.insert(position, block);
+            return;
+        }
+
+        // This mode has no queue. op-node adopts a block whose parent the client lacks, and leaves
+        // the gap to the client's own sync.
+        if node.is_client_down || self.blocks.last_valid(block) != block {
+            return;
+        }
+        let client_head = node.execution_head();
+        let parent = self.blocks.ancestor(block, block.number - 1).unwrap();
+        node.head = block;
+        node.is_client_syncing = !self.blocks.contains(client_head, parent);
+        node.client_head = node.is_client_syncing.then_some(client_head);
+    }
+
+    /// Carries out a reset that is due, and imports the queued blocks that continue the head.
+    /// (onForkchoiceUpdate, and payloads_queue.go DropInapplicableUnsafePayloads)
+    pub(super) fn run_engine(&mut self, server: usize) {
+        let node = &mut self.servers[server].node;
+        let is_reset_due = node.reset_at_ms.is_some_and(|at_ms| at_ms <= self.now_ms);
+        if is_reset_due && node.liveness == Liveness::Running && !node.is_client_down {
+            node.reset_at_ms = None;
+            node.head = node.client_head.take().unwrap_or(node.head);
+        }
+
+        while let Some(&block) = self.servers[server].node.queue.front()
+            && self.can_import(server)
+        {
+            let node = &mut self.servers[server].node;
+            let is_late = block.number * self.block_time_ms + node.lag_ms > self.now_ms;
+            if block.number > node.head.number + 1
+                || is_late
+                || self.now_ms < node.next_import_at_ms
+            {
+                return;
+            }
+            node.queue.pop_front();
+            if block.number > node.head.number
+                && self.blocks.contains(block, node.head)
+                && self.blocks.last_valid(block) == block
+            {
+                node.head = block;
+                node.next_import_at_ms = self.now_ms + node.import_ms;
+            }
+        }
+    }
+}

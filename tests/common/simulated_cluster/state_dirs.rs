@@ -1,0 +1,177 @@
+//! Writes the simulated log of each server to a real state directory.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use op_conductor_init::raft::codec::{encode_configuration, encode_log, encode_peers};
+use op_conductor_init::raft::{
+    self, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LOG_FILE, LOGS_BUCKET, Log, LogType,
+    META_FILE, SNAPSHOTS_DIR, STABLE_FILE, STATE_FILE, SnapshotMeta, Suffrage, Term,
+};
+use tempfile::TempDir;
+
+use super::chain::Block;
+use super::log::{Content, Entry, ServerLog};
+use super::world::World;
+use crate::common::bolt_corruption::new_store;
+use crate::common::state::V3_PAYLOAD;
+use crate::common::temp_dir;
+
+const PAGE_SIZE: usize = 4096;
+
+// The positions of fields in an SSZ envelope. The payload follows the parent beacon block root.
+const PARENT_HASH: usize = 32;
+const BLOCK_NUMBER: usize = PARENT_HASH + 404;
+const TIMESTAMP: usize = PARENT_HASH + 428;
+const BLOCK_HASH: usize = PARENT_HASH + 472;
+
+/// The disks of all servers. Each server has a storage directory of its own.
+pub(super) struct StateDirs {
+    root: TempDir,
+    written_logs: BTreeMap<usize, ServerLog>,
+}
+
+impl StateDirs {
+    pub(super) fn new() -> StateDirs {
+        StateDirs {
+            root: temp_dir(),
+            written_logs: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn path(&self, id: &str) -> PathBuf {
+        self.root.path().join(format!("host-{id}/raft/{id}"))
+    }
+
+    /// Writes each log that has changed. As in Raft, a snapshot is complete before the entries that
+    /// it covers are deleted, and a reader sees each file either before or after a change.
+    pub(super) fn update(&mut self, world: &World) {
+        for server in world.indexes() {
+            let Some(log) = world.server_log(server) else {
+                continue;
+            };
+            let written = self.written_logs.get(&server);
+            if written == Some(log) {
+                continue;
+            }
+            let dir = self.path(&world.servers[server].id);
+            let snapshots_dir = dir.join(SNAPSHOTS_DIR);
+            let staged = self.root.path().join("staged");
+            let members = configuration(world, server);
+            fs::create_dir_all(&snapshots_dir).unwrap();
+
+            let old_snapshot = written.and_then(|written| written.snapshot);
+            if log.snapshot != old_snapshot {
+                if let Some(snapshot) = log.snapshot {
+                    write_snapshot(&staged, world, snapshot, &members);
+                    fs::rename(&staged, snapshots_dir.join(snapshot_id(snapshot))).unwrap();
+                }
+                if let Some(snapshot) = old_snapshot {
+                    fs::remove_dir_all(snapshots_dir.join(snapshot_id(snapshot))).unwrap();
+                }
+            }
+            for (name, bytes) in [
+                (STABLE_FILE, encode_stable_store(log)),
+                (LOG_FILE, encode_log_store(world, log, &members)),
+            ] {
+                fs::write(&staged, bytes).unwrap();
+                fs::rename(&staged, dir.join(name)).unwrap();
+            }
+            self.written_logs.insert(server, log.clone());
+        }
+    }
+}
+
+impl World {
+    /// Returns the SSZ envelope of a block. It has the simulated hash, which is not that of its
+    /// content.
+    pub(crate) fn encode_envelope(&self, block: Block) -> Vec<u8> {
+        let parent = self.blocks.ancestor(block, block.number - 1).unwrap();
+        let timestamp = self.unix_time(block.number * self.block_time_ms);
+        let mut bytes = V3_PAYLOAD.to_vec();
+        const_hex::decode_to_slice(parent.hash(), &mut bytes[PARENT_HASH..][..32]).unwrap();
+        const_hex::decode_to_slice(block.hash(), &mut bytes[BLOCK_HASH..][..32]).unwrap();
+        bytes[BLOCK_NUMBER..][..8].copy_from_slice(&block.number.to_le_bytes());
+        bytes[TIMESTAMP..][..8].copy_from_slice(&timestamp.to_le_bytes());
+        bytes
+    }
+}
+
+fn configuration(world: &World, server: usize) -> Configuration {
+    let cluster = world.servers[server].conductor.cluster.unwrap();
+    let members = world.clusters[cluster].members.iter();
+    members
+        .map(|member| raft::Server {
+            suffrage: if member.is_voter {
+                Suffrage::Voter
+            } else {
+                Suffrage::Nonvoter
+            },
+            id: world.servers[member.server].id.clone(),
+            address: world.member_address(member).to_owned(),
+        })
+        .collect()
+}
+
+fn encode_log_store(world: &World, log: &ServerLog, members: &Configuration) -> Vec<u8> {
+    let mut db = new_store(PAGE_SIZE);
+    let mut tx = db.begin().unwrap();
+    for entry in log.entries.iter().chain(&log.uncommitted) {
+        let (kind, data) = match entry.content {
+            Content::Configuration => {
+                let mut data = Vec::new();
+                encode_configuration(members, &mut data);
+                (LogType::Configuration, Some(data))
+            }
+            Content::Noop => (LogType::Noop, None),
+            Content::Command(block) => (LogType::Command, Some(world.encode_envelope(block))),
+        };
+        let index = Index(entry.index);
+        let mut value = Vec::new();
+        encode_log(
+            &Log::new(index, Term(entry.term), kind, data.map(Into::into)),
+            &mut value,
+        );
+        tx.put(LOGS_BUCKET, &index.to_key(), &value).unwrap();
+    }
+    tx.commit().unwrap();
+    db.into_storage()
+}
+
+fn encode_stable_store(log: &ServerLog) -> Vec<u8> {
+    let entries = log.entries.iter().chain(&log.snapshot);
+    let term = entries.map(|entry| entry.term).max().unwrap_or(0);
+    let mut db = new_store(PAGE_SIZE);
+    let mut tx = db.begin().unwrap();
+    tx.put(CONF_BUCKET, CURRENT_TERM.as_bytes(), &term.to_be_bytes())
+        .unwrap();
+    tx.commit().unwrap();
+    db.into_storage()
+}
+
+fn snapshot_id(last: Entry) -> String {
+    format!("{}-{}-1", last.term, last.index)
+}
+
+/// Writes a snapshot that covers the entries up to `last` into the new directory `dir`.
+fn write_snapshot(dir: &Path, world: &World, last: Entry, members: &Configuration) {
+    let state = world.encode_envelope(last.unsafe_head.unwrap());
+    let mut peers = Vec::new();
+    encode_peers(members, &mut peers);
+    let meta = SnapshotMeta {
+        directory: snapshot_id(last),
+        id: snapshot_id(last),
+        index: Index(last.index),
+        term: Term(last.term),
+        configuration: members.clone(),
+        configuration_index: Index(1),
+        size: state.len() as u64,
+        crc: raft::checksum(&state).to_vec(),
+        peers,
+        version: 1,
+    };
+    fs::create_dir(dir).unwrap();
+    fs::write(dir.join(STATE_FILE), state).unwrap();
+    fs::write(dir.join(META_FILE), raft::encode_meta(&meta)).unwrap();
+}
