@@ -32,6 +32,9 @@ tests:
           - exp_labels: { cluster: main, state: halted, severity: critical }
             exp_annotations:
               summary: The chain of main is halted.
+              description: >-
+                Act now, unless `replay --watch` runs on the hosts. While leadership rotates, blocks that the execution clients
+                have lost can leave the Raft logs within minutes.
               runbook: docs/runbooks/chain-halted.md
       - { alertname: OpConductorChainHalted, eval_time: 2m, exp_alerts: [] }
       - alertname: OpConductorSplitBrain

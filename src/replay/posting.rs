@@ -88,6 +88,7 @@ impl Posting<'_> {
 
     fn post_all(&self, mut reader: BlockReader, outcome: &mut Outcome) -> Result<(), Stop> {
         let mut in_flight = VecDeque::new();
+        let mut last_read = outcome.client_head.number;
         let mut surveyed_at = Instant::now();
         loop {
             // A block can stay in op-node's queue, so only one is risked until op-node has shown
@@ -99,9 +100,10 @@ impl Posting<'_> {
             };
             let posted_count = in_flight.len();
             while in_flight.len() < window
+                && last_read < self.blocks.last
                 && let Some(block) = reader.next_block()?
-                && block.head.number <= self.blocks.last
             {
+                last_read = block.head.number;
                 in_flight.push_back(block);
             }
             if in_flight.is_empty() {

@@ -240,7 +240,7 @@ fn client_two_blocks_behind_can_be_replayed_only_on_the_same_branch() {
 
     let state = state.to_str().unwrap();
     for (block, expected_text) in [
-        (BLOCK_101, "log 4 --payload"),
+        (BLOCK_101, "with `replay`"),
         (OTHER_101, first.head().hash.to_string().as_str()),
     ] {
         let url = start_client_at(block);

@@ -321,9 +321,13 @@ fn json_output_of_every_command_matches_its_schema() {
     let mut checker = SchemaChecker::new(OsStr::new("place"));
     checker.check_all_commands();
 
-    // The tests of `gate`, `handover` and `recover` cover the schemas of those commands.
+    // The tests of `gate`, `handover`, `recover` and `replay` cover the schemas of those commands.
     let mut schemas: BTreeSet<String> = read_schemas().into_keys().collect();
-    schemas.retain(|name| name != "gate" && name != "handover" && !name.starts_with("recover-"));
+    schemas.retain(|name| {
+        !["gate", "handover", "recover-", "replay"]
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+    });
     assert_eq!(checker.used_schemas, schemas, "every schema must be used");
 }
 

@@ -85,9 +85,7 @@ impl RaftChain {
 
         // The snapshot is read last, because it replaces entries that are compacted in the meantime.
         let mut snapshot = None;
-        if let Some((path, index)) = newest_state_file(dir)?
-            && let Some(file) = BlockFile::read(path)?
-        {
+        if let Some((file, index)) = read_snapshot(dir)? {
             if highest.is_none_or(|highest| file.head.number >= highest.number) {
                 highest = Some(file.head);
             }
@@ -177,10 +175,12 @@ impl RaftChain {
             return Ok(walk.trace);
         }
 
-        let mut files = Vec::from_iter(self.snapshot.clone());
-        if let Some(dir) = &self.saved_dir {
-            files.extend(SavedBlocks::read(dir)?.files);
-        }
+        let mut files = match &self.saved_dir {
+            Some(dir) => SavedBlocks::read(dir)?.files,
+            None => Vec::new(),
+        };
+        // The snapshot comes last, because the server may soon replace it.
+        files.extend(self.snapshot.clone());
         // Each source can fill a gap of another one.
         loop {
             let found_before = walk.trace.amount;
@@ -195,6 +195,19 @@ impl RaftChain {
             walk.follow_log(&self.dir, self.start)?;
         }
     }
+}
+
+/// Returns the block of the newest snapshot, and the last index that it covers.
+fn read_snapshot(dir: &Path) -> Result<Option<(BlockFile, Index)>, Error> {
+    // A running server removes a snapshot as soon as it has taken the next one.
+    for _ in 0..2 {
+        if let Some((path, index)) = newest_state_file(dir)?
+            && let Some(file) = BlockFile::read(path)?
+        {
+            return Ok(Some((file, index)));
+        }
+    }
+    Ok(None)
 }
 
 fn has_entry(dir: &Path, index: Index) -> Result<bool, Error> {

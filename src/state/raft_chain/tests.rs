@@ -57,9 +57,9 @@ fn write_entries(dir: &Path, entries: impl IntoIterator<Item = (u64, Option<Head
         let kind = head.map_or(LogType::Noop, |_| LogType::Command);
         let data = head.map(|head| encode(&head).into());
         let entry = Log::new(Index(index), Term(1), kind, data);
-        bucket
-            .put(&Index(index).to_key(), &encode_log(&entry))
-            .unwrap();
+        let mut value = Vec::new();
+        encode_log(&entry, &mut value);
+        bucket.push(&Index(index).to_key(), &value).unwrap();
     }
     bucket.finish().unwrap();
     writer.finish().unwrap();

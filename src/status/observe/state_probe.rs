@@ -236,6 +236,6 @@ mod tests {
             check_state(&dir, None),
             Some(StateCondition::Corrupt { .. })
         ));
-        assert_eq!(observe_log(&dir, None, LogExtent::Tail), None);
+        assert!(observe_log(&dir, None, LogExtent::Tail).is_err());
     }
 }

@@ -358,6 +358,7 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
         | Action::KeepRunning { .. }
         | Action::WaitForCatchUp { .. }
         | Action::CompareHeads { .. }
+        | Action::FindMissingBlocks { .. }
         | Action::WatchCluster
         | Action::CheckLeaderLog { .. }
         | Action::RunStatusOn { .. }

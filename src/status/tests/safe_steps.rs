@@ -139,7 +139,7 @@ fn blocks_are_replayed_from_the_head_of_a_client_that_is_behind_its_op_node() {
         Some(HEAD),
         LogRelation::Ahead,
     );
-    for server in &mut cluster.observations.servers {
+    for server in &mut cluster.0.servers {
         server.is_client_behind = true;
         if let Some(log) = server.local.as_mut().and_then(|local| local.log.as_mut()) {
             let client_head = &mut log.comparison.as_mut().unwrap().head;

@@ -220,7 +220,7 @@ fn lagging_clients_get_their_blocks_before_a_corrupt_server_is_re_added() {
         &["--execution-rpc", &start_client_at(BLOCK_100)],
     );
     let (replay_step, replay) =
-        find_command(&report, "admin_postUnsafePayload").expect("the blocks are replayed");
+        find_command(&report, "op-conductor-init replay").expect("the blocks are replayed");
     let (move_step, _) = find_command(&report, "mv ./c ").expect("c is re-added");
     assert!(replay_step < move_step, "{report:#}");
     assert!(!replay.contains("./c"), "{report:#}");

@@ -299,16 +299,17 @@ fn rolled_back_clients(cluster: &mut LocalCluster, [first, second]: &Followers) 
         &["execution_client_behind"],
     );
     assert_eq!(report.servers_with("execution_client_behind").len(), 3);
-    cluster.restart_nodes(&cluster.hosts());
+    cluster.restart_nodes(&[first.clone(), leader.clone()]);
 
-    // Each command replays the local log to the local op-node.
-    for host in [first, second, &leader] {
+    // Each command replays the local log to the local op-node. The first also resets an op-node
+    // that has not restarted.
+    for host in [second, first, &leader] {
         let report = cluster.wait_for_report(Viewpoint::Server(host), |report| {
             assert_starts_no_sequencer(report);
-            report.state == "halted" && report.has_problem("raft_ahead_of_chain")
+            report.state == "halted" && report.command().contains("replay")
         });
         assert!(report.is_conditional(), "{}", report.text);
-        cluster.paste_step(&report, "admin_postUnsafePayload");
+        cluster.paste_step(&report, "op-conductor-init replay");
     }
     cluster.repair();
     assert_all_clients_have(cluster, &last_block);

@@ -10,6 +10,7 @@ mod environments;
 mod guides;
 mod incidents;
 mod operator;
+mod power_failure;
 mod report;
 mod server_faults;
 mod transfers;
@@ -60,6 +61,17 @@ async fn printed_commands_end_both_halts_of_a_leadership_transfer() {
         "printed_commands_end_both_halts_of_a_leadership_transfer",
         || {
             run_scenarios(&mut start_healthy_cluster(), transfers::SCENARIOS);
+        },
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn watchers_bring_the_chain_back_after_a_power_failure() {
+    run_alone(
+        "watchers_bring_the_chain_back_after_a_power_failure",
+        || {
+            power_failure::check_unattended_replay(&mut start_healthy_cluster());
         },
     )
     .await;

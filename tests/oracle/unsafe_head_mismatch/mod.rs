@@ -102,11 +102,14 @@ fn fix_lost_blocks_by_replay(cluster: &mut MismatchCluster) {
     );
     assert!(documented_fix().contains("(chain-halted.md#replay-blocks)"));
 
-    let first_missing = rollback.last_block.number - 2;
+    let command = runbook_section("Replay blocks")
+        .lines()
+        .find(|line| line.contains("--node-rpc"))
+        .unwrap();
     for server in SERVERS {
-        let commands = first_code_block("Replay blocks")
+        let commands = format!("{command} --yes")
             .replace("sequencer-1", &format!("sequencer-{server}"))
-            .replace("1058", &first_missing.to_string());
+            .replace("CLIENT", "URL");
         cluster.run_commands(server, &commands);
     }
 
@@ -140,7 +143,7 @@ fn fix_lost_blocks_by_reorg(cluster: &mut MismatchCluster) {
         .iter()
         .map(|step| step.get("only_if").unwrap_or(step))
         .filter_map(|action| action["command"].as_str())
-        .filter(|command| !command.contains("admin_postUnsafePayload"))
+        .filter(|command| !command.contains("op-conductor-init replay"))
         .collect();
     assert!(!commands.is_empty(), "{steps:#?}");
     for command in commands {

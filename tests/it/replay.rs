@@ -1,0 +1,344 @@
+//! Tests `replay` on a simulated cluster. tests/it/cluster_simulation combines its watcher with
+//! random faults.
+
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Child, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+
+use crate::common::command::{command, format_output, run};
+use crate::common::schema::strict_schema;
+use crate::common::simulated_cluster::{Block, Layout, Process, SimulatedCluster, World};
+use crate::fixtures::command_line::stdout_json;
+
+const SERVERS: [usize; 3] = [0, 1, 2];
+const LOST_COUNT: u64 = 20;
+
+/// A cluster whose execution clients have lost their latest blocks.
+struct Outage {
+    cluster: SimulatedCluster,
+    /// The last block that was produced.
+    head: Block,
+}
+
+impl Outage {
+    /// Lets a cluster produce blocks, and then applies `fault`. No node gets blocks from its peers
+    /// afterwards.
+    fn new(fault: impl FnOnce(&mut World)) -> Outage {
+        let mut world = World::new(1_000, 100_000);
+        let servers = ["a", "b", "c"].map(|id| world.add_server(id));
+        world.form_cluster(&servers);
+        world.keep_logs(10_000);
+        world.activate_cluster(0);
+        world.advance(30_000);
+        let head = world.servers[0].node.head;
+        for server in &mut world.servers {
+            server.node.fills_gaps = false;
+        }
+        fault(&mut world);
+        Outage {
+            cluster: SimulatedCluster::start(world, Layout::Localhost),
+            head,
+        }
+    }
+
+    fn after_power_failure() -> Outage {
+        Outage::new(fail_power)
+    }
+
+    fn arguments(&self, source: &Path, flags: &[&str]) -> Vec<String> {
+        let mut arguments = vec![
+            "replay".to_owned(),
+            source.display().to_string(),
+            format!("--node-rpc={}", self.cluster.url(Process::Node(1))),
+            format!("--execution-rpc={}", self.cluster.url(Process::Client(1))),
+            format!(
+                "--conductor-rpc={}",
+                self.cluster.url(Process::Conductor(1))
+            ),
+            "--format=json".to_owned(),
+        ];
+        arguments.extend(flags.iter().map(ToString::to_string));
+        arguments
+    }
+
+    /// Replays from `source` to the second server, and checks the exit status and the schema.
+    fn replay_from(&self, source: &Path, flags: &[&str], exit_status: i32) -> Value {
+        let arguments = self.arguments(source, flags);
+        let output = run(
+            Path::new("/"),
+            &Vec::from_iter(arguments.iter().map(String::as_str)),
+        );
+        assert_eq!(
+            output.status.code(),
+            Some(exit_status),
+            "{}",
+            format_output(&output)
+        );
+        let report = stdout_json(&output);
+        jsonschema::validate(&strict_schema("replay"), &report).unwrap();
+        report
+    }
+
+    fn replay(&self, flags: &[&str], exit_status: i32) -> Value {
+        self.replay_from(&self.cluster.state_dir(1), flags, exit_status)
+    }
+
+    fn start_watcher(&self) -> Watcher {
+        let arguments = self.arguments(&self.cluster.state_dir(1), &["--watch"]);
+        let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
+        let child = command(Path::new("/"), &arguments)
+            .stdout(Stdio::piped())
+            .spawn();
+        Watcher(child.unwrap())
+    }
+
+    fn client_number(&self) -> u64 {
+        self.cluster.state().world.servers[1]
+            .node
+            .execution_head()
+            .number
+    }
+
+    fn call_count(&self, method: &str) -> usize {
+        let state = self.cluster.state();
+        state
+            .calls
+            .iter()
+            .filter(|call| call.method == method)
+            .count()
+    }
+
+    fn assert_nothing_posted(&self) {
+        assert_eq!(self.call_count("admin_postUnsafePayload"), 0);
+        assert_eq!(self.call_count("admin_resetDerivationPipeline"), 0);
+    }
+}
+
+/// A watcher, which is killed when this is dropped.
+struct Watcher(Child);
+
+impl Watcher {
+    /// Reads the first lines, checks their schema, and returns the event and reason of each.
+    fn first_events(&mut self, count: usize) -> Vec<String> {
+        let lines = BufReader::new(self.0.stdout.as_mut().unwrap()).lines();
+        let events = lines.take(count).map(|line| {
+            let event: Value = serde_json::from_str(&line.unwrap()).unwrap();
+            jsonschema::validate(&strict_schema("replay-watch"), &event).unwrap();
+            let words = [&event["event"], &event["reason"]];
+            Vec::from_iter(words.into_iter().filter_map(Value::as_str)).join(" ")
+        });
+        events.collect()
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        _ = self.0.kill();
+        self.0.wait().unwrap();
+    }
+}
+
+fn fail_power(world: &mut World) {
+    for server in SERVERS {
+        world.cut_power(server, LOST_COUNT);
+    }
+    for server in SERVERS {
+        world.boot(server);
+    }
+    world.advance(15_000);
+}
+
+fn kill_clients(world: &mut World) {
+    for server in SERVERS {
+        world.kill_client(server, LOST_COUNT);
+        world.restart(Process::Client(server));
+    }
+    world.advance(30_000);
+}
+
+#[test]
+fn dry_run_and_refusal_post_nothing_and_agree_with_the_replay() {
+    let outage = Outage::after_power_failure();
+    let head = outage.head.number;
+    let dry_run = outage.replay(&["--dry-run"], 0);
+    assert_eq!(outage.replay(&[], 1)["reason"], "not_confirmed");
+    outage.assert_nothing_posted();
+
+    let report = outage.replay(&["--yes"], 0);
+    assert_eq!(
+        (&dry_run["result"], &report["result"]),
+        (&json!("would_replay"), &json!("replayed"))
+    );
+    for (key, expected) in [
+        ("first_block", head - LOST_COUNT + 1),
+        ("last_block", head - 1),
+        ("left_to_conductor", head),
+    ] {
+        assert_eq!(
+            (&dry_run[key], &report[key]),
+            (&json!(expected), &json!(expected)),
+            "{key}"
+        );
+    }
+    assert!(outage.client_number() >= head - 1);
+}
+
+#[test]
+fn healthy_server_needs_nothing() {
+    let outage = Outage::new(|_| {});
+    assert_eq!(outage.replay(&[], 0)["result"], "up_to_date");
+    outage.assert_nothing_posted();
+}
+
+#[test]
+fn op_node_that_has_outlived_its_client_is_reset_once() {
+    let outage = Outage::new(kill_clients);
+    let report = outage.replay(&["--yes"], 0);
+    assert_eq!(report["resets_op_node"], true);
+    assert_eq!(outage.call_count("admin_resetDerivationPipeline"), 1);
+    assert!(outage.client_number() > outage.head.number - 1);
+}
+
+#[test]
+fn reset_without_effect_asks_for_a_restart() {
+    let outage = Outage::new(|world| {
+        world.servers[1].node.reset_delay_ms = None;
+        kill_clients(world);
+    });
+    assert_eq!(
+        outage.replay(&["--yes", "--timeout=1s"], 1)["reason"],
+        "op_node_ahead"
+    );
+    assert_eq!(outage.call_count("admin_resetDerivationPipeline"), 1);
+    assert_eq!(outage.call_count("admin_postUnsafePayload"), 0);
+}
+
+#[test]
+fn op_node_that_waits_for_an_execution_layer_sync_gets_the_blocks() {
+    let outage = Outage::new(|world| {
+        world.servers[1].node.has_el_sync = true;
+        fail_power(world);
+    });
+    assert_eq!(outage.replay(&["--yes"], 0)["result"], "replayed");
+    assert!(outage.client_number() >= outage.head.number - 1);
+}
+
+#[test]
+fn accepted_request_is_no_success_without_an_import() {
+    let outage = Outage::new(|world| {
+        fail_power(world);
+        world.servers[1].node.import_ms = 3_600_000;
+    });
+    let report = outage.replay(&["--yes", "--timeout=2s"], 1);
+    assert_eq!(
+        (&report["result"], &report["last_block"]),
+        (&json!("not_imported"), &Value::Null)
+    );
+}
+
+#[test]
+fn silent_client_is_inconclusive() {
+    let outage = Outage::new(|world| {
+        fail_power(world);
+        world.crash(Process::Client(1));
+    });
+    assert_eq!(outage.replay(&["--yes"], 2)["reason"], "client_down");
+}
+
+#[test]
+fn later_block_on_a_hidden_follower_refuses_even_a_confirmed_replay() {
+    let outage = Outage::new(|world| {
+        let head = world.servers[0].node.head;
+        fail_power(world);
+        for server in SERVERS {
+            world
+                .call(Process::Conductor(server), "conductor_pause", &json!([]))
+                .unwrap();
+        }
+        let follower = SERVERS
+            .into_iter()
+            .find(|&server| server != 1 && !world.is_raft_leader(server));
+        let follower = follower.unwrap();
+        world.servers[follower].node.partition = 1;
+        world.servers[follower].node.head = world.blocks.add_child(head, follower, true);
+    });
+    assert_eq!(outage.replay(&["--yes"], 1)["reason"], "later_block");
+    outage.assert_nothing_posted();
+}
+
+#[test]
+fn blocks_that_have_left_the_log_are_named_and_an_archive_brings_them_back() {
+    let outage = Outage::after_power_failure();
+    let backups = tempfile::tempdir().unwrap();
+    let state_dir = outage.cluster.state_dir(1);
+    let backup = run(
+        backups.path(),
+        &["backup", "--archive", state_dir.to_str().unwrap(), "."],
+    );
+    assert!(backup.status.success(), "{}", format_output(&backup));
+    outage.cluster.state().world.push_blocks_out_of_logs(0);
+
+    let head = outage.head.number;
+    let missing = json!({"first": head - LOST_COUNT + 1, "last": head - 1});
+    assert_eq!(outage.replay(&["--yes"], 1)["missing"], missing);
+    outage.assert_nothing_posted();
+    assert_eq!(
+        outage.replay_from(backups.path(), &["--yes"], 0)["result"],
+        "replayed"
+    );
+}
+
+#[test]
+fn watcher_saves_the_blocks_for_an_operator_while_a_host_is_off() {
+    let outage = Outage::new(|world| {
+        fail_power(world);
+        world.cut_power(2, 0);
+        world.advance(5_000);
+    });
+    let mut watcher = outage.start_watcher();
+    assert_eq!(
+        watcher.first_events(3),
+        [
+            "saved",
+            "started voter_unreachable",
+            "waiting voter_unreachable"
+        ]
+    );
+    kill_process(Pid::from_child(&watcher.0), Signal::TERM).unwrap();
+    assert!(watcher.0.wait().unwrap().success());
+    outage.assert_nothing_posted();
+
+    outage.cluster.state().world.push_blocks_out_of_logs(0);
+    let report = outage.replay(&["--yes"], 0);
+    assert_eq!(
+        (&report["result"], &report["doubt"]),
+        (&json!("replayed"), &json!("voter_unreachable"))
+    );
+}
+
+#[test]
+fn watcher_remembers_a_pause_across_its_restart() {
+    let outage = Outage::after_power_failure();
+    let call = |method| {
+        let mut state = outage.cluster.state();
+        state
+            .world
+            .call(Process::Conductor(2), method, &json!([]))
+            .unwrap();
+    };
+    call("conductor_pause");
+    assert_eq!(
+        outage.start_watcher().first_events(3)[2],
+        "stood_down conductor_paused"
+    );
+
+    call("conductor_resume");
+    assert_eq!(
+        outage.start_watcher().first_events(2),
+        ["started", "waiting operator_took_over"]
+    );
+    outage.assert_nothing_posted();
+}
