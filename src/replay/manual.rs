@@ -91,7 +91,7 @@ pub(crate) fn run(
             accepts_doubt: is_confirmed,
             progress,
         };
-        let outcome = posting.run(prepared.trace.into_reader(), prepared.situation.client_head)?;
+        let outcome = posting.run(prepared.trace, prepared.situation.client_head)?;
         report.has_begun = true;
         report.blocks = outcome.imported;
         report.obstacle = outcome.obstacle;

@@ -12,7 +12,7 @@ use super::{BlockRange, Obstacle, Replay};
 use crate::payload::Envelope;
 use crate::report::Progress;
 use crate::rpc::responses::BlockInfo;
-use crate::state::raft_chain::{BlockReader, EncodedBlock, Error, RaftChain};
+use crate::state::raft_chain::{BlockReader, EncodedBlock, Error, RaftChain, Trace};
 
 /// The most blocks that are posted and not yet imported.
 const MAX_IN_FLIGHT: usize = 8;
@@ -66,19 +66,15 @@ impl From<Error> for Stop {
 }
 
 impl Posting<'_> {
-    /// Posts the blocks from `reader`, which begins with the child of `client_head`.
-    pub(super) fn run(
-        &self,
-        reader: BlockReader,
-        client_head: BlockInfo,
-    ) -> Result<Outcome, Error> {
+    /// Posts the blocks of `trace`, which begins with the child of `client_head`.
+    pub(super) fn run(&self, trace: Trace, client_head: BlockInfo) -> Result<Outcome, Error> {
         self.progress.expect(self.blocks.last - client_head.number);
         let mut outcome = Outcome {
             imported: None,
             client_head,
             obstacle: None,
         };
-        match self.post_all(reader, &mut outcome) {
+        match self.post_all(trace, &mut outcome) {
             Ok(()) => {}
             Err(Stop::Obstacle(obstacle)) => outcome.obstacle = Some(obstacle),
             Err(Stop::Read(error)) => return Err(error),
@@ -86,7 +82,8 @@ impl Posting<'_> {
         Ok(outcome)
     }
 
-    fn post_all(&self, mut reader: BlockReader, outcome: &mut Outcome) -> Result<(), Stop> {
+    fn post_all(&self, trace: Trace, outcome: &mut Outcome) -> Result<(), Stop> {
+        let mut reader = BlockReader::new(self.chain, trace);
         let mut in_flight = VecDeque::new();
         let mut last_read = outcome.client_head.number;
         let mut surveyed_at = Instant::now();

@@ -52,6 +52,7 @@ mod random_operations;
 mod recover;
 mod released;
 mod replace;
+#[cfg(target_os = "linux")]
 mod replay;
 mod restore;
 mod salvage;

@@ -9,8 +9,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::common::command::{command, format_output, run};
-use crate::common::schema::strict_schema;
 use crate::common::simulated_cluster::{Block, Layout, Process, SimulatedCluster, World};
+use crate::common::strict_schema;
 use crate::fixtures::command_line::stdout_json;
 
 const SERVERS: [usize; 3] = [0, 1, 2];
@@ -39,7 +39,7 @@ impl Outage {
         }
         fault(&mut world);
         Outage {
-            cluster: SimulatedCluster::start(world, Layout::Localhost),
+            cluster: SimulatedCluster::start(world, Layout::SeparateHosts),
             head,
         }
     }
@@ -235,8 +235,9 @@ fn accepted_request_is_no_success_without_an_import() {
     let report = outage.replay(&["--yes", "--timeout=2s"], 1);
     assert_eq!(
         (&report["result"], &report["last_block"]),
-        (&json!("not_imported"), &Value::Null)
+        (&json!("not_imported"), &json!(outage.client_number()))
     );
+    assert!(outage.client_number() < outage.head.number - 1);
 }
 
 #[test]

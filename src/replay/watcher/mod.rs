@@ -25,7 +25,7 @@ use super::situation::{Examination, Situation};
 use super::{BlockRange, Obstacle, Replay};
 use crate::durable::IoError;
 use crate::rpc::responses::BlockInfo;
-use crate::state::raft_chain::{Error, RaftChain, Trace};
+use crate::state::raft_chain::{BlockReader, Error, RaftChain, Trace};
 use crate::state::saved_blocks::{Addition, COPY_LIMIT, SavedBlocks};
 use crate::status::observe::{Survey, survey_cluster};
 
@@ -214,7 +214,7 @@ impl Watcher<'_> {
     fn save(&mut self, chain: &RaftChain, client_head: Option<BlockInfo>) -> Result<(), Error> {
         let mut saved = self.open_saved_blocks(client_head)?;
         let lowest = client_head.map_or(0, |head| head.number.saturating_sub(UNFLUSHED_BLOCKS));
-        let mut reader = chain.trace(lowest, COPY_LIMIT)?.into_reader();
+        let mut reader = BlockReader::new(chain, chain.trace(lowest, COPY_LIMIT)?);
         let mut written: Option<BlockRange> = None;
         while let Some(block) = reader.next_block()? {
             let number = block.head.number;
@@ -279,7 +279,7 @@ impl Watcher<'_> {
             accepts_doubt: false,
             progress: &(),
         };
-        let outcome = match posting.run(trace.into_reader(), situation.client_head) {
+        let outcome = match posting.run(trace, situation.client_head) {
             Ok(outcome) => outcome,
             Err(error) => {
                 self.log.add_error(Task::Read, &error);

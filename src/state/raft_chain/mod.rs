@@ -4,23 +4,22 @@
 //! may still be in the snapshot, among the saved blocks, or in a log that a recovery has replaced.
 //! The hashes make those sources as good as the log. Memory does not grow with the length of a log.
 
+mod reader;
 mod reverse_scan;
 #[cfg(test)]
 pub(crate) mod tests;
 
 use std::path::{Path, PathBuf};
 
+pub(crate) use reader::{BlockReader, EncodedBlock};
 use reverse_scan::{LoggedBlock, ReverseScan};
 
 use super::entries::{self, Entries, block_head};
 use super::saved_blocks::{Amount, BlockFile, SavedBlocks};
 use super::snapshots::newest_state_file;
-use crate::durable::{IoError, ReadError, list_replaced_dirs, parent, read_file};
+use crate::durable::{IoError, ReadError, list_replaced_dirs, parent};
 use crate::payload::{BlockRef, Hash, Head};
 use crate::raft::Index;
-
-/// The longest file that is read as a block. op-node gossips at most 10 MiB.
-const MAX_BLOCK_LEN: u64 = 64 << 20;
 
 /// A reason why blocks could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +45,6 @@ pub(crate) struct RaftChain {
     /// The last block of the log, if it is not the head. The chain was then rolled back or
     /// reorganized, and has not reached its former height again.
     pub superseding_block: Option<Head>,
-    snapshot: Option<BlockFile>,
     saved_dir: Option<PathBuf>,
     replaced_dirs: Vec<PathBuf>,
 }
@@ -73,7 +71,9 @@ impl RaftChain {
         let mut entries = Entries::open(dir, start)?;
         let mut highest: Option<Head> = None;
         let mut last = None;
+        let mut end = Index(0);
         while let Some(entry) = entries.next_log()? {
+            end = entry.index;
             let Some(block) = block_head(&entry) else {
                 continue;
             };
@@ -84,17 +84,17 @@ impl RaftChain {
         }
 
         // The snapshot is read last, because it replaces entries that are compacted in the meantime.
-        let mut snapshot = None;
         if let Some((file, index)) = read_snapshot(dir)? {
             if highest.is_none_or(|highest| file.head.number >= highest.number) {
                 highest = Some(file.head);
             }
-            // Raft keeps its old entries when it installs a leader's snapshot, so the log can end
-            // long before the snapshot without any rollback.
-            if last.is_some_and(|(_, last_index)| last_index < index) && !has_entry(dir, index)? {
+            // The last block proves no rollback if entries are missing between it and the snapshot.
+            // They may have been appended after the scan. Raft also keeps its old entries when it
+            // installs a leader's snapshot.
+            let precedes_snapshot = last.is_some_and(|(_, last_index)| last_index < index);
+            if precedes_snapshot && (end < index || !has_entry(dir, index)?) {
                 last = None;
             }
-            snapshot = Some(file);
         }
 
         Ok(highest.map(|head| RaftChain {
@@ -102,7 +102,6 @@ impl RaftChain {
             start,
             head,
             superseding_block: last.map(|(block, _)| block).filter(|last| *last != head),
-            snapshot,
             saved_dir: None,
             replaced_dirs: Vec::new(),
         }))
@@ -180,7 +179,7 @@ impl RaftChain {
             None => Vec::new(),
         };
         // The snapshot comes last, because the server may soon replace it.
-        files.extend(self.snapshot.clone());
+        files.extend(read_snapshot(&self.dir)?.map(|(file, _)| file));
         // Each source can fill a gap of another one.
         loop {
             let found_before = walk.trace.amount;
@@ -300,81 +299,6 @@ impl Walk {
     fn follow_files(&mut self, files: &[BlockFile]) {
         while let Some(file) = files.iter().find(|file| self.accept(&file.head, file.len)) {
             self.trace.pieces.push(Piece::File(file.path.clone()));
-        }
-    }
-}
-
-impl Trace {
-    /// Returns a reader of the blocks, from the lowest to the head.
-    pub(crate) fn into_reader(self) -> BlockReader {
-        BlockReader {
-            previous: self.parent,
-            remaining_count: self.amount.block_count,
-            pieces: self.pieces,
-            entries: None,
-        }
-    }
-}
-
-/// A block with its encoded payload envelope.
-#[derive(Debug, Clone)]
-pub(crate) struct EncodedBlock {
-    pub head: Head,
-    pub bytes: Vec<u8>,
-}
-
-/// Streams the blocks of a [`Trace`].
-#[derive(Debug)]
-pub(crate) struct BlockReader {
-    previous: BlockRef,
-    remaining_count: u64,
-    /// The unread pieces, with the next one at the end.
-    pieces: Vec<Piece>,
-    /// The piece that is being read, and its last index.
-    entries: Option<(Entries, Index)>,
-}
-
-impl BlockReader {
-    /// Returns the child of the previous block, or `None` after the head.
-    pub(crate) fn next_block(&mut self) -> Result<Option<EncodedBlock>, Error> {
-        if self.remaining_count == 0 {
-            return Ok(None);
-        }
-        let number = self.previous.number + 1;
-        let block = self
-            .read_next()?
-            .filter(|block| block.head.number == number)
-            .filter(|block| block.head.parent_hash == self.previous.hash)
-            .ok_or(Error::Vanished(number))?;
-        self.previous = BlockRef::from(&block.head);
-        self.remaining_count -= 1;
-        Ok(Some(block))
-    }
-
-    fn read_next(&mut self) -> Result<Option<EncodedBlock>, Error> {
-        loop {
-            if let Some((entries, last)) = &mut self.entries {
-                while let Some(entry) = entries.next_log_up_to(*last)? {
-                    if let Some(head) = block_head(&entry)
-                        && head.hash != self.previous.hash
-                    {
-                        let bytes = entry.data.unwrap_or_default().into_owned();
-                        return Ok(Some(EncodedBlock { head, bytes }));
-                    }
-                }
-            }
-            self.entries = match self.pieces.pop() {
-                Some(Piece::Entries { dir, first, last }) => {
-                    Some((Entries::open(&dir, first)?, last))
-                }
-                Some(Piece::File(path)) => {
-                    self.entries = None;
-                    let bytes = read_file(&path, MAX_BLOCK_LEN)?;
-                    let head = Head::peek(&bytes).ok();
-                    return Ok(head.map(|head| EncodedBlock { head, bytes }));
-                }
-                None => return Ok(None),
-            };
         }
     }
 }

@@ -82,14 +82,14 @@ fn read(dir: &Path) -> RaftChain {
     RaftChain::read(dir, Index(0)).unwrap().unwrap()
 }
 
-fn read_blocks(trace: Trace) -> Vec<Head> {
-    let mut reader = trace.into_reader();
+fn read_blocks(chain: &RaftChain, trace: Trace) -> Vec<Head> {
+    let mut reader = BlockReader::new(chain, trace);
     std::iter::from_fn(|| Some(reader.next_block().unwrap()?.head)).collect()
 }
 
 fn blocks_after(chain: &RaftChain, head: Head) -> Vec<Head> {
     match chain.locate(&head).unwrap() {
-        Position::Below(trace) => read_blocks(trace),
+        Position::Below(trace) => read_blocks(chain, trace),
         position => panic!("{position:?}"),
     }
 }
@@ -173,7 +173,7 @@ fn long_log_is_followed_across_windows_and_a_huge_gap() {
         len: 3 * 540,
     };
     assert_eq!(
-        read_blocks(chain.trace(0, limit).unwrap()),
+        read_blocks(&chain, chain.trace(0, limit).unwrap()),
         [2998, 2999, 3000].map(block)
     );
 }
@@ -204,13 +204,21 @@ fn saved_blocks_and_replaced_logs_count_only_if_they_lead_to_the_head() {
 }
 
 #[test]
-fn block_that_is_compacted_after_the_trace_is_an_error() {
+fn block_that_is_compacted_after_the_trace_is_read_from_another_source() {
     let dir = tempfile::tempdir().unwrap();
+    let saved_dir = dir.path().join("saved");
     write_log(dir.path(), (4..=6).map(block));
-    let trace = read(dir.path()).trace(4, Amount::UNLIMITED).unwrap();
-    write_entries(dir.path(), [(3, Some(block(6)))]);
-    assert!(matches!(
-        trace.into_reader().next_block(),
-        Err(Error::Vanished(4))
-    ));
+    let chain = read(dir.path()).with_other_sources(Some(&saved_dir));
+    let trace = chain.trace(4, Amount::UNLIMITED).unwrap();
+
+    write_entries(dir.path(), [(4, None)]);
+    write_snapshot(dir.path(), 3, block(6));
+    let result = BlockReader::new(&chain, trace.clone()).next_block();
+    assert!(matches!(result, Err(Error::Vanished(4))));
+
+    let mut saved = SavedBlocks::read(&saved_dir).unwrap();
+    for head in [block(4), block(5)] {
+        saved.add(head, &encode(&head)).unwrap();
+    }
+    assert_eq!(read_blocks(&chain, trace), [4, 5, 6].map(block));
 }
