@@ -5,13 +5,11 @@ use std::time::{Duration, Instant};
 
 use super::decision::{Assurance, Plan, decide};
 use super::posting::Posting;
-use super::situation::{Examination, Situation};
+use super::situation::{Examination, STANDSTILL, Situation};
 use super::{BlockRange, Obstacle, Replay};
 use crate::report::Progress;
 use crate::state::raft_chain::{Error, RaftChain, Trace};
 
-/// The time for which a client must stand still before its op-node is reset.
-const STANDSTILL: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The result of a replay or of its dry run.
@@ -157,8 +155,7 @@ fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
     Ok((report, prepared))
 }
 
-/// Returns whether a decision rests on a difference between op-node and its client, which also
-/// occurs for a moment during any import.
+/// Returns whether a decision rests on a difference between op-node and its client.
 fn requires_standstill(plan: &Result<Plan, Obstacle>) -> bool {
     matches!(
         plan,

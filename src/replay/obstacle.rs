@@ -34,7 +34,7 @@ pub(crate) enum Obstacle {
     #[error("the execution client is syncing")]
     ClientSyncing,
     #[error(
-        "op-node has gone back to block {op_node}, but its execution client is at block {client}. \
+        "op-node has gone back to block {op_node}, but its execution client has block {client}. \
          L1 has probably reorganized"
     )]
     ClientAhead { client: u64, op_node: u64 },

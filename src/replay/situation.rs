@@ -1,11 +1,18 @@
 //! Gathers the facts on which a replay is decided.
 
+use std::thread::sleep;
+use std::time::Duration;
+
 use super::node::OpNodeState;
 use super::{BlockRange, Obstacle, Replay};
 use crate::payload::Head;
 use crate::rpc::responses::BlockInfo;
 use crate::state::raft_chain::{Error, Position, RaftChain, Trace};
 use crate::status::observe::{Survey, survey_cluster};
+
+/// The time for which a difference between op-node and its client must last. During any import, they
+/// differ for a moment.
+pub(super) const STANDSTILL: Duration = Duration::from_secs(2);
 
 /// The facts about an execution client that lacks blocks which lead from its head to Raft's.
 #[derive(Debug, Clone)]
@@ -41,7 +48,7 @@ pub(super) enum Examination {
     UpToDate,
     /// The client lacks these blocks.
     Behind(Box<Situation>, Trace),
-    /// The client's head changed during the examination.
+    /// A head changed during the examination.
     Moving,
     /// The client cannot be queried, or the blocks that it lacks cannot be replayed.
     Blocked(Obstacle),
@@ -56,9 +63,9 @@ impl Replay {
         };
         let number = client_head.number.min(chain.head.number);
         let obstacle = match (chain.locate(client_head)?, chain.superseding_block) {
-            (Position::AtHead, _) => return Ok(Examination::UpToDate),
+            (Position::AtHead, _) => return Ok(self.examine_op_node(number)),
             (Position::Above, _) => match self.node.client_hash_at(number, &client_head) {
-                Ok(hash) if hash == chain.head.hash => return Ok(Examination::UpToDate),
+                Ok(hash) if hash == chain.head.hash => return Ok(self.examine_op_node(number)),
                 Ok(_) => Obstacle::OtherBranch { number },
                 Err(obstacle) => obstacle,
             },
@@ -85,6 +92,27 @@ impl Replay {
             }
         };
         Ok(Examination::Blocked(obstacle))
+    }
+
+    /// Checks that op-node has not given up the block `number`, which its client has. In an L1 reorg,
+    /// op-node goes back, and the client keeps its head until a new block replaces it.
+    fn examine_op_node(&self, number: u64) -> Examination {
+        let lower_head = || {
+            let head = self.node.op_node_state().ok()?.head?;
+            (head.number < number).then_some(head.number)
+        };
+        let Some(op_node) = lower_head() else {
+            return Examination::UpToDate;
+        };
+        sleep(STANDSTILL);
+        match lower_head() {
+            None => Examination::UpToDate,
+            Some(later) if later > op_node => Examination::Moving,
+            Some(op_node) => Examination::Blocked(Obstacle::ClientAhead {
+                client: number,
+                op_node,
+            }),
+        }
     }
 
     /// Surveys the cluster, and then queries the op-node.

@@ -241,6 +241,25 @@ fn accepted_request_is_no_success_without_an_import() {
 }
 
 #[test]
+fn op_node_that_has_gone_back_is_reported_as_a_reorg() {
+    let outage = Outage::new(|world| {
+        for server in SERVERS {
+            world.crash(Process::Conductor(server));
+        }
+        let head = world.servers[1].node.head;
+        let node = &mut world.servers[1].node;
+        node.client_head = Some(head);
+        node.head = world.blocks.ancestor(head, head.number - 5).unwrap();
+    });
+    assert_eq!(outage.replay(&["--yes"], 1)["reason"], "client_ahead");
+    assert_eq!(
+        outage.start_watcher().first_events(3)[2],
+        "stood_down client_ahead"
+    );
+    outage.assert_nothing_posted();
+}
+
+#[test]
 fn silent_client_is_inconclusive() {
     let outage = Outage::new(|world| {
         fail_power(world);

@@ -161,7 +161,7 @@ pub(super) fn rollback_wanted() -> Condition {
 }
 
 pub(super) fn clients_on_other_fork() -> Condition {
-    let clause = "the execution clients are on a different fork";
+    let clause = "the execution clients are on a different fork, or no copy of the blocks exists";
     Condition::fallback(
         ConditionId::ClientsOnOtherFork,
         clause,

@@ -156,19 +156,26 @@ impl Watcher<'_> {
         // An operator may take over before any block is missing, as in a rollback.
         let raft_time = chain.as_ref().map(|chain| block_time(chain.head.timestamp));
         let until = raft_time.max(client_head.map(|head| head.timestamp));
-        match (chain, examination) {
+        let obstacle = match (chain, examination) {
             (Some(chain), Some(Examination::Behind(situation, trace))) => {
                 self.note_intervention(&situation.cluster, until);
-                if let Err(obstacle) = self.replay_if_certain(&chain, &situation, trace) {
-                    self.log.add(&Event::Waiting(obstacle));
-                }
+                self.replay_if_certain(&chain, &situation, trace).err()
             }
             (_, examination) => {
                 self.note_intervention(&survey_cluster(&self.replay.cluster, None), until);
-                if let Some(Examination::Blocked(obstacle)) = examination {
-                    self.log.add(&Event::Waiting(obstacle));
+                match examination {
+                    Some(Examination::Blocked(obstacle)) => Some(obstacle),
+                    _ => None,
                 }
             }
+        };
+        match (obstacle, until) {
+            // The client may lose the orphaned blocks later, and must not get them back then.
+            (Some(reorg @ Obstacle::ClientAhead { .. }), Some(until)) => {
+                self.stand_down(StandDownReason::DroppedBlocks, until, reorg);
+            }
+            (Some(obstacle), _) => self.log.add(&Event::Waiting(obstacle)),
+            (None, _) => {}
         }
     }
 

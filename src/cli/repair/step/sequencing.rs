@@ -16,8 +16,9 @@ pub(crate) fn begin_sequencing() -> RepairStep {
 
 pub(crate) fn wait_for_clients(head: u64) -> RepairStep {
     let text = format!(
-        "Wait until the execution clients are at block {head} or its parent. If they do not get \
-         there, see `explain 'unsafe head mismatch'`."
+        "The Raft log does not have the blocks that the execution clients lack. Let them sync to \
+         block {head} or its parent from a peer or a replica. If none has the blocks, run `replay` \
+         on each host, which also reads the blocks that its watcher has saved."
     );
     RepairStep::new(ActionId::WaitForExecutionClients, Starts::NoServer, text)
 }
