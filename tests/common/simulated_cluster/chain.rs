@@ -127,7 +127,7 @@ impl BlockTree {
     }
 
     /// Makes every execution client but its producer's reject `block` and its descendants.
-    pub(super) fn mark_invalid(&mut self, block: Block) {
+    pub(crate) fn mark_invalid(&mut self, block: Block) {
         if self.last_valid(block) == block {
             self.invalid_blocks.push(block);
         }

@@ -34,12 +34,11 @@ impl World {
     pub(super) fn receive_block(&mut self, server: usize, block: Block) {
         let node = &mut self.servers[server].node;
         if node.awaits_first_block {
-            // op-node finds a finalized block in its client, skips the sync, and forgets the block
-            // that it was given. (insertUnsafePayload)
-            if !node.is_client_down && node.liveness == Liveness::Running {
-                node.awaits_first_block = false;
+            // op-node asks its client for the finalized block. (insertUnsafePayload)
+            node.awaits_first_block = node.is_client_down;
+            if node.swallows_first_block {
+                return;
             }
-            return;
         }
         if block.number <= node.head.number {
             return;
@@ -53,15 +52,14 @@ impl World {
         }
 
         // This mode has no queue. op-node adopts a block whose parent the client lacks, and leaves
-        // the gap to the client's own sync.
+        // the gap to the client's own sync. Without peers, op-geth does not even report that sync.
         if node.is_client_down || self.blocks.last_valid(block) != block {
             return;
         }
         let client_head = node.execution_head();
         let parent = self.blocks.ancestor(block, block.number - 1).unwrap();
         node.head = block;
-        node.is_client_syncing = !self.blocks.contains(client_head, parent);
-        node.client_head = node.is_client_syncing.then_some(client_head);
+        node.client_head = (!self.blocks.contains(client_head, parent)).then_some(client_head);
     }
 
     /// Carries out a reset that is due, and imports the queued blocks that continue the head.

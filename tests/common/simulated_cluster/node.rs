@@ -72,6 +72,9 @@ pub(crate) struct Node {
     pub(crate) fills_gaps: bool,
     /// Whether `--syncmode=execution-layer` is set. It takes effect with the next start.
     pub(crate) has_el_sync: bool,
+    /// Whether op-node skips that sync, and forgets the block that would have begun it. It does so
+    /// with `--l2.enginekind=geth`, if the client has a finalized block.
+    pub(crate) swallows_first_block: bool,
     /// Whether the node reports a zero head, because it has received no block in that mode.
     pub(crate) awaits_first_block: bool,
     /// The time that `admin_resetDerivationPipeline` takes. With `--l2.follow.source`, it is `None`,
@@ -114,6 +117,7 @@ impl Node {
             is_client_syncing: false,
             fills_gaps: true,
             has_el_sync: false,
+            swallows_first_block: true,
             awaits_first_block: false,
             reset_delay_ms: Some(1_000),
             reset_at_ms: None,
@@ -136,10 +140,15 @@ impl Node {
         self.has_override = false;
         self.head = self.client_head.take().unwrap_or(self.head);
         self.starting_until_ms = 0;
-        self.in_flight = None;
         self.last_sealed = None;
         self.awaits_first_block = self.has_el_sync;
         self.reset_at_ms = None;
+        self.forget_received_blocks();
+    }
+
+    /// Drops the blocks that are on their way into the execution client.
+    pub(crate) fn forget_received_blocks(&mut self) {
+        self.in_flight = None;
         self.queue.clear();
     }
 

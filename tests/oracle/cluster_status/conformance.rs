@@ -1,17 +1,20 @@
-//! Sends the same calls to the simulated cluster and to real op-conductor and op-node.
+//! Sends the same calls to the simulated cluster and to real op-conductor, op-node and op-geth.
 //!
 //! After each event, every process of both clusters must give the same answer to every query, and
-//! the same op-nodes must receive blocks.
+//! the same op-nodes must receive blocks. On a halted chain, each op-node and each execution client
+//! must also be equally far from the last block.
 
 use std::mem::discriminant;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use op_conductor_init::payload::Envelope;
 use serde_json::{Value, json};
 
-use super::cluster::{LocalCluster, unsafe_head};
-use crate::common::simulated_cluster::Process::{self, Conductor, Node};
-use crate::common::simulated_cluster::{Layout, NodeFlags, SimulatedCluster, World};
+use super::cluster::{LocalCluster, unsafe_head, unsafe_head_number, wait_for_blocks};
+use crate::common::simulated_cluster::Process::{self, Client, Conductor, Node};
+use crate::common::simulated_cluster::{Block, Layout, NodeFlags, SimulatedCluster, World};
+use crate::common::state::run;
 use crate::devnet::{SERVERS, TIMEOUT, rpc};
 
 /// The time for which the heads are watched. It covers two blocks.
@@ -52,6 +55,14 @@ const QUERIES: [(&str, &str); 20] = [
     ("rpc_modules", "[]"),
 ];
 
+/// The read-only calls to the execution clients.
+const CLIENT_QUERIES: [(&str, &str); 2] = [
+    ("eth_getBlockByNumber", r#"["latest", false]"#),
+    ("eth_getBlockByNumber", r#"["0x7fffffff", false]"#),
+];
+/// The number of blocks that [`POSTING_EVENTS`] can remove and post.
+const MAX_DEPTH: u64 = 8;
+
 /// Something that happens to both clusters.
 #[derive(Debug, Clone, Copy)]
 enum Event {
@@ -74,7 +85,49 @@ enum Event {
     Crash(Process),
     RestartNode(usize, NodeFlags),
     StopExecutionClient(usize),
+    /// The execution client loses this many blocks, while its op-node keeps running.
+    LoseBlocks(usize, u64),
+    /// A call of `admin_postUnsafePayload` with the block that is this far below the last one.
+    Post(usize, u64, Payload),
+    /// A restart of op-node with `--syncmode=execution-layer` and this `--l2.enginekind`.
+    RestartWithElSync(usize, &'static str),
 }
+
+/// The content of a posted block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Payload {
+    Intact,
+    WrongHash,
+    /// The hash is right, but the execution client rejects the block.
+    Invalid,
+}
+
+/// The events on a halted chain, on which server 2 can get blocks only through the admin API.
+const POSTING_EVENTS: &[Event] = &[
+    // op-node ignores the blocks that its client has lost, until it is reset.
+    Event::LoseBlocks(2, MAX_DEPTH),
+    Event::Post(2, 7, Payload::Intact),
+    Event::Call(Node(2), "admin_resetDerivationPipeline"),
+    // Only a wrong hash is an error. An invalid block is dropped, and does not block the valid one.
+    Event::Post(2, 7, Payload::WrongHash),
+    Event::Post(2, 7, Payload::Invalid),
+    Event::Post(2, 7, Payload::Intact),
+    Event::Post(2, 7, Payload::Intact),
+    // A block waits in the queue for its parent.
+    Event::Post(2, 5, Payload::Intact),
+    Event::Post(2, 6, Payload::Intact),
+    // A reset removes no block from the client.
+    Event::Call(Node(2), "admin_resetDerivationPipeline"),
+    // op-node has no head until it gets a block. That block ends the sync, and is finalized.
+    Event::RestartWithElSync(2, "reth"),
+    Event::Post(2, 4, Payload::Intact),
+    // With a finalized block, op-node skips the sync of op-geth, and swallows the first block.
+    Event::RestartWithElSync(2, "geth"),
+    Event::Post(2, 3, Payload::Intact),
+    Event::Post(2, 3, Payload::Intact),
+    // In this mode, op-node adopts a block after a gap, and leaves its client behind.
+    Event::Post(2, 0, Payload::Intact),
+];
 
 /// The events, which begin on a halted chain with paused op-conductors and the leader 0.
 const EVENTS: &[Event] = &[
@@ -161,12 +214,31 @@ const EVENTS: &[Event] = &[
 struct Pair {
     real: LocalCluster,
     simulated: SimulatedCluster,
+    /// The number of the last real block and the last simulated block, once the chain has halted.
+    last_blocks: Option<(u64, Block)>,
 }
 
 pub(super) fn compare_all_events() {
     let mut pair = Pair::start();
     pair.wait_until_alike();
     for event in EVENTS {
+        println!("==== {event:?}");
+        pair.apply(*event);
+    }
+}
+
+pub(super) fn compare_posting_events() {
+    let mut pair = Pair::start();
+    pair.isolate_execution_client(2);
+    pair.wait_until_alike();
+    pair.apply(Event::Start(0));
+    wait_for_blocks(&pair.real.devnet.host(2), MAX_DEPTH);
+    pair.apply(Event::Call(Node(0), "admin_stopSequencer"));
+    pair.last_blocks = Some((
+        unsafe_head_number(&pair.real.devnet.host(0)),
+        pair.simulated.state().world.servers[0].node.head,
+    ));
+    for event in POSTING_EVENTS {
         println!("==== {event:?}");
         pair.apply(*event);
     }
@@ -193,7 +265,17 @@ impl Pair {
         Pair {
             real,
             simulated: SimulatedCluster::start(world, Layout::SeparateHosts),
+            last_blocks: None,
         }
+    }
+
+    /// Takes away the peers from which an execution client would get the blocks that it lacks.
+    fn isolate_execution_client(&mut self, server: usize) {
+        let host = self.real.devnet.host(server);
+        let mut flags = self.real.devnet.program_flags(&host, "op-geth");
+        flags.push("--maxpeers=0".to_owned());
+        self.real.devnet.start_program(&host, "op-geth", &flags);
+        self.simulated.state().world.servers[server].node.fills_gaps = false;
     }
 
     /// Applies an event to both clusters, and compares them.
@@ -238,7 +320,7 @@ impl Pair {
                 let (host, program) = match process {
                     Conductor(server) => (devnet.host(server), "op-conductor"),
                     Node(server) => (devnet.host(server), "op-node"),
-                    Process::Client(server) => (devnet.host(server), "op-geth"),
+                    Client(server) => (devnet.host(server), "op-geth"),
                 };
                 devnet.send_signal(&host, program, rustix::process::Signal::KILL);
                 self.simulated.state().world.crash(process);
@@ -250,8 +332,74 @@ impl Pair {
                     .node
                     .is_client_down = true;
             }
+            Event::LoseBlocks(server, count) => {
+                let kept = json!([format!("{:#x}", self.last_blocks.unwrap().0 - count)]);
+                rpc::call_with(&devnet.execution_url(server), "debug_setHead", &kept).unwrap();
+                let mut state = self.simulated.state();
+                state.world.kill_client(server, count);
+                state.world.restart(Client(server));
+            }
+            Event::Post(server, depth, payload) => {
+                let real = self.real_envelope(depth, payload);
+                let simulated = self.simulated_envelope(depth, payload);
+                let params = [&json!([real]), &json!([simulated])];
+                return self.change(Node(server), "admin_postUnsafePayload", params);
+            }
+            Event::RestartWithElSync(server, engine_kind) => {
+                let host = devnet.host(server);
+                let mut flags = devnet.program_flags(&host, "op-node");
+                flags.extend([
+                    "--syncmode=execution-layer".to_owned(),
+                    "--syncmode.offset-el-safe=0s".to_owned(),
+                    format!("--l2.enginekind={engine_kind}"),
+                ]);
+                devnet.start_program(&host, "op-node", &flags);
+
+                let mut state = self.simulated.state();
+                state.world.servers[server].node.has_el_sync = true;
+                state.world.servers[server].node.swallows_first_block = engine_kind == "geth";
+                state.world.restart(Node(server));
+            }
         }
         self.wait_until_alike();
+    }
+
+    /// Returns the envelope of the real block that is `depth` below the last one.
+    fn real_envelope(&self, depth: u64, payload: Payload) -> Value {
+        let dir = self.real.server_dir(&self.real.devnet.host(0));
+        let block = format!("--block={}", self.last_blocks.unwrap().0 - depth);
+        let dir = dir.to_str().unwrap();
+        let (_, entry, stderr) = run(&["log", dir, &block, "--payload", "--format=json"]);
+        let mut entry: Value = serde_json::from_str(&entry).expect(&stderr);
+        let mut envelope = entry["payload"].take();
+        if payload != Payload::Intact {
+            envelope["executionPayload"]["stateRoot"] = json!(format!("0x{:064x}", 1));
+        }
+        if payload == Payload::Invalid {
+            // The error for a wrong hash ends with the right one.
+            let url = self.real.devnet.node_url(0);
+            let error = rpc::error_message(&url, "admin_postUnsafePayload", &json!([envelope]));
+            envelope["executionPayload"]["blockHash"] = json!(error.rsplit(' ').next());
+        }
+        envelope
+    }
+
+    /// Returns the envelope of the simulated block that is `depth` below the last one.
+    fn simulated_envelope(&self, depth: u64, payload: Payload) -> Value {
+        let (_, last) = self.last_blocks.unwrap();
+        let world = &mut self.simulated.state().world;
+        let mut block = world.blocks.ancestor(last, last.number - depth).unwrap();
+        if payload == Payload::Invalid {
+            let parent = world.blocks.ancestor(block, block.number - 1).unwrap();
+            block = world.blocks.add_child(parent, 0, false);
+            world.blocks.mark_invalid(block);
+        }
+        let envelope = Envelope::decode(&world.encode_envelope(block)).unwrap();
+        let mut envelope = envelope.to_json().unwrap();
+        if payload == Payload::WrongHash {
+            envelope["executionPayload"]["blockHash"] = json!(format!("0x{:064x}", 1));
+        }
+        envelope
     }
 
     fn restart_node(&mut self, server: usize, flags: NodeFlags) {
@@ -278,7 +426,7 @@ impl Pair {
         let real = match process {
             Conductor(server) => self.real.devnet.conductor_url(server),
             Node(server) => self.real.devnet.node_url(server),
-            Process::Client(server) => self.real.devnet.execution_url(server),
+            Client(server) => self.real.devnet.execution_url(server),
         };
         [real, self.simulated.url(process)]
     }
@@ -336,18 +484,68 @@ impl Pair {
             }
         }
 
-        for process in [SERVERS.map(Conductor), SERVERS.map(Node)].concat() {
-            for (method, params) in QUERIES {
+        for process in [
+            SERVERS.map(Conductor),
+            SERVERS.map(Node),
+            SERVERS.map(Client),
+        ]
+        .concat()
+        {
+            let queries = match process {
+                Conductor(_) | Node(_) => &QUERIES[..],
+                Client(_) => &CLIENT_QUERIES,
+            };
+            for (method, params) in queries {
                 let params: Value = serde_json::from_str(params).unwrap();
-                let [real, simulated] = self.send(process, method, [&params; 2]);
-                if !is_alike("", &real, &simulated) {
-                    differences.push(format!(
-                        "{process:?} {method}{params}: real {real}, simulated {simulated}"
-                    ));
-                }
+                differences.extend(self.compare_query(process, method, [&params; 2]));
+            }
+        }
+
+        let Some((real_last, simulated_last)) = self.last_blocks else {
+            return differences;
+        };
+        let last_numbers = [real_last, simulated_last.number];
+        for server in SERVERS {
+            // An op-node without a head reports block 0, whose distance differs between the chains.
+            let [real, simulated] = [0, 1].map(|side| {
+                let number = heads[server][side].as_ref()?["number"].as_u64()?;
+                (number > 0).then(|| last_numbers[side] - number)
+            });
+            if real != simulated {
+                differences.push(format!(
+                    "op-node {server} is behind by: real {real:?}, simulated {simulated:?}"
+                ));
+            }
+            // On a chain without blocks, op-geth reports its index of transactions as a sync.
+            differences.extend(self.compare_query(Client(server), "eth_syncing", [&json!([]); 2]));
+            // The error of a follower's op-conductor shows whether its client has a block.
+            for depth in 0..=MAX_DEPTH {
+                let tags = last_numbers.map(|last| format!("{:#x}", last - depth));
+                let [real, simulated] = tags.clone().map(|tag| json!([tag]));
+                let method = "optimism_outputAtBlock";
+                differences.extend(self.compare_query(
+                    Conductor(server),
+                    method,
+                    [&real, &simulated],
+                ));
+                let [real, simulated] = tags.map(|tag| json!([tag, false]));
+                let method = "eth_getBlockByNumber";
+                differences.extend(self.compare_query(Client(server), method, [&real, &simulated]));
             }
         }
         differences
+    }
+
+    /// Sends a read-only call to both clusters, and describes the difference between the responses.
+    fn compare_query(&self, process: Process, method: &str, params: [&Value; 2]) -> Option<String> {
+        let [real, simulated] = self.send(process, method, params);
+        if is_alike("", &real, &simulated) {
+            return None;
+        }
+        let params = params[0];
+        Some(format!(
+            "{process:?} {method}{params}: real {real}, simulated {simulated}"
+        ))
     }
 
     fn heads(&self) -> [[Option<Value>; 2]; 3] {
