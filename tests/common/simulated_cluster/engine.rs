@@ -67,7 +67,11 @@ impl World {
     pub(super) fn run_engine(&mut self, server: usize) {
         let node = &mut self.servers[server].node;
         let is_reset_due = node.reset_at_ms.is_some_and(|at_ms| at_ms <= self.now_ms);
-        if is_reset_due && node.liveness == Liveness::Running && !node.is_client_down {
+        if is_reset_due
+            && node.liveness == Liveness::Running
+            && !node.is_client_down
+            && !node.is_l1_down
+        {
             node.reset_at_ms = None;
             node.head = node.client_head.take().unwrap_or(node.head);
         }

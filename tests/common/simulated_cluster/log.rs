@@ -77,7 +77,7 @@ impl ClusterLog {
 }
 
 impl World {
-    /// Gives every server a log from now on, and a state directory once the world is served.
+    /// Gives every server a log from now on, which its state directory follows.
     ///
     /// `trailing_logs` is the value of `--raft.trailing-logs`. A server takes a snapshot after half
     /// as many entries. While leadership rotates, a log grows by about five entries in a second.
@@ -85,6 +85,14 @@ impl World {
         self.trailing_logs = Some(trailing_logs);
         for cluster in 0..self.clusters.len() {
             self.create_log(cluster);
+        }
+    }
+
+    /// Stops keeping logs, which makes a copy of the world cheaper to advance.
+    pub(crate) fn forget_logs(&mut self) {
+        self.trailing_logs = None;
+        for raft in &mut self.clusters {
+            raft.log = None;
         }
     }
 
@@ -178,12 +186,15 @@ impl World {
         self.clusters[cluster].log.as_ref()?.servers.get(&server)
     }
 
-    /// Returns whether a server's log has an entry with `block`. The snapshot does not count.
-    pub(crate) fn log_has_block(&self, server: usize, block: Block) -> bool {
-        self.server_log(server).is_some_and(|log| {
-            let mut entries = log.entries.iter().chain(&log.uncommitted);
-            entries.any(|entry| entry.content == Content::Command(block))
-        })
+    /// Returns the blocks in the entries of a server's log. The snapshot does not count.
+    pub(crate) fn logged_blocks(&self, server: usize) -> Vec<Block> {
+        let log = self.server_log(server).into_iter();
+        log.flat_map(|log| log.entries.iter().chain(&log.uncommitted))
+            .filter_map(|entry| match entry.content {
+                Content::Command(block) => Some(block),
+                Content::Configuration | Content::Noop => None,
+            })
+            .collect()
     }
 
     /// Returns whether any cluster has committed `block`.

@@ -97,7 +97,7 @@ pub(crate) struct State {
     gateways: BTreeMap<Process, Gateway>,
     hooks: Vec<Hook>,
     ports: Vec<(Process, HttpServer)>,
-    /// The directories of a world that keeps logs.
+    /// The state directories, once a test has asked for one.
     state_dirs: Option<StateDirs>,
     /// The time up to which the world has advanced. If `None`, time stands until the next request.
     advanced_to: Option<Instant>,
@@ -114,7 +114,6 @@ impl SimulatedCluster {
 
         let subnet = NEXT_SUBNET.fetch_add(1, Ordering::Relaxed);
         let servers = world.indexes();
-        let state_dirs = world.trailing_logs.map(|_| StateDirs::new());
         let mut cluster = SimulatedCluster {
             state: Arc::new(Mutex::new(State {
                 world,
@@ -158,8 +157,6 @@ impl SimulatedCluster {
             let old_host = Ipv4Addr::new(127, 75, subnet, u8::try_from(server + 101).unwrap());
             state.world.servers[server].old_raft_address = format!("{old_host}:{}", raft.port());
         }
-        // The logs contain the addresses, so they are written last.
-        cluster.state().state_dirs = state_dirs;
         cluster
     }
 
@@ -218,10 +215,15 @@ impl SimulatedCluster {
     }
 
     /// Returns the state directory of a server, in a world that [keeps logs](World::keep_logs).
+    /// The first call creates the directories of all servers.
     pub(crate) fn state_dir(&self, server: usize) -> PathBuf {
-        let state = self.state();
-        let state_dirs = state.state_dirs.as_ref().unwrap();
-        state_dirs.path(&state.world.servers[server].id)
+        let mut state = self.state();
+        state.set_server_clocks();
+        let id = state.world.servers[server].id.clone();
+        state
+            .state_dirs
+            .get_or_insert_with(StateDirs::new)
+            .path(&id)
     }
 
     /// Returns the processes that a request to `url` can reach. The scheme may be omitted.
@@ -307,7 +309,11 @@ impl State {
         }
     }
 
+    /// Sets the servers' clocks to this host's, unless timestamps of blocks are on disk already.
     fn set_server_clocks(&mut self) {
+        if self.state_dirs.is_some() {
+            return;
+        }
         let now = Timestamp::now().as_second() + self.clock_offset_seconds;
         self.world.genesis_time += now - self.world.unix_time(self.world.now_ms);
     }
@@ -425,10 +431,6 @@ impl DerefMut for StateGuard<'_> {
 
 impl Drop for StateGuard<'_> {
     fn drop(&mut self) {
-        // A program may read the timestamps in a log before it sends its first request.
-        if self.state_dirs.is_some() && self.advanced_to.is_none() {
-            self.set_server_clocks();
-        }
         let State {
             world,
             ports,

@@ -77,8 +77,8 @@ pub(crate) struct Node {
     pub(crate) swallows_first_block: bool,
     /// Whether the node reports a zero head, because it has received no block in that mode.
     pub(crate) awaits_first_block: bool,
-    /// The time that `admin_resetDerivationPipeline` takes. With `--l2.follow.source`, it is `None`,
-    /// because the reset never takes effect.
+    /// The time that `admin_resetDerivationPipeline` takes. op-node resets in its next derivation
+    /// step, which follows the next L1 block. With `--l2.follow.source`, there is no such step.
     pub(crate) reset_delay_ms: Option<u64>,
     pub(super) reset_at_ms: Option<u64>,
     /// The time that the execution client takes to import a block from the queue.
@@ -248,10 +248,17 @@ impl World {
             return;
         }
         for peer in self.indexes() {
-            let node = &self.servers[peer].node;
-            if (!node.fills_gaps || node.awaits_first_block)
-                && node.is_peer_of(&self.servers[server].node)
+            if !self.servers[peer]
+                .node
+                .is_peer_of(&self.servers[server].node)
             {
+                continue;
+            }
+            let node = &mut self.servers[peer].node;
+            if node.fills_gaps {
+                // `gossip` brings the block, and all that the node has missed.
+                node.awaits_first_block &= node.is_client_down;
+            } else {
                 self.receive_block(peer, block);
             }
         }

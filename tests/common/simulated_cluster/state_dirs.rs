@@ -47,6 +47,8 @@ impl StateDirs {
     /// Writes each log that has changed. As in Raft, a snapshot is complete before the entries that
     /// it covers are deleted, and a reader sees each file either before or after a change.
     pub(super) fn update(&mut self, world: &World) {
+        // Mostly all servers have the same log, and encoding it is the slowest part.
+        let mut encoded: Option<(&ServerLog, [Vec<u8>; 2])> = None;
         for server in world.indexes() {
             let Some(log) = world.server_log(server) else {
                 continue;
@@ -71,10 +73,12 @@ impl StateDirs {
                     fs::remove_dir_all(snapshots_dir.join(snapshot_id(snapshot))).unwrap();
                 }
             }
-            for (name, bytes) in [
-                (STABLE_FILE, encode_stable_store(log)),
-                (LOG_FILE, encode_log_store(world, log, &members)),
-            ] {
+            encoded.take_if(|(other, _)| *other != log);
+            let (_, stores) = encoded.get_or_insert_with(|| {
+                let log_store = encode_log_store(world, log, &members);
+                (log, [encode_stable_store(log), log_store])
+            });
+            for (name, bytes) in [STABLE_FILE, LOG_FILE].into_iter().zip(stores) {
                 fs::write(&staged, bytes).unwrap();
                 fs::rename(&staged, dir.join(name)).unwrap();
             }

@@ -208,7 +208,7 @@ pub(super) struct Access {
     /// The processes whose URL leads to another process, or to several.
     pub(super) misdirected: Vec<Process>,
     pub(super) gateways: BTreeMap<Process, Gateway>,
-    _members_file: NamedTempFile,
+    pub(super) members_file: NamedTempFile,
 }
 
 impl Access {
@@ -224,10 +224,20 @@ impl Access {
             Some(AccessFault::Duplicate) => run.choose(&[View::AllUrls, View::MembersFile]),
             _ => run.choose(&VIEWS),
         };
-        let clock_offset = run.choose(&[0, 0, 0, 0, -3, 3, -40, 600]);
-        cluster.state().clock_offset_seconds = clock_offset;
-        run.count("server clocks are off by", format!("{clock_offset} s"));
-        run.log(format!("the servers' clocks are off by {clock_offset} s"));
+        Access::new(run, cluster, view, fault)
+    }
+
+    /// Returns a view that a watcher can have, which has a fault in one of four cases. With
+    /// [`View::OneUrl`], each watcher has the URL of its own op-conductor.
+    pub(super) fn generate_for_watchers(run: &mut Run, cluster: &mut SimulatedCluster) -> Access {
+        let faults = [&ACCESS_FAULTS[..], &STATUS_ACCESS_FAULTS].concat();
+        let fault = run.random.one_in(4).then(|| run.choose(&faults));
+        let view = match fault {
+            Some(AccessFault::FewMethods | AccessFault::Swapped | AccessFault::Misnamed) => {
+                View::MembersFile
+            }
+            _ => run.choose(&[View::OneUrl, View::OneUrl, View::MembersFile]),
+        };
         Access::new(run, cluster, view, fault)
     }
 
@@ -237,6 +247,11 @@ impl Access {
         view: View,
         fault: Option<AccessFault>,
     ) -> Access {
+        let clock_offset = run.choose(&[0, 0, 0, 0, -3, 3, -40, 600]);
+        cluster.state().clock_offset_seconds = clock_offset;
+        run.count("server clocks are off by", format!("{clock_offset} s"));
+        run.log(format!("the servers' clocks are off by {clock_offset} s"));
+
         let world = cluster.state().world.clone();
         let mut members = world.clusters[0].members.clone();
         for index in 1..members.len() {
@@ -330,7 +345,7 @@ impl Access {
             conductor_urls,
             misdirected,
             gateways,
-            _members_file: members_file,
+            members_file,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Runs `status` and `handover` on simulated clusters with random faults, follows their output, and
+//! Runs `status`, `handover` and `replay` on simulated clusters with random faults, follows their output, and
 //! checks the result against the truth. docs/development/cluster-simulation.md describes the checks.
 //!
 //! The checks read only the world, the exit status and the JSON output. They use nothing from the
@@ -15,6 +15,7 @@ mod operator;
 mod options;
 mod problems;
 mod repairs;
+mod replay;
 mod run;
 mod runbooks;
 mod scenario;
@@ -64,6 +65,8 @@ const ORDINARY_SEEDS: &[u64] = &[
     44, 296,
     2, 56, 122, 167, 356, 4634,
 ];
+/// The seeds from this one on run `replay`.
+const FIRST_REPLAY_SEED: u64 = 10_000_000;
 /// How often a seed is tried on a slow host, before its failure is discarded.
 const MAX_ATTEMPTS: usize = 2;
 /// The pause between the starts of two workers, which spreads the load of their first commands.
@@ -78,7 +81,9 @@ struct Summary {
 
 /// Runs one seed. A failure that a slow host explains is repeated, and in the end discarded.
 fn run_seed(seed: u64) -> (Run, Result<(), Violation>) {
-    let simulate = if seed % 3 == 2 {
+    let simulate = if seed >= FIRST_REPLAY_SEED {
+        replay::simulate
+    } else if seed % 3 == 2 {
         handover::simulate
     } else {
         status::simulate
@@ -155,6 +160,7 @@ fn assert_seeds_pass(seeds: &[u64]) {
         scenario::labels(),
         status::labels(),
         handover::labels(),
+        replay::labels(),
     ]
     .concat()
     {
@@ -179,7 +185,8 @@ fn ordinary_seeds_are_safe_and_useful() {
 #[test]
 #[ignore = "extended: takes more than a minute"]
 fn consecutive_seeds_are_safe_and_useful() {
-    let first_seeds = std::env::var("CLUSTER_SEED").unwrap_or_else(|_| "0".to_owned());
+    let first_seeds =
+        std::env::var("CLUSTER_SEED").unwrap_or_else(|_| format!("0,{FIRST_REPLAY_SEED}"));
     let mut seeds = Vec::new();
     for first in first_seeds.split(',') {
         let first: u64 = first.trim().parse().expect("CLUSTER_SEED lists numbers");

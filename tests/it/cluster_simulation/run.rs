@@ -82,6 +82,12 @@ impl Run {
         self.host_delay.get() > MAX_HOST_DELAY
     }
 
+    /// Sleeps briefly, lets the world catch up, and notes by how much the host has delayed that.
+    pub(super) fn drive_world_once(&self, cluster: &SimulatedCluster) {
+        let delay = sleep_and_catch_up(cluster).max(cluster.state().max_host_delay);
+        self.host_delay.set(self.host_delay.get().max(delay));
+    }
+
     pub(super) fn choose<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.random.index(choices.len())]
     }
@@ -103,6 +109,9 @@ impl Run {
         let mut descriptions = Vec::new();
         for (index, server) in world.servers.iter().enumerate() {
             let mut description = format!("{} at {}", server.id, server.node.head);
+            if let Some(head) = server.node.client_head {
+                description += &format!(" (client at {head})");
+            }
             for (word, applies) in [
                 (" leader", world.is_raft_leader(index)),
                 (" paused", server.conductor.is_paused),
@@ -161,12 +170,17 @@ pub(super) fn run_program(
 fn drive_world(cluster: &SimulatedCluster, has_exited: &AtomicBool) -> Duration {
     let mut max_delay = Duration::ZERO;
     while !has_exited.load(Ordering::Relaxed) {
-        let start = Instant::now();
-        thread::sleep(DRIVE_INTERVAL);
-        drop(cluster.state());
-        max_delay = max_delay.max(start.elapsed().saturating_sub(DRIVE_INTERVAL));
+        max_delay = max_delay.max(sleep_and_catch_up(cluster));
     }
     max_delay
+}
+
+/// Lets the world catch up after [`DRIVE_INTERVAL`], and returns how much longer that took.
+fn sleep_and_catch_up(cluster: &SimulatedCluster) -> Duration {
+    let start = Instant::now();
+    thread::sleep(DRIVE_INTERVAL);
+    drop(cluster.state());
+    start.elapsed().saturating_sub(DRIVE_INTERVAL)
 }
 
 /// Returns the elements of a JSON array, or none for any other value.

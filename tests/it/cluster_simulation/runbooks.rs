@@ -125,7 +125,7 @@ pub(super) fn start_manually(world: &mut World) {
     call_all(world, "conductor_resume", &Value::Null);
 }
 
-fn call_all(world: &mut World, method: &str, params: &Value) {
+pub(super) fn call_all(world: &mut World, method: &str, params: &Value) {
     for server in world.clusters[0].servers() {
         _ = world.call(Process::Conductor(server), method, params);
     }

@@ -93,6 +93,11 @@ impl Timeline {
         due_count > 0
     }
 
+    /// Returns the time of the last event, or 0 if there is none.
+    pub(super) fn end_ms(&self) -> u64 {
+        self.0.last().map_or(0, |(time_ms, ..)| *time_ms)
+    }
+
     fn add(&mut self, time_ms: u64, server: usize, event: Event) {
         let position = self
             .0
@@ -101,7 +106,7 @@ impl Timeline {
     }
 }
 
-/// A world at the moment at which `status` starts.
+/// A world at the moment at which the program starts.
 pub(super) struct Scenario {
     pub(super) world: World,
     pub(super) timeline: Timeline,
@@ -119,15 +124,20 @@ pub(super) fn labels() -> Vec<String> {
 }
 
 impl Scenario {
-    pub(super) fn generate(run: &mut Run) -> Scenario {
-        let mut world = generate_world(run);
-        vary_conductors(run, &mut world);
+    /// Gives `world` a sequencer, and no fault.
+    pub(super) fn new(run: &mut Run, mut world: World) -> Scenario {
         let setup = set_up_sequencer(run, &mut world);
-        let mut scenario = Scenario {
+        Scenario {
             world,
             timeline: Timeline::default(),
             faultless_setup: Some(setup),
-        };
+        }
+    }
+
+    pub(super) fn generate(run: &mut Run) -> Scenario {
+        let mut world = generate_world(run);
+        vary_conductors(run, &mut world);
+        let mut scenario = Scenario::new(run, world);
         scenario.add_old_faults(run);
 
         let episode_count = run.choose(&[0, 1, 1, 1, 1, 2, 2, 2, 3]);
@@ -147,7 +157,7 @@ impl Scenario {
         scenario
     }
 
-    fn advance(&mut self, duration_ms: u64) {
+    pub(super) fn advance(&mut self, duration_ms: u64) {
         self.timeline.apply_due_events(&mut self.world);
         for _ in 0..duration_ms / TICK_MS {
             self.world.advance(TICK_MS);
@@ -181,7 +191,7 @@ impl Scenario {
     }
 
     /// Schedules a random fault that begins after `delay_ms`.
-    fn add_episode(&mut self, run: &mut Run, delay_ms: u64) {
+    pub(super) fn add_episode(&mut self, run: &mut Run, delay_ms: u64) {
         // A fault that the chain has survived shows its effect in the next failover.
         let episode = if self.faultless_setup.is_none() && run.random.one_in(4) {
             Episode::Failover
