@@ -310,6 +310,9 @@ impl Devnet {
             .env("OP_CONDUCTOR_RAFT_SNAPSHOT_INTERVAL", "1s")
             .env("OP_CONDUCTOR_RAFT_SNAPSHOT_THRESHOLD", "8")
             .env("OP_CONDUCTOR_RAFT_TRAILING_LOGS", "8")
+            // The L1 stops for good if another thread builds its block before it begins to wait for
+            // that. (op-geth miner/payload_building.go WaitFull)
+            .envs((host == self.l1_host()).then_some(("GOMAXPROCS", "1")))
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())
             .stderr(log)
