@@ -1,4 +1,4 @@
-# Runs three op-conductors on generated Raft state. Read docs/guides/docker-compose.md first.
+# Runs three op-conductors on generated Raft state, and a watcher for each. Read docs/guides/docker-compose.md first.
 #
 # Define your op-nodes and execution clients in compose.override.yaml. compose.stubs.yaml has stand-ins for experiments.
 
@@ -26,6 +26,19 @@ x-settings: &settings
   OP_CONDUCTOR_HEALTHCHECK_INTERVAL: "1"
   OP_CONDUCTOR_HEALTHCHECK_UNSAFE_INTERVAL: "10"
   OP_CONDUCTOR_HEALTHCHECK_MIN_PEER_COUNT: "1"
+
+# A watcher saves and replays the blocks that its execution client has lost. No service depends on it.
+x-watcher: &watcher
+  image: &init-image ${OP_CONDUCTOR_INIT_IMAGE:-op-conductor-init:local}
+  user: *owner
+  restart: unless-stopped
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  volumes:
+    - ./work/raft-state:/data:ro,z
+    # Create this directory first. Otherwise, Docker creates it for root, and the watchers cannot save blocks.
+    - ./work/raft-state-replay:/data-replay:z
 
 services:
   sequencer-1:
@@ -55,9 +68,33 @@ services:
       OP_CONDUCTOR_NODE_RPC: http://op-node-3:8545
       OP_CONDUCTOR_EXECUTION_RPC: http://op-reth-3:8545
 
+  replay-1:
+    <<: *watcher
+    command: [replay, --watch, /data/sequencer-1]
+    environment:
+      OP_CONDUCTOR_INIT_REPLAY_CONDUCTOR_RPC: http://sequencer-1:8547
+      OP_CONDUCTOR_INIT_REPLAY_NODE_RPC: http://op-node-1:8545
+      OP_CONDUCTOR_INIT_REPLAY_EXECUTION_RPC: http://op-reth-1:8545
+
+  replay-2:
+    <<: *watcher
+    command: [replay, --watch, /data/sequencer-2]
+    environment:
+      OP_CONDUCTOR_INIT_REPLAY_CONDUCTOR_RPC: http://sequencer-2:8547
+      OP_CONDUCTOR_INIT_REPLAY_NODE_RPC: http://op-node-2:8545
+      OP_CONDUCTOR_INIT_REPLAY_EXECUTION_RPC: http://op-reth-2:8545
+
+  replay-3:
+    <<: *watcher
+    command: [replay, --watch, /data/sequencer-3]
+    environment:
+      OP_CONDUCTOR_INIT_REPLAY_CONDUCTOR_RPC: http://sequencer-3:8547
+      OP_CONDUCTOR_INIT_REPLAY_NODE_RPC: http://op-node-3:8545
+      OP_CONDUCTOR_INIT_REPLAY_EXECUTION_RPC: http://op-reth-3:8545
+
   # The profile keeps `docker compose up` from starting this service. Use it with `docker compose run --rm`.
   op-conductor-init:
-    image: ${OP_CONDUCTOR_INIT_IMAGE:-op-conductor-init:local}
+    image: *init-image
     profiles: [tools]
     user: *owner
     working_dir: /work

@@ -50,7 +50,7 @@ check_prerequisites() {
 }
 
 generate() {
-    mkdir -p work
+    mkdir -p work/raft-state-replay
     cp "$head" work/head.ssz
     # Root can also replace state that another user owns.
     docker run --rm --user 0 --volume "$PWD/work:/work" op-conductor-init:local generate --force \

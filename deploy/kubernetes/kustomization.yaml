@@ -12,5 +12,6 @@ labels:
 images:
   - { name: op-conductor-init, newTag: local }
   - { name: op-conductor, newName: us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor, newTag: v0.9.4 }
-  - { name: busybox, newTag: 1.37.0 }
+  # This image must be linked statically, because the replay container runs a copy of its program.
+  - { name: busybox, newTag: 1.37.0-musl }
   - { name: kubectl, newName: registry.k8s.io/kubectl, newTag: v1.34.1 }

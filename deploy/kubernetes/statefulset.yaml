@@ -116,10 +116,15 @@ spec:
                   wget -q -O - -Y off --header 'Content-Type: application/json'
                   --post-data '{"jsonrpc":"2.0","id":1,"method":"conductor_leaderWithID"}' http://127.0.0.1:8547
                   | grep -q '"addr":"[^"]*:[0-9]'
-          # Transfer leadership before the pod stops. Otherwise, the replacement pod can win the election before DNS has its address.
-          # Its op-node then cannot reach it, and the chain halts. A transfer can fail, so the hook repeats it until another server
-          # is the leader.
           lifecycle:
+            # Provide a shell for the replay container, which the kubelet starts after this hook. An init container would delay
+            # op-conductor, and `kubectl drain` refuses a pod with an emptyDir.
+            postStart:
+              exec:
+                command: [sh, -c, "cmp -s /bin/busybox /shell/busybox || cp -f /bin/busybox /shell/busybox || true"]
+            # Transfer leadership before the pod stops. Otherwise, the replacement pod can win the election before DNS has its
+            # address. Its op-node then cannot reach it, and the chain halts. A transfer can fail, so the hook repeats it until
+            # another server is the leader.
             preStop:
               exec:
                 command:
@@ -141,6 +146,46 @@ spec:
                     done
                     echo "no other server is known to be the leader" >&2
                     exit 1
+          volumeMounts:
+            - { name: data, mountPath: /shell, subPath: .replay/shell }
+        # The watcher saves and replays the blocks that the execution client has lost. A container that has exited makes its pod
+        # unready, so a shell restarts the watcher instead of the kubelet. The file `stopped` stops the watcher.
+        - name: replay
+          image: op-conductor-init
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+          resources: { requests: { cpu: 10m, memory: 64Mi } }
+          command:
+            - /data-replay/shell/busybox
+            - sh
+            - -c
+            - |
+              trap exit TERM
+              sleep() { /data-replay/shell/busybox sleep "$1"; }
+              while true; do
+                if [ -e /data-replay/stopped ]; then
+                  echo "the watcher is stopped until /data-replay/stopped is removed"
+                  while [ -e /data-replay/stopped ]; do sleep 1; done
+                fi
+                /op-conductor-init replay --watch "/data/$POD_NAME" &
+                while [ ! -e /data-replay/stopped ] && kill -0 $! 2>/dev/null; do sleep 1; done
+                kill $! 2>/dev/null
+                wait $!
+                echo "the watcher has exited with status $?"
+                [ -e /data-replay/stopped ] || sleep 5
+              done
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_INDEX
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
+            # These two URLs must equal those of the op-conductor container.
+            - { name: OP_CONDUCTOR_INIT_REPLAY_NODE_RPC, value: "http://op-node-$(POD_INDEX).op-node:8545" }
+            - { name: OP_CONDUCTOR_INIT_REPLAY_EXECUTION_RPC, value: "http://op-reth-$(POD_INDEX).op-reth:8545" }
+            - { name: OP_CONDUCTOR_INIT_REPLAY_CONDUCTOR_RPC, value: "http://127.0.0.1:8547" }
+          volumeMounts:
+            - { name: data, mountPath: /data, readOnly: true }
+            # The saved blocks share the server's volume, because a claim cannot be added to an existing StatefulSet.
+            - { name: data, mountPath: /data-replay, subPath: .replay }
       volumes:
         # Contains rollup.json, and head.json for the first start. docs/guides/kubernetes.md explains how to create them.
         - name: chain

@@ -2,6 +2,9 @@
 # Creates and queries the chain of stack.yaml. The functions run in the directory of the project.
 
 CLIENTS_OF_CHAIN=(op-reth-1 op-reth-2 op-reth-3)
+OP_NODES=(op-node-1 op-node-2 op-node-3)
+# The number of blocks that each execution client loses at least. op-conductor can repair a gap of one block by itself.
+LOST_BLOCK_COUNT=4
 
 # rpc SERVICE:PORT METHOD [PARAMS]: prints the result of a call. Fails if the response is an error.
 rpc() {
@@ -84,4 +87,38 @@ expect_chain_continues() {
             expect_equal "$number $hash" "$(block "$client" "$number" </dev/null)"
         done <<<"$1"
     done
+}
+
+# wait_for_blocks COUNT: waits until every execution client is that many blocks ahead of the first one's present head.
+wait_for_blocks() {
+    local latest client
+    latest=$(block op-reth-1 latest)
+    for client in "${CLIENTS_OF_CHAIN[@]}"; do
+        wait_until block "$client" "$(printf '0x%x' $((${latest% *} + $1)))"
+    done
+}
+
+# cut_power SERVICE...: kills these services, the op-nodes and the execution clients, which lose their last blocks, and
+# starts them again. Sets LOST_BLOCK to the number and the hash of a block that was published, and that no client has any more.
+cut_power() {
+    local services=("$@" "${OP_NODES[@]}" "${CLIENTS_OF_CHAIN[@]}") client
+    # The disk that survives is a copy from some blocks earlier.
+    for client in "${CLIENTS_OF_CHAIN[@]}"; do
+        docker compose --progress quiet pause "$client"
+        cp -a "chain/$client" "chain/$client.disk"
+        docker compose --progress quiet unpause "$client"
+    done
+    wait_for_blocks "$LOST_BLOCK_COUNT"
+    # shellcheck disable=SC2034 # The scenarios read this variable.
+    LOST_BLOCK=$(block op-reth-1 latest)
+    # The last block of the log may be left to op-conductor.
+    wait_for_blocks 1
+
+    docker compose --progress quiet kill "${services[@]}"
+    for client in "${CLIENTS_OF_CHAIN[@]}"; do
+        rm -r "chain/$client"
+        mv "chain/$client.disk" "chain/$client"
+    done
+    docker compose --progress quiet start "${services[@]}"
+    connect_all_servers
 }

@@ -8,6 +8,8 @@ SCENARIOS=(
     rpc_script_reports_failures_by_its_exit_status
     rolling_restart_recreates_every_server
     cluster_continues_after_all_servers_were_removed
+    watchers_replay_the_blocks_after_a_power_cut
+    operator_replays_the_blocks_while_the_watchers_are_stopped
     cron_job_backs_up_all_servers_and_keeps_14_backups
     corrupt_server_is_replaced
     lost_quorum_is_recovered_from_the_surviving_server
@@ -16,6 +18,7 @@ SCENARIOS=(
 )
 
 SERVERS=(sequencer-1 sequencer-2 sequencer-3)
+WATCHERS=(replay-1 replay-2 replay-3)
 RECOVERY="Recover from a lost quorum or a backup"
 
 op_conductor_init() {
@@ -39,6 +42,11 @@ follower() {
 # member_ids LEADER
 member_ids() {
     rpc "$1:8547" conductor_clusterMembership | jq -r '[.servers[].id] | sort | join(" ")'
+}
+
+# has_saved_blocks SERVER
+has_saved_blocks() {
+    compgen -G "work/raft-state-replay/$1/*.ssz" >/dev/null
 }
 
 initial_leader_starts_the_chain() {
@@ -88,6 +96,42 @@ cluster_continues_after_all_servers_were_removed() {
     blocks=$(latest_blocks)
     follow_guide "Start the cluster" 3
     expect_chain_continues "$blocks"
+}
+
+watchers_replay_the_blocks_after_a_power_cut() {
+    local log
+    cut_power "${SERVERS[@]}" "${WATCHERS[@]}"
+    expect_chain_continues "$LOST_BLOCK"
+    log=$(follow_guide "Read the log of the watchers" 1)
+    echo "$log"
+    # A follower may get the blocks from its peers before its own watcher acts.
+    expect_contains "has imported block" "$log"
+    has_saved_blocks sequencer-1
+    wait_until_healthy
+}
+
+operator_replays_the_blocks_while_the_watchers_are_stopped() {
+    local -x N
+    local containers
+    follow_guide "Stop the watchers" 1
+    cut_power "${SERVERS[@]}"
+    for N in 1 2 3; do
+        wait_until rpc "sequencer-$N:8547" conductor_active
+        expect_status 4 block "op-reth-$N" "${LOST_BLOCK% *}"
+    done
+    for N in 1 2 3; do
+        follow_guide "Replay blocks manually" 1
+    done
+    expect_chain_continues "$LOST_BLOCK"
+
+    # A deployment of an earlier release has neither the watchers nor their directory.
+    docker compose rm --force "${WATCHERS[@]}"
+    rm -r work/raft-state-replay
+    containers=$(docker compose ps --quiet "${SERVERS[@]}")
+    follow_guide "Start the watchers" 1
+    wait_until has_saved_blocks sequencer-1
+    expect_equal "$containers" "$(docker compose ps --quiet "${SERVERS[@]}")"
+    wait_until_healthy
 }
 
 cron_job_backs_up_all_servers_and_keeps_14_backups() {

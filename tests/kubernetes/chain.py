@@ -5,17 +5,22 @@ The execution clients are named op-reth, because the manifests use that name.
 
 import itertools
 import json
+import shutil
 import string
+import subprocess
 import threading
 import time
+from pathlib import Path
 from typing import Any
 
 import images
 import paths
-from kube import Unavailable, create, expect, kubectl, pod_address, rpc, rpc_at, wait_until
+from kube import Unavailable, create, expect, get_pod, kubectl, pod_address, rpc, rpc_at, wait_until
 
 PORT = 8545
 BLOCK_TIME_SECONDS = 2
+# The number of blocks that a crashed execution client loses at least. op-conductor can repair a gap of one block by itself.
+LOST_BLOCK_COUNT = 4
 OP_NODES = [f"op-node-{index}" for index in range(3)]
 CLIENTS = [f"op-reth-{index}" for index in range(3)]
 GENESIS_TEMPLATES = paths.REPOSITORY / "oracle/stack"
@@ -56,11 +61,7 @@ def start_clients() -> None:
     create_stateful_set("l1", 1, L1_SCRIPT, "genesis")
     create_stateful_set("op-reth", 3, CLIENT_SCRIPT, "genesis")
     wait_until("the execution clients respond", lambda: all(block(pod, "0x0") for pod in ["l1-0", *CLIENTS]))
-
-    # A follower fetches the blocks that it has missed from the other execution clients.
-    for client, peer in itertools.combinations(CLIENTS, 2):
-        identity = rpc(peer, PORT, "admin_nodeInfo")["enode"].split("@")[0]
-        rpc(client, PORT, "admin_addPeer", f"{identity}@{pod_address(peer)}:30303")
+    connect_clients()
 
     rollup = json.loads((GENESIS_TEMPLATES / "rollup.json").read_text())
     rollup["genesis"]["l1"]["hash"] = block("l1-0", "0x0")["hash"]
@@ -69,6 +70,13 @@ def start_clients() -> None:
     rollup["block_time"] = BLOCK_TIME_SECONDS
     ROLLUP_CONFIG.write_text(json.dumps(rollup))
     create_config_map("rollup", files | {"rollup.json": ROLLUP_CONFIG.read_text()})
+
+
+def connect_clients() -> None:
+    """Makes the execution clients peers, because a follower fetches the blocks that it has missed from the others."""
+    for client, peer in itertools.combinations(CLIENTS, 2):
+        identity = rpc(peer, PORT, "admin_nodeInfo")["enode"].split("@")[0]
+        rpc(client, PORT, "admin_addPeer", f"{identity}@{pod_address(peer)}:30303")
 
 
 def create_config_map(name: str, files: dict[str, str]) -> None:
@@ -133,6 +141,39 @@ def expect_blocks_kept(earlier_blocks: list[Any]) -> None:
     for client, earlier in itertools.product(CLIENTS, earlier_blocks):
         is_kept = block(client, earlier["number"])["hash"] == earlier["hash"]
         expect(is_kept, f"{client} still has block {int(earlier['number'], 16)}")
+
+
+def crash_clients() -> Any:
+    """Kills all execution clients, which lose their last blocks and restart. Returns a published block that they have lost."""
+    # The disk that survives is a copy from some blocks earlier.
+    for client in CLIENTS:
+        signal_client(client, "STOP")
+        subprocess.run(["cp", "-a", client_dir(client) / "geth", client_dir(client) / "disk"], check=True)
+        signal_client(client, "CONT")
+    lost_number = max(int(latest["number"], 16) for latest in latest_blocks()) + LOST_BLOCK_COUNT
+    # The last block of the log may be left to op-conductor.
+    wait_until("the chain advances", lambda: all(block(client, hex(lost_number + 1)) for client in CLIENTS))
+    lost_block = block(CLIENTS[0], hex(lost_number))
+
+    for client in CLIENTS:
+        signal_client(client, "STOP")
+    for client in CLIENTS:
+        shutil.rmtree(client_dir(client) / "geth")
+        (client_dir(client) / "disk").rename(client_dir(client) / "geth")
+        signal_client(client, "KILL")
+    wait_until("the execution clients have restarted", latest_blocks)
+    connect_clients()
+    return lost_block
+
+
+def client_dir(client: str) -> Path:
+    """Returns the data directory of an execution client on the node."""
+    return Path("/var/lib/kubelet/pods") / get_pod(client)["metadata"]["uid"] / "volumes/kubernetes.io~empty-dir/data"
+
+
+def signal_client(client: str, signal: str) -> None:
+    container = get_pod(client)["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
+    subprocess.run(["ctr", "--namespace", "k8s.io", "task", "kill", "--signal", f"SIG{signal}", container], check=True)
 
 
 class GapMonitor:

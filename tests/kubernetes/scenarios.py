@@ -17,6 +17,7 @@ from kube import (
     TIMEOUT_SECONDS,
     create,
     expect,
+    get_pod,
     has_failed_init_container,
     is_ready,
     kubectl,
@@ -208,6 +209,54 @@ def restart_all() -> None:
     chain.expect_blocks_kept(blocks)
 
 
+def unattended_replay() -> None:
+    """All execution clients crash and lose blocks. The watchers bring the blocks back, and the chain continues."""
+    deployment.require_cluster()
+    chain.expect_blocks_kept([chain.crash_clients()])
+    # A follower may get the blocks from its peers before its own watcher acts.
+    expect("has imported block" in guide.run("The watcher"), "a watcher has replayed blocks")
+    for pod in PODS:
+        expect(any((deployment.volume_dir(f"data-{pod}") / ".replay" / pod).glob("*.ssz")), f"{pod} has saved blocks")
+
+
+def manual_replay() -> None:
+    """Stopped watchers stay stopped in a new pod. The operator replays the lost blocks, and starts the watchers again."""
+    deployment.require_cluster()
+    guide.run("Stop the watchers")
+    kubectl("delete", "pod", PODS[2])
+    deployment.wait_until_healthy()
+    expect("watching" not in watcher_log(PODS[2]), "the watcher of the new pod does not start")
+
+    lost_block = chain.crash_clients()
+    expect(not any(chain.block(client, lost_block["number"]) for client in chain.CLIENTS), "the block is lost")
+    for pod in PODS:
+        guide.run("Replay blocks manually", POD=pod)
+    chain.expect_blocks_kept([lost_block])
+
+    guide.run("Start the watchers")
+    wait_until("the watcher starts", lambda: "watching" in watcher_log(PODS[2]))
+
+
+def failing_watcher() -> None:
+    """A pod is ready although its watcher keeps failing. An image without the program stands in for an older release."""
+    pod = PODS[2]
+    deployment.require_cluster()
+    kubectl("set", "image", "statefulset/op-conductor", f"replay={images.kustomized_image('kubectl')}")
+    kubectl("delete", "pod", pod)
+    deployment.wait_until_healthy()
+    wait_until("the watcher fails repeatedly", lambda: watcher_log(pod).count("the watcher has exited") >= 3)
+    restart_counts = {status["name"]: status["restartCount"] for status in get_pod(pod)["status"]["containerStatuses"]}
+    expect(is_ready(pod) and restart_counts["replay"] == 0, "the container has never exited")
+
+    kubectl("apply", "-k", str(deployment.MANIFESTS))
+    kubectl("delete", "pod", pod)
+    deployment.wait_until_healthy()
+
+
+def watcher_log(pod: str) -> str:
+    return kubectl("logs", pod, "-c", "replay")
+
+
 def corrupt_volume() -> None:
     """`verify` reads the volume of a stuck pod. The server is not ready on a new volume until it is added again."""
     pod = "op-conductor-1"
@@ -331,6 +380,9 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "delete-leader": delete_leader,
     "drain": drain,
     "restart-all": restart_all,
+    "unattended-replay": unattended_replay,
+    "manual-replay": manual_replay,
+    "failing-watcher": failing_watcher,
     "corrupt-volume": corrupt_volume,
     "scale": scale,
     "backup": backup,

@@ -18,6 +18,10 @@ create_root() {
         ln -s "usr/$directory" "$root/$directory"
     done
 
+    # boot.sh hides the link that starts the journal at boot.
+    mkdir "$root/etc/systemd/system/sysinit.target.wants"
+    ln -s /usr/lib/systemd/system/systemd-journald.service "$root/etc/systemd/system/sysinit.target.wants"
+
     cp /etc/os-release /etc/login.defs "$root/etc"
     echo root:x:0:0::/root:/bin/bash >"$root/etc/passwd"
     echo root:x:0: >"$root/etc/group"
@@ -69,6 +73,8 @@ boot_host() {
             unshare --pid --mount --uts --ipc --cgroup --fork --kill-child tests/systemd/boot.sh "$SCRATCH/$name"
     ) >"$SCRATCH/$name.log" 2>&1 &
     echo $! >"$SCRATCH/$name.pid"
+    # Otherwise, the shell would report a power cut as a killed job.
+    disown
 }
 
 # on_host HOST COMMAND...: runs a command as root on a host.
@@ -102,10 +108,20 @@ start_hosts() {
     done
 }
 
+# Kills all processes of the hosts at once. boot_host starts a host again.
+power_off_hosts() {
+    local host
+    for host in "${HOSTS[@]}"; do
+        echo 1 >"$TEST_CGROUP/seq-$host/cgroup.kill"
+    done
+    for host in "${HOSTS[@]}"; do
+        wait_until find "$TEST_CGROUP/seq-$host" -depth -type d -delete
+    done
+}
+
 # Ends the hosts and removes their cgroups, which would outlive the namespaces.
 stop_hosts() {
     [ -n "$TEST_CGROUP" ] || return 0
     echo 1 >"$TEST_CGROUP/cgroup.kill"
-    wait 2>/dev/null
     wait_until find "$TEST_CGROUP" -depth -type d -delete
 }

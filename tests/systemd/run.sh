@@ -24,7 +24,7 @@ if [ -z "${PROGRAM:-}" ]; then
 fi
 if [ -z "${ORACLE_BIN:-}" ]; then
     need_go
-    oracle/build.sh op-conductor:v0.9.4 stub
+    oracle/build.sh op-conductor:v0.9.4 stub op-node op-geth
     ORACLE_BIN=oracle/bin
 fi
 export PROGRAM ORACLE_BIN

@@ -10,10 +10,14 @@ fi
 source tests/runner/steps.sh
 source tests/runner/assertions.sh
 source tests/systemd/hosts.sh
+source tests/systemd/chain.sh
 
 STATE_DIR=/var/lib/op-conductor
+SAVED_BLOCKS_DIR=/var/lib/op-conductor-replay
 BACKUP_DIR=/var/lib/op-conductor-backups
 OFFSITE_DIR=/var/lib/offsite/example-bucket/op-conductor
+# The blocks of the stub reach neither its execution client nor Raft, and `status` must notice that.
+STUB_PROBLEMS="execution_client_behind raft_bypassed"
 
 # follow_guide HOST HEADING: runs the commands in a section of the guide.
 follow_guide() {
@@ -24,10 +28,7 @@ follow_guide() {
 
 # rpc HOST METHOD [PARAMS]: calls the op-conductor of a host, and prints the result. Fails if the response is an error.
 rpc() {
-    local request
-    request=$(jq -nc --arg method "$2" --argjson params "${3:-[]}" '{jsonrpc: "2.0", id: 1, $method, $params}')
-    on_host "$1" curl -sS --max-time 20 -H content-type:application/json -d "$request" http://localhost:8547 |
-        jq -c 'if .error then error(.error.message) else .result end'
+    call "$1" http://localhost:8547 "${@:2}"
 }
 
 # follows_initial_leader HOST
@@ -40,7 +41,7 @@ is_retrying() {
     [ "$(on_host "$1" systemctl show --value --property=SubState op-conductor)" = auto-restart ]
 }
 
-# status_reports_only HOST PROBLEM: succeeds if `status` finds the initial leader, and no problem but the one with this id.
+# status_reports_only HOST PROBLEMS: succeeds if `status` finds the initial leader, and no problems but those with these ids.
 status_reports_only() {
     local report
     report=$(expect_status 1 on_host "$1" op-conductor-init status --format json) &&
@@ -59,6 +60,11 @@ list_backups() {
 # has_backup HOST
 has_backup() {
     list_backups "$1" | grep '^raft-backup-'
+}
+
+# has_saved_blocks HOST
+has_saved_blocks() {
+    on_host "$1" ls "$SAVED_BLOCKS_DIR/sequencer-$1" | grep '\.ssz$'
 }
 
 # has_no_state HOST
@@ -87,9 +93,24 @@ initial_leader_wins_although_it_starts_last() {
         on_host "$host" test ! -e /etc/op-conductor/first-start
         on_host "$host" systemctl --quiet is-enabled op-conductor
     done
-    # The stub does not commit its blocks to Raft, and `status` must notice that.
-    wait_until status_reports_only 1 raft_bypassed
+    wait_until status_reports_only 1 "$STUB_PROBLEMS"
     expect_status 1 follow_guide 1 "Check the cluster"
+}
+
+# The watchers keep running during the later scenarios, which they must not disturb.
+watcher_is_added_to_a_running_server_with_the_least_privilege() {
+    local host conductor_pid pid
+    conductor_pid=$(on_host 1 systemctl show --value --property=MainPID op-conductor)
+    for host in "${HOSTS[@]}"; do
+        follow_guide "$host" "Install the watcher"
+        wait_until has_saved_blocks "$host"
+    done
+    expect_equal "$conductor_pid" "$(on_host 1 systemctl show --value --property=MainPID op-conductor)"
+
+    pid=$(on_host 1 systemctl show --value --property=MainPID op-conductor-replay)
+    expect_equal op-conductor "$(on_host 1 stat --format=%U "/proc/$pid")"
+    on_host 1 grep -Eq '^CapBnd:\s+0+$' "/proc/$pid/status"
+    expect_contains "Read-only file system" "$(on_host 1 touch "/proc/$pid/root$STATE_DIR/sequencer-1/file" 2>&1)"
 }
 
 backup_service_copies_a_running_server() {
@@ -206,7 +227,7 @@ printed_steps_repair_a_corrupt_server() {
 
     wait_until follows_initial_leader 3
     expect_equal "sequencer-1 sequencer-2 sequencer-3" "$(member_ids)"
-    wait_until status_reports_only 1 raft_bypassed
+    wait_until status_reports_only 1 "$STUB_PROBLEMS"
     # The directory that was moved aside does not disturb later backups.
     on_host 3 systemctl start op-conductor-backup
 }
@@ -220,22 +241,8 @@ verify_names_the_unit_of_a_running_server() {
     expect_contains "systemctl stop op-conductor" "$(jq .what_to_do <<<"$report")"
 }
 
-status_names_a_unit_that_keeps_failing() {
-    local report
-    on_host 3 sed -i '/_HEALTHCHECK_INTERVAL=/s/=.*/=no-number/' /etc/op-conductor/op-conductor.env
-    on_host 3 systemctl restart op-conductor
-    wait_until is_retrying 3
-    report=$(expect_status 1 on_host 3 op-conductor-init status --format json)
-    expect_contains unit_failing "$(jq -r '.live[0].problems[].id' <<<"$report")"
-
-    # The printed command and the command in the guide both show the cause.
-    expect_contains no-number "$(on_host 3 sh -ec "$(jq -r '.live[0].step.command' <<<"$report")")"
-    expect_contains no-number "$(follow_guide 3 "Read the log")"
-}
-
 units_start_after_a_recovery_that_changes_an_address() {
     local host
-    on_host 3 sed -i '/_HEALTHCHECK_INTERVAL=/s/=.*/=1/' /etc/op-conductor/op-conductor.env
     on_host 1 sed -i "/_ADVERTISED=/s/seq-1.example/$SUBNET.1/" /etc/op-conductor/op-conductor.env
     for host in "${HOSTS[@]}"; do
         on_host "$host" systemctl stop op-conductor
@@ -256,6 +263,55 @@ units_start_after_a_recovery_that_changes_an_address() {
     done
 }
 
+watchers_replay_the_blocks_after_a_power_cut() {
+    local host log
+    create_chain
+    for host in "${HOSTS[@]}"; do
+        follow_guide "$host" "Start the cluster"
+    done
+    wait_for_blocks 2
+    cut_power
+    expect_lost_block_is_back
+    # A follower may get the blocks from its peers before its own watcher acts.
+    log=$(for host in "${HOSTS[@]}"; do follow_guide "$host" "Read the log of the watcher"; done)
+    echo "$log"
+    expect_contains "has imported block" "$log"
+}
+
+operator_replays_the_blocks_while_the_watchers_are_stopped() {
+    local host
+    for host in "${HOSTS[@]}"; do
+        follow_guide "$host" "Stop the watchers"
+    done
+    cut_power
+    for host in "${HOSTS[@]}"; do
+        expect_equal inactive "$(on_host "$host" systemctl show --value --property=ActiveState op-conductor-replay)"
+        wait_until rpc "$host" conductor_active
+        expect_status 4 block "$host" "${LOST_BLOCK% *}"
+    done
+    for host in "${HOSTS[@]}"; do
+        follow_guide "$host" "Replay blocks manually"
+    done
+    expect_lost_block_is_back
+    follow_guide 1 "Start the watchers"
+    on_host 1 systemctl --quiet is-active op-conductor-replay
+}
+
+# This scenario needs the real chain, because `status` would put the problems of the stubs first.
+status_names_a_unit_that_keeps_failing() {
+    local report
+    wait_until on_host 3 op-conductor-init status
+    on_host 3 sed -i '/_HEALTHCHECK_INTERVAL=/s/=.*/=no-number/' /etc/op-conductor/op-conductor.env
+    on_host 3 systemctl restart op-conductor
+    wait_until is_retrying 3
+    report=$(expect_status 1 on_host 3 op-conductor-init status --format json)
+    expect_contains unit_failing "$(jq -r '.live[0].problems[].id' <<<"$report")"
+
+    # The printed command and the command in the guide both show the cause.
+    expect_contains no-number "$(on_host 3 sh -ec "$(jq -r '.live[0].step.command' <<<"$report")")"
+    expect_contains no-number "$(follow_guide 3 "Read the log")"
+}
+
 trap 'stop_hosts; clean_up' EXIT
 # The first process of a PID namespace ignores the signals for which it has no handler.
 trap 'exit 130' INT TERM
@@ -264,6 +320,7 @@ start_hosts
 for scenario in \
     first_start_needs_the_marker \
     initial_leader_wins_although_it_starts_last \
+    watcher_is_added_to_a_running_server_with_the_least_privilege \
     backup_service_copies_a_running_server \
     backup_service_keeps_the_latest_14_backups \
     backup_that_hangs_fails_and_deletes_nothing \
@@ -273,8 +330,10 @@ for scenario in \
     corrupt_server_is_neither_started_nor_backed_up \
     printed_steps_repair_a_corrupt_server \
     verify_names_the_unit_of_a_running_server \
-    status_names_a_unit_that_keeps_failing \
-    units_start_after_a_recovery_that_changes_an_address; do
+    units_start_after_a_recovery_that_changes_an_address \
+    watchers_replay_the_blocks_after_a_power_cut \
+    operator_replays_the_blocks_while_the_watchers_are_stopped \
+    status_names_a_unit_that_keeps_failing; do
     test_step "$scenario"
 done
 

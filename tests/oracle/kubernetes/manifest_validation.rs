@@ -1,10 +1,12 @@
 //! Checks that Kubernetes accepts the manifests, and that the settings which the deployment relies
 //! on are in place.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use tempfile::TempDir;
 
+use super::kubelet::{ConfigMaps, stateful_set_container};
 use super::manifests::{
     MANIFESTS_DIR, build_kustomization, deployed_objects, objects_of_kind, run_kubectl,
 };
@@ -81,6 +83,26 @@ fn backup_job_cannot_lock_the_server_out_of_its_volume() {
     let claim = &backup["volumes"][0]["persistentVolumeClaim"];
     assert_eq!(claim["claimName"], "data-op-conductor-0");
     assert_eq!(claim["readOnly"], true);
+}
+
+#[test]
+fn watcher_has_the_urls_of_its_op_conductor_and_cannot_write_the_state() {
+    let objects = deployed_objects();
+    let stateful_set = objects_of_kind(&objects, "StatefulSet").next().unwrap();
+    let no_config_maps = ConfigMaps::new();
+    let conductor = stateful_set_container(stateful_set, "op-conductor", "pod-1", &no_config_maps);
+    let watcher = stateful_set_container(stateful_set, "replay", "pod-1", &no_config_maps);
+
+    let conductor_env = BTreeMap::from_iter(conductor.env);
+    let watcher_env = BTreeMap::from_iter(watcher.env);
+    for setting in ["NODE_RPC", "EXECUTION_RPC"] {
+        assert_eq!(
+            watcher_env[&format!("OP_CONDUCTOR_INIT_REPLAY_{setting}")],
+            conductor_env[&format!("OP_CONDUCTOR_{setting}")]
+        );
+    }
+    assert_eq!(watcher.mounts[0], "data-pod-1:/data:ro");
+    assert!(watcher.is_root_read_only);
 }
 
 /// With the policy `Forbid`, a job that never ends prevents all later backups.
