@@ -617,6 +617,11 @@ fn resume_conductors(
     {
         actions.extend(transfer_to_highest_head(view, leader));
     }
+    // A resume would let leadership rotate, which pushes the lost blocks out of the log.
+    if view.is_stalled() {
+        let mut behind = view.servers().filter(|server| server.is_client_behind);
+        actions.extend(behind.find_map(replay_blocks));
+    }
     // `conductor_resume` fails without an op-node, and the command stops at the first failure.
     let resumable: Vec<_> = paused
         .iter()

@@ -148,11 +148,20 @@ fn blocks_are_replayed_from_the_head_of_a_client_that_is_behind_its_op_node() {
         }
     }
     assert!(cluster.status().is_log_being_displaced());
-    cluster.assert_confirmed_step(Action::ReplayBlocks {
+    let replay = Action::ReplayBlocks {
         server: key("c"),
         first_block: HEAD - 4,
         last_block: HEAD,
-    });
+    };
+    cluster.assert_confirmed_step(replay.clone());
+
+    // The replay precedes the resume, also if only a follower is known to need it.
+    let mut paused = cluster.paused(&["a", "b", "c"]);
+    paused.0.leader_changes = 0;
+    for server in &mut paused.0.servers[..2] {
+        server.is_client_behind = false;
+    }
+    paused.assert_confirmed_step(replay);
 }
 
 #[test]

@@ -19,10 +19,9 @@ const MAX_LISTED_PROBLEMS: usize = 2;
 /// The cell for a value that is not known from here.
 const UNKNOWN: &str = "?";
 
-const DISPLACED_LOG_WARNING: &str = "each change of leader pushes older entries out of the Raft \
-    logs, so blocks that the execution clients have lost can be gone within minutes. Unless \
-    `replay --watch` runs on the hosts, act now, or pause every op-conductor, run `replay`, and \
-    then resume them.";
+const DISPLACED_LOG_WARNING: &str = "changes of leader can push blocks that the execution clients \
+    have lost out of the Raft logs within minutes. Unless `replay --watch` runs, act now, or pause \
+    every op-conductor, run `replay`, and resume them.";
 
 /// Renders each cluster with its next step.
 pub(crate) fn render_text(reports: &[ClusterReport], verbosity: Verbosity) -> String {
