@@ -59,7 +59,7 @@ pub(super) enum Assurance {
 pub(super) fn decide(situation: &Situation) -> Result<Plan, Obstacle> {
     let head = situation.raft_head.number;
     // op-node builds on a block only after its commit, so all blocks below the head are committed.
-    let last = if is_head_published(situation) {
+    let last = if situation.is_head_in_snapshot || is_head_published(situation) {
         head
     } else {
         head - 1
@@ -71,8 +71,9 @@ pub(super) fn decide(situation: &Situation) -> Result<Plan, Obstacle> {
         needs_reset: false,
         assurance: assess_cluster(situation)?,
     };
+    let op_node = situation.op_node.clone()?;
     if plan.blocks.is_some() {
-        plan.needs_reset = needs_reset(situation, &situation.op_node.clone()?)?;
+        plan.needs_reset = needs_reset(situation, &op_node)?;
     }
     Ok(plan)
 }
@@ -132,21 +133,8 @@ pub(super) fn assess_cluster(situation: &Situation) -> Result<Assurance, Obstacl
     }
 
     // A leader would start on Raft's head, and so abandon any later block.
-    let head = situation.raft_head.number;
-    if situation
-        .op_node_head()
-        .is_some_and(|own_head| own_head.number > head)
-    {
-        let server = "this op-node".to_owned();
-        return Err(Obstacle::LaterBlock { server, head });
-    }
-    if let Some(server) = cluster
-        .servers
-        .iter()
-        .find(|server| server.has_later_block == Some(true))
-    {
-        let server = server.name.clone();
-        return Err(Obstacle::LaterBlock { server, head });
+    if let Some(later_block) = find_later_block(situation) {
+        return Err(later_block);
     }
     Ok(find_doubt(cluster).map_or(Assurance::IdleCluster, Assurance::Doubt))
 }
@@ -164,11 +152,31 @@ fn assess_producer(situation: &Situation, producer: &Producer) -> Result<Assuran
             }));
         }
     };
-    if is_same_branch {
-        Ok(Assurance::CatchUp)
-    } else {
-        Err(Obstacle::ChainForked)
+    if !is_same_branch {
+        return Err(Obstacle::ChainForked);
     }
+    // If the leader bypasses Raft, a replay lifts this op-node to a head that is out of date, and
+    // so lets it start there.
+    if !situation.has_log_grown
+        && let Some(later_block) = find_later_block(situation)
+    {
+        return Ok(Assurance::Doubt(later_block));
+    }
+    Ok(Assurance::CatchUp)
+}
+
+/// Returns the obstacle for a server that has a block above Raft's head.
+fn find_later_block(situation: &Situation) -> Option<Obstacle> {
+    let head = situation.raft_head.number;
+    let own_head = situation.op_node_head();
+    let server = if own_head.is_some_and(|own_head| own_head.number > head) {
+        "this op-node".to_owned()
+    } else {
+        let mut servers = situation.cluster.servers.iter();
+        let server = servers.find(|server| server.has_later_block == Some(true))?;
+        server.name.clone()
+    };
+    Some(Obstacle::LaterBlock { server, head })
 }
 
 /// Returns the sign that an operator has taken over a cluster whose leader produces no blocks.

@@ -78,7 +78,7 @@ pub(crate) enum Obstacle {
          the chain has not passed them since"
     )]
     BlocksDropped,
-    #[error("the execution client keeps falling behind after a replay")]
+    #[error("the execution client still lacks blocks after several replays")]
     TooManyAttempts,
 }
 
@@ -125,9 +125,9 @@ impl Obstacle {
                 &format!("if the chain is halted, follow {MANUAL_START}")
             }
             Obstacle::BlocksMissing(_) => &format!(
-                "run `replay` on the other servers, which may still have these blocks, or let the \
-                 execution client sync from a replica that has them. If no copy exists, give them \
-                 up, and follow {MANUAL_START}"
+                "if a watcher has saved these blocks, give its directory in --saved-blocks. \
+                 Otherwise run `replay` on the other servers, or let the execution client sync from \
+                 a replica. If no copy exists, give the blocks up, and follow {MANUAL_START}"
             ),
             Obstacle::CorruptBlock { .. } => "replay from the state of another server",
             Obstacle::NotImported { .. } => {
@@ -161,7 +161,8 @@ impl Obstacle {
             | Obstacle::OperatorTookOver
             | Obstacle::BlocksDropped => REPLAY_BY_HAND,
             Obstacle::TooManyAttempts => {
-                "check the peers of op-node, and whether the execution client keeps crashing"
+                "check whether op-node has peers, and whether it or its execution client keeps \
+                 crashing. Then run `replay` without --watch"
             }
             Obstacle::OtherBranch { .. }
             | Obstacle::ClientAhead { .. }

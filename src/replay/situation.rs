@@ -18,6 +18,9 @@ pub(super) const STANDSTILL: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone)]
 pub(super) struct Situation {
     pub raft_head: Head,
+    pub is_head_in_snapshot: bool,
+    /// Whether the log had a higher block than `raft_head` after the survey.
+    pub has_log_grown: bool,
     pub client_head: BlockInfo,
     /// This is `None` if the client does not say.
     pub is_client_syncing: Option<bool>,
@@ -57,62 +60,69 @@ pub(super) enum Examination {
 impl Replay {
     /// Compares the execution client with `chain`, and surveys the cluster if blocks can be replayed.
     pub(super) fn examine(&self, chain: &RaftChain) -> Result<Examination, Error> {
+        let blocked = |obstacle| Ok(Examination::Blocked(obstacle));
         let client_head = match self.node.client_head() {
             Ok(head) => head,
-            Err(obstacle) => return Ok(Examination::Blocked(obstacle)),
+            Err(obstacle) => return blocked(obstacle),
         };
-        let number = client_head.number.min(chain.head.number);
-        let obstacle = match (chain.locate(client_head)?, chain.superseding_block) {
-            (Position::AtHead, _) => return Ok(self.examine_op_node(number)),
-            (Position::Above, _) => match self.node.client_hash_at(number, &client_head) {
-                Ok(hash) if hash == chain.head.hash => return Ok(self.examine_op_node(number)),
-                Ok(_) => Obstacle::OtherBranch { number },
-                Err(obstacle) => obstacle,
-            },
-            (_, Some(last)) => Obstacle::RolledBack {
+        if let Some(last) = chain.superseding_block {
+            return blocked(Obstacle::RolledBack {
                 head: chain.head.number,
                 last: last.number,
+            });
+        }
+        let number = client_head.number.min(chain.head.number);
+        let trace = match chain.locate(client_head)? {
+            Position::AtHead => None,
+            Position::Above => match self.node.client_hash_at(number, &client_head) {
+                Ok(hash) if hash == chain.head.hash => None,
+                Ok(_) => return blocked(Obstacle::OtherBranch { number }),
+                Err(obstacle) => return blocked(obstacle),
             },
-            (Position::OtherBranch, None) => Obstacle::OtherBranch { number },
-            (Position::BelowGap { last_missing }, None) => Obstacle::BlocksMissing(BlockRange {
-                first: number + 1,
-                last: last_missing,
-            }),
-            (Position::Below(trace), None) => {
-                let situation = self.gather(chain, client_head)?;
-                // A survey can take seconds. If the client has moved meanwhile, its op-node would
-                // seem to be ahead of it.
-                match self.node.client_head() {
-                    Ok(head) if head == client_head => {
-                        return Ok(Examination::Behind(Box::new(situation), trace));
-                    }
-                    Ok(_) => return Ok(Examination::Moving),
-                    Err(obstacle) => obstacle,
-                }
+            Position::OtherBranch => return blocked(Obstacle::OtherBranch { number }),
+            Position::BelowGap { last_missing } => {
+                return blocked(Obstacle::BlocksMissing(BlockRange {
+                    first: number + 1,
+                    last: last_missing,
+                }));
             }
+            Position::Below(trace) => Some(trace),
         };
-        Ok(Examination::Blocked(obstacle))
+        if let Some(examination) = self.find_op_node_lag(number) {
+            return Ok(examination);
+        }
+        let Some(trace) = trace else {
+            return Ok(Examination::UpToDate);
+        };
+
+        let situation = self.gather(chain, client_head)?;
+        // A survey can take seconds. If the client has moved meanwhile, its op-node would seem to be
+        // ahead of it.
+        Ok(match self.node.client_head() {
+            Ok(head) if head == client_head => Examination::Behind(Box::new(situation), trace),
+            Ok(_) => Examination::Moving,
+            Err(obstacle) => Examination::Blocked(obstacle),
+        })
     }
 
-    /// Checks that op-node has not given up the block `number`, which its client has. In an L1 reorg,
-    /// op-node goes back, and the client keeps its head until a new block replaces it.
-    fn examine_op_node(&self, number: u64) -> Examination {
+    /// Returns the result for an op-node that stays below the block `number`, which its client has.
+    /// In an L1 reorg, op-node goes back, and the client keeps its head until a new block replaces it.
+    fn find_op_node_lag(&self, number: u64) -> Option<Examination> {
         let lower_head = || {
             let head = self.node.op_node_state().ok()?.head?;
             (head.number < number).then_some(head.number)
         };
-        let Some(op_node) = lower_head() else {
-            return Examination::UpToDate;
-        };
+        let earlier = lower_head()?;
         sleep(STANDSTILL);
-        match lower_head() {
-            None => Examination::UpToDate,
-            Some(later) if later > op_node => Examination::Moving,
-            Some(op_node) => Examination::Blocked(Obstacle::ClientAhead {
+        let op_node = lower_head()?;
+        Some(if op_node > earlier {
+            Examination::Moving
+        } else {
+            Examination::Blocked(Obstacle::ClientAhead {
                 client: number,
                 op_node,
-            }),
-        }
+            })
+        })
     }
 
     /// Surveys the cluster, and then queries the op-node.
@@ -147,6 +157,8 @@ impl Replay {
 
         Ok(Situation {
             raft_head: chain.head,
+            is_head_in_snapshot: chain.is_head_in_snapshot,
+            has_log_grown: chain.has_grown()?,
             client_head,
             is_client_syncing: self.node.is_client_syncing(),
             op_node,

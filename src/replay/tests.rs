@@ -11,7 +11,7 @@ use crate::rpc::responses::BlockInfo;
 use crate::state::raft_chain::tests::{block, fork};
 use crate::status::observe::{Producer, Survey, SurveyedServer};
 
-fn info(head: Head) -> BlockInfo {
+pub(super) fn info(head: Head) -> BlockInfo {
     BlockInfo {
         number: head.number,
         hash: head.hash,
@@ -31,6 +31,8 @@ fn power_failure() -> Situation {
     };
     Situation {
         raft_head: block(9),
+        is_head_in_snapshot: false,
+        has_log_grown: false,
         client_head: info(block(4)),
         is_client_syncing: Some(false),
         op_node: Ok(OpNodeState {
@@ -59,6 +61,7 @@ fn with_op_node_head(head: Option<Head>) -> Situation {
 /// Returns a cluster whose leader produces blocks on top of `head`, although a voter is off.
 fn with_producer(head: Head) -> Situation {
     changed(|situation| {
+        situation.has_log_grown = true;
         situation.cluster.servers[0].is_sequencing = true;
         situation.cluster.servers[0].has_later_block = Some(true);
         situation.cluster.servers[1].is_confirmed = false;
@@ -81,7 +84,7 @@ fn unattended(situation: &Situation, history: &History) -> Option<&'static str> 
 }
 
 #[test]
-fn last_block_is_posted_only_if_a_node_has_it() {
+fn last_block_is_posted_only_if_it_is_known_to_be_committed() {
     let expected = Plan {
         blocks: Some(BlockRange { first: 5, last: 8 }),
         left_to_conductor: Some(9),
@@ -92,7 +95,8 @@ fn last_block_is_posted_only_if_a_node_has_it() {
     assert_eq!(decide(&with_op_node_head(None)), Ok(expected));
 
     let published = changed(|situation| situation.cluster.servers[2].head = Some(info(block(9))));
-    for situation in [published, with_producer(block(9))] {
+    let applied = changed(|situation| situation.is_head_in_snapshot = true);
+    for situation in [published, applied, with_producer(block(9))] {
         let plan = decide(&situation).unwrap();
         assert_eq!(
             (plan.blocks.unwrap().last, plan.left_to_conductor),
@@ -103,6 +107,19 @@ fn last_block_is_posted_only_if_a_node_has_it() {
     let mut at_parent = with_op_node_head(Some(block(8)));
     at_parent.client_head = info(block(8));
     assert_eq!(decide(&at_parent).unwrap().blocks, None);
+    at_parent.op_node = Err(Obstacle::AdminApiMissing);
+    assert_eq!(refusal(&at_parent), "admin_api_missing");
+}
+
+#[test]
+fn leader_that_bypasses_the_log_is_no_reason_to_catch_up() {
+    let mut situation = with_producer(block(9));
+    assert_eq!(unattended(&situation, &History::default()), None);
+    situation.has_log_grown = false;
+    assert_eq!(
+        unattended(&situation, &History::default()),
+        Some("later_block")
+    );
 }
 
 #[test]

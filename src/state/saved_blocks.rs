@@ -17,6 +17,9 @@ pub(crate) const COPY_LIMIT: Amount = Amount {
     block_count: 1024,
     len: 256 << 20,
 };
+/// The number of its latest blocks that an execution client may have only in memory, with a margin.
+/// op-reth keeps up to 50 there.
+pub(crate) const UNFLUSHED_BLOCKS: u64 = 128;
 const EXTENSION: &str = "ssz";
 /// The prefix of a file that is being written.
 const PARTIAL_PREFIX: &str = ".partial-";
@@ -88,6 +91,8 @@ pub(crate) struct SavedBlocks {
     pub(super) files: Vec<BlockFile>,
     /// The files that an interrupted write has left behind.
     partial_files: Vec<PathBuf>,
+    /// The error of a file that could not be read. It does not keep other blocks from being saved.
+    pub(super) unreadable: Option<IoError>,
     capacity: Amount,
 }
 
@@ -119,6 +124,7 @@ impl SavedBlocks {
             dir: dir.to_owned(),
             files: Vec::new(),
             partial_files: Vec::new(),
+            unreadable: None,
             capacity: Amount {
                 block_count: 2 * COPY_LIMIT.block_count,
                 len: 2 * COPY_LIMIT.len,
@@ -135,11 +141,13 @@ impl SavedBlocks {
             if name.starts_with(PARTIAL_PREFIX) {
                 saved.partial_files.push(path);
             } else if path.extension() == Some(OsStr::new(EXTENSION)) {
-                // A file that a user has put here under another name is never removed.
-                let file = BlockFile::read(path)?;
-                saved
-                    .files
-                    .extend(file.filter(|file| file.path.ends_with(file_name(&file.head))));
+                match BlockFile::read(path) {
+                    // A file that a user has put here under another name is never removed.
+                    Ok(file) => saved
+                        .files
+                        .extend(file.filter(|file| file.path.ends_with(file_name(&file.head)))),
+                    Err(error) => saved.unreadable = Some(error),
+                }
             }
         }
         saved
@@ -151,6 +159,9 @@ impl SavedBlocks {
     /// Saves the encoded block `bytes`, whose identity is `head`. No other block is displaced.
     pub(crate) fn add(&mut self, head: Head, bytes: &[u8]) -> Result<Addition, IoError> {
         let len = bytes.len() as u64;
+        // A file that has been cut short is written again.
+        self.files
+            .retain(|file| file.head != head || file.len == len);
         if self.files.iter().any(|file| file.head == head) {
             return Ok(Addition::AlreadySaved);
         }
@@ -173,8 +184,11 @@ impl SavedBlocks {
         let mut unneeded = std::mem::take(&mut self.partial_files);
         let mut amount = self.amount();
         self.files.retain(|file| {
-            // A higher block with an earlier time belongs to a chain that has been reset.
-            let is_needed = file.head.number > client_number && file.head.timestamp >= client_time;
+            let is_needed = match client_number.checked_sub(file.head.number) {
+                Some(depth) => depth < UNFLUSHED_BLOCKS,
+                // A higher block with an earlier time belongs to a chain that has been reset.
+                None => file.head.timestamp >= client_time,
+            };
             if is_needed || !amount.exceeds(limit) {
                 return true;
             }
@@ -237,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_that_the_client_lacks_are_never_displaced() {
+    fn blocks_that_the_client_lacks_or_can_lose_are_never_displaced() {
         let dir = tempfile::tempdir().unwrap();
         let mut saved = open(dir.path());
         for number in 5..=8 {
@@ -245,12 +259,31 @@ mod tests {
         }
         assert_eq!(add(&mut saved, 8), Addition::AlreadySaved);
 
-        saved.trim(4, block(4).timestamp).unwrap();
-        assert_eq!(add(&mut saved, 9), Addition::NoRoom);
-        saved.trim(5, block(5).timestamp).unwrap();
-        assert_eq!(numbers(dir.path()), [6, 7, 8]);
-        saved.trim(9, block(9).timestamp).unwrap();
-        assert_eq!(numbers(dir.path()), [7, 8]);
+        for (client, expected) in [
+            (4, &[5, 6, 7, 8][..]),
+            (4 + UNFLUSHED_BLOCKS, &[5, 6, 7, 8]),
+            (5 + UNFLUSHED_BLOCKS, &[6, 7, 8]),
+            (9 + UNFLUSHED_BLOCKS, &[7, 8]),
+        ] {
+            saved.trim(client, block(client).timestamp).unwrap();
+            assert_eq!(numbers(dir.path()), expected);
+            if expected.len() == 4 {
+                assert_eq!(add(&mut saved, 9), Addition::NoRoom);
+            }
+        }
+    }
+
+    #[test]
+    fn damaged_files_do_not_prevent_saving() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("x.ssz")).unwrap();
+        let longer = [encode(&block(5)), vec![0; 8]].concat();
+        add(&mut open(dir.path()), 5);
+
+        let mut saved = open(dir.path());
+        assert!(saved.unreadable.is_some());
+        assert_eq!(saved.add(block(5), &longer).unwrap(), Addition::Written);
+        assert_eq!(fs::read(&saved.files[0].path).unwrap(), longer);
     }
 
     #[test]

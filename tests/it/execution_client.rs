@@ -366,7 +366,7 @@ fn lagging_client_on_the_same_chain_gets_the_blocks_of_the_log() {
         &["--execution-rpc", &start_client_at(BLOCK_101)],
     );
     assert!(
-        commands(&behind)[0].contains("--block 102.. ")
+        commands(&behind)[0].starts_with("op-conductor-init replay --yes ./c ")
             && unconditional_actions(&behind).is_empty(),
         "{behind:#}"
     );

@@ -199,7 +199,8 @@ fn op_node_that_has_outlived_its_client_is_reset_once() {
     let report = outage.replay(&["--yes"], 0);
     assert_eq!(report["resets_op_node"], true);
     assert_eq!(outage.call_count("admin_resetDerivationPipeline"), 1);
-    assert!(outage.client_number() > outage.head.number - 1);
+    assert_eq!(report["first_block"], outage.head.number - LOST_COUNT + 1);
+    assert!(outage.client_number() >= outage.head.number - 1);
 }
 
 #[test]
@@ -257,6 +258,40 @@ fn op_node_that_has_gone_back_is_reported_as_a_reorg() {
         "stood_down client_ahead"
     );
     outage.assert_nothing_posted();
+}
+
+#[test]
+fn client_on_a_branch_that_was_rolled_back_is_not_up_to_date() {
+    let outage = Outage::new(|world| {
+        let call = |world: &mut World, process, method, params| {
+            world.call(process, method, &params).unwrap();
+        };
+        for server in SERVERS {
+            call(
+                world,
+                Process::Conductor(server),
+                "conductor_pause",
+                json!([]),
+            );
+        }
+        call(world, Process::Node(0), "admin_stopSequencer", json!([]));
+        world.advance(2_000);
+        let head = world.servers[0].node.head;
+        let kept = world.blocks.ancestor(head, head.number - 20).unwrap();
+        world.servers[0].node.head = kept;
+        world.restart(Process::Node(0));
+        world.servers[0].node.partition = 1;
+        call(
+            world,
+            Process::Node(0),
+            "admin_startSequencer",
+            json!([kept.hash()]),
+        );
+        world.advance(200);
+        call(world, Process::Node(0), "admin_stopSequencer", json!([]));
+        world.advance(1_000);
+    });
+    assert_eq!(outage.replay(&["--yes"], 1)["reason"], "rolled_back");
 }
 
 #[test]
@@ -361,4 +396,23 @@ fn watcher_remembers_a_pause_across_its_restart() {
         ["started", "waiting operator_took_over"]
     );
     outage.assert_nothing_posted();
+}
+
+#[test]
+fn watcher_stands_down_for_a_pause_that_it_sees_while_it_posts() {
+    let outage = Outage::new(|world| {
+        fail_power(world);
+        world.servers[1].node.import_ms = 5_000;
+    });
+    let mut watcher = outage.start_watcher();
+    assert_eq!(watcher.first_events(3)[2], "replaying");
+    outage.cluster.state().world.servers[2].conductor.is_paused = true;
+    assert_eq!(
+        watcher.first_events(3),
+        [
+            "replayed",
+            "stood_down conductor_paused",
+            "waiting conductor_paused"
+        ]
+    );
 }

@@ -23,7 +23,6 @@ Inspect and troubleshoot:
   log          Show, search and compare Raft log entries
 Back up and repair:
   backup       Back up the state of one or all servers, and verify the backup
-  backups      List, verify or prune backups
   restore      Restore the state of one or all servers from a backup
   undo         List the state that commands have replaced, or bring it back
   salvage      Repair a corrupt server, or extract its readable data
@@ -33,6 +32,7 @@ Back up and repair:
 /// The subcommands that only the long help lists.
 const OTHER_COMMANDS: &str = "\
 Other commands:
+  backups      List, verify or prune backups
   compact      Shrink databases by removing their free pages
   snapshot     Show and check the snapshots of a server
   pages        Show the pages of a bbolt database file

@@ -7,9 +7,9 @@
 //! Outside a stall, the watcher only asks the execution client for its head.
 
 mod event;
+mod saving;
 mod stall;
 
-use std::io;
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -22,11 +22,9 @@ use super::decision::{Assurance, Plan, decide, find_intervention, find_unseen_vo
 use super::history::{History, StandDownReason, block_time};
 use super::posting::Posting;
 use super::situation::{Examination, Situation};
-use super::{BlockRange, Obstacle, Replay};
-use crate::durable::IoError;
+use super::{Obstacle, Replay};
 use crate::rpc::responses::BlockInfo;
-use crate::state::raft_chain::{BlockReader, Error, RaftChain, Trace};
-use crate::state::saved_blocks::{Addition, COPY_LIMIT, SavedBlocks};
+use crate::state::raft_chain::{RaftChain, Trace};
 use crate::status::observe::{Survey, survey_cluster};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -34,9 +32,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PASS_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause between two passes is this many times as long as it takes to read the log.
 const READ_TIME_FACTOR: u32 = 5;
-/// The number of blocks that are saved although the client has them, because it may have them only
-/// in memory. op-reth keeps up to 50 there.
-const UNFLUSHED_BLOCKS: u64 = 128;
+/// The pause after a replay that op-node did not take, so that a short fault does not use up all
+/// attempts.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 struct Watcher<'a> {
     replay: &'a Replay,
@@ -49,8 +47,8 @@ struct Watcher<'a> {
     stored_history: Option<History>,
     /// The time before which the log is not read again.
     next_pass: Instant,
-    /// Whether there has been a pass since the client last moved.
-    is_in_stall: bool,
+    /// Whether the log has been read since the client last moved.
+    has_read_log: bool,
     /// The time at which op-node was reset in this stall.
     reset_at: Option<Instant>,
 }
@@ -66,7 +64,7 @@ pub(crate) fn watch(replay: &Replay, saved_dir: &Path, report: &mut dyn FnMut(&E
         history: History::default(),
         stored_history: None,
         next_pass: Instant::now(),
-        is_in_stall: false,
+        has_read_log: false,
         reset_at: None,
     };
     watcher.start();
@@ -97,11 +95,14 @@ impl Watcher<'_> {
         {
             self.note_motion(&head);
         }
+        // A client that is far behind can keep moving for longer than the log keeps the blocks.
+        if matches!(motion, Motion::Crashed | Motion::Dropped(_)) {
+            self.read_and_save(client_head);
+        }
 
         if let Some(stalled_for) = self.stall.stalled_for(self.started.elapsed())
             && Instant::now() >= self.next_pass
         {
-            self.is_in_stall = true;
             self.next_pass = Instant::now() + (stalled_for / 20).min(MAX_PASS_INTERVAL);
             self.pass(client_head);
         }
@@ -132,10 +133,10 @@ impl Watcher<'_> {
             let op_node = self.replay.node.op_node_state().ok();
             self.stall.block_time = op_node.and_then(|op_node| op_node.block_time);
         }
-        if std::mem::take(&mut self.is_in_stall) {
+        if std::mem::take(&mut self.has_read_log) {
             self.reset_at = None;
             self.log.end_stall();
-            if let Err(error) = self.open_saved_blocks(Some(*head)) {
+            if let Err(error) = saving::make_room(self.saved_dir, Some(*head)) {
                 self.log.add_error(Task::Save, &error);
             }
         }
@@ -156,26 +157,36 @@ impl Watcher<'_> {
         // An operator may take over before any block is missing, as in a rollback.
         let raft_time = chain.as_ref().map(|chain| block_time(chain.head.timestamp));
         let until = raft_time.max(client_head.map(|head| head.timestamp));
-        let obstacle = match (chain, examination) {
+        match (chain, examination) {
             (Some(chain), Some(Examination::Behind(situation, trace))) => {
                 self.note_intervention(&situation.cluster, until);
-                self.replay_if_certain(&chain, &situation, trace).err()
+                if let Err(obstacle) = self.replay_if_certain(&chain, &situation, trace) {
+                    // The cluster is surveyed again while blocks are posted.
+                    if let Obstacle::ConductorPaused { .. } | Obstacle::LeaderOverride { .. } =
+                        obstacle
+                        && let Some(until) = until
+                    {
+                        self.stand_down(StandDownReason::Operator, until, obstacle.clone());
+                    }
+                    self.log.add(&Event::Waiting(obstacle));
+                }
             }
             (_, examination) => {
                 self.note_intervention(&survey_cluster(&self.replay.cluster, None), until);
-                match examination {
-                    Some(Examination::Blocked(obstacle)) => Some(obstacle),
-                    _ => None,
+                match (examination, until) {
+                    // The client may lose the orphaned blocks later, and must not get them back then.
+                    (
+                        Some(Examination::Blocked(reorg @ Obstacle::ClientAhead { .. })),
+                        Some(until),
+                    ) => {
+                        self.stand_down(StandDownReason::DroppedBlocks, until, reorg);
+                    }
+                    (Some(Examination::Blocked(obstacle)), _) => {
+                        self.log.add(&Event::Waiting(obstacle));
+                    }
+                    _ => {}
                 }
             }
-        };
-        match (obstacle, until) {
-            // The client may lose the orphaned blocks later, and must not get them back then.
-            (Some(reorg @ Obstacle::ClientAhead { .. }), Some(until)) => {
-                self.stand_down(StandDownReason::DroppedBlocks, until, reorg);
-            }
-            (Some(obstacle), _) => self.log.add(&Event::Waiting(obstacle)),
-            (None, _) => {}
         }
     }
 
@@ -193,6 +204,7 @@ impl Watcher<'_> {
 
     /// Reads the log, and saves its latest blocks. Returns `None` if it has none or cannot be read.
     fn read_and_save(&mut self, client_head: Option<BlockInfo>) -> Option<RaftChain> {
+        self.has_read_log = true;
         let started = Instant::now();
         let chain = self.replay.read_chain();
         self.next_pass = self
@@ -202,8 +214,10 @@ impl Watcher<'_> {
             .inspect_err(|error| self.log.add_error(Task::Read, error))
             .ok()??;
 
-        if let Err(error) = self.save(&chain.latest_branch(), client_head) {
-            self.log.add_error(Task::Save, &error);
+        match saving::save(self.saved_dir, &chain, client_head) {
+            Ok(Some(blocks)) => self.log.add(&Event::Saved(blocks)),
+            Ok(None) => {}
+            Err(error) => self.log.add_error(Task::Save, &error),
         }
         let raft_time = block_time(chain.head.timestamp);
         self.load_history(raft_time, client_head);
@@ -216,44 +230,6 @@ impl Watcher<'_> {
             );
         }
         Some(chain)
-    }
-
-    fn save(&mut self, chain: &RaftChain, client_head: Option<BlockInfo>) -> Result<(), Error> {
-        let mut saved = self.open_saved_blocks(client_head)?;
-        let lowest = client_head.map_or(0, |head| head.number.saturating_sub(UNFLUSHED_BLOCKS));
-        let mut reader = BlockReader::new(chain, chain.trace(lowest, COPY_LIMIT)?);
-        let mut written: Option<BlockRange> = None;
-        while let Some(block) = reader.next_block()? {
-            let number = block.head.number;
-            match saved.add(block.head, &block.bytes)? {
-                Addition::Written => {
-                    let first = written.map_or(number, |blocks| blocks.first);
-                    written = Some(BlockRange {
-                        first,
-                        last: number,
-                    });
-                }
-                Addition::AlreadySaved => {}
-                Addition::NoRoom => {
-                    let cause =
-                        io::Error::other("it is full of blocks that the execution client may lack");
-                    return Err(IoError::context("saving to", self.saved_dir)(cause).into());
-                }
-            }
-        }
-        if let Some(blocks) = written {
-            self.log.add(&Event::Saved(blocks));
-        }
-        Ok(())
-    }
-
-    /// Lists the saved blocks, and makes room for more if the client says which it has.
-    fn open_saved_blocks(&self, client_head: Option<BlockInfo>) -> Result<SavedBlocks, IoError> {
-        let mut saved = SavedBlocks::read(self.saved_dir)?;
-        if let Some(head) = client_head {
-            saved.trim(head.number, head.timestamp.unsigned_abs())?;
-        }
-        Ok(saved)
     }
 
     /// Resets op-node or posts the blocks, if nothing is in doubt.
@@ -315,6 +291,10 @@ impl Watcher<'_> {
             }
             Some(obstacle @ Obstacle::ClientDown(_)) => {
                 self.stall.record(None, self.started.elapsed());
+                Err(obstacle)
+            }
+            Some(obstacle @ Obstacle::OpNodeDown(_)) => {
+                self.next_pass = Instant::now() + RETRY_INTERVAL;
                 Err(obstacle)
             }
             Some(obstacle) => Err(obstacle),

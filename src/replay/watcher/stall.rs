@@ -16,8 +16,10 @@ const MIN_STALL: Duration = Duration::from_secs(4);
 pub(super) enum Motion {
     /// The head is the same, or the client has not responded.
     None,
-    /// The client has a higher head, or has lost blocks during an outage.
-    Moved,
+    /// The client has a higher head, or its first one.
+    Advanced,
+    /// The client has lost blocks during an outage.
+    Crashed,
     /// The client has given up this head, although it has answered every poll.
     Dropped(BlockInfo),
 }
@@ -41,10 +43,9 @@ impl StallDetector {
         let had_outage = std::mem::take(&mut self.has_missed_poll);
         let motion = match self.head.replace(head) {
             Some(earlier) if earlier.hash == head.hash => return Motion::None,
-            Some(earlier) if earlier.number >= head.number && !had_outage => {
-                Motion::Dropped(earlier)
-            }
-            _ => Motion::Moved,
+            Some(earlier) if earlier.number >= head.number && had_outage => Motion::Crashed,
+            Some(earlier) if earlier.number >= head.number => Motion::Dropped(earlier),
+            _ => Motion::Advanced,
         };
         self.moved_at = now;
         motion
@@ -97,7 +98,7 @@ mod tests {
         let mut record = |head| detector.record(head, Duration::ZERO);
         record(Some(head(9)));
         record(None);
-        assert_eq!(record(Some(head(7))), Motion::Moved);
+        assert_eq!(record(Some(head(7))), Motion::Crashed);
         assert_eq!(record(Some(head(5))), Motion::Dropped(head(7)));
     }
 }

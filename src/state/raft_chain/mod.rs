@@ -40,8 +40,12 @@ pub(crate) struct RaftChain {
     dir: PathBuf,
     /// The entries before this index are not read.
     start: Index,
+    /// The last entry that was read.
+    end: Index,
     /// The first block that has the highest number. (op-conductor/consensus/raft_fsm.go Apply)
     pub head: Head,
+    /// Whether the snapshot has the head, which proves that it is committed.
+    pub is_head_in_snapshot: bool,
     /// The last block of the log, if it is not the head. The chain was then rolled back or
     /// reorganized, and has not reached its former height again.
     pub superseding_block: Option<Head>,
@@ -84,9 +88,11 @@ impl RaftChain {
         }
 
         // The snapshot is read last, because it replaces entries that are compacted in the meantime.
+        let mut is_head_in_snapshot = false;
         if let Some((file, index)) = read_snapshot(dir)? {
             if highest.is_none_or(|highest| file.head.number >= highest.number) {
                 highest = Some(file.head);
+                is_head_in_snapshot = true;
             }
             // The last block proves no rollback if entries are missing between it and the snapshot.
             // They may have been appended after the scan. Raft also keeps its old entries when it
@@ -100,7 +106,9 @@ impl RaftChain {
         Ok(highest.map(|head| RaftChain {
             dir: dir.to_owned(),
             start,
+            end,
             head,
+            is_head_in_snapshot,
             superseding_block: last.map(|(block, _)| block).filter(|last| *last != head),
             saved_dir: None,
             replaced_dirs: Vec::new(),
@@ -122,13 +130,22 @@ impl RaftChain {
         self
     }
 
-    /// Returns the chain that leads to the last block of the log, instead of to the head.
-    pub(crate) fn latest_branch(&self) -> RaftChain {
+    /// Returns the blocks that Raft can delete, which lead to the last block of the log instead of to
+    /// the head.
+    pub(crate) fn deletable_blocks(&self) -> RaftChain {
         RaftChain {
             head: self.superseding_block.unwrap_or(self.head),
             superseding_block: None,
+            saved_dir: None,
+            replaced_dirs: Vec::new(),
             ..self.clone()
         }
+    }
+
+    /// Returns whether Raft has received a higher block since the head was read.
+    pub(crate) fn has_grown(&self) -> Result<bool, Error> {
+        let later = RaftChain::read(&self.dir, self.end)?;
+        Ok(later.is_some_and(|later| later.head.number > self.head.number))
     }
 
     /// Returns the position of `block`.
@@ -174,10 +191,14 @@ impl RaftChain {
             return Ok(walk.trace);
         }
 
-        let mut files = match &self.saved_dir {
-            Some(dir) => SavedBlocks::read(dir)?.files,
-            None => Vec::new(),
-        };
+        let saved = self
+            .saved_dir
+            .as_deref()
+            .map(SavedBlocks::read)
+            .transpose()?;
+        let (mut files, unreadable) = saved
+            .map(|saved| (saved.files, saved.unreadable))
+            .unwrap_or_default();
         // The snapshot comes last, because the server may soon replace it.
         files.extend(read_snapshot(&self.dir)?.map(|(file, _)| file));
         // Each source can fill a gap of another one.
@@ -189,7 +210,11 @@ impl RaftChain {
                 _ = walk.follow_log(dir, Index(0));
             }
             if walk.trace.amount == found_before {
-                return Ok(walk.trace);
+                // The missing block may be in the file that could not be read.
+                return match unreadable {
+                    Some(error) if !walk.is_complete() => Err(error.into()),
+                    _ => Ok(walk.trace),
+                };
             }
             walk.follow_log(&self.dir, self.start)?;
         }

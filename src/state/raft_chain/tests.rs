@@ -65,7 +65,7 @@ fn write_entries(dir: &Path, entries: impl IntoIterator<Item = (u64, Option<Head
     writer.finish().unwrap();
 }
 
-fn write_log(dir: &Path, blocks: impl IntoIterator<Item = Head>) {
+pub(crate) fn write_log(dir: &Path, blocks: impl IntoIterator<Item = Head>) {
     write_entries(dir, (1..).zip(blocks.into_iter().map(Some)));
 }
 

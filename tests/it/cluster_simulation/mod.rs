@@ -1,5 +1,6 @@
-//! Runs `status`, `handover` and `replay` on simulated clusters with random faults, follows their output, and
-//! checks the result against the truth. docs/development/cluster-simulation.md describes the checks.
+//! Runs `status`, `handover` and `replay` on simulated clusters with random faults, follows their
+//! output, and checks the result against the truth. docs/development/cluster-simulation.md describes
+//! the checks.
 //!
 //! The checks read only the world, the exit status and the JSON output. They use nothing from the
 //! library.

@@ -122,9 +122,7 @@ fn op_conductor_receives_no_variable_of_this_program() {
         ["EnvironmentFile=/etc/op-conductor/op-conductor.env"]
     );
     let pods = read_deploy_file("kubernetes/statefulset.yaml");
-    let (_, containers) = pods
-        .split_once("\n        - name: op-conductor\n")
-        .unwrap();
+    let (_, containers) = pods.split_once("\n        - name: op-conductor\n").unwrap();
     let (container, _) = containers.split_once("\n        - name: ").unwrap();
     assert!(!container.contains("OP_CONDUCTOR_INIT"));
     assert!(!container.contains("envFrom"));

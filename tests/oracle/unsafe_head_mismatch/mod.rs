@@ -262,12 +262,3 @@ fn runbook_section(heading: &str) -> &'static str {
         .find(|section| section.starts_with(heading))
         .expect("the runbook has this heading")
 }
-
-/// Returns the first shell code block in a section of the runbook.
-fn first_code_block(heading: &str) -> &'static str {
-    runbook_section(heading)
-        .split("```sh\n")
-        .nth(1)
-        .and_then(|rest| rest.split("```").next())
-        .expect("the section has a code block")
-}

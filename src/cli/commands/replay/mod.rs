@@ -21,6 +21,7 @@ use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::prompt::confirm;
 use crate::replay::manual::{self, Report};
 use crate::replay::{Obstacle, Replay};
+use crate::state::raft_chain;
 use crate::state::saved_blocks::SavedBlocks;
 
 const HELP: &str = "\
@@ -139,11 +140,11 @@ impl Options {
     /// Replays the blocks, and asks for the confirmation if it is needed and can be given.
     fn replay_once(&self, replay: &Replay) -> Result<Report, Failure> {
         if self.dry_run {
-            return manual::dry_run(replay).map_err(Failure::new);
+            return manual::dry_run(replay).map_err(read_failure);
         }
         let run = |is_confirmed| {
             manual::run(replay, is_confirmed, &ProgressBar::blocks("replaying"))
-                .map_err(Failure::new)
+                .map_err(read_failure)
         };
         let report = run(self.yes)?;
         let can_ask = io::stdin().is_terminal() && self.format.get() == Format::Text;
@@ -156,4 +157,8 @@ impl Options {
         }
         Ok(report)
     }
+}
+
+fn read_failure(error: raft_chain::Error) -> Failure {
+    Failure::new(error).hint("if this error persists, replay from the state of another server")
 }

@@ -37,8 +37,10 @@ pub(super) fn render(report: &Report, is_dry_run: bool) -> String {
              this op-node does not follow once the chain advances, run `replay` again."
         ));
     }
-    if is_dry_run && report.needs_confirmation {
+    if report.needs_confirmation {
         text += &doubt_line(report);
+    }
+    if is_dry_run && report.needs_confirmation {
         text += &paragraph(&format!("You must confirm that {NO_OTHER_SEQUENCER}."));
     }
     text
