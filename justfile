@@ -154,7 +154,7 @@ state-simulation-real N="100" SEED="0":
 salvage-attack N="1000":
     SALVAGE_COUNT={{N}} cargo test --test it -- salvage:: --nocapture
 
-# Run `status` and `handover` on N simulated clusters with random faults (see docs/development/cluster-simulation.md).
+# Run `status`, `handover` or `replay` on N simulated clusters with random faults (see docs/development/cluster-simulation.md).
 cluster-simulation N="200" FIRST_SEED="0":
     ulimit -n "$(ulimit -Hn)" && CLUSTER_COUNT={{N}} CLUSTER_SEED={{FIRST_SEED}} CLUSTER_WORLDS="${CLUSTER_WORLDS:-50}" \
         cargo test --test it cluster_simulation::consecutive_seeds -- --ignored --nocapture
