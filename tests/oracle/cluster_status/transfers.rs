@@ -5,7 +5,7 @@ use std::slice;
 use serde_json::json;
 
 use super::cluster::{LocalCluster, RAFT_PORT, wait_for_blocks};
-use super::report::Viewpoint;
+use super::report::{Report, Viewpoint};
 use super::{Followers, Scenario};
 use crate::devnet::rpc;
 
@@ -31,24 +31,38 @@ fn lead_from_first_voter(cluster: &mut LocalCluster) -> [String; 3] {
 }
 
 fn transfer_loop(cluster: &mut LocalCluster, _: &Followers) {
-    let [first, second, third] = lead_from_first_voter(cluster);
-    cluster.devnet.stop_program(&second, "op-node");
-    cluster.wait_for_lost_server(Viewpoint::Url(&first), &second, "op_node_down");
-    cluster.devnet.stop_program(&first, "op-node");
+    for _ in 0..MAX_ATTEMPTS {
+        let [first, second, third] = lead_from_first_voter(cluster);
+        cluster.devnet.stop_program(&second, "op-node");
+        cluster.wait_for_lost_server(Viewpoint::Url(&first), &second, "op_node_down");
+        cluster.devnet.stop_program(&first, "op-node");
 
-    let [_, report] = [
-        Viewpoint::Url(&third),
-        Viewpoint::ServerWithMembersFile(&third),
-    ]
-    .map(|viewpoint| {
-        let report = cluster.wait_for_state(viewpoint, "halted", &[]);
-        assert_eq!(report.servers_with("transfer_loop"), ["s0", "s1"]);
-        report
+        let report = wait_for_loop(cluster, Viewpoint::Url(&third))
+            .and_then(|_| wait_for_loop(cluster, Viewpoint::ServerWithMembersFile(&third)));
+        if let Some(report) = &report {
+            cluster.paste_step(report, "conductor_pause");
+            wait_for_blocks(&third, 2);
+        }
+        cluster.restart_nodes(&[first, second]);
+        if report.is_some() {
+            return;
+        }
+        cluster.repair();
+    }
+    panic!("the loop ended by itself in every attempt");
+}
+
+/// Returns the report of the loop, or `None` if the third voter has taken over. Raft chooses that
+/// voter if it happens to have the longest log.
+fn wait_for_loop(cluster: &LocalCluster, viewpoint: Viewpoint<'_>) -> Option<Report> {
+    let report = cluster.wait_for_report(viewpoint, |report| {
+        report.state == "halted" || report.leader.as_deref() == Some("s2")
     });
-    cluster.paste_step(&report, "conductor_pause");
-    wait_for_blocks(&third, 2);
-
-    cluster.restart_nodes(&[first, second]);
+    if report.leader.as_deref() == Some("s2") {
+        return None;
+    }
+    assert_eq!(report.servers_with("transfer_loop"), ["s0", "s1"]);
+    Some(report)
 }
 
 /// Stops the op-node of the leader `first` while `second` is down, and returns whether the chain
