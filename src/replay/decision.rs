@@ -13,7 +13,8 @@ use super::node::OpNodeState;
 use super::situation::Situation;
 use crate::status::observe::{Producer, Survey};
 
-/// The lag of an execution client from which its op-node is reset. A single block can be on its way.
+/// The number of blocks that an execution client must lack before its op-node is reset. A single block
+/// can be on its way, and op-conductor posts it itself.
 const MIN_RESET_LAG: u64 = 2;
 
 /// Consecutive block numbers, including both ends.
@@ -106,9 +107,11 @@ fn needs_reset(situation: &Situation, op_node: &OpNodeState) -> Result<bool, Obs
     if op_node <= client {
         return Err(Obstacle::ClientAhead { client, op_node });
     }
+    // An op-node that is one block ahead of its client stays there, while the chain moves on.
+    let lag = op_node.max(situation.raft_head.number) - client;
     match situation.is_client_syncing {
         Some(true) => Err(Obstacle::ClientSyncing),
-        Some(false) if op_node - client >= MIN_RESET_LAG => Ok(true),
+        Some(false) if lag >= MIN_RESET_LAG => Ok(true),
         _ => Err(Obstacle::OpNodeAhead { client, op_node }),
     }
 }

@@ -140,9 +140,13 @@ impl Posting<'_> {
         if blocks.len() == 0 {
             return Ok(());
         }
-        let op_node = self.replay.node.op_node_state()?;
-        for block in blocks {
+        let mut op_node = self.replay.node.op_node_state()?;
+        for (position, block) in blocks.enumerate() {
             let number = block.head.number;
+            // With the parent of Raft's head, op-conductor may have started the sequencer.
+            if position > 0 && number == self.chain.head.number {
+                op_node = self.replay.node.op_node_state()?;
+            }
             if op_node.head.is_some_and(|head| head.number >= number) {
                 continue;
             }

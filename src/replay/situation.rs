@@ -96,6 +96,12 @@ impl Replay {
         };
 
         let situation = self.gather(chain, client_head)?;
+        if situation
+            .op_node_head()
+            .is_some_and(|head| head.number == number + 1)
+        {
+            sleep(STANDSTILL);
+        }
         // A survey can take seconds. If the client has moved meanwhile, its op-node would seem to be
         // ahead of it.
         Ok(match self.node.client_head() {

@@ -131,7 +131,11 @@ fn op_node_is_reset_only_if_an_idle_client_is_two_blocks_behind() {
     ahead.is_client_syncing = None;
     assert_eq!(refusal(&ahead), "op_node_ahead");
 
-    assert_eq!(refusal(&with_op_node_head(Some(block(5)))), "op_node_ahead");
+    let mut one_ahead = with_op_node_head(Some(block(5)));
+    assert!(decide(&one_ahead).unwrap().needs_reset);
+    one_ahead.raft_head = block(5);
+    assert_eq!(refusal(&one_ahead), "op_node_ahead");
+
     assert_eq!(refusal(&with_op_node_head(Some(block(3)))), "client_ahead");
     assert_eq!(refusal(&with_op_node_head(Some(block(10)))), "later_block");
 }

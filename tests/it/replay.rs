@@ -204,6 +204,18 @@ fn op_node_that_has_outlived_its_client_is_reset_once() {
 }
 
 #[test]
+fn follower_whose_client_has_lost_one_block_catches_up_with_a_running_chain() {
+    let outage = Outage::new(|world| {
+        world.kill_client(1, 1);
+        world.restart(Process::Client(1));
+        world.advance(10_000);
+    });
+    assert_eq!(outage.client_number(), outage.head.number - 1);
+    assert_eq!(outage.replay(&[], 0)["resets_op_node"], true);
+    assert!(outage.client_number() > outage.head.number + 5);
+}
+
+#[test]
 fn reset_without_effect_asks_for_a_restart() {
     let outage = Outage::new(|world| {
         world.servers[1].node.reset_delay_ms = None;

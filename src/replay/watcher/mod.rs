@@ -198,6 +198,8 @@ impl Watcher<'_> {
 
     fn stand_down(&mut self, reason: StandDownReason, until: i64, sign: Obstacle) {
         if self.history.stand_down(reason, until) {
+            // An operator who has read this line may restart the host at once.
+            self.store_history();
             self.log.add(&Event::StoodDown(sign));
         }
     }

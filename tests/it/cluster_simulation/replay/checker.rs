@@ -23,6 +23,8 @@ const MAX_POSTS_OF_A_BLOCK: usize = 10;
 pub(super) struct ServerHistory {
     /// The time at which its watcher started, if that runs.
     pub(super) watched_since_ms: Option<u64>,
+    /// The time at which an operator last started a replay for it.
+    pub(super) replayed_since_ms: u64,
     /// The blocks that its watcher must have saved.
     pub(super) saved_blocks: Vec<Block>,
     /// How often each block was posted to its op-node, by hash.
@@ -37,11 +39,7 @@ impl ServerHistory {
     /// Returns how severe it is to overlook something that has been true since `since_ms`, or `None`
     /// if that may have begun after the program last looked.
     fn must_know(&self, world: &World, since_ms: u64) -> Option<Severity> {
-        // A manual replay starts after the last fault.
-        if self
-            .watched_since_ms
-            .is_none_or(|start_ms| since_ms <= start_ms)
-        {
+        if since_ms <= self.watched_since_ms.unwrap_or(self.replayed_since_ms) {
             Some(Severity::Always)
         } else if since_ms + MAX_EVIDENCE_AGE_MS <= world.now_ms {
             Some(Severity::UnlessSlow)
@@ -68,6 +66,8 @@ pub(super) struct Checker {
     pub(super) unreachable_servers: Vec<usize>,
     /// The first of the blocks that were removed on purpose, if the watchers could know that.
     pub(super) discarded: Option<Block>,
+    /// Whether the watchers had to notice that removal, for which a slow host can leave no time.
+    pub(super) was_discard_watched: bool,
     /// Whether there has been a pause, an override, or a watched loss of blocks without a crash.
     pub(super) has_cause_to_stand_down: bool,
     /// Whether an operator has confirmed that no other sequencer is active.
@@ -83,6 +83,7 @@ impl Checker {
     pub(super) fn new(world: &World, timeline: Timeline) -> Checker {
         let servers = world.servers.iter().map(|server| ServerHistory {
             watched_since_ms: None,
+            replayed_since_ms: 0,
             saved_blocks: Vec::new(),
             post_counts: BTreeMap::new(),
             reset_count: 0,
@@ -95,6 +96,7 @@ impl Checker {
             servers: servers.collect(),
             unreachable_servers: Vec::new(),
             discarded: None,
+            was_discard_watched: false,
             has_cause_to_stand_down: false,
             is_confirmed: false,
             in_doubt_since_ms: None,
@@ -240,7 +242,12 @@ impl Checker {
             .discarded
             .is_some_and(|first| world.blocks.contains(block, first))
         {
-            return Err(Violation::safety("posts a discarded block", block));
+            let severity = if self.was_discard_watched {
+                Severity::UnlessSlow
+            } else {
+                Severity::Always
+            };
+            return Err(violation("posts a discarded block", block, severity));
         }
         let post_counts = &mut self.servers[call.process.server()].post_counts;
         let count = post_counts.entry(block.hash()).or_default();

@@ -329,6 +329,7 @@ impl WatchedCluster<'_> {
             });
         });
         self.checker().discarded = self.is_faultless.then_some(first);
+        self.checker().was_discard_watched = true;
         self.pass(DOWN_MS)?;
         if self.run.random.one_in(2) {
             self.change("all hosts shut down", |world| {
@@ -348,6 +349,7 @@ impl WatchedCluster<'_> {
             remove_blocks(world, first, |_, _| ());
         });
         self.checker().discarded = self.is_faultless.then_some(first);
+        self.checker().was_discard_watched = true;
         for _ in 0..NOTICE_MS / 1_000 {
             self.pass(1_000)?;
             remove_blocks(&mut self.cluster.state().world, first, |_, _| ());

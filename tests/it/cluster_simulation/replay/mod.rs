@@ -382,8 +382,9 @@ fn is_sound(world: &World, server: usize) -> bool {
 /// Returns whether an op-node is ahead of its client, and either ignores a reset or may not get one.
 fn needs_restart(world: &World, server: usize) -> bool {
     let node = &world.servers[server].node;
+    let raft_number = world.clusters[0].unsafe_head.map_or(0, |head| head.number);
     node.client_head.is_some_and(|client_head| {
-        node.reset_delay_ms.is_none() || node.head.number < client_head.number + 2
+        node.reset_delay_ms.is_none() || node.head.number.max(raft_number) < client_head.number + 2
     })
 }
 

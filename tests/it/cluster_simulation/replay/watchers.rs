@@ -228,6 +228,8 @@ impl WatchedCluster<'_> {
 
     /// Runs `replay --yes` on a server, and returns its exit status and its JSON output.
     pub(super) fn replay_manually(&mut self, server: usize) -> Result<(i32, Value), Violation> {
+        let now_ms = self.world().now_ms;
+        self.checker().servers[server].replayed_since_ms = now_ms;
         let path = self.output_dir.path().join("manual");
         let mut command = self.command(server, "--yes");
         command.stdout(File::create(&path).unwrap());
