@@ -279,7 +279,7 @@ impl WatchedCluster<'_> {
             }
             call_all(world, "conductor_pause", &Value::Null);
             remove_blocks(world, first, |world, server| {
-                world.restart(Process::Node(server))
+                world.restart(Process::Node(server));
             });
             if world.liveness(Process::Conductor(forgetful)) == Liveness::Running {
                 world.restart(Process::Conductor(forgetful));
