@@ -11,6 +11,9 @@ use crate::rpc::responses::BlockInfo;
 use crate::state::raft_chain::tests::{block, fork};
 use crate::status::observe::{Producer, Survey, SurveyedServer};
 
+/// A change, and the id of the obstacle that it causes.
+type Case<T> = (fn(&mut T), &'static str);
+
 pub(super) fn info(head: Head) -> BlockInfo {
     BlockInfo {
         number: head.number,
@@ -142,7 +145,7 @@ fn op_node_is_reset_only_if_an_idle_client_is_two_blocks_behind() {
 
 #[test]
 fn visible_sequencer_or_branch_is_refused() {
-    let cases: [(fn(&mut Situation), &str); 5] = [
+    let cases: [Case<Situation>; 5] = [
         (
             |s| s.op_node.as_mut().unwrap().is_sequencing = true,
             "op_node_sequencing",
@@ -170,7 +173,7 @@ fn doubt_stops_the_watcher_but_not_an_operator() {
     assert_eq!(unattended(&power_failure(), &history), None);
     assert_eq!(unattended(&with_producer(block(9)), &history), None);
 
-    let cases: [(fn(&mut Survey), &str); 6] = [
+    let cases: [Case<Survey>; 6] = [
         (|c| c.servers.clear(), "voter_unreachable"),
         (|c| c.servers[2].is_confirmed = false, "voter_unreachable"),
         (|c| c.servers[2].is_paused = true, "conductor_paused"),
