@@ -84,6 +84,7 @@ mod host;
 #[path = "../tests/common/http_server.rs"]
 mod http_server;
 mod live_checks;
+mod member;
 pub mod payload;
 pub mod plan;
 pub mod raft;

@@ -38,8 +38,8 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 #[cfg(feature = "gate")]
 use commands::gate;
 use commands::{
-    backup, backups, compact, completions, explain, generate, handover, info, log, man, pages,
-    recover, replay, restore, salvage, snapshot, status, undo, verify,
+    backup, backups, compact, completions, explain, generate, handover, info, log, man, member,
+    pages, recover, replay, restore, salvage, snapshot, status, undo, verify,
 };
 use failure::{Failure, Verdict};
 use render::output::{self, StdoutContent, notice};
@@ -102,6 +102,7 @@ enum Subcommand {
     Undo(Box<undo::Options>),
     Recover(recover::Options),
     Replay(Box<replay::Options>),
+    Member(Box<member::Options>),
     Handover(handover::Options),
     #[cfg(feature = "gate")]
     Gate(Box<gate::Options>),
@@ -144,6 +145,7 @@ impl Subcommand {
             Subcommand::Undo(options) => options.run(),
             Subcommand::Recover(options) => options.run(),
             Subcommand::Replay(options) => options.run(),
+            Subcommand::Member(options) => options.run(),
             Subcommand::Handover(options) => options.run(),
             Subcommand::Completions(options) => options.run(aliases::declare(command())),
             Subcommand::Man(options) => options.run(reference_definition()),
@@ -178,6 +180,7 @@ impl Subcommand {
             | Subcommand::Backup(_)
             | Subcommand::Backups(_)
             | Subcommand::Replay(_)
+            | Subcommand::Member(_)
             | Subcommand::Handover(_)
             | Subcommand::Completions(_)
             | Subcommand::Man(_)

@@ -9,9 +9,19 @@ use super::args::argv::Argv;
 
 /// The subcommands, each with other words for its job. clap would suggest a name that is merely
 /// spelled similarly.
-const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 6] = [
+const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 13] = [
     ("generate", &["create", "init", "new"]),
     ("info", &["inspect", "show"]),
+    ("member", &["members", "membership", "replace"]),
+    ("member add", &["add", "add-server", "join", "promote"]),
+    ("member drain", &["drain", "restart"]),
+    ("member list", &["leader"]),
+    ("member remove", &["leave", "remove", "remove-server"]),
+    ("member set-address", &["move", "set-address"]),
+    (
+        "member transfer",
+        &["failover", "move-leader", "transfer", "transfer-leader"],
+    ),
     ("salvage", &["fix", "repair"]),
     ("status", &["health"]),
     ("undo", &["revert", "rollback"]),
@@ -23,7 +33,13 @@ pub(super) fn subcommand_for(typed: &str, argv: &Argv<'_>) -> Option<&'static st
     let (name, _) = SUBCOMMAND_SYNONYMS
         .iter()
         .find(|(_, synonyms)| synonyms.contains(&typed))?;
-    argv.invoked_command().find_subcommand(name)?;
+    // After `member`, only the second word of a name is left to type.
+    let command = argv.invoked_command();
+    let name = match name.split_once(' ') {
+        Some((parent, rest)) if parent == command.get_name() => rest,
+        _ => name,
+    };
+    command.find_subcommand(name.split(' ').next()?)?;
     Some(name)
 }
 

@@ -15,7 +15,7 @@ const MIN_TOLERATED_LAG_SECONDS: u64 = 3;
 
 /// The observations of a cluster, together with its leader.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct ClusterView<'a> {
+pub(crate) struct ClusterView<'a> {
     pub observations: &'a Observations,
     /// The leader, or `None` if there is none, there are several, or it is not known.
     pub leader: Option<&'a ServerObservation>,
@@ -23,7 +23,7 @@ pub(super) struct ClusterView<'a> {
 
 impl<'a> ClusterView<'a> {
     /// Determines the leader of the observed cluster.
-    pub(super) fn new(observations: &'a Observations) -> ClusterView<'a> {
+    pub(crate) fn new(observations: &'a Observations) -> ClusterView<'a> {
         let mut view = ClusterView {
             observations,
             leader: None,
@@ -83,11 +83,11 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns all servers, including those that could not be matched to a member.
-    pub(super) fn servers(&self) -> impl Iterator<Item = &'a ServerObservation> + use<'a> {
+    pub(crate) fn servers(&self) -> impl Iterator<Item = &'a ServerObservation> + use<'a> {
         self.observations.all_servers()
     }
 
-    pub(super) fn voters(&self) -> impl Iterator<Item = &'a ServerObservation> + use<'a> {
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &'a ServerObservation> + use<'a> {
         self.observations
             .servers
             .iter()
@@ -123,7 +123,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns the leader if it confirms its role itself, so that it accepts a leader's calls.
-    pub(super) fn responding_leader(&self) -> Option<&'a ServerObservation> {
+    pub(crate) fn responding_leader(&self) -> Option<&'a ServerObservation> {
         self.leader.filter(|leader| leader.responds_as_leader())
     }
 
@@ -314,7 +314,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns what `problem` means for a failover, in which no nonvoter has to be reached.
-    pub(super) fn failover_impact(&self, problem: &Problem) -> FailoverImpact {
+    pub(crate) fn failover_impact(&self, problem: &Problem) -> FailoverImpact {
         let mut voter_ids = self.voters().map(|voter| ServerKey::Id(voter.id.clone()));
         if problem.cause == ProblemCause::WrongRaftAddress
             && !voter_ids.any(|id| problem.servers.contains(&id))
@@ -325,7 +325,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns whether a server is proven not to serve Raft. A timeout never proves that.
-    pub(super) fn is_down(&self, server: &ServerObservation) -> bool {
+    pub(crate) fn is_down(&self, server: &ServerObservation) -> bool {
         self.conductor_state(server).is_up() == Some(false)
     }
 

@@ -12,13 +12,13 @@
 
 mod classify;
 pub(crate) mod cluster_status;
-mod cluster_view;
+pub(crate) mod cluster_view;
 pub(crate) mod next_step;
 pub(crate) mod observation;
 pub(crate) mod observe;
 pub(crate) mod problem;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod timeline;
 
 pub(crate) use classify::classify;

@@ -16,7 +16,9 @@ pub(crate) use action::{Action, Dependency, KeepRunningReason, PauseReason, Runb
 use failed_servers::{
     before_restoring_quorum, check_election, repair_servers, update_raft_address,
 };
-use final_check::{can_raft_commit, can_start_sequencer, is_safe};
+pub(crate) use final_check::is_safe;
+use final_check::{can_raft_commit, can_start_sequencer};
+pub(crate) use leadership::successors;
 use leadership::{
     break_transfer_loop, repair_dependency, replace_idle_leader, replace_unhealthy_leader,
     restart_sequencing, transfer,
@@ -79,7 +81,7 @@ fn is_irrelevant(view: &ClusterView<'_>, problem: &Problem) -> bool {
 
 /// Returns whether the new blocks are known to be the leader's. If the leader has a problem that
 /// can halt its sequencer, they may come from a sequencer outside the cluster.
-fn is_leader_producing(view: &ClusterView<'_>, status: &ClusterStatus) -> bool {
+pub(crate) fn is_leader_producing(view: &ClusterView<'_>, status: &ClusterStatus) -> bool {
     let Some(leader) = view.leader else {
         return false;
     };

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules, from the lowest layer to the highest. Each may use only those before it.
-const LAYERS: [&str; 24] = [
+const LAYERS: [&str; 25] = [
     "text",
     "report",
     "bolt",
@@ -29,6 +29,7 @@ const LAYERS: [&str; 24] = [
     "salvage",
     "handover",
     "replay",
+    "member",
     "gate",
     "cli",
 ];

@@ -14,6 +14,7 @@ const MAIN_COMMANDS: &str = "\
 Set up and upgrade:
   generate     Generate the initial Raft state of a new cluster
   handover     Move sequencing to another op-node without halting the chain
+  member       Add, remove or drain a server, or change the leader
   gate         {gate}
 Inspect and troubleshoot:
   status       Show the health of a running cluster
@@ -24,7 +25,6 @@ Inspect and troubleshoot:
 Back up and repair:
   backup       Back up the state of one or all servers, and verify the backup
   restore      Restore the state of one or all servers from a backup
-  undo         List the state that commands have replaced, or bring it back
   salvage      Repair a corrupt server, or extract its readable data
   recover      Recover from a lost quorum, or change addresses or unsafe head
   replay       Bring back blocks that the execution clients lost in a crash
@@ -33,6 +33,7 @@ Back up and repair:
 const OTHER_COMMANDS: &str = "\
 Other commands:
   backups      List, verify or prune backups
+  undo         List the state that commands have replaced, or bring it back
   compact      Shrink databases by removing their free pages
   snapshot     Show and check the snapshots of a server
   pages        Show the pages of a bbolt database file

@@ -1,5 +1,4 @@
-//! Resolves the op-conductor URLs of `status`, `verify` and `replay`, which are given as arguments or in a
-//! members file.
+//! Resolves the op-conductor URLs of a command, which are given as arguments or in a members file.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -10,6 +9,8 @@ use super::input_file::error_context;
 use super::members_file;
 use super::secret::{self, Secret};
 use crate::cli::failure::Failure;
+use crate::cli::render::shell::conductor_flag;
+use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::rpc::{RpcAddress, RpcError};
 use crate::status::observe::{RpcTarget, RpcTargetError};
 use crate::text::redact_url;
@@ -22,6 +23,9 @@ pub(crate) struct RpcTargets {
     /// The name of the cluster in the output: its network, or else its first URL without secrets.
     pub(crate) name: String,
     pub(crate) targets: Vec<RpcTarget>,
+    /// The flags with which a printed `member` command finds the same cluster. This is `None` if they
+    /// would show a secret.
+    pub(crate) member_flags: Option<String>,
 }
 
 /// Returns whether `text` has the scheme of an RPC URL. The rest is not validated.
@@ -91,9 +95,14 @@ pub(crate) fn from_urls(urls: &[&str], headers: &[Secret]) -> Result<RpcTargets,
     for url in urls {
         targets.push(RpcTarget::from_url(url, &headers).map_err(|error| url_failure(url, error))?);
     }
+    let member_flags = targets
+        .iter()
+        .map(|target| Some(conductor_flag(&target.address().to_command_argument()?)))
+        .collect();
     Ok(RpcTargets {
         name: first_address(&targets),
         targets,
+        member_flags,
     })
 }
 
@@ -130,7 +139,17 @@ pub(crate) fn from_members_file(
         .network
         .clone()
         .unwrap_or_else(|| first_address(&targets));
-    Ok(RpcTargets { name, targets })
+    let mut member_flags = format!(" {MEMBERS_FLAG} {}", shell_quote_path(path));
+    if let Some(network) = network {
+        member_flags += &format!(" --network {}", shell_quote(network));
+    }
+    // Standard input and a pipe cannot be read a second time.
+    let can_repeat = headers.is_empty() && path.is_file();
+    Ok(RpcTargets {
+        name,
+        targets,
+        member_flags: can_repeat.then_some(member_flags),
+    })
 }
 
 /// Returns one line per header, with each `@FILE` replaced by its content.

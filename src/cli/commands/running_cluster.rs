@@ -136,7 +136,11 @@ impl RunningClusterCheck<'_> {
         if !observations.is_empty() {
             self.set_expected_members(&mut observations)?;
         }
-        Ok(ClusterReport::new(targets.name.clone(), observations))
+        Ok(ClusterReport::new(
+            targets.name.clone(),
+            observations,
+            targets.member_flags.as_deref(),
+        ))
     }
 
     /// Adds the members that `--expect` lists for the observed cluster.

@@ -124,7 +124,7 @@ pub(super) fn can_start_sequencer(action: &Action) -> bool {
 }
 
 /// Returns whether the state that `action` leads to is safe, according to all that was seen.
-pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &Action) -> bool {
+pub(crate) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &Action) -> bool {
     // No sequencer may start beside one that Raft does not control. In a fork, a start would choose
     // a branch for the operator. Old blocks that are still arriving may be such a sequencer's.
     let may_start = status.production != BlockProduction::External

@@ -124,7 +124,10 @@ fn standbys<'a>(view: &ClusterView<'a>, status: &ClusterStatus) -> Vec<&'a Serve
 
 /// Returns the standbys or, after a halt that has made every server unhealthy, the followers that
 /// have no other problem.
-fn successors<'a>(view: &ClusterView<'a>, status: &ClusterStatus) -> Vec<&'a ServerObservation> {
+pub(crate) fn successors<'a>(
+    view: &ClusterView<'a>,
+    status: &ClusterStatus,
+) -> Vec<&'a ServerObservation> {
     let is_long_halt = status.production == BlockProduction::Halted
         && !view.is_leadership_rotating()
         && view

@@ -17,7 +17,7 @@ pub(crate) use local::{
 };
 pub(crate) use server::{
     AnnouncedAddress, Backend, ConductorObservation, Identity, NoResponse, NodeApi,
-    OpNodeObservation, PortState, ProxyState, RpcEndpoint, ServerObservation,
+    OpNodeObservation, PortState, ProxyState, Route, RpcEndpoint, ServerObservation,
 };
 
 use crate::raft::Server;
@@ -68,6 +68,22 @@ impl Observations {
     /// Returns the server with this id, which is never an unidentified one.
     pub(crate) fn server(&self, id: &str) -> Option<&ServerObservation> {
         self.servers.iter().find(|server| server.id == id)
+    }
+
+    /// Returns the entries of the membership, in their order.
+    pub(crate) fn members(&self) -> impl Iterator<Item = &Server> {
+        self.servers
+            .iter()
+            .filter_map(|server| server.member.as_ref())
+    }
+
+    /// Returns a process in the network namespace of `server`, if the user's shell is in another one.
+    /// There, the same addresses may belong to another chain.
+    pub(crate) fn netns_pid(&self, server: &ServerObservation) -> Option<u32> {
+        match self.vantage {
+            Vantage::MemberNamespace { pid } => server.rpc.netns_pid.or(Some(pid)),
+            Vantage::Remote | Vantage::MemberHost => server.rpc.netns_pid,
+        }
     }
 
     /// Returns the server that a problem or a step refers to.

@@ -1,13 +1,13 @@
 //! The responses of one server's op-conductor, op-node and execution client.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use super::chain::BlockRef;
 use super::key::ServerKey;
 use super::local::LocalServer;
 use crate::raft::{Server, Suffrage};
-use crate::rpc::NodeProgram;
+use crate::rpc::{NodeProgram, RpcAddress};
 
 /// The facts about one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -207,6 +207,15 @@ pub(crate) struct RpcEndpoint {
     /// A process in the network namespace in which the address is valid, if that is not the
     /// namespace from which the cluster was observed.
     pub netns_pid: Option<u32>,
+    /// The complete address of an op-conductor that has responded, which must not be printed.
+    pub route: Option<Route>,
+}
+
+/// An RPC address, and the IP addresses that its host had when it was observed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Route {
+    pub address: RpcAddress,
+    pub ips: Vec<IpAddr>,
 }
 
 /// The result of connecting to a TCP port.

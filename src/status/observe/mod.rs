@@ -2,6 +2,7 @@
 //! hosts that the user or the cluster's membership names.
 
 mod branches;
+mod connection;
 mod first_election;
 mod lag;
 mod load_balancer;
@@ -24,6 +25,7 @@ mod watch;
 
 use std::time::Duration;
 
+pub(crate) use connection::{Candidate, Connection, NoCluster, ServerUrls};
 pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_local};
 pub(crate) use local_server::run_beside;
 pub(crate) use network::NetworkView;

@@ -119,7 +119,11 @@ fn find_target(
 
 /// Returns whether the URL of `target` leads directly to the local `process`. A process that does
 /// not listen must also have the listed id and host, because another program may have its port.
-fn is_served_by(target: &RpcTarget, process: &ConductorProcess, network: &NetworkView) -> bool {
+pub(super) fn is_served_by(
+    target: &RpcTarget,
+    process: &ConductorProcess,
+    network: &NetworkView,
+) -> bool {
     let address = &target.conductor;
     if !address.has_same_port_and_path(&process.rpc) {
         return false;

@@ -30,7 +30,7 @@ use crate::rpc::responses::{ExecutionBlock, OutputAtBlock, RollupConfig, SyncSta
 use crate::rpc::{CallError, Query, RpcAddress};
 use crate::status::observation::{
     Backend, BlockRef, Identity, NoResponse, NodeApi, Observations, OpNodeObservation, PortState,
-    ProxyState, RpcEndpoint, ServerObservation, Vantage,
+    ProxyState, Route, RpcEndpoint, ServerObservation, Vantage,
 };
 use crate::status::timeline::Sample;
 
@@ -215,6 +215,12 @@ impl<'a> Sampler<'a> {
         server.conductor = response
             .clone()
             .and_then(|response| self.roster.accept(contact, response));
+        if let (Ok(_), Some(address)) = (response, &contact.conductor) {
+            server.rpc.route = self.with_network(contact, |network| Route {
+                address: address.clone(),
+                ips: network.resolve(&address.host),
+            });
+        }
         // The leader of another cluster may be a second sequencer of this chain.
         let proxy_address =
             if forwards_calls && (server.conductor.is_ok() || server.is_in_other_cluster()) {
@@ -447,6 +453,7 @@ impl<'a> Sampler<'a> {
             },
             is_derived: false,
             netns_pid: contact.namespace().and_then(|local| local.process.pid),
+            route: None,
         }
     }
 

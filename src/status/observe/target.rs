@@ -88,6 +88,11 @@ impl RpcTarget {
         !self.listings.is_empty()
     }
 
+    /// Returns whether a members file gives this target as the server `id`.
+    pub(super) fn lists(&self, id: &str) -> bool {
+        self.listings.iter().any(|listing| listing.id == id)
+    }
+
     /// Returns the address of the op-conductor, which displays without its secrets.
     pub(crate) fn address(&self) -> &RpcAddress {
         &self.conductor

@@ -7,12 +7,14 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::cli::render::actions::systemctl_command;
-use crate::cli::render::shell::direct_curl_command;
+use crate::cli::render::shell::{direct_curl_command, member_command};
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::host::Supervisor;
-use crate::status::observation::{
-    LocalServer, Observations, ServerKey, ServerObservation, Vantage,
-};
+use crate::member::{Request, is_accepted};
+use crate::raft::Server;
+use crate::status::cluster_status::ClusterStatus;
+use crate::status::next_step::{Action, ChosenStep};
+use crate::status::observation::{LocalServer, Observations, ServerKey, ServerObservation};
 
 /// The program of a server that receives an RPC call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +37,7 @@ pub(super) fn send(call: &ServerCall<'_>, observations: &Observations) -> Option
     for key in call.servers {
         let server = observations.find(key)?;
         urls_by_namespace
-            .entry(netns_pid(server, observations))
+            .entry(observations.netns_pid(server))
             .or_default()
             .push(command_url(server, call.receiver)?);
     }
@@ -44,6 +46,46 @@ pub(super) fn send(call: &ServerCall<'_>, observations: &Observations) -> Option
         .map(|(pid, urls)| direct_curl_command(*pid, urls, call.method, &call.params))
         .collect();
     Some(commands.join(" &&\n"))
+}
+
+/// Returns the `member` command that carries out `step`, if it would not be refused. A step that needs
+/// a confirmation has it as its condition, so the command does not ask again.
+pub(super) fn member(
+    step: &ChosenStep,
+    status: &ClusterStatus,
+    observations: &Observations,
+    cluster_flags: &str,
+) -> Option<String> {
+    let (request, subcommand, argument) = match &step.action {
+        Action::TransferLeadership {
+            target: ServerKey::Id(id),
+            ..
+        } => (Request::Transfer(Some(id.clone())), "transfer", id.clone()),
+        Action::UpdateRaftAddress {
+            server: ServerKey::Id(id),
+            suffrage,
+            address,
+            ..
+        } => {
+            let entry = Server {
+                suffrage: *suffrage,
+                id: id.clone(),
+                address: address.as_str().to_owned(),
+            };
+            let argument = format!("{id}={}", entry.address);
+            (Request::SetAddress(entry), "set-address", argument)
+        }
+        _ => return None,
+    };
+    if !is_accepted(&request, observations, status) {
+        return None;
+    }
+    let yes = if step.needs_confirmation {
+        " --yes"
+    } else {
+        ""
+    };
+    member_command(subcommand, &argument, &format!("{cluster_flags}{yes}"))
 }
 
 /// Returns the `replay` command for a local server, which finds the URLs in op-conductor's flags.
@@ -111,14 +153,5 @@ fn command_url(server: &ServerObservation, receiver: Receiver) -> Option<String>
     match receiver {
         Receiver::Conductor => server.rpc.command_url.clone(),
         Receiver::OpNode => server.op_node_rpc.as_ref()?.command_url.clone(),
-    }
-}
-
-/// Returns a process in the server's network namespace, if the operator's shell is in another one.
-/// There, the same addresses may belong to another chain.
-fn netns_pid(server: &ServerObservation, observations: &Observations) -> Option<u32> {
-    match observations.vantage {
-        Vantage::MemberNamespace { pid } => server.rpc.netns_pid.or(Some(pid)),
-        Vantage::Remote | Vantage::MemberHost => server.rpc.netns_pid,
     }
 }

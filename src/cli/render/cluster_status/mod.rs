@@ -53,11 +53,16 @@ enum CheckOutcome {
 }
 
 impl ClusterReport {
-    /// Creates the report for a cluster that was observed.
-    pub(crate) fn new(name: String, observations: Observations) -> ClusterReport {
+    /// Creates the report for a cluster that was observed. `member_flags` make a `member` command find
+    /// it, and are `None` if no such command can be printed.
+    pub(crate) fn new(
+        name: String,
+        observations: Observations,
+        member_flags: Option<&str>,
+    ) -> ClusterReport {
         let status = classify(&observations);
         let step = choose_next_step(&observations, &status)
-            .map(|step| steps::render(&step, &status, &observations));
+            .map(|step| steps::render(&step, &status, &observations, member_flags));
         ClusterReport {
             name,
             outcome: CheckOutcome::Checked {
@@ -86,8 +91,9 @@ impl ClusterReport {
     pub(crate) fn from_local_clusters(clusters: Vec<LocalCluster>) -> Vec<ClusterReport> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         let mut reports = Vec::new();
+        let member_flags = (clusters.len() == 1).then_some("");
         for cluster in clusters {
-            let mut report = ClusterReport::from_local(cluster);
+            let mut report = ClusterReport::from_local(cluster, member_flags);
             let count = counts.entry(report.name.clone()).or_default();
             *count += 1;
             if *count > 1 {
@@ -99,13 +105,13 @@ impl ClusterReport {
     }
 
     /// Creates the report for a cluster that has an op-conductor on this host.
-    fn from_local(cluster: LocalCluster) -> ClusterReport {
+    fn from_local(cluster: LocalCluster, member_flags: Option<&str>) -> ClusterReport {
         let name = cluster
             .stable_dir
             .as_deref()
             .map_or_else(|| "op-conductor".to_owned(), shell_quote_path);
         match cluster.observations {
-            Ok(observations) => ClusterReport::new(name, observations),
+            Ok(observations) => ClusterReport::new(name, observations, member_flags),
             Err(reason) => {
                 let step =
                     steps::for_unobserved_cluster(reason, cluster.dir.as_deref(), cluster.pid);

@@ -40,8 +40,11 @@ pub(super) fn render(
     step: &ChosenStep,
     status: &ClusterStatus,
     observations: &Observations,
+    member_flags: Option<&str>,
 ) -> RenderedStep {
-    let mut rendered = render_action(&step.action, status, observations);
+    let member_command =
+        member_flags.and_then(|flags| commands::member(step, status, observations, flags));
+    let mut rendered = render_action(&step.action, status, observations, member_command);
     if !step.needs_confirmation {
         return rendered;
     }
@@ -52,10 +55,12 @@ pub(super) fn render(
     rendered.with_condition(ConditionId::NoOtherSequencer, NO_OTHER_SEQUENCER)
 }
 
+/// Renders `action`. `member_command` takes the place of its RPC call.
 fn render_action(
     action: &Action,
     status: &ClusterStatus,
     observations: &Observations,
+    member_command: Option<String>,
 ) -> RenderedStep {
     match action {
         Action::PauseConductors { servers, reason } => {
@@ -66,7 +71,7 @@ fn render_action(
             leader,
             target,
             target_address,
-        } => transfer_leadership(leader, target, target_address, observations),
+        } => transfer_leadership(leader, target, target_address, observations, member_command),
         Action::BreakTransferLoop {
             leader,
             target,
@@ -77,7 +82,14 @@ fn render_action(
             server,
             suffrage,
             address,
-        } => update_raft_address(leader, server, *suffrage, address, observations),
+        } => update_raft_address(
+            leader,
+            server,
+            *suffrage,
+            address,
+            observations,
+            member_command,
+        ),
         Action::StartSequencer { server, hash } => start_sequencer(server, *hash, observations),
         Action::StopSequencers { servers } => stop_sequencers(servers, observations),
         Action::ClearOverride { servers } => clear_override(servers, observations),
@@ -195,6 +207,7 @@ fn transfer_leadership(
     target: &ServerKey,
     target_address: &str,
     observations: &Observations,
+    member_command: Option<String>,
 ) -> RenderedStep {
     let mut text = format!(
         "Transfer leadership from {} to {}",
@@ -205,6 +218,9 @@ fn transfer_leadership(
     if observations.chain.progress != ChainProgress::Advancing {
         text += ". If the chain stays halted, follow `status` on the leader's host before you \
                  transfer again";
+    }
+    if member_command.is_some() {
+        return step(ActionId::TransferLeadership, &text, member_command);
     }
     let call = transfer_call(leader, target, target_address);
     call_step(ActionId::TransferLeadership, &text, &call, observations)
@@ -258,6 +274,7 @@ fn update_raft_address(
     suffrage: Suffrage,
     address: &AnnouncedAddress,
     observations: &Observations,
+    member_command: Option<String>,
 ) -> RenderedStep {
     let id = one_line(server.as_str());
     let new_address = one_line(address.as_str());
@@ -272,7 +289,10 @@ fn update_raft_address(
         params: vec![server.as_str().into(), address.as_str().into(), 0.into()],
     };
     let text = format!("Tell the leader that {id} has the Raft address {new_address}");
-    let mut step = call_step(ActionId::ChangeAddress, &text, &call, observations);
+    let mut step = match member_command {
+        Some(_) => step(ActionId::ChangeAddress, &text, member_command),
+        None => call_step(ActionId::ChangeAddress, &text, &call, observations),
+    };
     if let AnnouncedAddress::Listed(_) = address {
         let condition = format!("{id} advertises {new_address}, as the members file says");
         step.text = format!(

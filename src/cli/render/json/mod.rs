@@ -13,6 +13,7 @@ pub(crate) mod handover;
 pub(crate) mod info;
 pub(crate) mod log;
 pub(crate) mod log_stats;
+pub(crate) mod member;
 pub(crate) mod pages;
 pub(crate) mod recover;
 pub(crate) mod replay;

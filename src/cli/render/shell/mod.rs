@@ -9,7 +9,7 @@ pub(crate) use fold::fold_command;
 pub(crate) use rpc_calls::{direct_curl_command, leader_call_command};
 
 use super::output_file::{unused_name, unused_plan_name};
-use super::text::shell_quote_path;
+use super::text::{shell_quote, shell_quote_path};
 use crate::durable::parent;
 use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::StateDir;
@@ -79,6 +79,31 @@ pub(crate) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
         "op-conductor-init recover plan {} --execution-rpc URL --output {}",
         inputs.join(" "),
         unused_plan_name()
+    )
+}
+
+/// Returns a `member` command with one `argument`, unless that would be taken for a flag. Each of the
+/// `flags` is preceded by a space.
+pub(crate) fn member_command(subcommand: &str, argument: &str, flags: &str) -> Option<String> {
+    if argument.starts_with('-') {
+        return None;
+    }
+    let argument = shell_quote(argument);
+    Some(format!(
+        "op-conductor-init member {subcommand} {argument}{flags}"
+    ))
+}
+
+/// Returns the flag of `member` for an op-conductor's `address`, which may lack its scheme.
+pub(crate) fn conductor_flag(address: &str) -> String {
+    let scheme = if address.contains("://") {
+        ""
+    } else {
+        "http://"
+    };
+    format!(
+        " --conductor-rpc {}",
+        shell_quote(&format!("{scheme}{address}"))
     )
 }
 

@@ -90,7 +90,7 @@ fn conductor(server: &mut ServerObservation) -> &mut ConductorObservation {
 }
 
 fn report(observations: Observations) -> ClusterReport {
-    ClusterReport::new("main".to_owned(), observations)
+    ClusterReport::new("main".to_owned(), observations, Some(""))
 }
 
 fn text_of(observations: Observations) -> String {

@@ -125,7 +125,7 @@ fn server_id_cannot_start_a_line() {
 fn clusters_are_named_if_there_are_several() {
     let reports = [
         report(halted(&IDS)),
-        ClusterReport::new("other".to_owned(), healthy(&IDS)),
+        ClusterReport::new("other".to_owned(), healthy(&IDS), None),
     ];
     let text = render_text(&reports, Verbosity::Normal);
     assert!(

@@ -1,0 +1,342 @@
+//! The `member` subcommand, which lists and changes the members of a running cluster.
+
+mod text;
+
+use std::io::{self, IsTerminal};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Args, Subcommand};
+
+use crate::cli::args::rpc_targets;
+use crate::cli::args::secret::Secret;
+use crate::cli::args::shared::FormatOption;
+use crate::cli::args::values::{Format, parse_pair, parse_timeout};
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::json::member::{ChangeOutput, ListOutput};
+use crate::cli::render::output::notice;
+use crate::cli::render::prompt::confirm;
+use crate::cluster::{check_address, check_id};
+use crate::member::execution::{self, Event, Task};
+use crate::member::{Obstacle, Request, Risk};
+use crate::raft::{Server, Suffrage};
+use crate::rpc::RpcAddress;
+use crate::status::observe::{Connection, NoCluster, RpcTarget, ServerUrls, StatusTimeouts};
+
+const HELP: &str = "\
+Examples:
+  op-conductor-init member list
+  op-conductor-init member add sequencer-4=seq-4:50050 --members config.toml
+  op-conductor-init member remove sequencer-3 --members config.toml
+  op-conductor-init member transfer sequencer-2 --members config.toml
+
+Each command checks the cluster as `status` does, and refuses a change that
+could halt the chain. It can be repeated, and continues after an interruption.
+The rules are in docs/reference/member.md.
+
+Exit status:
+  0  the cluster is as requested, or the dry run passed
+  1  a safety check refused, or the change has not had its effect
+  2  the result is not known, or the arguments are invalid";
+
+const DRAIN_HELP: &str = "\
+`drain` reserves nothing, and leadership can return to the server. Stop it right
+afterwards, and run only one rollout at a time.";
+
+/// List, add, remove or move the servers of a running cluster, or change its leader
+#[derive(Debug, Args)]
+#[command(after_help = HELP)]
+pub(crate) struct Options {
+    #[command(subcommand)]
+    command: MemberCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum MemberCommand {
+    /// List the members and the leader
+    List {
+        #[command(flatten)]
+        cluster: ClusterOptions,
+    },
+    /// Add a server as a nonvoter, and promote it once it could take over
+    Add {
+        #[command(flatten)]
+        entry: EntryOptions,
+
+        /// Stop before the promotion
+        #[arg(long)]
+        nonvoter: bool,
+
+        #[command(flatten)]
+        change: ChangeOptions,
+    },
+    /// Remove a server, after moving leadership away from it
+    Remove {
+        /// Raft id of the server
+        #[arg(value_name = "ID")]
+        id: String,
+
+        /// Exit with 0 if the server is not a member
+        #[arg(long)]
+        if_present: bool,
+
+        #[command(flatten)]
+        change: ChangeOptions,
+    },
+    /// Tell the leader the new Raft address of a member
+    SetAddress {
+        #[command(flatten)]
+        entry: EntryOptions,
+
+        #[command(flatten)]
+        change: ChangeOptions,
+    },
+    /// Move leadership right after a block, and wait for a block of the new leader
+    Transfer {
+        /// Raft id of the new leader [default: the best standby]
+        #[arg(value_name = "ID")]
+        id: Option<String>,
+
+        /// RPC URL of the new leader's op-node [default: from --members or this host]
+        #[arg(long, value_name = "URL", requires = "id")]
+        node_rpc: Option<Secret>,
+
+        #[command(flatten)]
+        change: ChangeOptions,
+    },
+    /// Prepare the restart of a server, so that the chain continues without it
+    #[command(after_help = DRAIN_HELP)]
+    Drain {
+        /// Raft id of the server
+        #[arg(value_name = "ID")]
+        id: String,
+
+        #[command(flatten)]
+        change: ChangeOptions,
+    },
+}
+
+#[derive(Debug, Args)]
+struct EntryOptions {
+    /// The server's --raft.server.id and --consensus.advertised
+    #[arg(value_name = "ID=HOST:PORT", value_parser = parse_entry)]
+    server: Server,
+
+    /// RPC URL of the server's op-conductor [default: from --members or this host]
+    #[arg(long, value_name = "URL")]
+    server_rpc: Option<Secret>,
+
+    /// RPC URL of the server's op-node [default: from --members or this host]
+    #[arg(long, value_name = "URL")]
+    node_rpc: Option<Secret>,
+}
+
+#[derive(Debug, Args)]
+struct ClusterOptions {
+    /// The config.toml of op-conductor-ops, which shows every op-node [default: the cluster of this
+    /// host]
+    #[arg(long, value_name = "FILE")]
+    members: Option<PathBuf>,
+
+    /// Network of the cluster, if the file of --members has several
+    #[arg(long, value_name = "NAME", requires = "members")]
+    network: Option<String>,
+
+    /// RPC URL of an op-conductor of the cluster, in place of --members. With one URL, the other
+    /// members are expected on the same port. Repeatable
+    #[arg(long, value_name = "URL", conflicts_with = "members")]
+    conductor_rpc: Vec<Secret>,
+
+    /// HTTP header for the given URLs and those of --members. Pass 'Name: value', or @FILE with one
+    /// header per line. Repeatable
+    #[arg(long, value_name = "HEADER")]
+    rpc_header: Vec<Secret>,
+
+    /// Time limit for each query, for slow gateways [default: 2s for a URL, and otherwise 1s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
+    timeout: Option<Duration>,
+
+    #[command(flatten)]
+    format: FormatOption,
+}
+
+#[derive(Debug, Args)]
+struct ChangeOptions {
+    #[command(flatten)]
+    cluster: ClusterOptions,
+
+    /// Run the checks and print the calls, without sending them
+    #[arg(long)]
+    dry_run: bool,
+
+    /// Time in which each call must take effect, such as a new server catching up
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_timeout)]
+    wait: Duration,
+
+    /// Accept the risk with this id, which a refusal has named. Repeatable
+    #[arg(long, value_name = "ID", value_parser = risk_parser(), value_delimiter = ',', ignore_case = true)]
+    allow: Vec<Risk>,
+
+    /// Confirm the removal of a running server and, in a halt, that no other sequencer is active
+    #[arg(long, short)]
+    yes: bool,
+}
+
+fn risk_parser() -> impl TypedValueParser<Value = Risk> {
+    PossibleValuesParser::new(Risk::ALL.map(|(id, _)| id))
+        .try_map(|id| Risk::from_id(&id).ok_or("unknown id"))
+}
+
+fn parse_entry(text: &str) -> Result<Server, String> {
+    let (id, address) = parse_pair(text, "ID=HOST:PORT")?;
+    check_id(&id).map_err(|error| format!("the id {error}"))?;
+    check_address(&address).map_err(|error| format!("the address {error}"))?;
+    Ok(Server {
+        suffrage: Suffrage::Voter,
+        id,
+        address,
+    })
+}
+
+impl Options {
+    pub(crate) fn run(&self) -> Result<Verdict, Failure> {
+        match &self.command {
+            MemberCommand::List { cluster } => cluster.list(),
+            MemberCommand::Add {
+                entry,
+                nonvoter,
+                change,
+            } => {
+                let mut server = entry.server.clone();
+                if *nonvoter {
+                    server.suffrage = Suffrage::Nonvoter;
+                }
+                change.run(Request::Add(server), entry.urls(&change.cluster)?)
+            }
+            MemberCommand::SetAddress { entry, change } => change.run(
+                Request::SetAddress(entry.server.clone()),
+                entry.urls(&change.cluster)?,
+            ),
+            MemberCommand::Remove {
+                id,
+                if_present,
+                change,
+            } => {
+                let request = Request::Remove {
+                    id: id.clone(),
+                    may_be_absent: *if_present,
+                };
+                change.run(request, ServerUrls::default())
+            }
+            MemberCommand::Transfer {
+                id,
+                node_rpc,
+                change,
+            } => {
+                let urls = ServerUrls {
+                    conductor: None,
+                    op_node: change.cluster.address("--node-rpc", node_rpc.as_ref())?,
+                };
+                change.run(Request::Transfer(id.clone()), urls)
+            }
+            MemberCommand::Drain { id, change } => {
+                change.run(Request::Drain(id.clone()), ServerUrls::default())
+            }
+        }
+    }
+}
+
+impl EntryOptions {
+    fn urls(&self, cluster: &ClusterOptions) -> Result<ServerUrls, Failure> {
+        Ok(ServerUrls {
+            conductor: cluster.address("--server-rpc", self.server_rpc.as_ref())?,
+            op_node: cluster.address("--node-rpc", self.node_rpc.as_ref())?,
+        })
+    }
+}
+
+impl ClusterOptions {
+    fn address(&self, flag: &str, url: Option<&Secret>) -> Result<Option<RpcAddress>, Failure> {
+        url.map(|url| rpc_targets::address(flag, url, &self.rpc_header))
+            .transpose()
+    }
+
+    fn connect(&self) -> Result<Connection, Failure> {
+        let mut targets = Vec::new();
+        if let Some(path) = &self.members {
+            let network = self.network.as_deref();
+            targets = rpc_targets::from_members_file(path, network, &self.rpc_header)?.targets;
+        }
+        for url in &self.conductor_rpc {
+            let address = rpc_targets::address("--conductor-rpc", url, &self.rpc_header)?;
+            targets.push(RpcTarget::from_address(address));
+        }
+        let timeouts = self.timeout.map_or_else(
+            StatusTimeouts::default,
+            StatusTimeouts::from_request_timeout,
+        );
+        Ok(Connection::new(targets, timeouts))
+    }
+
+    fn list(&self) -> Result<Verdict, Failure> {
+        let report = execution::list(&self.connect()?).map_err(to_failure)?;
+        if report.members.is_empty() {
+            let error = anyhow!("no op-conductor has reported the members");
+            return Err(Failure::new(error).hint(Obstacle::NoLeader.hint()));
+        }
+        self.format.print(
+            || text::render_members(&report),
+            || ListOutput::new(&report),
+        )?;
+        if report.leader.is_some() {
+            return Ok(Verdict::Passed);
+        }
+        notice("note: no leader responds, so this list may be out of date");
+        Ok(Verdict::Inconclusive)
+    }
+}
+
+impl ChangeOptions {
+    fn run(&self, request: Request, urls: ServerUrls) -> Result<Verdict, Failure> {
+        let format = &self.cluster.format;
+        let mut task = Task {
+            request,
+            urls,
+            allowed: self.allow.clone(),
+            is_confirmed: self.yes,
+            is_dry_run: self.dry_run,
+            wait: self.wait,
+        };
+        let mut connection = self.cluster.connect()?;
+        let mut on_event = |event: Event<'_>| notice(text::describe_event(event));
+        let mut report =
+            execution::run(&mut connection, &task, &mut on_event).map_err(to_failure)?;
+        // The answer can take long, so all checks are repeated afterwards.
+        if let Some(Obstacle::NotConfirmed(confirmation)) = &report.obstacle
+            && report.calls.is_empty()
+            && io::stdin().is_terminal()
+            && format.get() == Format::Text
+            && confirm(&text::question(confirmation))?
+        {
+            task.is_confirmed = true;
+            report = execution::run(&mut connection, &task, &mut on_event).map_err(to_failure)?;
+        }
+
+        let summary = text::summary(&task, &report);
+        format.print(
+            || text::render(&task, &report, &summary),
+            || ChangeOutput::new(&report, self.dry_run, &summary),
+        )?;
+        Ok(match report.obstacle {
+            None => Verdict::Passed,
+            Some(_) if report.is_unknown() => Verdict::Inconclusive,
+            Some(_) => Verdict::Failed,
+        })
+    }
+}
+
+fn to_failure(error: NoCluster) -> Failure {
+    Failure::new(error).hint("name the cluster with --members or --conductor-rpc")
+}

@@ -1,0 +1,129 @@
+//! The members of a cluster, and the result of a change, as text.
+
+use crate::cli::render::text::{ResultWord, paragraph, result_line, table, wrap};
+use crate::member::execution::{CallRecord, Event, Report, Task, Unchecked};
+use crate::member::{Confirmation, Obstacle, Request};
+use crate::raft::Suffrage;
+use crate::rpc::MemberCall;
+use crate::text::one_line;
+
+const REMINDER: &str = "Update what else lists the servers: op-batcher, op-proposer, config.toml, \
+                        and state.env or cluster.yaml.";
+
+pub(super) fn render_members(report: &Report) -> String {
+    let rows = report.members.iter().map(|member| {
+        let role = if report.leader.as_ref() == Some(&member.id) {
+            "leader"
+        } else if member.suffrage == Suffrage::Voter {
+            "voter"
+        } else {
+            "nonvoter"
+        };
+        [member.id.as_str(), member.address.as_str(), role]
+            .map(|cell| one_line(cell).to_string())
+            .to_vec()
+    });
+    table(&["SERVER", "ADDRESS", "ROLE"], rows)
+}
+
+/// Returns the result in one clause.
+pub(super) fn summary(task: &Task, report: &Report) -> String {
+    if let Some(obstacle) = &report.obstacle {
+        return obstacle.to_string();
+    }
+    if task.is_dry_run && !report.calls.is_empty() {
+        return "all checks passed (dry run, nothing was changed)".to_owned();
+    }
+    match &task.request {
+        Request::Add(server) if server.suffrage == Suffrage::Voter => {
+            format!("{} is a voter", server.id)
+        }
+        Request::Add(server) => format!("{} is a nonvoter", server.id),
+        Request::SetAddress(server) => format!("{} has the address {}", server.id, server.address),
+        Request::Remove { id, .. } if report.calls.is_empty() => format!("{id} is not a member"),
+        Request::Remove { id, .. } => format!("{id} has been removed"),
+        Request::Transfer(_) => {
+            format!(
+                "{} is the leader",
+                report.leader.as_deref().unwrap_or_default()
+            )
+        }
+        Request::Drain(id) => format!("{id} can be stopped now"),
+    }
+}
+
+pub(super) fn render(task: &Task, report: &Report, summary: &str) -> String {
+    let word = match report.obstacle {
+        None => ResultWord::Ok,
+        Some(_) if report.is_unknown() => ResultWord::Incomplete,
+        Some(_) if report.calls.is_empty() => ResultWord::Refused,
+        Some(_) => ResultWord::Failed,
+    };
+    let mut text = result_line(word, &one_line(summary).to_string());
+    if task.is_dry_run && !report.calls.is_empty() {
+        text += "These calls would be sent:\n";
+        for record in &report.calls {
+            text += &format!("  {}\n", describe_call(record));
+        }
+    }
+    if let Some(confirmation) = &report.confirmation {
+        text += &paragraph(&format!(
+            "You must confirm that {}.",
+            one_line(&confirmation.to_string())
+        ));
+    }
+    if let Some(obstacle) = &report.obstacle {
+        if !report.calls.is_empty() {
+            text += &format!("\n{}\n", render_members(report));
+        }
+        return text + &wrap("hint: ", 6, obstacle.hint());
+    }
+
+    let has_changed_members = !task.is_dry_run
+        && (report.calls.iter()).any(|record| !matches!(record.call, MemberCall::Transfer { .. }));
+    if has_changed_members {
+        text += &format!("\n{}\n", render_members(report));
+    }
+    for unchecked in &report.unchecked {
+        text += &wrap("Not checked: ", 2, describe_unchecked(*unchecked));
+    }
+    if has_changed_members {
+        text += &paragraph(REMINDER);
+    }
+    text
+}
+
+fn describe_unchecked(unchecked: Unchecked) -> &'static str {
+    match unchecked {
+        Unchecked::ServerId => "whether the id is the server's --raft.server.id",
+        Unchecked::Promotion => "whether the server catches up, and could take over",
+        Unchecked::ConcurrentChange => "whether anyone changed the members at the same time",
+    }
+}
+
+fn describe_call(record: &CallRecord) -> String {
+    let call = &record.call;
+    let text = format!(
+        "{}: {} {}",
+        record.leader,
+        call.method(),
+        call.params(record.version)
+    );
+    one_line(&text).to_string()
+}
+
+pub(super) fn describe_event(event: Event<'_>) -> String {
+    match event {
+        Event::Sent(record) => match record.result {
+            Some(Err(error)) => format!("{}: {error}", describe_call(record)),
+            _ => describe_call(record),
+        },
+        Event::Waiting(Obstacle::NotProducing) => "waiting for a new block".to_owned(),
+        Event::Waiting(obstacle) => format!("waiting, because {}", one_line(&obstacle.to_string())),
+    }
+}
+
+pub(super) fn question(confirmation: &Confirmation) -> String {
+    let text = format!("Continue only if {confirmation}.");
+    paragraph(&one_line(&text).to_string()) + "Continue?"
+}

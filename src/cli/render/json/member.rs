@@ -1,0 +1,107 @@
+//! The JSON output of `member`.
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::member::Obstacle;
+use crate::member::execution::{CallRecord, Report, Unchecked};
+use crate::raft::Suffrage;
+use crate::rpc::MemberCallError;
+
+/// The output of `member list`. Its members are in the form of `conductor_clusterMembership`.
+#[derive(Serialize)]
+pub(crate) struct ListOutput<'a> {
+    leader: Option<&'a str>,
+    servers: Vec<MemberJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct MemberJson<'a> {
+    id: &'a str,
+    addr: &'a str,
+    suffrage: u8,
+}
+
+impl ListOutput<'_> {
+    pub(crate) fn new(report: &Report) -> ListOutput<'_> {
+        let servers = report.members.iter().map(|member| MemberJson {
+            id: &member.id,
+            addr: &member.address,
+            suffrage: u8::from(member.suffrage != Suffrage::Voter),
+        });
+        ListOutput {
+            leader: report.leader.as_deref(),
+            servers: servers.collect(),
+        }
+    }
+}
+
+/// The output of the commands that change a cluster.
+#[derive(Serialize)]
+pub(crate) struct ChangeOutput<'a> {
+    result: &'static str,
+    reason: Option<&'static str>,
+    can_allow: bool,
+    needs_confirmation: bool,
+    message: &'a str,
+    hint: Option<&'static str>,
+    calls: Vec<CallJson<'a>>,
+    #[serde(flatten)]
+    cluster: ListOutput<'a>,
+    not_checked: Vec<&'static str>,
+}
+
+#[derive(Serialize)]
+struct CallJson<'a> {
+    server: &'a str,
+    method: &'static str,
+    params: Value,
+    outcome: &'static str,
+}
+
+impl<'a> ChangeOutput<'a> {
+    pub(crate) fn new(report: &'a Report, is_dry_run: bool, message: &'a str) -> ChangeOutput<'a> {
+        let obstacle = report.obstacle.as_ref();
+        let result = match obstacle {
+            None if report.calls.is_empty() => "unchanged",
+            None if is_dry_run => "would_change",
+            None => "changed",
+            Some(_) if report.is_unknown() => "unknown",
+            Some(_) if report.calls.is_empty() => "refused",
+            Some(_) => "failed",
+        };
+        let not_checked = report.unchecked.iter().map(|unchecked| match unchecked {
+            Unchecked::ServerId => "server_id",
+            Unchecked::Promotion => "promotion",
+            Unchecked::ConcurrentChange => "concurrent_change",
+        });
+        ChangeOutput {
+            result,
+            reason: obstacle.map(Obstacle::id),
+            can_allow: obstacle.and_then(Obstacle::risk).is_some(),
+            needs_confirmation: report.confirmation.is_some()
+                || matches!(obstacle, Some(Obstacle::NotConfirmed(_))),
+            message,
+            hint: obstacle.map(Obstacle::hint),
+            calls: report.calls.iter().map(CallJson::new).collect(),
+            cluster: ListOutput::new(report),
+            not_checked: not_checked.collect(),
+        }
+    }
+}
+
+impl CallJson<'_> {
+    fn new(record: &CallRecord) -> CallJson<'_> {
+        CallJson {
+            server: &record.leader,
+            method: record.call.method(),
+            params: record.call.params(record.version),
+            outcome: match record.result {
+                None => "planned",
+                Some(Ok(())) => "accepted",
+                Some(Err(MemberCallError::Unknown)) => "unknown",
+                Some(Err(_)) => "rejected",
+            },
+        }
+    }
+}

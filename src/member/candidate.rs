@@ -1,0 +1,97 @@
+//! Decides whether a server may be added, or may get a new address.
+
+use super::Obstacle;
+use super::situation::Situation;
+use crate::cluster::is_same_endpoint;
+use crate::raft::Server;
+use crate::status::observation::{ConductorObservation, NoResponse};
+use crate::status::observe::Candidate;
+
+impl Situation<'_> {
+    /// Checks that `candidate` is empty or belongs to this cluster, and that it can be the server of
+    /// `entry`. Returns its response.
+    pub(super) fn check_candidate<'c>(
+        &self,
+        entry: &Server,
+        candidate: &'c Candidate,
+    ) -> Result<&'c ConductorObservation, Obstacle> {
+        let id = || entry.id.clone();
+        let wrong_server = |other: &str| Obstacle::WrongServer {
+            id: id(),
+            other: other.to_owned(),
+        };
+        if let Some(owner) = self.find_address_owner(entry, candidate) {
+            return Err(Obstacle::AddressInUse(owner.to_owned()));
+        }
+        if let Some(local_id) = candidate
+            .local_id
+            .as_ref()
+            .filter(|other| **other != entry.id)
+        {
+            return Err(wrong_server(local_id));
+        }
+        let response = match &candidate.response {
+            Ok(response) => response,
+            Err(NoResponse::NotQueried) => return Err(Obstacle::ServerRpcUnknown(id())),
+            Err(reason) => {
+                let reason = reason.clone();
+                return Err(Obstacle::ServerUnreachable { id: id(), reason });
+            }
+        };
+        if self.is_foreign(entry, response) {
+            return Err(Obstacle::OtherCluster(id()));
+        }
+        if response.has_override {
+            return Err(Obstacle::Unsafe(format!(
+                "{} has a leader override",
+                entry.id
+            )));
+        }
+
+        // Only members hear from the leader, and only the leader knows its own id.
+        let member = self.member(&entry.id).ok();
+        if response.is_leader && entry.id != self.leader.id {
+            return Err(wrong_server(&self.leader.id));
+        }
+        let is_follower = !response.is_leader && response.leader_id.is_some();
+        if is_follower && member.is_none_or(|member| member.id == self.leader.id) {
+            return Err(wrong_server("another member"));
+        }
+        if response.members.is_empty() && member.is_some_and(|member| member.is_voter()) {
+            return Err(Obstacle::EmptyVoter(id()));
+        }
+        Ok(response)
+    }
+
+    /// Returns the id of another member that has the Raft address of `entry`.
+    fn find_address_owner(&self, entry: &Server, candidate: &Candidate) -> Option<&str> {
+        let mut others = self.view.servers().filter(|server| server.id != entry.id);
+        let owner = others.find(|server| {
+            let mut endpoints = server.raft_endpoints.iter();
+            server.member.as_ref().is_some_and(|member| {
+                is_same_endpoint(&member.address, &entry.address)
+                    || endpoints.any(|endpoint| candidate.raft_endpoints.contains(endpoint))
+            })
+        })?;
+        Some(&owner.id)
+    }
+
+    /// Returns whether `response` comes from a server with the state of another cluster.
+    ///
+    /// A server that has bootstrapped itself has its own entry in common with this cluster, so that
+    /// entry proves nothing. On its host, such a server even passes for the whole cluster.
+    fn is_foreign(&self, entry: &Server, response: &ConductorObservation) -> bool {
+        let observations = self.view.observations;
+        let has_common_member = response.members.iter().any(|known| {
+            known.id != entry.id
+                && observations
+                    .members()
+                    .any(|member| member.id == known.id && member.address == known.address)
+        });
+        let names_other_leader = response
+            .leader_id
+            .as_ref()
+            .is_some_and(|leader| self.member(leader).is_err());
+        (!response.members.is_empty() && !has_common_member) || names_other_leader
+    }
+}

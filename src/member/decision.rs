@@ -1,0 +1,279 @@
+//! Chooses the next call of each request, by judging the state that the call would lead to.
+
+use super::situation::{Situation, Step};
+use super::{Confirmation, Obstacle, Request};
+use crate::cluster::is_same_endpoint;
+use crate::raft::{Server, Suffrage};
+use crate::rpc::MemberCall;
+use crate::status::classify;
+use crate::status::cluster_status::{BlockProduction, ClusterStatus};
+use crate::status::next_step::{Action, is_safe};
+use crate::status::observation::{
+    AnnouncedAddress, ConductorObservation, NoResponse, Observations, ServerObservation,
+};
+use crate::status::observe::Candidate;
+use crate::status::problem::FailoverImpact;
+
+/// Returns whether `member` would begin `request` in this state, given a confirmation. `status` prints
+/// only such commands.
+pub(crate) fn is_accepted(
+    request: &Request,
+    observations: &Observations,
+    status: &ClusterStatus,
+) -> bool {
+    // Without further flags, only a members file and this host lead to the server of a new entry.
+    let server = request.id().and_then(|id| observations.server(id));
+    let candidate = server
+        .filter(|server| server.local.is_some() || (server.is_listed && server.listed_as.is_none()))
+        .map(|server| Candidate {
+            response: server.conductor.clone(),
+            local_id: None,
+            has_op_node_url: server.op_node_rpc.is_some(),
+            raft_endpoints: Vec::new(),
+        });
+    let step = Situation::new(observations, status, &[])
+        .and_then(|situation| situation.decide(request, candidate.as_ref()));
+    matches!(step, Ok(Step::Send(..)))
+}
+
+impl Situation<'_> {
+    /// Returns the next step. `candidate` describes the server of a request with a new entry.
+    pub(super) fn decide(
+        &self,
+        request: &Request,
+        candidate: Option<&Candidate>,
+    ) -> Result<Step, Obstacle> {
+        let unknown = Candidate {
+            response: Err(NoResponse::NotQueried),
+            local_id: None,
+            has_op_node_url: false,
+            raft_endpoints: Vec::new(),
+        };
+        let candidate = candidate.unwrap_or(&unknown);
+        match request {
+            Request::Add(entry) => self.add(entry, candidate),
+            Request::SetAddress(entry) => self.set_address(entry, candidate),
+            Request::Remove { id, may_be_absent } => match self.member(id) {
+                Ok(server) => self.remove(server),
+                Err(_) if *may_be_absent => Ok(Step::Done),
+                Err(obstacle) => Err(obstacle),
+            },
+            Request::Transfer(None) => Ok(self.send_with_care(self.plan_any_transfer()?)),
+            Request::Transfer(Some(id)) if *id == self.leader.id => self.check_production(),
+            Request::Transfer(Some(id)) => {
+                Ok(self.send_with_care(self.plan_transfer(self.member(id)?)?))
+            }
+            Request::Drain(id) => self.drain(self.member(id)?),
+        }
+    }
+
+    /// Returns the step for a call that can let a sequencer start.
+    fn send_with_care(&self, call: MemberCall) -> Step {
+        Step::Send(vec![call], self.start_confirmation())
+    }
+
+    fn check_production(&self) -> Result<Step, Obstacle> {
+        if self.is_paused() || self.produced_block().is_some() {
+            Ok(Step::Done)
+        } else {
+            Err(Obstacle::NotProducing)
+        }
+    }
+
+    fn voter_count(&self) -> usize {
+        self.view.voters().count()
+    }
+
+    /// Adds a nonvoter, which cannot harm the quorum, and promotes it once it could take over.
+    fn add(&self, entry: &Server, candidate: &Candidate) -> Result<Step, Obstacle> {
+        let server = self.member(&entry.id).ok();
+        let is_voter = server.is_some_and(ServerObservation::is_voter);
+        if is_voter && entry.suffrage != Suffrage::Voter {
+            return Err(Obstacle::AlreadyAVoter(entry.id.clone()));
+        }
+        let response = self.check_candidate(entry, candidate)?;
+        let member = server.and_then(|server| server.member.as_ref());
+        if let Some(member) = member.filter(|member| !has_address(member, &entry.address)) {
+            return Err(Obstacle::OtherAddress {
+                id: member.id.clone(),
+                address: member.address.clone(),
+            });
+        }
+
+        // Whatever is known to refuse the promotion is checked before the first change.
+        let id = entry.id.clone();
+        let address = member.unwrap_or(entry).address.clone();
+        let mut calls = Vec::new();
+        let mut confirmation = None;
+        if entry.suffrage == Suffrage::Voter && !is_voter {
+            self.check_quorum(&id, self.voter_count() + 1, 1)?;
+            if self.is_paused() && response.is_paused != Some(true) {
+                let problem = format!("{id} is not paused, unlike the other servers");
+                return Err(Obstacle::Unsafe(problem));
+            }
+            if !self.is_paused() && !candidate.has_op_node_url {
+                self.refuse(Obstacle::OpNodeNotVisible(id.clone()))?;
+            }
+            confirmation = self.start_confirmation();
+            calls.push(MemberCall::AddVoter {
+                id: id.clone(),
+                address: address.clone(),
+            });
+        }
+
+        let (Some(server), Some(member)) = (server, member) else {
+            calls.insert(0, MemberCall::AddNonvoter { id, address });
+            return Ok(Step::Send(calls, confirmation));
+        };
+        if !self.has_joined(member, response) {
+            return Ok(Step::Wait(Obstacle::NotJoined(id)));
+        }
+        if calls.is_empty() {
+            return Ok(Step::Done);
+        }
+        if let Err(obstacle) = self.check_new_voter(server) {
+            return Ok(Step::Wait(obstacle));
+        }
+        self.check_reconnection(server, &address)?;
+        Ok(Step::Send(calls, confirmation))
+    }
+
+    /// Returns whether the server of `member` has the log up to its own entry, and names the leader.
+    fn has_joined(&self, member: &Server, response: &ConductorObservation) -> bool {
+        response.members.contains(member) && response.leader_id.as_ref() == Some(&self.leader.id)
+    }
+
+    /// Checks that `status` would count the nonvoter `server` as ready once it is a voter.
+    fn check_new_voter(&self, server: &ServerObservation) -> Result<(), Obstacle> {
+        if self.is_paused() {
+            return Ok(());
+        }
+        let mut promoted = self.view.observations.clone();
+        for other in &mut promoted.servers {
+            let known = other
+                .conductor
+                .iter_mut()
+                .flat_map(|response| &mut response.members);
+            for member in known.chain(&mut other.member) {
+                if member.id == server.id {
+                    member.suffrage = Suffrage::Voter;
+                }
+            }
+        }
+        let status = classify(&promoted);
+        // A halt makes every server unhealthy.
+        let is_halted = status.production == BlockProduction::Halted;
+        let problem = status.problems.iter().find(|problem| {
+            problem.affects(server)
+                && problem.cause.failover_impact() != FailoverImpact::None
+                && !(is_halted && problem.cause.only_fails_health_check())
+        });
+        if let Some(problem) = problem {
+            self.refuse(Obstacle::NotReady {
+                id: server.id.clone(),
+                problem: problem.to_string(),
+            })?;
+        }
+        if server.op_node.status().is_none() {
+            self.refuse(Obstacle::OpNodeNotVisible(server.id.clone()))?;
+        }
+        Ok(())
+    }
+
+    /// Runs the final check of `status` for a server that can become the leader after a change.
+    fn check_reconnection(
+        &self,
+        server: &ServerObservation,
+        address: &str,
+    ) -> Result<(), Obstacle> {
+        let action = Action::UpdateRaftAddress {
+            leader: self.leader.key(),
+            server: server.key(),
+            suffrage: Suffrage::Voter,
+            address: AnnouncedAddress::Listed(address.to_owned()),
+        };
+        if self.is_paused() || is_safe(&self.view, self.status, &action) {
+            Ok(())
+        } else {
+            Err(Obstacle::Unsafe(self.describe_problem(server)))
+        }
+    }
+
+    fn set_address(&self, entry: &Server, candidate: &Candidate) -> Result<Step, Obstacle> {
+        let server = self.member(&entry.id)?;
+        let response = self.check_candidate(entry, candidate)?;
+        if let Some(member) = &server.member
+            && has_address(member, &entry.address)
+        {
+            return Ok(if self.has_joined(member, response) {
+                Step::Done
+            } else {
+                Step::Wait(Obstacle::NotJoined(entry.id.clone()))
+            });
+        }
+
+        let call = MemberCall::AddNonvoter {
+            id: entry.id.clone(),
+            address: entry.address.clone(),
+        };
+        if !server.is_voter() {
+            return Ok(Step::Send(vec![call], None));
+        }
+        // Nothing shows that the leader will reach the new address. It needs none for itself.
+        if server.id != self.leader.id {
+            match self.check_quorum(&server.id, self.voter_count(), 0) {
+                Err(Obstacle::QuorumLost { required, .. }) => {
+                    let unseen = vec![server.id.clone()];
+                    self.refuse(Obstacle::QuorumUnproven { unseen, required })?;
+                }
+                result => result?,
+            }
+        }
+        self.check_reconnection(server, &entry.address)?;
+        Ok(self.send_with_care(call))
+    }
+
+    fn remove(&self, server: &ServerObservation) -> Result<Step, Obstacle> {
+        if server.is_voter() {
+            self.check_quorum(&server.id, self.voter_count() - 1, 0)?;
+        }
+        let mut calls = vec![MemberCall::Remove {
+            id: server.id.clone(),
+        }];
+        let mut confirmation = None;
+        if server.id == self.leader.id {
+            calls.insert(0, self.plan_any_transfer()?);
+            confirmation = self.start_confirmation();
+        }
+        if server.response().is_some() {
+            confirmation.get_or_insert(Confirmation::RemoveRunningServer(server.id.clone()));
+        }
+        Ok(Step::Send(calls, confirmation))
+    }
+
+    /// Reaches a state in which the chain would continue if `server` stopped.
+    fn drain(&self, server: &ServerObservation) -> Result<Step, Obstacle> {
+        self.check_quorum(&server.id, self.voter_count(), 0)?;
+        // op-conductor stops a sequencer without peers. A halt makes every server unhealthy.
+        let others = || self.view.voters().filter(|voter| voter.id != server.id);
+        let healthy_count = others()
+            .filter(|voter| voter.is_healthy() == Some(true) && !voter.has_failed_backend())
+            .count();
+        if self.produced_block().is_some() && healthy_count < others().count().min(2) {
+            self.refuse(Obstacle::LastPeer(server.id.clone()))?;
+        }
+
+        if server.id == self.leader.id {
+            return Ok(self.send_with_care(self.plan_any_transfer()?));
+        }
+        // An unhealthy leader can pass leadership to the drained server at any moment.
+        if self.leader.is_healthy() == Some(false) && self.leader.is_paused() != Some(true) {
+            return Err(Obstacle::Unsafe(self.describe_problem(self.leader)));
+        }
+        self.check_production()
+    }
+}
+
+fn has_address(member: &Server, address: &str) -> bool {
+    member.address == address || is_same_endpoint(&member.address, address)
+}

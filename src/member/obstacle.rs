@@ -1,0 +1,237 @@
+//! The reasons why a cluster is not changed, or does not reach the goal, each with the way forward.
+
+use crate::rpc::MemberCallError;
+use crate::status::observation::NoResponse;
+
+const RUN_STATUS: &str = "run `status`, and follow its next step";
+
+/// A refusal that an operator can overrule with `--allow`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Risk {
+    QuorumUnproven,
+    OpNodeNotVisible,
+    NotReady,
+    LastPeer,
+}
+
+impl Risk {
+    /// Each risk, with the id of its obstacle.
+    pub(crate) const ALL: [(&str, Risk); 4] = [
+        ("quorum_unproven", Risk::QuorumUnproven),
+        ("op_node_not_visible", Risk::OpNodeNotVisible),
+        ("not_ready", Risk::NotReady),
+        ("last_peer", Risk::LastPeer),
+    ];
+
+    pub(crate) fn from_id(id: &str) -> Option<Risk> {
+        let (_, risk) = Risk::ALL
+            .into_iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case(id))?;
+        Some(risk)
+    }
+}
+
+/// A question that an operator answers with `--yes`.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Confirmation {
+    #[error("{0} is still running, and you mean to remove it")]
+    RemoveRunningServer(String),
+    #[error(
+        "no other sequencer is active for this chain (another site, or a handover in progress)"
+    )]
+    NoOtherSequencer,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Obstacle {
+    // The cluster.
+    #[error("no op-conductor responds as the leader")]
+    NoLeader,
+    #[error("the URL of {0} may lead to another server")]
+    UncertainIdentity(String),
+    #[error("the leader is not seen to produce blocks")]
+    NotProducing,
+    #[error(
+        "at most {reachable} of the remaining voters would be in contact with the leader, and a \
+         quorum is {required}"
+    )]
+    QuorumLost { reachable: usize, required: usize },
+    #[error(
+        "the quorum of {required} would depend on {}, whose contact with the leader is not \
+         certain",
+        unseen.join(" or ")
+    )]
+    QuorumUnproven {
+        unseen: Vec<String>,
+        required: usize,
+    },
+    #[error("without {0}, the leader would not have a healthy peer")]
+    LastPeer(String),
+    #[error("the change could halt or fork the chain: {0}")]
+    Unsafe(String),
+    #[error("no other voter is ready to take over: {0}")]
+    NoStandby(String),
+    #[error("it has not been confirmed that {0}")]
+    NotConfirmed(Confirmation),
+
+    // The server that the request names.
+    #[error("{0} is not a member")]
+    NotAMember(String),
+    #[error("{0} is not a voter")]
+    NotAVoter(String),
+    #[error("{0} is already a voter")]
+    AlreadyAVoter(String),
+    #[error("{id} is already a member, with the address {address}")]
+    OtherAddress { id: String, address: String },
+    #[error("that Raft address leads to the member {0}")]
+    AddressInUse(String),
+    #[error("the RPC URL of {0} is not known")]
+    ServerRpcUnknown(String),
+    #[error("cannot query op-conductor on {id}: {reason}")]
+    ServerUnreachable { id: String, reason: NoResponse },
+    #[error("{0} belongs to another cluster, or has bootstrapped one of its own")]
+    OtherCluster(String),
+    #[error("the RPC URL for {id} leads to {other}")]
+    WrongServer { id: String, other: String },
+    #[error("{0} is a voter, but has no state, so it would vote without its log")]
+    EmptyVoter(String),
+    #[error("the op-node of {0} cannot be seen, so it may be unable to take over")]
+    OpNodeNotVisible(String),
+    #[error("{id} is not ready to take over: {problem}")]
+    NotReady { id: String, problem: String },
+
+    // The calls and their effects.
+    #[error("{0} does not report the new membership and the leader")]
+    NotJoined(String),
+    #[error("{method} has failed: {cause}")]
+    CallFailed {
+        method: &'static str,
+        cause: MemberCallError,
+    },
+    #[error("{target} has not taken over, and {leader} is the leader")]
+    TransferFailed { target: String, leader: String },
+    #[error("{target} produced no block, so leadership was moved back to {leader}")]
+    MovedBack { target: String, leader: String },
+}
+
+impl Obstacle {
+    /// Returns the stable id for the JSON output and for `--allow`.
+    pub(crate) fn id(&self) -> &'static str {
+        match self {
+            Obstacle::NoLeader => "no_leader",
+            Obstacle::UncertainIdentity(_) => "uncertain_identity",
+            Obstacle::NotProducing => "not_producing",
+            Obstacle::QuorumLost { .. } => "quorum_lost",
+            Obstacle::QuorumUnproven { .. } => "quorum_unproven",
+            Obstacle::LastPeer(_) => "last_peer",
+            Obstacle::Unsafe(_) => "unsafe",
+            Obstacle::NoStandby(_) => "no_standby",
+            Obstacle::NotConfirmed(_) => "not_confirmed",
+            Obstacle::NotAMember(_) => "not_a_member",
+            Obstacle::NotAVoter(_) => "not_a_voter",
+            Obstacle::AlreadyAVoter(_) => "already_a_voter",
+            Obstacle::OtherAddress { .. } => "other_address",
+            Obstacle::AddressInUse(_) => "address_in_use",
+            Obstacle::ServerRpcUnknown(_) => "server_rpc_unknown",
+            Obstacle::ServerUnreachable { .. } => "server_unreachable",
+            Obstacle::OtherCluster(_) => "other_cluster",
+            Obstacle::WrongServer { .. } => "wrong_server",
+            Obstacle::EmptyVoter(_) => "empty_voter",
+            Obstacle::OpNodeNotVisible(_) => "op_node_not_visible",
+            Obstacle::NotReady { .. } => "not_ready",
+            Obstacle::NotJoined(_) => "not_joined",
+            Obstacle::CallFailed { .. } => "call_failed",
+            Obstacle::TransferFailed { .. } => "transfer_failed",
+            Obstacle::MovedBack { .. } => "moved_back",
+        }
+    }
+
+    /// Returns the value of `--allow` that overrules this obstacle, if there is one.
+    pub(crate) fn risk(&self) -> Option<Risk> {
+        Risk::from_id(self.id())
+    }
+
+    /// Returns whether the obstacle may pass within seconds. A server that has just been started does
+    /// not respond yet, and one that has just been removed still names the leader.
+    pub(super) fn may_pass(&self) -> bool {
+        matches!(
+            self,
+            Obstacle::ServerUnreachable { .. } | Obstacle::WrongServer { .. }
+        )
+    }
+
+    /// Returns what the operator can do.
+    pub(crate) fn hint(&self) -> &'static str {
+        match self {
+            Obstacle::NoLeader => {
+                "run `status`, and follow its next step. On the host of a new server, name the \
+                 cluster with --conductor-rpc or --members"
+            }
+            Obstacle::NotProducing
+            | Obstacle::Unsafe(_)
+            | Obstacle::NoStandby(_)
+            | Obstacle::MovedBack { .. } => RUN_STATUS,
+            Obstacle::UncertainIdentity(_) => {
+                "give the servers' own URLs in --members, and not those of a load balancer"
+            }
+            Obstacle::QuorumLost { .. } => "repair or remove the failed voters first",
+            Obstacle::QuorumUnproven { .. } => {
+                "repair or remove a failed voter first. If the voters only listen on loopback, and \
+                 `status` on their hosts shows that they follow the leader, add --allow \
+                 quorum_unproven"
+            }
+            Obstacle::LastPeer(_) => {
+                "repair the other servers first. If the leader's op-node has further peers, add \
+                 --allow last_peer"
+            }
+            Obstacle::NotConfirmed(_) => "if that is so, add --yes",
+            Obstacle::NotAMember(_) => {
+                "compare the id with `member list`. `member remove --if-present` accepts a server \
+                 that is already gone"
+            }
+            Obstacle::NotAVoter(_) => "promote it with `member add` first",
+            Obstacle::AlreadyAVoter(_) => "to make it a nonvoter, run `member remove` first",
+            Obstacle::OtherAddress { .. } => {
+                "if the server has moved with its state, use `member set-address`. To replace it, \
+                 run `member remove` first"
+            }
+            Obstacle::AddressInUse(_) => {
+                "give the --consensus.advertised of the server itself, or remove that member first"
+            }
+            Obstacle::ServerRpcUnknown(_) => {
+                "give it in --server-rpc or --members, or run this command on the server's host, \
+                 with its --raft.server.id as the id"
+            }
+            Obstacle::ServerUnreachable { .. } => {
+                "start op-conductor there. If its RPC listens on loopback, forward the port and \
+                 give it in --server-rpc, or run this command on that host"
+            }
+            Obstacle::OtherCluster(_) => {
+                "check the URLs. If they are right, stop the server, move its directory away, and \
+                 start it with --raft.bootstrap=false"
+            }
+            Obstacle::WrongServer { .. } => "correct the id or the URL",
+            Obstacle::EmptyVoter(_) => "run `member remove` for it, and then `member add`",
+            Obstacle::OpNodeNotVisible(_) => {
+                "give its URL in --members or --node-rpc, or run this command on that host. If you \
+                 have checked that it follows the chain, add --allow op_node_not_visible"
+            }
+            Obstacle::NotReady { .. } => {
+                "repair or resume that server, and repeat this command. To accept the risk, add \
+                 --allow not_ready"
+            }
+            Obstacle::NotJoined(_) => {
+                "check that the Raft address is the server's --consensus.advertised, and that the \
+                 leader can reach it. Then repeat this command, or undo it with `member remove` \
+                 or `member set-address`"
+            }
+            Obstacle::CallFailed { .. } => {
+                "repeat this command, which continues where it has ended"
+            }
+            Obstacle::TransferFailed { .. } => {
+                "run `status` on the target's host, and compare its --raft.server.id with `member \
+                 list`"
+            }
+        }
+    }
+}

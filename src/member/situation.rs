@@ -1,0 +1,161 @@
+//! The facts on which a change is decided, and the conclusions that several decisions share.
+
+use super::{Confirmation, Obstacle, Risk};
+use crate::rpc::MemberCall;
+use crate::status::cluster_status::{BlockProduction, ClusterStatus};
+use crate::status::cluster_view::ClusterView;
+use crate::status::next_step::is_leader_producing;
+use crate::status::observation::{Identity, Observations, ServerObservation};
+use crate::status::problem::FailoverImpact;
+
+/// What to do next.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Step {
+    /// The cluster is as requested.
+    Done,
+    /// These calls remain. The cluster is observed again after the first.
+    Send(Vec<MemberCall>, Option<Confirmation>),
+    /// This obstacle is expected to pass.
+    Wait(Obstacle),
+}
+
+/// A cluster whose leader responds.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Situation<'a> {
+    pub view: ClusterView<'a>,
+    pub status: &'a ClusterStatus,
+    pub leader: &'a ServerObservation,
+    pub allowed: &'a [Risk],
+}
+
+impl<'a> Situation<'a> {
+    pub(super) fn new(
+        observations: &'a Observations,
+        status: &'a ClusterStatus,
+        allowed: &'a [Risk],
+    ) -> Result<Situation<'a>, Obstacle> {
+        let view = ClusterView::new(observations);
+        let leader = view.responding_leader().ok_or(Obstacle::NoLeader)?;
+        if leader.identity == Identity::Guessed || leader.has_wrong_url {
+            return Err(Obstacle::UncertainIdentity(leader.id.clone()));
+        }
+        Ok(Situation {
+            view,
+            status,
+            leader,
+            allowed,
+        })
+    }
+
+    pub(super) fn member(&self, id: &str) -> Result<&'a ServerObservation, Obstacle> {
+        let server = self.view.observations.server(id);
+        server
+            .filter(|server| server.member.is_some())
+            .ok_or_else(|| Obstacle::NotAMember(id.to_owned()))
+    }
+
+    /// Fails with `obstacle`, unless the operator has accepted it.
+    pub(super) fn refuse(&self, obstacle: Obstacle) -> Result<(), Obstacle> {
+        match obstacle.risk() {
+            Some(risk) if self.allowed.contains(&risk) => Ok(()),
+            _ => Err(obstacle),
+        }
+    }
+
+    /// Returns whether no op-conductor would start a sequencer, as on a standby site. Only Raft
+    /// matters then.
+    pub(super) fn is_paused(&self) -> bool {
+        let mut responding = self
+            .view
+            .voters()
+            .filter(|voter| voter.response().is_some());
+        responding.all(|voter| voter.is_paused() == Some(true))
+            && self.leader.is_sequencing() == Some(false)
+    }
+
+    /// Returns the leader's head, if the leader is seen to produce blocks.
+    pub(super) fn produced_block(&self) -> Option<u64> {
+        let op_node = self.leader.op_node.status()?;
+        let is_producing = self.status.production == BlockProduction::Producing
+            && op_node.is_sequencing == Some(true);
+        is_producing.then_some(op_node.unsafe_head.number)
+    }
+
+    /// Returns what the operator must confirm before a call that can start a sequencer.
+    pub(super) fn start_confirmation(&self) -> Option<Confirmation> {
+        let is_harmless = self.is_paused() || is_leader_producing(&self.view, self.status);
+        (!is_harmless).then_some(Confirmation::NoOtherSequencer)
+    }
+
+    /// Returns whether `server` is seen to acknowledge the leader's entries.
+    pub(super) fn is_in_contact(&self, server: &ServerObservation) -> bool {
+        server.identity != Identity::Guessed
+            && !server.has_wrong_url
+            && server.response().is_some_and(|response| {
+                response.leader_id.as_ref() == Some(&self.leader.id)
+                    && !response.members.is_empty()
+                    && response.is_stopped != Some(true)
+            })
+    }
+
+    /// Checks that a quorum of `voter_count` voters is in contact with the leader, without counting
+    /// the server `changed_id`. `spare_count` is 1 if that server will be one of them.
+    pub(super) fn check_quorum(
+        &self,
+        changed_id: &str,
+        voter_count: usize,
+        spare_count: usize,
+    ) -> Result<(), Obstacle> {
+        // Servers whose ids are assumed may be swapped, so one of their responses may be that of the
+        // changed server.
+        let changed = self.view.observations.server(changed_id);
+        let mut may_be_swapped = changed.is_some_and(|server| {
+            server.identity == Identity::Assumed && !self.is_in_contact(server)
+        });
+        let mut reachable = spare_count;
+        let mut unseen = Vec::new();
+        for voter in self.view.voters().filter(|voter| voter.id != changed_id) {
+            let has_lost_contact = self.view.is_down(voter)
+                || voter.is_in_other_cluster()
+                || (voter.response().is_some() && !voter.has_override() && !voter.has_wrong_url);
+            if !self.is_in_contact(voter) {
+                if !has_lost_contact || voter.identity != Identity::Confirmed {
+                    unseen.push(voter.id.clone());
+                }
+            } else if voter.identity == Identity::Assumed && std::mem::take(&mut may_be_swapped) {
+                unseen.push(voter.id.clone());
+            } else {
+                reachable += 1;
+            }
+        }
+
+        let required = voter_count / 2 + 1;
+        if reachable >= required {
+            Ok(())
+        } else if reachable + unseen.len() >= required {
+            self.refuse(Obstacle::QuorumUnproven { unseen, required })
+        } else {
+            Err(Obstacle::QuorumLost {
+                reachable: reachable + unseen.len(),
+                required,
+            })
+        }
+    }
+
+    /// Describes the problem that most likely keeps `server` from taking over.
+    pub(super) fn describe_problem(&self, server: &ServerObservation) -> String {
+        let problems = || self.status.problems.iter();
+        let problem = problems()
+            .find(|problem| problem.affects(server))
+            .or_else(|| {
+                problems().find(|problem| {
+                    self.view.failover_impact(problem) == FailoverImpact::BlocksFailover
+                })
+            })
+            .or_else(|| problems().next());
+        problem.map_or_else(
+            || "too little of the cluster can be seen".to_owned(),
+            ToString::to_string,
+        )
+    }
+}

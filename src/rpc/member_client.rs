@@ -1,0 +1,171 @@
+//! The client with which `member` changes a cluster. It reaches the same servers as
+//! [`StatusClient`].
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+
+use super::address::RpcAddress;
+use super::error::{CallError, JsonError};
+use super::jsonrpc::{decode_result, request_object};
+use super::status_client::StatusClient;
+
+/// A version that no configuration has. It is the highest integer that survives a gateway which
+/// reads numbers as floats.
+const IMPOSSIBLE_VERSION: u64 = (1 << 53) - 1;
+
+/// A call that only the leader's op-conductor accepts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum MemberCall {
+    /// For an existing member, this changes only the address.
+    AddNonvoter {
+        id: String,
+        address: String,
+    },
+    AddVoter {
+        id: String,
+        address: String,
+    },
+    Remove {
+        id: String,
+    },
+    Transfer {
+        id: String,
+        address: String,
+    },
+}
+
+impl MemberCall {
+    pub(crate) fn method(&self) -> &'static str {
+        match self {
+            MemberCall::AddNonvoter { .. } => "conductor_addServerAsNonvoter",
+            MemberCall::AddVoter { .. } => "conductor_addServerAsVoter",
+            MemberCall::Remove { .. } => "conductor_removeServer",
+            MemberCall::Transfer { .. } => "conductor_transferLeaderToServer",
+        }
+    }
+
+    /// Returns the parameters for the configuration `version`, where 0 stands for any.
+    pub(crate) fn params(&self, version: u64) -> Value {
+        match self {
+            MemberCall::AddNonvoter { id, address } | MemberCall::AddVoter { id, address } => {
+                json!([id, address, version])
+            }
+            MemberCall::Remove { id } => json!([id, version]),
+            MemberCall::Transfer { id, address } => json!([id, address]),
+        }
+    }
+}
+
+/// The reason why a call has failed. The server's message is dropped, because it may repeat a secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum MemberCallError {
+    #[error("the server is no longer the leader")]
+    NotLeader,
+    #[error("the membership was changed at the same time")]
+    VersionChanged { latest: u64 },
+    #[error("the leader cannot connect to the server's Raft address")]
+    AddressUnreachable,
+    #[error("this op-conductor or its gateway does not offer the method")]
+    Unsupported,
+    /// The call may have had its effect. That includes Raft's error "leadership lost".
+    #[error("the response does not show whether the call has had its effect")]
+    Unknown,
+}
+
+impl MemberCallError {
+    /// Classifies a JSON-RPC error. (hashicorp/raft configuration.go nextConfiguration,
+    /// op-conductor/consensus/raft.go checkTCPPortOpen)
+    fn new(code: i64, message: &str) -> MemberCallError {
+        let latest = message
+            .split_once("configuration changed since")
+            .and_then(|(_, rest)| rest.split_once("latest is ")?.1.split_once(')'))
+            .and_then(|(number, _)| number.parse().ok());
+        if let Some(latest) = latest {
+            MemberCallError::VersionChanged { latest }
+        } else if message.contains("node is not the leader") {
+            MemberCallError::NotLeader
+        } else if message.contains("dial tcp") && code == SERVER_ERROR_CODE {
+            MemberCallError::AddressUnreachable
+        } else if matches!(
+            CallError::new(Some(code), message),
+            CallError::UnknownMethod | CallError::MethodNotFound | CallError::Filtered
+        ) || message.contains("too many arguments")
+        {
+            MemberCallError::Unsupported
+        } else {
+            MemberCallError::Unknown
+        }
+    }
+}
+
+/// The code of every error that a method of op-conductor returns.
+const SERVER_ERROR_CODE: i64 = -32000;
+
+/// A client that can only send a [`MemberCall`]. Failed calls are not repeated.
+#[derive(Debug)]
+pub(crate) struct MemberClient(StatusClient);
+
+impl MemberClient {
+    pub(crate) fn new(timeout: Duration) -> MemberClient {
+        MemberClient(StatusClient::new(timeout))
+    }
+
+    pub(crate) fn send(
+        &self,
+        address: &RpcAddress,
+        ips: &[IpAddr],
+        call: &MemberCall,
+        version: u64,
+    ) -> Result<(), MemberCallError> {
+        let request = request_object(0, call.method(), &call.params(version)).to_string();
+        let (body, _) = self
+            .0
+            .send(address, ips, request)
+            .map_err(|_| MemberCallError::Unknown)?;
+        match decode_result::<IgnoredAny>(&body) {
+            Ok(_) => Ok(()),
+            Err(JsonError::Answer { code, message }) => Err(MemberCallError::new(code, &message)),
+            Err(_) => Err(MemberCallError::Unknown),
+        }
+    }
+
+    /// Returns the version of the leader's configuration. `conductor_clusterMembership` always
+    /// reports 0, so this asks for a change that Raft must refuse, and whose error names the version.
+    pub(crate) fn read_version(&self, address: &RpcAddress, ips: &[IpAddr]) -> Option<u64> {
+        let removal = MemberCall::Remove { id: String::new() };
+        match self.send(address, ips, &removal, IMPOSSIBLE_VERSION) {
+            Err(MemberCallError::VersionChanged { latest }) => Some(latest),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_errors_prove_that_a_call_had_no_effect() {
+        for (message, expected) in [
+            (
+                "configuration changed since 9 (latest is 41)",
+                MemberCallError::VersionChanged { latest: 41 },
+            ),
+            ("node is not the leader", MemberCallError::NotLeader),
+            (
+                "dial tcp 10.0.0.4:50050: connect: connection refused",
+                MemberCallError::AddressUnreachable,
+            ),
+            (
+                "leadership lost while committing log",
+                MemberCallError::Unknown,
+            ),
+            ("backend unavailable", MemberCallError::Unknown),
+        ] {
+            assert_eq!(MemberCallError::new(SERVER_ERROR_CODE, message), expected);
+        }
+    }
+}

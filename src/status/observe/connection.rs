@@ -1,0 +1,247 @@
+//! Finds one cluster as `status` does, for a command that observes it repeatedly and changes it.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use super::StatusTimeouts;
+use super::local_host::{NotObserved, observe_local};
+use super::local_server::run_beside;
+use super::network::NetworkView;
+use super::remote::{is_served_by, observe_targets, system_network};
+use super::responses::{CONDUCTOR_QUERIES, decode_conductor};
+use super::target::RpcTarget;
+use super::watch::CheckRequest;
+use crate::host::{ConductorProcess, Processes};
+use crate::raft::Server;
+use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient};
+use crate::status::observation::{
+    ConductorObservation, NoResponse, Observations, ServerObservation,
+};
+
+/// The reason why this host does not lead to exactly one cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum NoCluster {
+    #[error("no op-conductor was found on this host")]
+    NoConductor,
+    #[error("this host has op-conductors of several clusters")]
+    SeveralClusters,
+    #[error(transparent)]
+    NotObserved(NotObserved),
+}
+
+/// The URLs of one server, as far as the user has given them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ServerUrls {
+    pub conductor: Option<RpcAddress>,
+    pub op_node: Option<RpcAddress>,
+}
+
+/// What a server that is to be added, or to get a new address, says about itself. It is queried
+/// apart from the cluster, because it may belong to another one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Candidate {
+    /// This is [`NoResponse::NotQueried`] if the server's RPC URL is not known.
+    pub response: Result<ConductorObservation, NoResponse>,
+    /// The `--raft.server.id` of the server, if it is on this host.
+    pub local_id: Option<String>,
+    pub has_op_node_url: bool,
+    /// The addresses to which its new Raft address resolves.
+    pub raft_endpoints: Vec<SocketAddr>,
+}
+
+/// The way to the op-conductors of one cluster.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    /// If there are none, the cluster is that of this host.
+    targets: Vec<RpcTarget>,
+    conductors: Vec<ConductorProcess>,
+    own_netns_id: Option<u64>,
+    timeouts: StatusTimeouts,
+}
+
+impl Connection {
+    pub(crate) fn new(targets: Vec<RpcTarget>, timeouts: StatusTimeouts) -> Connection {
+        let processes = Processes::for_discovery();
+        Connection {
+            targets,
+            conductors: processes.discover().conductors,
+            own_netns_id: processes.own_netns_id(),
+            timeouts,
+        }
+    }
+
+    pub(crate) fn request_timeout(&self) -> Duration {
+        self.timeouts.remote_request
+    }
+
+    /// Watches the cluster until it is healthy or its problems have lasted.
+    pub(crate) fn observe(&self) -> Result<Observations, NoCluster> {
+        let request = CheckRequest::default();
+        if !self.targets.is_empty() {
+            let has_listings = self.targets.iter().any(RpcTarget::is_listed);
+            let locals = if has_listings {
+                &self.conductors[..]
+            } else {
+                &[]
+            };
+            let netns_id = self.own_netns_id;
+            return Ok(observe_targets(
+                &self.targets,
+                locals,
+                netns_id,
+                self.timeouts,
+                request,
+            ));
+        }
+
+        let clusters = observe_local(&self.conductors, self.own_netns_id, self.timeouts, request);
+        let mut results: Vec<_> = clusters
+            .into_iter()
+            .map(|cluster| cluster.observations)
+            .collect();
+        // A new server has no members yet, and so looks like a cluster of its own.
+        if results.len() > 1 {
+            results.retain(|result| match result {
+                Ok(observations) => observations.members().next().is_some(),
+                Err(_) => true,
+            });
+        }
+        if results.len() > 1 {
+            return Err(NoCluster::SeveralClusters);
+        }
+        let result = results.pop().ok_or(NoCluster::NoConductor)?;
+        result.map_err(NoCluster::NotObserved)
+    }
+
+    /// Queries the op-conductor that is to become `server`. Its URL comes from `urls`, a members file
+    /// or this host, and is never guessed.
+    pub(crate) fn inspect(&self, server: &Server, urls: &ServerUrls) -> Candidate {
+        let network = system_network(self.timeouts);
+        let timeout = self.timeouts.remote_request;
+        let (target, process) = self.locate(&server.id, urls, &network);
+        let response = match (&target, process) {
+            (_, Some(process)) => run_beside(process, self.own_netns_id, || {
+                NetworkView::from_root(&process.root, timeout)
+                    .query_conductor(&process.rpc, timeout)
+            })
+            .unwrap_or(Err(NoResponse::ConnectionFailed)),
+            (Some(target), None) => network.query_conductor(&target.conductor, timeout),
+            (None, None) => Err(NoResponse::NotQueried),
+        };
+        Candidate {
+            response,
+            local_id: process.map(|process| process.id.clone()),
+            has_op_node_url: process.is_some()
+                || target.is_some_and(|target| target.op_node.is_some()),
+            raft_endpoints: network.raft_endpoints(server),
+        }
+    }
+
+    /// Returns the addresses of the server `id`, and its process if that is on this host.
+    fn locate(
+        &self,
+        id: &str,
+        urls: &ServerUrls,
+        network: &NetworkView,
+    ) -> (Option<RpcTarget>, Option<&ConductorProcess>) {
+        let listed = self.targets.iter().find(|target| target.lists(id));
+        let running = || self.conductors.iter().filter(|local| local.pid.is_some());
+        let is_in_reach = |process: &&ConductorProcess| process.netns_id == self.own_netns_id;
+        let address = urls.conductor.as_ref().or(listed.map(RpcTarget::address));
+        let (mut target, process) = if let Some(address) = address {
+            let target = RpcTarget::from_address(address.clone());
+            let process = running()
+                .filter(is_in_reach)
+                .find(|process| is_served_by(&target, process, network));
+            (target, process)
+        } else {
+            // A host can run servers of several clusters under the same id.
+            let mut namesakes = running()
+                .filter(|process| process.id == id)
+                .filter(|process| self.targets.is_empty() || is_in_reach(process));
+            let (Some(process), None) = (namesakes.next(), namesakes.next()) else {
+                return (None, None);
+            };
+            (RpcTarget::from_address(process.rpc.clone()), Some(process))
+        };
+        target.op_node = urls.op_node.clone().or_else(|| listed?.op_node.clone());
+        (Some(target), process)
+    }
+
+    /// Makes later observations query the member `server` at `urls`, or on this host. Returns whether
+    /// that changes them.
+    pub(crate) fn attach(&mut self, server: &ServerObservation, urls: &ServerUrls) -> bool {
+        let has_urls = urls.conductor.is_some() || urls.op_node.is_some();
+        if !has_urls && (self.targets.is_empty() || server.is_listed) {
+            return false;
+        }
+        let network = system_network(self.timeouts);
+        let located = self.locate(&server.id, urls, &network).0;
+        let route = server.rpc.route.as_ref().filter(|_| has_urls);
+        let Some(mut target) =
+            located.or_else(|| Some(RpcTarget::from_address(route?.address.clone())))
+        else {
+            return false;
+        };
+        target.op_node = urls.op_node.clone().or(target.op_node);
+        target.listings.extend(server.member.clone());
+
+        if self.targets.is_empty() {
+            let locals = self.conductors.iter();
+            self.targets = locals
+                .filter(|process| process.netns_id == self.own_netns_id)
+                .map(|process| RpcTarget::from_address(process.rpc.clone()))
+                .collect();
+        }
+        self.targets.retain(|other| {
+            !other.lists(&server.id)
+                && (other.is_listed()
+                    || !network.is_same_program(&other.conductor, &target.conductor))
+        });
+        self.targets.push(target);
+        true
+    }
+
+    /// Runs `request` with the address at which the op-conductor of `server` was observed, in the
+    /// network namespace in which that is valid. Returns `None` if it cannot be reached.
+    pub(crate) fn send<T: Send>(
+        &self,
+        observations: &Observations,
+        server: &ServerObservation,
+        request: impl FnOnce(&RpcAddress, &[IpAddr]) -> T + Send,
+    ) -> Option<T> {
+        let route = server.rpc.route.as_ref()?;
+        let request = || request(&route.address, &route.ips);
+        let Some(pid) = observations.netns_pid(server) else {
+            return Some(request());
+        };
+        let process = self
+            .conductors
+            .iter()
+            .find(|local| local.pid == Some(pid))?;
+        run_beside(process, self.own_netns_id, request).ok()
+    }
+
+    /// Sends read-only calls to the op-conductor of `server`.
+    pub(crate) fn query(
+        &self,
+        observations: &Observations,
+        server: &ServerObservation,
+        queries: &[Query],
+    ) -> Option<BatchResponse> {
+        let client = StatusClient::new(self.timeouts.remote_request);
+        self.send(observations, server, |address, ips| {
+            client.query(address, ips, queries).ok()
+        })?
+    }
+
+    /// Returns the members that `server` has now.
+    pub(crate) fn query_members(
+        &self,
+        observations: &Observations,
+        server: &ServerObservation,
+    ) -> Option<Vec<Server>> {
+        let response = self.query(observations, server, &CONDUCTOR_QUERIES)?;
+        Some(decode_conductor(&response).ok()?.members)
+    }
+}
