@@ -9,7 +9,7 @@ use crate::status::classify;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{Action, is_safe};
 use crate::status::observation::{
-    AnnouncedAddress, ConductorObservation, NoResponse, Observations, ServerObservation,
+    AnnouncedAddress, ConductorObservation, Observations, ServerObservation,
 };
 use crate::status::observe::Candidate;
 use crate::status::problem::FailoverImpact;
@@ -27,9 +27,8 @@ pub(crate) fn is_accepted(
         .filter(|server| server.local.is_some() || (server.is_listed && server.listed_as.is_none()))
         .map(|server| Candidate {
             response: server.conductor.clone(),
-            local_id: None,
             has_op_node_url: server.op_node_rpc.is_some(),
-            raft_endpoints: Vec::new(),
+            ..Candidate::unknown()
         });
     let step = Situation::new(observations, status, &[])
         .and_then(|situation| situation.decide(request, candidate.as_ref()));
@@ -43,12 +42,7 @@ impl Situation<'_> {
         request: &Request,
         candidate: Option<&Candidate>,
     ) -> Result<Step, Obstacle> {
-        let unknown = Candidate {
-            response: Err(NoResponse::NotQueried),
-            local_id: None,
-            has_op_node_url: false,
-            raft_endpoints: Vec::new(),
-        };
+        let unknown = Candidate::unknown();
         let candidate = candidate.unwrap_or(&unknown);
         match request {
             Request::Add(entry) => self.add(entry, candidate),

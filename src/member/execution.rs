@@ -17,8 +17,12 @@ use crate::status::observe::{Candidate, Connection, NoCluster, ServerUrls};
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The pause between two queries for the block after which leadership is transferred.
 const BLOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The time after which an obstacle that may pass by itself is final.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The time within which a follower notices that it gets no heartbeats, with a margin.
+const SETTLE_TIME: Duration = Duration::from_secs(5);
+/// The longest wait for the block after which leadership is transferred.
+const MAX_BLOCK_WAIT: Duration = Duration::from_secs(12);
+/// The pause before a failed call is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a call. op-conductor waits up to 5 s for a connection, and as long for Raft.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_ATTEMPTS: usize = 3;
@@ -141,27 +145,15 @@ pub(crate) fn run(
             Ok(Progress::Wait(obstacle)) if task.is_dry_run => (obstacle, Duration::ZERO),
             Ok(Progress::Wait(obstacle)) => (obstacle, task.wait),
             Err(obstacle) => {
-                let is_interrupted = obstacle == Obstacle::NoLeader || obstacle.may_pass();
-                let patience = if is_interrupted && !run.report.calls.is_empty() {
-                    task.wait
-                } else if obstacle.may_pass() {
-                    PATIENCE.min(task.wait)
-                } else {
-                    Duration::ZERO
-                };
+                let patience = run.patience_for(&obstacle);
                 (obstacle, patience)
             }
         };
-        // The first observation after a call can be too early, however long it has taken.
-        let is_repeated = awaited.as_ref().map(Obstacle::id) == Some(obstacle.id());
-        if patience.is_zero()
-            || (is_repeated && run.step_started.elapsed() >= patience)
-            || run.step_started.elapsed() >= patience.saturating_mul(2) + PATIENCE
-        {
+        if run.step_started.elapsed() >= patience {
             run.report.obstacle = Some(obstacle);
             return Ok(run.report);
         }
-        if !is_repeated {
+        if awaited.as_ref().map(Obstacle::id) != Some(obstacle.id()) {
             (run.on_event)(Event::Waiting(&obstacle));
         }
         awaited = Some(obstacle);
@@ -200,6 +192,23 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
+    /// Returns for how long `obstacle` is given the chance to pass by itself.
+    fn patience_for(&self, obstacle: &Obstacle) -> Duration {
+        let has_begun = !self.report.calls.is_empty();
+        match obstacle {
+            Obstacle::NoLeader if has_begun => self.task.wait,
+            // The server may have been started a moment ago, or its name may not resolve yet.
+            Obstacle::ServerUnreachable { .. }
+                if self.request.new_entry().is_some() && !self.task.is_dry_run =>
+            {
+                self.task.wait
+            }
+            // A server that has just been removed still names the leader.
+            Obstacle::WrongServer { .. } => self.task.wait.min(SETTLE_TIME),
+            _ => Duration::ZERO,
+        }
+    }
+
     /// Acts on one observation.
     fn advance(&mut self, observations: &Observations) -> Result<Progress, Obstacle> {
         self.report.describe(observations);
@@ -351,24 +360,9 @@ impl Run<'_> {
         call: MemberCall,
         is_return: bool,
     ) -> Result<(), Obstacle> {
-        let earlier = self.report.calls.iter();
-        let attempts: Vec<_> = earlier
-            .filter(|record| record.call.method() == call.method())
-            .collect();
-        if attempts.len() >= MAX_ATTEMPTS && !is_return {
-            let cause = attempts
-                .iter()
-                .rev()
-                .find_map(|record| record.result?.err());
-            return Err(Obstacle::CallFailed {
-                method: call.method(),
-                cause: cause.unwrap_or(MemberCallError::Unknown),
-            });
+        if !is_return {
+            self.pause_before_retry(&call)?;
         }
-        if !attempts.is_empty() && !is_return {
-            sleep(POLL_INTERVAL);
-        }
-
         let client = MemberClient::new(CALL_TIMEOUT.max(self.connection.request_timeout()));
         let version = match call {
             MemberCall::Transfer { .. } => {
@@ -410,7 +404,38 @@ impl Run<'_> {
             first_block: None,
             is_return,
         });
-        self.step_started = Instant::now();
+        if result != Err(MemberCallError::AddressUnreachable) {
+            self.step_started = Instant::now();
+        }
+        Ok(())
+    }
+
+    /// Pauses if `call` has been sent before, and fails if it has been sent too often.
+    fn pause_before_retry(&self, call: &MemberCall) -> Result<(), Obstacle> {
+        let attempts: Vec<_> = self
+            .report
+            .calls
+            .iter()
+            .filter(|record| record.call.method() == call.method())
+            .collect();
+        let Some(last) = attempts.last() else {
+            return Ok(());
+        };
+        let cause = last
+            .result
+            .and_then(Result::err)
+            .unwrap_or(MemberCallError::Unknown);
+        // The leader's resolver can take a while to learn a new name.
+        let may_retry = if cause == MemberCallError::AddressUnreachable {
+            self.step_started.elapsed() < self.task.wait
+        } else {
+            attempts.len() < MAX_ATTEMPTS
+        };
+        if !may_retry {
+            let method = call.method();
+            return Err(Obstacle::CallFailed { method, cause });
+        }
+        sleep(RETRY_INTERVAL);
         Ok(())
     }
 
@@ -467,7 +492,7 @@ impl Run<'_> {
         let Some(first) = situation.produced_block().and_then(|_| query_head()) else {
             return;
         };
-        while started.elapsed() < block_time.min(PATIENCE) + POLL_INTERVAL
+        while started.elapsed() < block_time.min(MAX_BLOCK_WAIT) + POLL_INTERVAL
             && query_head() == Some(first)
         {
             sleep(BLOCK_POLL_INTERVAL);

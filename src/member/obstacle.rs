@@ -151,15 +151,6 @@ impl Obstacle {
         Risk::from_id(self.id())
     }
 
-    /// Returns whether the obstacle may pass within seconds. A server that has just been started does
-    /// not respond yet, and one that has just been removed still names the leader.
-    pub(super) fn may_pass(&self) -> bool {
-        matches!(
-            self,
-            Obstacle::ServerUnreachable { .. } | Obstacle::WrongServer { .. }
-        )
-    }
-
     /// Returns what the operator can do.
     pub(crate) fn hint(&self) -> &'static str {
         match self {
@@ -220,7 +211,11 @@ impl Obstacle {
                 "repair or resume that server, and repeat this command. To accept the risk, add \
                  --allow not_ready"
             }
-            Obstacle::NotJoined(_) => {
+            Obstacle::NotJoined(_)
+            | Obstacle::CallFailed {
+                cause: MemberCallError::AddressUnreachable,
+                ..
+            } => {
                 "check that the Raft address is the server's --consensus.advertised, and that the \
                  leader can reach it. Then repeat this command, or undo it with `member remove` \
                  or `member set-address`"

@@ -1,1 +1,233 @@
-//! Tests of the decisions.
+//! Tests of the decisions, on observations that are built in memory.
+
+use super::situation::{Situation, Step};
+use super::*;
+use crate::raft::Suffrage;
+use crate::status::observation::{ConductorObservation, Identity};
+use crate::status::observe::Candidate;
+use crate::status::tests::builder::{ALL, Cluster, voter};
+
+/// Returns the methods of the remaining calls, or else the id of the obstacle.
+fn decide_with(
+    cluster: &Cluster,
+    request: &Request,
+    candidate: Option<&Candidate>,
+    allowed: &[Risk],
+) -> String {
+    let status = cluster.status();
+    let step = Situation::new(&cluster.0, &status, allowed)
+        .and_then(|situation| situation.decide(request, candidate));
+    match step {
+        Ok(Step::Done) => "done".to_owned(),
+        Ok(Step::Send(calls, confirmation)) => {
+            let mut words = Vec::from_iter(calls.iter().map(|call| &call.method()[10..]));
+            words.extend(confirmation.map(|_| "if confirmed"));
+            words.join(" ")
+        }
+        Ok(Step::Wait(obstacle)) => format!("wait: {}", obstacle.id()),
+        Err(obstacle) => obstacle.id().to_owned(),
+    }
+}
+
+fn decide(cluster: &Cluster, request: &Request) -> String {
+    decide_with(cluster, request, None, &[])
+}
+
+fn visible() -> Cluster {
+    Cluster::healthy().with_members_file()
+}
+
+fn remove(id: &str) -> Request {
+    Request::Remove {
+        id: id.to_owned(),
+        may_be_absent: false,
+    }
+}
+
+fn transfer(id: &str) -> Request {
+    Request::Transfer(Some(id.to_owned()))
+}
+
+fn drain(id: &str) -> Request {
+    Request::Drain(id.to_owned())
+}
+
+fn candidate(response: ConductorObservation) -> Candidate {
+    Candidate {
+        response: Ok(response),
+        has_op_node_url: true,
+        ..Candidate::unknown()
+    }
+}
+
+fn response_of(cluster: &Cluster, id: &str) -> ConductorObservation {
+    cluster.0.server(id).unwrap().conductor.clone().unwrap()
+}
+
+/// Returns a cluster with the nonvoter d.
+fn with_nonvoter() -> Cluster {
+    let mut cluster = Cluster::with_voters(&["a", "b", "c", "d"]).with_members_file();
+    for server in &mut cluster.0.servers {
+        server.conductor.as_mut().unwrap().members[3].suffrage = Suffrage::Nonvoter;
+    }
+    cluster.server("d", |server| {
+        server.member.as_mut().unwrap().suffrage = Suffrage::Nonvoter;
+    })
+}
+
+#[test]
+fn only_the_dead_voter_can_be_removed_or_drained_while_it_is_down() {
+    let down = visible().down("c");
+    assert_eq!(decide(&down, &remove("c")), "removeServer");
+    assert_eq!(decide(&down, &drain("c")), "done");
+    for id in ["a", "b"] {
+        assert_eq!(decide(&down, &remove(id)), "quorum_lost");
+        assert_eq!(decide(&down, &drain(id)), "quorum_lost");
+    }
+
+    let unseen = visible().unreachable("c");
+    assert_eq!(decide(&unseen, &remove("b")), "quorum_unproven");
+    assert_eq!(
+        decide_with(&unseen, &remove("b"), None, &[Risk::QuorumUnproven]),
+        "removeServer if confirmed"
+    );
+    assert_eq!(decide(&visible().leader(None), &remove("c")), "no_leader");
+    assert_eq!(decide(&visible(), &remove("x")), "not_a_member");
+}
+
+#[test]
+fn response_of_a_server_with_an_assumed_id_may_be_that_of_the_removed_one() {
+    let cluster = visible()
+        .unreachable("c")
+        .server("b", |server| server.identity = Identity::Assumed)
+        .server("c", |server| server.identity = Identity::Assumed);
+    assert_eq!(decide(&cluster, &remove("c")), "quorum_unproven");
+}
+
+#[test]
+fn leader_hands_over_before_it_is_removed_or_drained() {
+    assert_eq!(
+        decide(&visible(), &remove("a")),
+        "transferLeaderToServer removeServer if confirmed"
+    );
+    assert_eq!(decide(&visible(), &drain("a")), "transferLeaderToServer");
+    assert_eq!(decide(&visible(), &drain("b")), "done");
+    assert_eq!(
+        decide(&visible().unhealthy(&["c"]), &drain("b")),
+        "last_peer"
+    );
+    assert_eq!(decide(&visible().halted(), &drain("b")), "not_producing");
+}
+
+#[test]
+fn transfer_needs_a_visible_voter_that_can_sequence() {
+    assert_eq!(decide(&visible(), &transfer("b")), "transferLeaderToServer");
+    assert_eq!(decide(&visible(), &transfer("a")), "done");
+    assert_eq!(decide(&with_nonvoter(), &transfer("d")), "not_a_voter");
+    assert_eq!(
+        decide(&visible().paused(&["b"]), &transfer("b")),
+        "not_ready"
+    );
+    let behind = visible().behind("b", 20).behind("c", 20);
+    assert_eq!(decide(&behind, &Request::Transfer(None)), "no_standby");
+    assert_eq!(
+        decide_with(&behind, &transfer("b"), None, &[Risk::NotReady]),
+        "unsafe"
+    );
+    assert_eq!(decide(&visible().paused(&["a"]), &transfer("b")), "unsafe");
+
+    let hidden = Cluster::healthy();
+    assert_eq!(decide(&hidden, &transfer("b")), "op_node_not_visible");
+    assert_eq!(
+        decide_with(&hidden, &transfer("b"), None, &[Risk::OpNodeNotVisible]),
+        "transferLeaderToServer"
+    );
+}
+
+#[test]
+fn transfer_in_a_halt_needs_a_confirmation_unless_all_are_paused() {
+    let halted = Cluster::healthy().halted();
+    assert_eq!(
+        decide(&halted, &transfer("b")),
+        "transferLeaderToServer if confirmed"
+    );
+    assert_eq!(decide(&halted, &transfer("a")), "not_producing");
+    assert_eq!(
+        decide(&halted.paused(&ALL), &transfer("b")),
+        "transferLeaderToServer"
+    );
+}
+
+#[test]
+fn only_an_empty_server_or_one_of_this_cluster_is_added() {
+    let cluster = visible();
+    let add = |entry: Server, candidate: &Candidate| {
+        decide_with(&cluster, &Request::Add(entry), Some(candidate), &[])
+    };
+    let empty = candidate(ConductorObservation::default());
+    assert_eq!(
+        add(voter("d"), &empty),
+        "addServerAsNonvoter addServerAsVoter"
+    );
+    assert_eq!(add(voter("c"), &empty), "empty_voter");
+    assert_eq!(add(voter("d"), &Candidate::unknown()), "server_rpc_unknown");
+    let at_b = Server {
+        address: "B:50050".to_owned(),
+        ..voter("d")
+    };
+    assert_eq!(add(at_b, &empty), "address_in_use");
+
+    for id in ["c", "d"] {
+        let bootstrapped = response_of(&Cluster::with_voters(&[id]), id);
+        assert_eq!(add(voter(id), &candidate(bootstrapped)), "other_cluster");
+    }
+    for id in ["a", "b"] {
+        assert_eq!(
+            add(voter("d"), &candidate(response_of(&cluster, id))),
+            "wrong_server"
+        );
+    }
+    assert_eq!(
+        add(voter("b"), &candidate(response_of(&cluster, "b"))),
+        "done"
+    );
+
+    let misnamed = Candidate {
+        local_id: Some("e".to_owned()),
+        ..empty.clone()
+    };
+    assert_eq!(add(voter("d"), &misnamed), "wrong_server");
+    let without_op_node = Candidate {
+        has_op_node_url: false,
+        ..empty
+    };
+    assert_eq!(add(voter("d"), &without_op_node), "op_node_not_visible");
+}
+
+#[test]
+fn nonvoter_is_promoted_once_it_has_the_log_and_could_take_over() {
+    let promote = |cluster: Cluster| {
+        let candidate = candidate(response_of(&cluster, "d"));
+        decide_with(&cluster, &Request::Add(voter("d")), Some(&candidate), &[])
+    };
+    assert_eq!(promote(with_nonvoter()), "addServerAsVoter");
+    assert_eq!(promote(with_nonvoter().behind("d", 20)), "wait: not_ready");
+    assert_eq!(promote(with_nonvoter().paused(&["d"])), "wait: not_ready");
+    let empty = with_nonvoter().conductors(&["d"], |response| response.members.clear());
+    assert_eq!(promote(empty), "wait: not_joined");
+    let standby = with_nonvoter().sequencing("a", Some(false)).paused(&ALL);
+    assert_eq!(promote(standby.clone()), "unsafe");
+    assert_eq!(promote(standby.paused(&["d"])), "addServerAsVoter");
+}
+
+#[test]
+fn address_of_a_voter_that_the_quorum_needs_is_not_changed() {
+    let request = Request::SetAddress(Server {
+        address: "new:50050".to_owned(),
+        ..voter("b")
+    });
+    let moved = candidate(response_of(&visible(), "b"));
+    let change = |cluster| decide_with(&cluster, &request, Some(&moved), &[]);
+    assert_eq!(change(visible()), "addServerAsNonvoter");
+    assert_eq!(change(visible().down("c")), "quorum_unproven");
+}

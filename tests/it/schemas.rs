@@ -321,10 +321,10 @@ fn json_output_of_every_command_matches_its_schema() {
     let mut checker = SchemaChecker::new(OsStr::new("place"));
     checker.check_all_commands();
 
-    // The tests of `gate`, `handover`, `recover` and `replay` cover the schemas of those commands.
+    // The tests of `gate`, `handover`, `member`, `recover` and `replay` cover the schemas of those commands.
     let mut schemas: BTreeSet<String> = read_schemas().into_keys().collect();
     schemas.retain(|name| {
-        !["gate", "handover", "recover-", "replay"]
+        !["gate", "handover", "member", "recover-", "replay"]
             .iter()
             .any(|prefix| name.starts_with(prefix))
     });

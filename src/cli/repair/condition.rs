@@ -39,11 +39,11 @@ impl Condition {
 /// The list of `servers` is empty if the members are unknown.
 pub(super) fn servers_available(servers: &[String]) -> Condition {
     let subject = if servers.is_empty() {
-        "other servers are".to_owned()
+        "the other servers are".to_owned()
     } else {
         ids_with_verb(servers, "is", "are")
     };
-    let clause = format!("{subject} running or can be started");
+    let clause = format!("the cluster has a leader once {subject} running");
     Condition::main_branch(ConditionId::ServersAvailable, clause)
 }
 

@@ -49,6 +49,18 @@ pub(crate) struct Candidate {
     pub raft_endpoints: Vec<SocketAddr>,
 }
 
+impl Candidate {
+    /// Returns a server whose RPC URL is not known.
+    pub(crate) fn unknown() -> Candidate {
+        Candidate {
+            response: Err(NoResponse::NotQueried),
+            local_id: None,
+            has_op_node_url: false,
+            raft_endpoints: Vec::new(),
+        }
+    }
+}
+
 /// The way to the op-conductors of one cluster.
 #[derive(Debug)]
 pub(crate) struct Connection {

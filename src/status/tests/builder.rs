@@ -116,6 +116,7 @@ impl Cluster {
                 command_url: None,
                 is_derived: true,
                 netns_pid: None,
+                route: None,
             };
             let mut server = ServerObservation::new(&member.id, Some(member.clone()), rpc);
             server.conductor = Ok(ConductorObservation {

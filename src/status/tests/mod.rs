@@ -1,6 +1,6 @@
 //! Tests of the classification and of the next step, on observations that are built in memory.
 
-pub(super) mod builder;
+pub(crate) mod builder;
 mod causes;
 mod failover;
 mod properties;

@@ -243,11 +243,7 @@ fn manual_start_behind_the_chain(cluster: &mut LocalCluster, [lagging, _]: &Foll
     cluster.restart_nodes(&cluster.hosts());
     let report = cluster.wait_for_state(Viewpoint::Server(lagging), "halted", &[]);
     assert_starts_no_sequencer(&report);
-    assert!(
-        !report.command().contains("conductor_transferLeader"),
-        "{}",
-        report.text
-    );
+    assert!(!report.command().contains("transfer"), "{}", report.text);
 
     // As the leader, this server cannot see the other op-nodes from its own host.
     cluster.transfer_leadership(lagging);
@@ -262,9 +258,7 @@ fn manual_start_behind_the_chain(cluster: &mut LocalCluster, [lagging, _]: &Foll
     cluster.write_members_file();
     let report = cluster.wait_for_report(Viewpoint::ServerWithMembersFile(lagging), |report| {
         assert_starts_no_sequencer(report);
-        report
-            .command()
-            .contains("conductor_transferLeaderToServer")
+        report.command().contains("member transfer")
     });
     cluster.paste(report.command());
     wait_until("another leader", || cluster.leader() != *lagging);

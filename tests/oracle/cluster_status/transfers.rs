@@ -114,7 +114,7 @@ fn stuck_transfer(cluster: &mut LocalCluster, _: &Followers) {
     // The return of the op-node does not end this halt.
     cluster.restart_nodes(&[first]);
     let report = cluster.wait_for_state(viewpoint, "halted", &["leader_not_sequencing"]);
-    cluster.paste_step(&report, "conductor_transferLeaderToServer");
+    cluster.paste_step(&report, "member transfer s2");
     wait_for_blocks(&third, 2);
 
     cluster.start_conductor(&second);

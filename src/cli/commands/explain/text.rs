@@ -85,7 +85,12 @@ fn symptoms_with_procedures(symptoms: &[&Symptom]) -> String {
     let is_rpc_defined = procedures
         .iter()
         .any(|procedure| procedure.markdown.contains(rpc_function()));
-    if (uses_rpc || !procedures.is_empty()) && !is_rpc_defined {
+    let has_rpc_command = procedures.iter().any(|procedure| {
+        ["rpc CONDUCTOR", "rpc NODE", "rpc CLIENT", "rpc http"]
+            .iter()
+            .any(|call| procedure.markdown.contains(call))
+    });
+    if (uses_rpc || has_rpc_command) && !is_rpc_defined {
         parts.push(format!(
             "Replace CONDUCTOR and NODE with the RPC URLs of op-conductor and op-node.\nDefine \
              the shell function `rpc` first:\n  {}\n",

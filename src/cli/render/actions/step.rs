@@ -73,6 +73,9 @@ pub(crate) struct RpcCall {
     /// The addresses at which the leader may be. The other servers refuse the call.
     #[serde(skip)]
     pub addresses: Vec<String>,
+    /// The `member` command that has the same effect, and that the text shows instead.
+    #[serde(skip)]
+    pub member_command: Option<String>,
 }
 
 /// A step as it is printed. It serializes as a step of the JSON output.
@@ -159,13 +162,17 @@ impl RenderedStep {
 
     /// Returns the step's shell command as indented lines, whether or not it has a condition.
     ///
-    /// An RPC call is rendered as a curl command. The result is empty for a manual step.
+    /// An RPC call is rendered as a `member` or a curl command. The result is empty for a manual step.
     pub(crate) fn command_lines(&self, indent: usize) -> String {
         let operation = self
             .only_if
             .as_ref()
             .map_or(&self.operation, |only_if| &only_if.operation);
-        if let Some(command) = &operation.command {
+        let member_command = operation
+            .rpc
+            .as_ref()
+            .and_then(|call| call.member_command.as_ref());
+        if let Some(command) = operation.command.as_ref().or(member_command) {
             fold_command(command, indent)
         } else if let Some(call) = &operation.rpc {
             fold_command(

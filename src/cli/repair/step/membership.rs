@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::{DEFAULT_RPC_PORT, RepairStep, Starts};
 use crate::cli::render::actions::{ActionId, RpcCall};
 use crate::cli::render::server_lists::ids_with_noun;
+use crate::cli::render::shell::{conductor_flag, member_command};
 use crate::raft::Suffrage;
 use crate::text::one_line;
 
@@ -59,11 +60,13 @@ pub(crate) fn remove_server(id: &str, leader: &LeaderRpc) -> RepairStep {
     let mut text = format!("Remove server {} from the cluster.", one_line(id));
     if matches!(leader, LeaderRpc::Candidates(_)) {
         text += &format!(
-            " Only the leader accepts the call. If your --rpc.port is not {DEFAULT_RPC_PORT}, \
-             change the port."
+            " If your --rpc.port is not {DEFAULT_RPC_PORT}, change the port. If the cluster cannot \
+             get a leader, follow docs/runbooks/disaster-recovery.md instead."
         );
     }
-    let call = membership_call("conductor_removeServer", &[id], leader);
+    let mut call = membership_call("conductor_removeServer", &[id], leader);
+    let flags = format!("{} --if-present --yes", cluster_flags(&call));
+    call.member_command = member_command("remove", id, &flags);
     RepairStep::new(ActionId::RemoveServer, Starts::NoServer, text).rpc(call)
 }
 
@@ -88,13 +91,22 @@ pub(crate) fn add_server(
     } else {
         "conductor_addServerAsNonvoter"
     };
-    let call = membership_call(method, &[id, address.or_placeholder()], leader);
+    let mut call = membership_call(method, &[id, address.or_placeholder()], leader);
+    // `member set-address` needs the server to be running with its new address, which comes later.
+    if purpose != AddPurpose::ChangeAddress {
+        let mut flags = cluster_flags(&call);
+        if suffrage != Suffrage::Voter {
+            flags += " --nonvoter";
+        }
+        let entry = format!("{id}={}", address.or_placeholder());
+        call.member_command = member_command("add", &entry, &flags);
+    }
 
     let id = one_line(id);
     let mut text = match purpose {
-        AddPurpose::NewMember => format!("On the leader, add {id} to the cluster."),
+        AddPurpose::NewMember => format!("On its host, add {id} to the cluster."),
         AddPurpose::Rejoin => {
-            format!("On the leader, add server {id}, and wait until that server has caught up.")
+            format!("On its host, add server {id}, and wait until it has caught up.")
         }
         AddPurpose::ChangeAddress => format!("On the leader, change the address of {id}."),
     };
@@ -161,5 +173,14 @@ fn membership_call(method: &'static str, arguments: &[&str], leader: &LeaderRpc)
         method,
         params,
         addresses,
+        member_command: None,
     }
+}
+
+/// Returns the flags with which `member` finds the leader among the addresses of `call`.
+fn cluster_flags(call: &RpcCall) -> String {
+    call.addresses
+        .iter()
+        .map(|address| conductor_flag(address))
+        .collect()
 }
