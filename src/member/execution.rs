@@ -141,7 +141,10 @@ pub(crate) fn run(
         };
         let (obstacle, patience) = match result {
             Ok(Progress::Done) => return Ok(run.report),
-            Ok(Progress::Continue) => continue,
+            Ok(Progress::Continue) => {
+                awaited = None;
+                continue;
+            }
             Ok(Progress::Wait(obstacle)) if task.is_dry_run => (obstacle, Duration::ZERO),
             Ok(Progress::Wait(obstacle)) => (obstacle, task.wait),
             Err(obstacle) => {
@@ -149,7 +152,8 @@ pub(crate) fn run(
                 (obstacle, patience)
             }
         };
-        if run.step_started.elapsed() >= patience {
+        // One observation can outlast the patience, so there is always a second one.
+        if patience.is_zero() || (awaited.is_some() && run.step_started.elapsed() >= patience) {
             run.report.obstacle = Some(obstacle);
             return Ok(run.report);
         }
@@ -320,7 +324,11 @@ impl Run<'_> {
         if expects_block && situation.status.production == BlockProduction::Halted {
             return Err(Obstacle::NotProducing);
         }
-        if expects_block && block <= pending.first_block {
+        // Every observation begins after the call, so a block that appears during one counts too.
+        let op_node = situation.leader.op_node.status();
+        let has_new_block = block > pending.first_block
+            || (block.is_some() && op_node.is_some_and(|op_node| op_node.has_advanced));
+        if expects_block && !has_new_block {
             self.pending = Some(pending);
             return Ok(Some(Progress::Wait(Obstacle::NotProducing)));
         }

@@ -167,9 +167,9 @@ impl Obstacle {
             }
             Obstacle::QuorumLost { .. } => "repair or remove the failed voters first",
             Obstacle::QuorumUnproven { .. } => {
-                "repair or remove a failed voter first. If the voters only listen on loopback, and \
-                 `status` on their hosts shows that they follow the leader, add --allow \
-                 quorum_unproven"
+                "repair or remove a failed voter first, or give every server's URL in --members. \
+                 If the voters listen only on loopback, and `status` on their hosts shows that they \
+                 follow the leader, add --allow quorum_unproven"
             }
             Obstacle::LastPeer(_) => {
                 "repair the other servers first. If the leader's op-node has further peers, add \

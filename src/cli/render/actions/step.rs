@@ -73,8 +73,9 @@ pub(crate) struct RpcCall {
     /// The addresses at which the leader may be. The other servers refuse the call.
     #[serde(skip)]
     pub addresses: Vec<String>,
-    /// The `member` command that has the same effect, and that the text shows instead.
-    #[serde(skip)]
+    /// The `member` command that has the same effect, and that the text shows instead. It is not the
+    /// step's `command`, because a script may both run that and send the call.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub member_command: Option<String>,
 }
 

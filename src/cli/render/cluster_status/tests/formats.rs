@@ -17,12 +17,15 @@ fn degraded() -> ClusterReport {
 }
 
 fn unobserved(reason: NotObserved) -> ClusterReport {
-    ClusterReport::from_local(LocalCluster {
-        stable_dir: Some("state/n1".into()),
-        dir: Some("state/n1".into()),
-        pid: Some(7),
-        observations: Err(reason),
-    })
+    ClusterReport::from_local(
+        LocalCluster {
+            stable_dir: Some("state/n1".into()),
+            dir: Some("state/n1".into()),
+            pid: Some(7),
+            observations: Err(reason),
+        },
+        None,
+    )
 }
 
 #[test]

@@ -33,6 +33,7 @@ fn healthy(ids: &[&str]) -> Observations {
     for member in &members {
         let address = member.address.replace(":50050", ":8547");
         let rpc = RpcEndpoint {
+            route: None,
             display: address.clone(),
             command_url: Some(address),
             is_derived: false,
