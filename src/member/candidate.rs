@@ -53,9 +53,10 @@ impl Situation<'_> {
         if response.is_leader && entry.id != self.leader.id {
             return Err(wrong_server(&self.leader.id));
         }
-        let is_follower = !response.is_leader && response.leader_id.is_some();
+        let is_follower =
+            !response.is_leader && response.leader_id.is_some() && !response.members.is_empty();
         if is_follower && member.is_none_or(|member| member.id == self.leader.id) {
-            return Err(wrong_server("another member"));
+            return Err(Obstacle::OtherFollower(id()));
         }
         if response.members.is_empty() && member.is_some_and(|member| member.is_voter()) {
             return Err(Obstacle::EmptyVoter(id()));

@@ -17,8 +17,9 @@ use crate::status::observe::{Candidate, Connection, NoCluster, ServerUrls};
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The pause between two queries for the block after which leadership is transferred.
 const BLOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The time within which a follower notices that it gets no heartbeats, with a margin.
-const SETTLE_TIME: Duration = Duration::from_secs(5);
+/// The time for which a removed server can still name the leader, which makes a last attempt to reach
+/// it after a backoff of up to 10 s. (hashicorp/raft replication.go replicate)
+const REMOVAL_TIME: Duration = Duration::from_secs(20);
 /// The longest wait for the block after which leadership is transferred.
 const MAX_BLOCK_WAIT: Duration = Duration::from_secs(12);
 /// The pause before a failed call is repeated.
@@ -207,8 +208,7 @@ impl Run<'_> {
             {
                 self.task.wait
             }
-            // A server that has just been removed still names the leader.
-            Obstacle::WrongServer { .. } => self.task.wait.min(SETTLE_TIME),
+            Obstacle::OtherFollower(_) => self.task.wait.min(REMOVAL_TIME),
             _ => Duration::ZERO,
         }
     }

@@ -93,6 +93,8 @@ pub(crate) enum Obstacle {
     OtherCluster(String),
     #[error("the RPC URL for {id} leads to {other}")]
     WrongServer { id: String, other: String },
+    #[error("the RPC URL for {0} leads to a server that already follows the leader")]
+    OtherFollower(String),
     #[error("{0} is a voter, but has no state, so it would vote without its log")]
     EmptyVoter(String),
     #[error("the op-node of {0} cannot be seen, so it may be unable to take over")]
@@ -135,7 +137,7 @@ impl Obstacle {
             Obstacle::ServerRpcUnknown(_) => "server_rpc_unknown",
             Obstacle::ServerUnreachable { .. } => "server_unreachable",
             Obstacle::OtherCluster(_) => "other_cluster",
-            Obstacle::WrongServer { .. } => "wrong_server",
+            Obstacle::WrongServer { .. } | Obstacle::OtherFollower(_) => "wrong_server",
             Obstacle::EmptyVoter(_) => "empty_voter",
             Obstacle::OpNodeNotVisible(_) => "op_node_not_visible",
             Obstacle::NotReady { .. } => "not_ready",
@@ -201,7 +203,9 @@ impl Obstacle {
                 "check the URLs. If they are right, stop the server, move its directory away, and \
                  start it with --raft.bootstrap=false"
             }
-            Obstacle::WrongServer { .. } => "correct the id or the URL",
+            Obstacle::WrongServer { .. } | Obstacle::OtherFollower(_) => {
+                "correct the id or the URL"
+            }
             Obstacle::EmptyVoter(_) => "run `member remove` for it, and then `member add`",
             Obstacle::OpNodeNotVisible(_) => {
                 "give its URL in --members or --node-rpc, or run this command on that host. If you \
