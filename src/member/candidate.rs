@@ -1,9 +1,11 @@
 //! Decides whether a server may be added, or may get a new address.
 
+use std::sync::Arc;
+
 use super::Obstacle;
 use super::situation::Situation;
-use crate::cluster::is_same_endpoint;
-use crate::raft::Server;
+use crate::cluster::{is_same_endpoint, unreachable_members};
+use crate::raft::{Configuration, Server};
 use crate::status::observation::{ConductorObservation, NoResponse};
 use crate::status::observe::Candidate;
 
@@ -23,6 +25,7 @@ impl Situation<'_> {
         if let Some(owner) = self.find_address_owner(entry, candidate) {
             return Err(Obstacle::AddressInUse(owner.to_owned()));
         }
+        self.check_address(entry)?;
         if let Some(local_id) = candidate
             .local_id
             .as_ref()
@@ -58,10 +61,39 @@ impl Situation<'_> {
         if is_follower && member.is_none_or(|member| member.id == self.leader.id) {
             return Err(Obstacle::OtherFollower(id()));
         }
+        if member.is_some_and(|member| member.has_wrong_url) {
+            return Err(wrong_server("another server"));
+        }
         if response.members.is_empty() && member.is_some_and(|member| member.is_voter()) {
             return Err(Obstacle::EmptyVoter(id()));
         }
         Ok(response)
+    }
+
+    /// Checks that `entry` makes no member unreachable that is reachable now.
+    fn check_address(&self, entry: &Server) -> Result<(), Obstacle> {
+        let current = Configuration {
+            servers: self
+                .view
+                .observations
+                .members()
+                .cloned()
+                .map(Arc::new)
+                .collect(),
+        };
+        let mut changed = current.clone();
+        changed.servers.retain(|member| member.id != entry.id);
+        changed.servers.push(Arc::new(entry.clone()));
+        let known: Vec<&Server> = unreachable_members(&current)
+            .map(|(member, _)| member)
+            .collect();
+        match unreachable_members(&changed).find(|(member, _)| !known.contains(member)) {
+            Some((member, reason)) => Err(Obstacle::UnusableAddress {
+                id: member.id.clone(),
+                reason: reason.to_string(),
+            }),
+            None => Ok(()),
+        }
     }
 
     /// Returns the id of another member that has the Raft address of `entry`.

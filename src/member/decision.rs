@@ -9,7 +9,7 @@ use crate::status::classify;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{Action, is_safe};
 use crate::status::observation::{
-    AnnouncedAddress, ConductorObservation, Observations, ServerObservation,
+    AnnouncedAddress, ConductorObservation, NoResponse, Observations, ServerObservation,
 };
 use crate::status::observe::Candidate;
 use crate::status::problem::FailoverImpact;
@@ -42,6 +42,16 @@ impl Situation<'_> {
         request: &Request,
         candidate: Option<&Candidate>,
     ) -> Result<Step, Obstacle> {
+        // A members file names the cluster. Of bare URLs, a majority may well be the wrong ones.
+        let has_foreign_url = self.view.servers().any(|server| {
+            server.conductor == Err(NoResponse::OtherCluster)
+                && !(server.is_listed || server.rpc.is_derived || server.local.is_some())
+                && request.id() != Some(&server.id)
+        });
+        if has_foreign_url {
+            return Err(Obstacle::SeveralClusters);
+        }
+
         let unknown = Candidate::unknown();
         let candidate = candidate.unwrap_or(&unknown);
         match request {
@@ -213,8 +223,13 @@ impl Situation<'_> {
         if !server.is_voter() {
             return Ok(Step::Send(vec![call], None));
         }
-        // Nothing shows that the leader will reach the new address. It needs none for itself.
-        if server.id != self.leader.id {
+        if server.id == self.leader.id {
+            let announced = candidate.announced_address.as_deref();
+            if !announced.is_some_and(|address| has_address(entry, address)) {
+                return Err(Obstacle::AddressOfLeader(server.id.clone()));
+            }
+        } else {
+            // Nothing shows that the leader will reach the new address.
             match self.check_quorum(&server.id, self.voter_count(), 0) {
                 Err(Obstacle::QuorumLost { required, .. }) => {
                     let unseen = vec![server.id.clone()];
@@ -239,7 +254,7 @@ impl Situation<'_> {
             calls.insert(0, self.plan_any_transfer()?);
             confirmation = self.start_confirmation();
         }
-        if server.response().is_some() {
+        if self.view.conductor_state(server).is_up() == Some(true) {
             confirmation.get_or_insert(Confirmation::RemoveRunningServer(server.id.clone()));
         }
         Ok(Step::Send(calls, confirmation))
@@ -259,6 +274,9 @@ impl Situation<'_> {
 
         if server.id == self.leader.id {
             return Ok(self.send_with_care(self.plan_any_transfer()?));
+        }
+        if server.is_sequencing() == Some(true) {
+            return Err(Obstacle::Unsafe(format!("{} is sequencing", server.id)));
         }
         // An unhealthy leader can pass leadership to the drained server at any moment.
         if self.leader.is_healthy() == Some(false) && self.leader.is_paused() != Some(true) {

@@ -61,6 +61,8 @@ pub(crate) enum Unchecked {
     Promotion,
     /// The version of the configuration could not be read.
     ConcurrentChange,
+    /// No op-node was visible when a call was sent.
+    Production,
 }
 
 /// The progress of a command.
@@ -102,7 +104,9 @@ impl Report {
             |record: &CallRecord| record.result == Some(Err(MemberCallError::Unknown));
         match &self.obstacle {
             None => false,
-            Some(Obstacle::NoLeader | Obstacle::UncertainIdentity(_)) => !self.calls.is_empty(),
+            Some(
+                Obstacle::NoLeader | Obstacle::UncertainIdentity(_) | Obstacle::SeveralClusters,
+            ) => !self.calls.is_empty(),
             // A gateway may still deliver the call.
             Some(Obstacle::CallFailed { .. }) => self.calls.iter().any(is_unanswered),
             Some(_) => self.calls.last().is_some_and(is_unanswered),
@@ -111,7 +115,7 @@ impl Report {
 }
 
 /// Returns the members and the leader of a cluster.
-pub(crate) fn list(connection: &Connection) -> Result<Report, NoCluster> {
+pub(crate) fn list(connection: &mut Connection) -> Result<Report, NoCluster> {
     let mut report = Report::default();
     report.describe(&connection.observe()?);
     Ok(report)
@@ -130,6 +134,7 @@ pub(crate) fn run(
         request: task.request.clone(),
         report: Report::default(),
         is_attached: false,
+        first_members: None,
         pending: None,
         step_started: Instant::now(),
     };
@@ -192,6 +197,8 @@ struct Run<'a> {
     report: Report,
     /// Whether the observations include the URLs of the server that the request names.
     is_attached: bool,
+    /// The members when a leader was first seen.
+    first_members: Option<Vec<Server>>,
     pending: Option<Pending>,
     step_started: Instant,
 }
@@ -219,6 +226,16 @@ impl Run<'_> {
         let status = classify(observations);
         let task = self.task;
         let situation = Situation::new(observations, &status, &task.allowed)?;
+        // Each observation identifies the cluster anew.
+        let members = &self.report.members;
+        let first_members = self.first_members.get_or_insert_with(|| members.clone());
+        if !members.iter().any(|member| {
+            first_members
+                .iter()
+                .any(|first| first.address == member.address)
+        }) {
+            return Err(Obstacle::SeveralClusters);
+        }
         if let Some(progress) = self.follow_pending(&situation)? {
             return Ok(progress);
         }
@@ -265,7 +282,8 @@ impl Run<'_> {
             return false;
         }
         self.is_attached = true;
-        self.connection.attach(server, &self.task.urls)
+        self.connection
+            .attach(situation.view.observations, server, &self.task.urls)
     }
 
     fn record_plan(
@@ -371,6 +389,9 @@ impl Run<'_> {
         if !is_return {
             self.pause_before_retry(&call)?;
         }
+        if situation.status.production == BlockProduction::Unknown {
+            self.report.note_unchecked(Unchecked::Production);
+        }
         let client = MemberClient::new(CALL_TIMEOUT.max(self.connection.request_timeout()));
         let version = match call {
             MemberCall::Transfer { .. } => {
@@ -460,6 +481,7 @@ impl Run<'_> {
             .send(observations, situation.leader, |address, ips| {
                 client.read_version(address, ips)
             })
+            .transpose()?
             .flatten();
         // The version may be later than the observation, so the members are read again.
         let members = self

@@ -49,6 +49,8 @@ pub(crate) enum Obstacle {
     NoLeader,
     #[error("the URL of {0} may lead to another server")]
     UncertainIdentity(String),
+    #[error("the URLs lead to more than one cluster")]
+    SeveralClusters,
     #[error("the leader is not seen to produce blocks")]
     NotProducing,
     #[error(
@@ -85,6 +87,10 @@ pub(crate) enum Obstacle {
     OtherAddress { id: String, address: String },
     #[error("that Raft address leads to the member {0}")]
     AddressInUse(String),
+    #[error("the Raft address of {id} would not work: {reason}")]
+    UnusableAddress { id: String, reason: String },
+    #[error("{0} is the leader, so nothing would show whether its new address works")]
+    AddressOfLeader(String),
     #[error("the RPC URL of {0} is not known")]
     ServerRpcUnknown(String),
     #[error("cannot query op-conductor on {id}: {reason}")]
@@ -121,7 +127,7 @@ impl Obstacle {
     pub(crate) fn id(&self) -> &'static str {
         match self {
             Obstacle::NoLeader => "no_leader",
-            Obstacle::UncertainIdentity(_) => "uncertain_identity",
+            Obstacle::UncertainIdentity(_) | Obstacle::SeveralClusters => "uncertain_identity",
             Obstacle::NotProducing => "not_producing",
             Obstacle::QuorumLost { .. } => "quorum_lost",
             Obstacle::QuorumUnproven { .. } => "quorum_unproven",
@@ -134,6 +140,8 @@ impl Obstacle {
             Obstacle::AlreadyAVoter(_) => "already_a_voter",
             Obstacle::OtherAddress { .. } => "other_address",
             Obstacle::AddressInUse(_) => "address_in_use",
+            Obstacle::UnusableAddress { .. } => "unusable_address",
+            Obstacle::AddressOfLeader(_) => "address_of_leader",
             Obstacle::ServerRpcUnknown(_) => "server_rpc_unknown",
             Obstacle::ServerUnreachable { .. } => "server_unreachable",
             Obstacle::OtherCluster(_) => "other_cluster",
@@ -167,7 +175,10 @@ impl Obstacle {
             Obstacle::UncertainIdentity(_) => {
                 "give the servers' own URLs in --members, and not those of a load balancer"
             }
-            Obstacle::QuorumLost { .. } => "repair or remove the failed voters first",
+            Obstacle::SeveralClusters => "give only URLs of the cluster that you mean to change",
+            Obstacle::QuorumLost { .. } => {
+                "first repair or remove the failed voters, or add a voter"
+            }
             Obstacle::QuorumUnproven { .. } => {
                 "repair or remove a failed voter first, or give every server's URL in --members. \
                  If the voters listen only on loopback, and `status` on their hosts shows that they \
@@ -191,6 +202,10 @@ impl Obstacle {
             Obstacle::AddressInUse(_) => {
                 "give the --consensus.advertised of the server itself, or remove that member first"
             }
+            Obstacle::UnusableAddress { .. } => {
+                "give an address at which all other servers reach it"
+            }
+            Obstacle::AddressOfLeader(_) => "run `member drain` for it first",
             Obstacle::ServerRpcUnknown(_) => {
                 "give it in --server-rpc or --members, or run this command on the server's host, \
                  with its --raft.server.id as the id"

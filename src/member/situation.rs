@@ -65,11 +65,13 @@ impl<'a> Situation<'a> {
     /// Returns whether no op-conductor would start a sequencer, as on a standby site. Only Raft
     /// matters then.
     pub(super) fn is_paused(&self) -> bool {
-        let mut responding = self
-            .view
-            .voters()
-            .filter(|voter| voter.response().is_some());
-        responding.all(|voter| voter.is_paused() == Some(true))
+        let responding = || {
+            self.view
+                .voters()
+                .filter(|voter| voter.response().is_some())
+        };
+        responding().all(|voter| voter.is_paused() == Some(true))
+            && responding().count() >= self.view.quorum()
             && self.leader.is_sequencing() == Some(false)
     }
 

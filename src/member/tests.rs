@@ -3,7 +3,7 @@
 use super::situation::{Situation, Step};
 use super::*;
 use crate::raft::Suffrage;
-use crate::status::observation::{ConductorObservation, Identity};
+use crate::status::observation::{ConductorObservation, Identity, NoResponse};
 use crate::status::observe::Candidate;
 use crate::status::tests::builder::{ALL, Cluster, voter};
 
@@ -147,6 +147,12 @@ fn transfer_needs_a_visible_voter_that_can_sequence() {
 #[test]
 fn transfer_in_a_halt_needs_a_confirmation_unless_all_are_paused() {
     let halted = Cluster::healthy().halted();
+    let mostly_hidden = halted
+        .clone()
+        .paused(&["a"])
+        .unreachable("b")
+        .unreachable("c");
+    assert_eq!(decide(&mostly_hidden, &transfer("a")), "not_producing");
     assert_eq!(
         decide(&halted, &transfer("b")),
         "transferLeaderToServer if confirmed"
@@ -230,4 +236,52 @@ fn address_of_a_voter_that_the_quorum_needs_is_not_changed() {
     let change = |cluster| decide_with(&cluster, &request, Some(&moved), &[]);
     assert_eq!(change(visible()), "addServerAsNonvoter");
     assert_eq!(change(visible().down("c")), "quorum_unproven");
+}
+
+#[test]
+fn new_address_must_be_one_that_other_servers_can_reach() {
+    let cluster = visible();
+    let move_to = |id: &str, address: &str, announced: Option<&str>| {
+        let entry = Server {
+            address: address.to_owned(),
+            ..voter(id)
+        };
+        let candidate = Candidate {
+            announced_address: announced.map(str::to_owned),
+            ..candidate(response_of(&cluster, id))
+        };
+        decide_with(&cluster, &Request::SetAddress(entry), Some(&candidate), &[])
+    };
+    assert_eq!(move_to("b", "0.0.0.0:50050", None), "unusable_address");
+    assert_eq!(move_to("a", "new:1", Some("a:50050")), "address_of_leader");
+    assert_eq!(move_to("a", "new:1", Some("new:1")), "addServerAsNonvoter");
+}
+
+#[test]
+fn sequencer_of_a_migration_is_neither_drained_nor_made_the_leader() {
+    let migration = visible()
+        .paused(&ALL)
+        .sequencing("a", Some(false))
+        .sequencing("b", Some(true));
+    assert_eq!(decide(&migration, &drain("b")), "unsafe");
+    assert_eq!(decide(&migration, &transfer("b")), "unsafe");
+    assert_eq!(decide(&migration, &drain("c")), "done");
+}
+
+#[test]
+fn urls_that_lead_elsewhere_are_refused() {
+    let mixed = Cluster::healthy().server("b", |server| {
+        server.conductor = Err(NoResponse::OtherCluster);
+        server.rpc.is_derived = false;
+    });
+    assert_eq!(decide(&mixed, &remove("c")), "uncertain_identity");
+    assert_eq!(decide(&mixed, &remove("b")), "removeServer");
+
+    let swapped = visible().server("c", |server| server.has_wrong_url = true);
+    let other = candidate(response_of(&swapped, "b"));
+    let request = Request::Add(voter("c"));
+    assert_eq!(
+        decide_with(&swapped, &request, Some(&other), &[]),
+        "wrong_server"
+    );
 }

@@ -58,7 +58,9 @@ impl Situation<'_> {
             target: target.key(),
             target_address: member.address.clone(),
         };
-        if !self.is_paused() && !is_safe(&self.view, self.status, &action) {
+        // Even a paused leader commits the blocks of a sequencer that is active already.
+        let is_harmless = self.is_paused() && target.is_sequencing() != Some(true);
+        if !is_harmless && !is_safe(&self.view, self.status, &action) {
             if !self.is_safe_with_sound_op_node(target, &action) {
                 return Err(Obstacle::Unsafe(self.describe_problem(target)));
             }

@@ -132,13 +132,19 @@ impl MemberClient {
         }
     }
 
-    /// Returns the version of the leader's configuration. `conductor_clusterMembership` always
-    /// reports 0, so this asks for a change that Raft must refuse, and whose error names the version.
-    pub(crate) fn read_version(&self, address: &RpcAddress, ips: &[IpAddr]) -> Option<u64> {
+    /// Returns the version of the leader's configuration, if the response shows it.
+    /// `conductor_clusterMembership` always reports 0, so this asks for a change that Raft must refuse,
+    /// and whose error names the version.
+    pub(crate) fn read_version(
+        &self,
+        address: &RpcAddress,
+        ips: &[IpAddr],
+    ) -> Result<Option<u64>, MemberCallError> {
         let removal = MemberCall::Remove { id: String::new() };
         match self.send(address, ips, &removal, IMPOSSIBLE_VERSION) {
-            Err(MemberCallError::VersionChanged { latest }) => Some(latest),
-            _ => None,
+            Err(MemberCallError::VersionChanged { latest }) => Ok(Some(latest)),
+            Err(MemberCallError::NotLeader) => Err(MemberCallError::NotLeader),
+            _ => Ok(None),
         }
     }
 }

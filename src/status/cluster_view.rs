@@ -95,7 +95,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns the number of votes that a leader needs.
-    pub(super) fn quorum(&self) -> usize {
+    pub(crate) fn quorum(&self) -> usize {
         self.voters().count() / 2 + 1
     }
 
@@ -331,7 +331,7 @@ impl<'a> ClusterView<'a> {
 
     /// Returns the state that op-conductor reports or, without a response, that its process or its
     /// Raft port shows.
-    pub(super) fn conductor_state(&self, server: &ServerObservation) -> ConductorState {
+    pub(crate) fn conductor_state(&self, server: &ServerObservation) -> ConductorState {
         if let Some(response) = server.response() {
             return match (response.is_stopped, response.is_paused) {
                 (Some(true), _) => ConductorState::Stopped,

@@ -44,6 +44,8 @@ pub(crate) struct Candidate {
     pub response: Result<ConductorObservation, NoResponse>,
     /// The `--raft.server.id` of the server, if it is on this host.
     pub local_id: Option<String>,
+    /// Its `--consensus.advertised` on this host, or else its `raft_addr` in a members file.
+    pub announced_address: Option<String>,
     pub has_op_node_url: bool,
     /// The addresses to which its new Raft address resolves.
     pub raft_endpoints: Vec<SocketAddr>,
@@ -55,6 +57,7 @@ impl Candidate {
         Candidate {
             response: Err(NoResponse::NotQueried),
             local_id: None,
+            announced_address: None,
             has_op_node_url: false,
             raft_endpoints: Vec::new(),
         }
@@ -73,11 +76,10 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub(crate) fn new(targets: Vec<RpcTarget>, timeouts: StatusTimeouts) -> Connection {
-        let processes = Processes::for_discovery();
         Connection {
             targets,
-            conductors: processes.discover().conductors,
-            own_netns_id: processes.own_netns_id(),
+            conductors: Vec::new(),
+            own_netns_id: None,
             timeouts,
         }
     }
@@ -87,7 +89,12 @@ impl Connection {
     }
 
     /// Watches the cluster until it is healthy or its problems have lasted.
-    pub(crate) fn observe(&self) -> Result<Observations, NoCluster> {
+    pub(crate) fn observe(&mut self) -> Result<Observations, NoCluster> {
+        // A local op-conductor may have been starting at the last observation.
+        let processes = Processes::for_discovery();
+        self.conductors = processes.discover().conductors;
+        self.own_netns_id = processes.own_netns_id();
+
         let request = CheckRequest::default();
         if !self.targets.is_empty() {
             let has_listings = self.targets.iter().any(RpcTarget::is_listed);
@@ -140,8 +147,14 @@ impl Connection {
             (Some(target), None) => network.query_conductor(&target.conductor, timeout),
             (None, None) => Err(NoResponse::NotQueried),
         };
+        let advertised = process.and_then(|process| process.flags.get("consensus.advertised"));
+        let mut listings = self.targets.iter().flat_map(|target| &target.listings);
+        let listed = listings.find(|listing| listing.id == server.id);
         Candidate {
             response,
+            announced_address: advertised
+                .map(str::to_owned)
+                .or_else(|| Some(listed?.address.clone())),
             local_id: process.map(|process| process.id.clone()),
             has_op_node_url: process.is_some()
                 || target.is_some_and(|target| target.op_node.is_some()),
@@ -181,29 +194,35 @@ impl Connection {
     }
 
     /// Makes later observations query the member `server` at `urls`, or on this host. Returns whether
-    /// that changes them.
-    pub(crate) fn attach(&mut self, server: &ServerObservation, urls: &ServerUrls) -> bool {
+    /// they will show more than `observations` do.
+    pub(crate) fn attach(
+        &mut self,
+        observations: &Observations,
+        server: &ServerObservation,
+        urls: &ServerUrls,
+    ) -> bool {
         let has_urls = urls.conductor.is_some() || urls.op_node.is_some();
-        if !has_urls && (self.targets.is_empty() || server.is_listed) {
+        let is_seen = server.is_listed || server.local.is_some();
+        let is_in_container = |server| observations.netns_pid(server).is_some();
+        if !has_urls && (server.is_listed || observations.all_servers().any(is_in_container)) {
             return false;
         }
         let network = system_network(self.timeouts);
+        let to_target = |server: &ServerObservation| {
+            Some(RpcTarget::from_address(
+                server.rpc.route.as_ref()?.address.clone(),
+            ))
+        };
         let located = self.locate(&server.id, urls, &network).0;
-        let route = server.rpc.route.as_ref().filter(|_| has_urls);
-        let Some(mut target) =
-            located.or_else(|| Some(RpcTarget::from_address(route?.address.clone())))
-        else {
+        let Some(mut target) = located.or_else(|| to_target(server)) else {
             return false;
         };
         target.op_node = urls.op_node.clone().or(target.op_node);
         target.listings.extend(server.member.clone());
 
+        // The addresses that were derived from this server's Raft port must outlast a change of it.
         if self.targets.is_empty() {
-            let locals = self.conductors.iter();
-            self.targets = locals
-                .filter(|process| process.netns_id == self.own_netns_id)
-                .map(|process| RpcTarget::from_address(process.rpc.clone()))
-                .collect();
+            self.targets = observations.servers.iter().filter_map(to_target).collect();
         }
         self.targets.retain(|other| {
             !other.lists(&server.id)
@@ -211,7 +230,7 @@ impl Connection {
                     || !network.is_same_program(&other.conductor, &target.conductor))
         });
         self.targets.push(target);
-        true
+        has_urls || !is_seen
     }
 
     /// Runs `request` with the address at which the op-conductor of `server` was observed, in the

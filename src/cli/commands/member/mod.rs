@@ -75,7 +75,7 @@ enum MemberCommand {
     /// Remove a server, after moving leadership away from it
     Remove {
         /// Raft id of the server
-        #[arg(value_name = "ID")]
+        #[arg(value_name = "ID", value_parser = parse_id)]
         id: String,
 
         /// Exit with 0 if the server is not a member
@@ -96,7 +96,7 @@ enum MemberCommand {
     /// Move leadership right after a block, and wait for a block of the new leader
     Transfer {
         /// Raft id of the new leader [default: the best standby]
-        #[arg(value_name = "ID")]
+        #[arg(value_name = "ID", value_parser = parse_id)]
         id: Option<String>,
 
         /// RPC URL of the new leader's op-node [default: from --members or this host]
@@ -110,7 +110,7 @@ enum MemberCommand {
     #[command(after_help = DRAIN_HELP)]
     Drain {
         /// Raft id of the server
-        #[arg(value_name = "ID")]
+        #[arg(value_name = "ID", value_parser = parse_id)]
         id: String,
 
         #[command(flatten)]
@@ -187,6 +187,13 @@ struct ChangeOptions {
 fn risk_parser() -> impl TypedValueParser<Value = Risk> {
     PossibleValuesParser::new(Risk::ALL.map(|(id, _)| id))
         .try_map(|id| Risk::from_id(&id).ok_or("unknown id"))
+}
+
+fn parse_id(text: &str) -> Result<String, String> {
+    if text.contains('/') {
+        return Err("expected a Raft id. Give a URL in --conductor-rpc".to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 fn parse_entry(text: &str) -> Result<Server, String> {
@@ -281,7 +288,7 @@ impl ClusterOptions {
     }
 
     fn list(&self) -> Result<Verdict, Failure> {
-        let report = execution::list(&self.connect()?).map_err(to_failure)?;
+        let report = execution::list(&mut self.connect()?).map_err(to_failure)?;
         if report.members.is_empty() {
             let error = anyhow!("no op-conductor has reported the members");
             return Err(Failure::new(error).hint(Obstacle::NoLeader.hint()));

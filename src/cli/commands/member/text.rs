@@ -97,6 +97,7 @@ fn describe_unchecked(unchecked: Unchecked) -> &'static str {
     match unchecked {
         Unchecked::ServerId => "whether the id is the server's --raft.server.id",
         Unchecked::Promotion => "whether the server catches up, and could take over",
+        Unchecked::Production => "whether the chain still produces blocks",
         Unchecked::ConcurrentChange => "whether anyone changed the members at the same time",
     }
 }

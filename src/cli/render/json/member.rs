@@ -73,6 +73,7 @@ impl<'a> ChangeOutput<'a> {
         let not_checked = report.unchecked.iter().map(|unchecked| match unchecked {
             Unchecked::ServerId => "server_id",
             Unchecked::Promotion => "promotion",
+            Unchecked::Production => "production",
             Unchecked::ConcurrentChange => "concurrent_change",
         });
         ChangeOutput {

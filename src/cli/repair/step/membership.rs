@@ -65,7 +65,11 @@ pub(crate) fn remove_server(id: &str, leader: &LeaderRpc) -> RepairStep {
         );
     }
     let mut call = membership_call("conductor_removeServer", &[id], leader);
-    let flags = format!("{} --if-present --yes", cluster_flags(&call));
+    let mut flags = cluster_flags(&call);
+    // A mistyped id must fail, but the leader may have removed a known server already.
+    if id != SERVER_ID_PLACEHOLDER {
+        flags += " --if-present";
+    }
     call.member_command = member_command("remove", id, &flags);
     RepairStep::new(ActionId::RemoveServer, Starts::NoServer, text).rpc(call)
 }
