@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::raft::{Member, Suffrage};
+use super::raft::Member;
 use super::world::{Liveness, Process, TICK_MS, World};
 use crate::common::SplitMix;
 use crate::common::http_server::{ErrorObject, RpcResult};
@@ -48,8 +48,12 @@ struct LoopState {
 #[derive(Debug, Clone)]
 pub(crate) struct Conductor {
     pub(crate) liveness: Liveness,
-    /// The index of the cluster whose state the server has.
+    /// The index of the cluster whose state the server has. An empty server has none.
     pub(crate) cluster: Option<usize>,
+    /// The last configuration that the server has received, if it was removed or has missed one.
+    pub(super) stale_members: Option<Vec<Member>>,
+    /// The time until which a new server receives heartbeats, but does not have the log.
+    pub(crate) catches_up_at_ms: u64,
     /// Raft messages pass only between servers with the same value.
     pub(crate) partition: usize,
     pub(crate) is_paused: bool,
@@ -76,6 +80,8 @@ impl Conductor {
         Conductor {
             liveness: Liveness::Down,
             cluster: None,
+            stale_members: None,
+            catches_up_at_ms: 0,
             partition: 0,
             is_paused: false,
             has_override: false,
@@ -93,6 +99,8 @@ impl Conductor {
     pub(super) fn crash(&mut self) {
         *self = Conductor {
             cluster: self.cluster,
+            stale_members: self.stale_members.take(),
+            catches_up_at_ms: self.catches_up_at_ms,
             partition: self.partition,
             has_proxy: self.has_proxy,
             is_builder_down: self.is_builder_down,
@@ -203,9 +211,10 @@ impl World {
         }
         // Real transfers take milliseconds. An irregular delay of a few ticks lets a client see
         // each leader of a loop, however regularly it samples.
-        let successor = self.clusters[cluster].leader.unwrap();
-        let tick_count = 1 + SplitMix(self.now_ms).below(3);
-        self.servers[successor].conductor.retry_at_ms = self.now_ms + tick_count * TICK_MS;
+        if let Some(successor) = self.clusters[cluster].leader {
+            let tick_count = 1 + SplitMix(self.now_ms).below(3);
+            self.servers[successor].conductor.retry_at_ms = self.now_ms + tick_count * TICK_MS;
+        }
         Ok(())
     }
 
@@ -303,15 +312,9 @@ impl World {
                 )?;
             }
             "conductor_addServerAsVoter" | "conductor_addServerAsNonvoter" => {
-                let suffrage = if method.ends_with("AsVoter") {
-                    Suffrage::Voter
-                } else {
-                    Suffrage::Nonvoter
-                };
-                let id = params[0].as_str().unwrap_or_default();
-                let address = params[1].as_str().unwrap_or_default();
-                self.update_member(server, id, address, suffrage)?;
+                self.add_member(server, method, params)?;
             }
+            "conductor_removeServer" => self.remove_member(server, params)?,
             _ => return self.query_conductor(server, method, params),
         }
         Ok(Value::Null)
@@ -334,9 +337,11 @@ impl World {
                 None => json!({"id": "", "addr": "", "suffrage": 0}),
             },
             "conductor_clusterMembership" => {
-                let members = &self.clusters[conductor.cluster.unwrap()].members;
+                let members = self.known_members(server);
                 let servers = members.iter().map(|member| self.member_json(member));
-                Value::from_iter([("servers", servers.collect()), ("version", json!(0))])
+                // Go encodes the empty list as `null`.
+                let servers = (!members.is_empty()).then(|| Vec::from_iter(servers));
+                json!({"servers": servers, "version": 0})
             }
             "rpc_modules" if conductor.has_proxy => {
                 json!({"rpc": "1.0", "conductor": "1.0", "admin": "1.0", "eth": "1.0", "optimism": "1.0"})
@@ -362,9 +367,9 @@ impl World {
         Ok(result)
     }
 
-    fn member_json(&self, member: &Member) -> Value {
+    pub(crate) fn member_json(&self, member: &Member) -> Value {
         json!({
-            "id": self.servers[member.server].id,
+            "id": self.member_id(member),
             "addr": self.member_address(member),
             "suffrage": u8::from(!member.is_voter),
         })

@@ -86,6 +86,7 @@ impl Call {
             "post",
             "reset",
             "addServer",
+            "removeServer",
         ];
         matches!(name, "pause" | "resume" | "stop")
             || verbs.iter().any(|verb| name.starts_with(verb)) && !self.is_trial_start()

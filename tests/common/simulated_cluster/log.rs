@@ -141,7 +141,7 @@ impl World {
         let leader_first = log.servers[&leader].entries.first().copied();
 
         for server in receivers {
-            let own = log.servers.get_mut(&server).unwrap();
+            let own = log.servers.entry(server).or_default();
             if own.last_index() == last.index {
                 continue;
             }

@@ -9,17 +9,12 @@ use super::world::{Liveness, World};
 /// The time from the loss of a leader to the election of the next one.
 const ELECTION_MS: u64 = 1_500;
 
-/// The role that a call asks for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Suffrage {
-    Voter,
-    Nonvoter,
-}
-
 /// An entry of a cluster's configuration.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct Member {
     pub(crate) server: usize,
+    /// The id of the entry, if it is mistyped. The server then follows and votes, but cannot lead.
+    pub(super) wrong_id: Option<String>,
     /// The server whose Raft address the entry has. Any other than `server` is a mistake.
     pub(crate) address_of: usize,
     /// Whether the server has moved, and the entry still has its old address.
@@ -33,6 +28,7 @@ impl Member {
     pub(crate) fn voter(server: usize) -> Member {
         Member {
             server,
+            wrong_id: None,
             address_of: server,
             has_old_address: false,
             is_voter: true,
@@ -49,7 +45,11 @@ impl Member {
 /// The replicated state of one cluster.
 #[derive(Debug, Clone)]
 pub(crate) struct Raft {
+    /// The latest configuration. See [`World::known_members`] for that of one server.
     pub(crate) members: Vec<Member>,
+    /// The index of the entry with `members`, which is the version that a change can require.
+    pub(crate) members_index: u64,
+    pub(super) last_index: u64,
     pub(crate) leader: Option<usize>,
     /// The highest block in the log.
     pub(crate) unsafe_head: Option<Block>,
@@ -64,11 +64,23 @@ impl Raft {
         Raft {
             leader: Some(members[0].server),
             members,
+            members_index: 1,
+            last_index: 1,
             unsafe_head: None,
             favorite: 0,
             election_at_ms: 0,
             log: None,
         }
+    }
+
+    pub(crate) fn member(&self, server: usize) -> Option<&Member> {
+        self.members.iter().find(|member| member.server == server)
+    }
+
+    pub(crate) fn member_mut(&mut self, server: usize) -> Option<&mut Member> {
+        self.members
+            .iter_mut()
+            .find(|member| member.server == server)
     }
 
     pub(crate) fn servers(&self) -> Vec<usize> {
@@ -93,13 +105,25 @@ impl World {
     fn reaches(&self, cluster: usize, sender: usize, member: &Member) -> bool {
         let receiver = &self.servers[member.server].conductor;
         receiver.liveness == Liveness::Running
-            && receiver.cluster == Some(cluster)
+            && receiver.cluster.is_none_or(|own| own == cluster)
             && receiver.partition == self.servers[sender].conductor.partition
             && (member.has_right_address() || sender == member.server)
     }
 
+    /// Returns whether `member` appends the entries of the server `sender` to its log.
+    pub(super) fn stores_entries(&self, cluster: usize, sender: usize, member: &Member) -> bool {
+        self.reaches(cluster, sender, member)
+            && self.now_ms >= self.servers[member.server].conductor.catches_up_at_ms
+    }
+
+    /// Returns the id that the configuration has for `member`.
+    pub(crate) fn member_id<'a>(&'a self, member: &'a Member) -> &'a str {
+        let own_id = &self.servers[member.server].id;
+        member.wrong_id.as_ref().unwrap_or(own_id)
+    }
+
     /// Returns the Raft address that the configuration has for `member`.
-    pub(super) fn member_address(&self, member: &Member) -> &str {
+    pub(crate) fn member_address(&self, member: &Member) -> &str {
         let owner = &self.servers[member.address_of];
         if member.has_old_address {
             &owner.old_raft_address
@@ -108,11 +132,11 @@ impl World {
         }
     }
 
-    fn has_quorum(&self, cluster: usize, server: usize) -> bool {
+    pub(super) fn has_quorum(&self, cluster: usize, server: usize) -> bool {
         let mut margin = 0;
         for member in &self.clusters[cluster].members {
             if member.is_voter {
-                margin += if self.reaches(cluster, server, member) {
+                margin += if self.stores_entries(cluster, server, member) {
                     1
                 } else {
                     -1
@@ -124,11 +148,14 @@ impl World {
 
     /// Returns the leader from which a server receives heartbeats, which may be the server itself.
     pub(crate) fn known_leader(&self, server: usize) -> Option<usize> {
-        let cluster = self.servers[server].conductor.cluster?;
-        let raft = &self.clusters[cluster];
-        let member = raft.members.iter().find(|member| member.server == server)?;
-        raft.leader
-            .filter(|&leader| self.reaches(cluster, leader, member))
+        self.clusters
+            .iter()
+            .enumerate()
+            .find_map(|(cluster, raft)| {
+                let member = raft.member(server)?;
+                raft.leader
+                    .filter(|&leader| self.reaches(cluster, leader, member))
+            })
     }
 
     pub(crate) fn is_raft_leader(&self, server: usize) -> bool {
@@ -144,13 +171,13 @@ impl World {
         let raft = &self.clusters[cluster];
         if let Some(leader) = raft.leader {
             if !self.has_quorum(cluster, leader) {
-                self.clusters[cluster].leader = None;
-                self.clusters[cluster].election_at_ms = self.now_ms + ELECTION_MS;
+                self.depose_leader(cluster);
             }
         } else if self.now_ms >= raft.election_at_ms {
             // A member with a wrong address receives no entries, so its log is too old to win.
             let winner = raft.voters_from(raft.favorite).into_iter().find(|&server| {
                 self.has_quorum(cluster, server)
+                    && self.can_be_elected(cluster, server)
                     && raft
                         .members
                         .iter()
@@ -163,18 +190,31 @@ impl World {
         }
     }
 
+    /// Returns whether a server finds its own id in the latest configuration.
+    fn can_be_elected(&self, cluster: usize, server: usize) -> bool {
+        let member = self.clusters[cluster].member(server);
+        self.has_latest_members(cluster, server)
+            && member.is_some_and(|member| member.wrong_id.is_none())
+    }
+
+    pub(super) fn depose_leader(&mut self, cluster: usize) {
+        self.clusters[cluster].leader = None;
+        self.clusters[cluster].election_at_ms = self.now_ms + ELECTION_MS;
+    }
+
     /// Makes `server` the leader, which begins its term with an empty entry.
     fn install_leader(&mut self, cluster: usize, server: usize) {
         self.clusters[cluster].leader = Some(server);
         self.append_entry(cluster, server, Content::Noop);
     }
 
-    fn append_entry(&mut self, cluster: usize, leader: usize, content: Content) {
+    pub(super) fn append_entry(&mut self, cluster: usize, leader: usize, content: Content) {
+        self.clusters[cluster].last_index += 1;
         self.append_to_log(cluster, content);
         for index in 0..self.clusters[cluster].members.len() {
-            let member = self.clusters[cluster].members[index];
+            let member = &self.clusters[cluster].members[index];
             self.clusters[cluster].members[index].has_latest_entry =
-                self.reaches(cluster, leader, &member);
+                self.reaches(cluster, leader, member);
         }
     }
 
@@ -204,48 +244,22 @@ impl World {
             return Err("cannot transfer leadership to itself");
         }
         let cluster = self.servers[leader].conductor.cluster.unwrap();
+        self.replicate_members(cluster);
         let successor = target
             .or_else(|| self.pick_successor(cluster, leader))
             .ok_or("cannot find peer")?;
         if !self.clusters[cluster].voters().contains(&successor)
             || self.known_leader(successor) != Some(leader)
+            || !self.has_latest_members(cluster, successor)
         {
             return Err("leadership transfer timeout");
         }
-        self.install_leader(cluster, successor);
-        Ok(())
-    }
-
-    /// Sets the address of the member `id`. Adding a new server is not simulated. A voter that is
-    /// added as a nonvoter stays a voter. (hashicorp/raft configuration.go nextConfiguration)
-    pub(super) fn update_member(
-        &mut self,
-        leader: usize,
-        id: &str,
-        address: &str,
-        suffrage: Suffrage,
-    ) -> Result<(), &'static str> {
-        // op-conductor first connects to the address. (op-conductor/consensus/raft.go AddVoter)
-        let owner = self
-            .servers
-            .iter()
-            .position(|server| {
-                server.raft_address == address && server.conductor.liveness != Liveness::Down
-            })
-            .ok_or("connection refused")?;
-        if !self.is_raft_leader(leader) {
-            return Err("node is not the leader");
+        if self.can_be_elected(cluster, successor) {
+            self.install_leader(cluster, successor);
+        } else {
+            // The target gets no vote, but its higher term ends that of the leader.
+            self.depose_leader(cluster);
         }
-        let cluster = self.servers[leader].conductor.cluster.unwrap();
-        let mut members = self.clusters[cluster].members.iter_mut();
-        let member = members
-            .find(|member| self.servers[member.server].id == id)
-            .ok_or("new servers are not simulated")?;
-        member.address_of = owner;
-        member.has_old_address = false;
-
-        member.is_voter |= suffrage == Suffrage::Voter;
-        self.append_entry(cluster, leader, Content::Configuration);
         Ok(())
     }
 

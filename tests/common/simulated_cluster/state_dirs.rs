@@ -112,7 +112,7 @@ fn configuration(world: &World, server: usize) -> Configuration {
             } else {
                 Suffrage::Nonvoter
             },
-            id: world.servers[member.server].id.clone(),
+            id: world.member_id(member).to_owned(),
             address: world.member_address(member).to_owned(),
         })
         .collect()

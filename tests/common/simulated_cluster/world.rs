@@ -53,7 +53,7 @@ pub(crate) struct Server {
     /// An address at which nothing listens. See [`Member::has_old_address`].
     pub(crate) old_raft_address: String,
     pub(crate) node: Node,
-    /// On a server outside any cluster, op-conductor is always down.
+    /// On a server outside any cluster, op-conductor is down or empty.
     pub(crate) conductor: Conductor,
 }
 
@@ -128,6 +128,7 @@ impl World {
             } = &mut self.servers[server];
             node.flags.has_conductor = true;
             conductor.cluster = Some(cluster);
+            conductor.stale_members = None;
             conductor.liveness = Liveness::Running;
             conductor.is_paused = true;
         }
@@ -250,6 +251,7 @@ impl World {
             self.now_ms += TICK_MS;
             for cluster in 0..self.clusters.len() {
                 self.run_election(cluster);
+                self.replicate_members(cluster);
                 self.replicate_log(cluster);
             }
             for server in self.indexes() {

@@ -124,7 +124,10 @@ fn conductor_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
         ),
         (
             "has a wrong Raft address",
-            !world.clusters[0].members[server].has_right_address(),
+            !world.clusters[0]
+                .member(server)
+                .unwrap()
+                .has_right_address(),
             symptom_if(responds),
         ),
         ("has no proxy", !conductor.has_proxy, Evidence::Hidden),

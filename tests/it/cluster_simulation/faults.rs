@@ -266,7 +266,9 @@ pub(super) fn inject(world: &mut World, fault: Fault, server: usize) -> bool {
         }
         Fault::DuplicateRaftAddress if is_follower && conductor.cluster == Some(0) => {
             let members = &mut world.clusters[0].members;
-            members[server].address_of = members[(server + 1) % members.len()].address_of;
+            let position = members.iter().position(|member| member.server == server);
+            let position = position.unwrap();
+            members[position].address_of = members[(position + 1) % members.len()].address_of;
         }
         Fault::LeadershipTransfer => return world.transfer_leadership(server, None).is_ok(),
         Fault::HostLoss => {
@@ -279,7 +281,10 @@ pub(super) fn inject(world: &mut World, fault: Fault, server: usize) -> bool {
         }
         Fault::InvalidBlocks => node.builds_invalid_blocks = true,
         Fault::ChangedRaftAddress if is_follower && conductor.cluster == Some(0) => {
-            world.clusters[0].members[server].has_old_address = true;
+            world.clusters[0]
+                .member_mut(server)
+                .unwrap()
+                .has_old_address = true;
             world.restart(Process::Conductor(server));
         }
         _ => return false,

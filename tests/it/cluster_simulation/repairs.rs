@@ -57,9 +57,10 @@ pub(super) fn repair_conductor(world: &mut World, server: usize) {
 }
 
 pub(super) fn repair_raft_address(world: &mut World, server: usize) {
-    let member = &mut world.clusters[0].members[server];
-    member.address_of = server;
-    member.has_old_address = false;
+    if let Some(member) = world.clusters[0].member_mut(server) {
+        member.address_of = server;
+        member.has_old_address = false;
+    }
 }
 
 /// Returns the world as it would be if each process without a visible defect had no fault at all.

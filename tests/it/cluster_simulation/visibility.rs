@@ -2,7 +2,7 @@
 //! from what the program says that it has not checked.
 
 use super::access::{Access, AccessFault, View};
-use crate::common::simulated_cluster::{Liveness, NODE_PROXY_METHODS, Process, World};
+use crate::common::simulated_cluster::{Liveness, Member, NODE_PROXY_METHODS, Process, World};
 
 /// The methods without which a response does not tell an op-conductor's place in its cluster.
 const IDENTITY_METHODS: [&str; 3] = [
@@ -55,7 +55,9 @@ impl Access {
                 if self.view == View::OneUrl && server != self.servers[0] =>
             {
                 self.conductor_responds(world, self.servers[0])
-                    && world.clusters[0].members[server].has_right_address()
+                    && world.clusters[0]
+                        .member(server)
+                        .is_some_and(Member::has_right_address)
             }
             Process::Conductor(_) => true,
             Process::Client(_) => false,
