@@ -4,6 +4,8 @@
 //! the same op-nodes must receive blocks. On a halted chain, each op-node and each execution client
 //! must also be equally far from the last block.
 
+mod membership;
+
 use std::mem::discriminant;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -13,7 +15,9 @@ use serde_json::{Value, json};
 
 use super::cluster::{LocalCluster, unsafe_head, unsafe_head_number, wait_for_blocks};
 use crate::common::simulated_cluster::Process::{self, Client, Conductor, Node};
-use crate::common::simulated_cluster::{Block, Layout, NodeFlags, SimulatedCluster, World};
+use crate::common::simulated_cluster::{
+    Block, Layout, Liveness, NodeFlags, SimulatedCluster, World,
+};
 use crate::common::state::run;
 use crate::devnet::{SERVERS, TIMEOUT, rpc};
 
@@ -441,14 +445,19 @@ impl Pair {
 
     /// Sends a call that may change the clusters, and compares its responses and its effects.
     fn change(&self, process: Process, method: &str, params: [&Value; 2]) {
+        if self.compare_call(process, method, params) {
+            self.wait_until_alike();
+        }
+    }
+
+    /// Sends a call to both clusters, compares the responses, and returns whether it succeeded.
+    fn compare_call(&self, process: Process, method: &str, params: [&Value; 2]) -> bool {
         let [real, simulated] = self.send(process, method, params);
         assert!(
             is_alike("", &real, &simulated),
             "real: {real}\nsimulated: {simulated}"
         );
-        if real.get("result").is_some() {
-            self.wait_until_alike();
-        }
+        real.get("result").is_some()
     }
 
     /// Lets the simulated cluster settle, and waits until the real one is in the same state.
@@ -491,6 +500,9 @@ impl Pair {
         ]
         .concat()
         {
+            if self.simulated.state().world.liveness(process) == Liveness::Frozen {
+                continue;
+            }
             let queries = match process {
                 Conductor(_) | Node(_) => &QUERIES[..],
                 Client(_) => &CLIENT_QUERIES,
@@ -569,9 +581,12 @@ fn is_alike(key: &str, real: &Value, simulated: &Value) -> bool {
                     .zip(simulated)
                     .all(|(real, simulated)| is_alike(key, real, simulated))
         }
-        // A real error also has addresses and hashes between its parts.
+        // A real error also has addresses and hashes between its parts, and other indexes.
         (Value::String(real), Value::String(simulated)) if key == "message" => {
-            simulated.split(": ").all(|part| real.contains(part))
+            let parts = simulated.split(": ");
+            parts
+                .flat_map(|part| part.split(|character: char| character.is_ascii_digit()))
+                .all(|part| real.contains(part))
         }
         (Value::String(real), Value::String(simulated)) if real.starts_with("0x") => {
             real.len() == simulated.len()

@@ -1,0 +1,170 @@
+//! Compares the changes of the membership. The server 0 leads, and receives all calls.
+
+use std::fs;
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::{Event, Pair};
+use crate::cluster_status::run_alone;
+use crate::common::simulated_cluster::Liveness;
+use crate::common::simulated_cluster::Process::Conductor;
+use crate::devnet::rpc;
+
+const ADD_NONVOTER: &str = "conductor_addServerAsNonvoter";
+const ADD_VOTER: &str = "conductor_addServerAsVoter";
+const REMOVE: &str = "conductor_removeServer";
+/// A version that no configuration has.
+const FUTURE_VERSION: u64 = (1 << 53) - 1;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn simulated_cluster_changes_members_like_the_real_programs() {
+    run_alone(
+        "conformance::membership::simulated_cluster_changes_members_like_the_real_programs",
+        || {
+            let mut pair = Pair::start();
+            pair.apply(Event::Start(0));
+            pair.apply(Event::Call(Conductor(0), "conductor_resume"));
+            compare_versions(&pair);
+            compare_new_servers(&mut pair);
+            compare_lost_quorums(&mut pair);
+        },
+    )
+    .await;
+}
+
+/// Removes a server that keeps running, and adds it again with its state.
+fn compare_versions(pair: &Pair) {
+    println!("==== only the latest version is accepted, and asking for it changes nothing");
+    let first = pair.read_versions();
+    assert_eq!(pair.read_versions(), first);
+    assert!(pair.remove("s2", first));
+    assert!(!pair.add(ADD_NONVOTER, "s2", 2, first));
+    assert!(!pair.remove("s1", first));
+    pair.wait_until_alike();
+
+    println!("==== the removal of an unknown id is a change too");
+    let second = pair.read_versions();
+    assert!(pair.remove("unknown", second));
+    assert!(!pair.add(ADD_VOTER, "s2", 2, second));
+    assert!(!pair.add(ADD_VOTER, "s2", 1, [0; 2]));
+    assert!(pair.add(ADD_NONVOTER, "s2", 2, pair.read_versions()));
+    pair.wait_until_alike();
+}
+
+fn compare_new_servers(pair: &mut Pair) {
+    println!("==== a server that has bootstrapped itself");
+    assert!(pair.remove("s2", [0; 2]));
+    pair.erase_state(2);
+    pair.simulated.state().world.form_cluster(&[2]);
+    pair.restart_conductor(2, &["--raft.bootstrap=true"]);
+    pair.wait_until_alike();
+    // What the server does next depends on the terms of both logs, and is not simulated.
+    assert!(pair.add(ADD_NONVOTER, "s2", 2, [0; 2]));
+    assert!(pair.remove("s2", [0; 2]));
+
+    println!("==== an empty server is added and promoted");
+    pair.erase_state(2);
+    pair.restart_conductor(2, &["--raft.bootstrap=false"]);
+    pair.wait_until_alike();
+    for method in [ADD_NONVOTER, ADD_VOTER] {
+        assert!(pair.add(method, "s2", 2, pair.read_versions()));
+        pair.wait_until_alike();
+    }
+
+    println!("==== a voter moves to another address");
+    let address = format!("--consensus.advertised={}:50051", pair.real.devnet.host(2));
+    pair.restart_conductor(2, &["--consensus.port=50051", &address]);
+    pair.simulated.state().world.clusters[0].members[2].has_old_address = true;
+    pair.wait_until_alike();
+    assert!(pair.add(ADD_NONVOTER, "s2", 2, pair.read_versions()));
+    pair.wait_until_alike();
+}
+
+fn compare_lost_quorums(pair: &mut Pair) {
+    println!("==== a follower is removed while the other one is down");
+    pair.apply(Event::Crash(Conductor(2)));
+    assert!(!pair.remove("s1", [0; 2]));
+    pair.wait_until_alike();
+    pair.restart_conductor(2, &[]);
+    pair.wait_until_alike();
+
+    println!("==== a transfer to a voter with a mistyped id");
+    assert!(pair.remove("s2", [0; 2]));
+    assert!(pair.add(ADD_VOTER, "typo", 2, [0; 2]));
+    pair.wait_until_alike();
+    let params = pair
+        .raft_addresses(2)
+        .map(|address| json!(["typo", address]));
+    assert!(pair.call_leader("conductor_transferLeaderToServer", &params));
+    pair.wait_until_alike();
+    assert!(pair.remove("typo", [0; 2]));
+
+    println!("==== a hung server is added as a voter that the quorum needs");
+    let devnet = &pair.real.devnet;
+    devnet.send_signal(&devnet.host(1), "op-conductor", Signal::STOP);
+    pair.simulated.state().world.servers[1].conductor.liveness = Liveness::Frozen;
+    assert!(pair.add(ADD_VOTER, "s1", 1, [0; 2]));
+    pair.wait_until_alike();
+    devnet.send_signal(&devnet.host(1), "op-conductor", Signal::CONT);
+}
+
+/// In each array of two, the first element belongs to the real cluster.
+impl Pair {
+    /// Adds the address of `server` under `id`, and returns whether the call succeeded.
+    fn add(&self, method: &str, id: &str, server: usize, versions: [u64; 2]) -> bool {
+        let addresses = self.raft_addresses(server);
+        let params = [0, 1].map(|side| json!([id, addresses[side], versions[side]]));
+        self.call_leader(method, &params)
+    }
+
+    /// Removes `id`, and returns whether the call succeeded.
+    fn remove(&self, id: &str, versions: [u64; 2]) -> bool {
+        self.call_leader(REMOVE, &versions.map(|version| json!([id, version])))
+    }
+
+    fn call_leader(&self, method: &str, params: &[Value; 2]) -> bool {
+        self.compare_call(Conductor(0), method, params.each_ref())
+    }
+
+    /// Returns the versions that the refusals of a wrong version name.
+    fn read_versions(&self) -> [u64; 2] {
+        let params = json!(["", FUTURE_VERSION]);
+        let prefix = format!("configuration changed since {FUTURE_VERSION} (latest is ");
+        self.urls(Conductor(0)).map(|url| {
+            let error = rpc::error_message(&url, REMOVE, &params);
+            let version = error.strip_prefix(&prefix).expect(&error);
+            version.trim_end_matches(')').parse().expect(&error)
+        })
+    }
+
+    fn raft_addresses(&self, server: usize) -> [String; 2] {
+        let mut flags = self.real.conductor_flags[&self.real.devnet.host(server)].iter();
+        let real = flags.find_map(|flag| flag.strip_prefix("--consensus.advertised="));
+        let world = &self.simulated.state().world;
+        [real.unwrap(), &world.servers[server].raft_address].map(str::to_owned)
+    }
+
+    fn erase_state(&mut self, server: usize) {
+        let host = self.real.devnet.host(server);
+        self.real.devnet.stop_program(&host, "op-conductor");
+        fs::remove_dir_all(self.real.server_dir(&host)).unwrap();
+        self.simulated.state().world.start_empty_conductor(server);
+    }
+
+    /// Starts an op-conductor paused, with other values for some of its flags.
+    fn restart_conductor(&mut self, server: usize, new_flags: &[&str]) {
+        let host = self.real.devnet.host(server);
+        let flags = self.real.conductor_flags.get_mut(&host).unwrap();
+        for &flag in new_flags {
+            let (name, _) = flag.split_once('=').unwrap();
+            flags.retain(|other| !other.starts_with(name));
+            flags.push(flag.to_owned());
+        }
+        self.real.start_conductor(&host);
+
+        let world = &mut self.simulated.state().world;
+        world.restart(Conductor(server));
+        world.servers[server].conductor.is_paused = true;
+    }
+}
