@@ -241,6 +241,15 @@ impl Access {
         Access::new(run, cluster, view, fault)
     }
 
+    /// Returns a view for `member`, which is a members file without a fault in more than half of the cases.
+    pub(super) fn generate_for_member(run: &mut Run, cluster: &mut SimulatedCluster) -> Access {
+        if run.random.below(5) < 3 {
+            Access::generate(run, cluster)
+        } else {
+            Access::new(run, cluster, View::MembersFile, None)
+        }
+    }
+
     fn new(
         run: &mut Run,
         cluster: &mut SimulatedCluster,

@@ -1,6 +1,6 @@
-//! Runs `status`, `handover` and `replay` on simulated clusters with random faults, follows their
-//! output, and checks the result against the truth. docs/development/cluster-simulation.md describes
-//! the checks.
+//! Runs `status`, `handover`, `replay` and `member` on simulated clusters with random faults, follows
+//! their output, and checks the result against the truth. docs/development/cluster-simulation.md
+//! describes the checks.
 //!
 //! The checks read only the world, the exit status and the JSON output. They use nothing from the
 //! library.
@@ -12,6 +12,7 @@ mod faults;
 mod handover;
 mod harm;
 mod history;
+mod member;
 mod operator;
 mod options;
 mod problems;
@@ -65,9 +66,18 @@ const ORDINARY_SEEDS: &[u64] = &[
     // These are seeds of `handover`. With release 0.6.0, the first two strand other nodes.
     44, 296,
     2, 56, 122, 167, 356, 4634,
+    // These are seeds of `member`.
+    20_000_002, 20_000_119, // `list` and `drain` succeed.
+    20_000_036, 20_000_039, 20_000_053, 20_000_100, // The program is killed, and run again.
+    20_000_001, 20_000_121, // A request fails.
+    20_000_019, 20_000_045, 20_000_047, // A server is wiped, bootstrapped, or at a wrong address.
+    20_000_022, 20_000_116, // A dead voter or a concurrent removal leaves no spare voter.
+    20_000_062, // Leadership moves back.
 ];
 /// The seeds from this one on run `replay`.
 const FIRST_REPLAY_SEED: u64 = 10_000_000;
+/// The seeds from this one on run `member`.
+const FIRST_MEMBER_SEED: u64 = 20_000_000;
 /// How often a seed is tried on a slow host, before its failure is discarded.
 const MAX_ATTEMPTS: usize = 2;
 /// The pause between the starts of two workers, which spreads the load of their first commands.
@@ -82,7 +92,9 @@ struct Summary {
 
 /// Runs one seed. A failure that a slow host explains is repeated, and in the end discarded.
 fn run_seed(seed: u64) -> (Run, Result<(), Violation>) {
-    let simulate = if seed >= FIRST_REPLAY_SEED {
+    let simulate = if seed >= FIRST_MEMBER_SEED {
+        member::simulate
+    } else if seed >= FIRST_REPLAY_SEED {
         replay::simulate
     } else if seed % 3 == 2 {
         handover::simulate
@@ -162,6 +174,7 @@ fn assert_seeds_pass(seeds: &[u64]) {
         status::labels(),
         handover::labels(),
         replay::labels(),
+        member::labels(),
     ]
     .concat()
     {
@@ -186,12 +199,18 @@ fn ordinary_seeds_are_safe_and_useful() {
 #[test]
 #[ignore = "extended: takes more than a minute"]
 fn consecutive_seeds_are_safe_and_useful() {
-    let first_seeds =
-        std::env::var("CLUSTER_SEED").unwrap_or_else(|_| format!("0,{FIRST_REPLAY_SEED}"));
+    let count = env_number("CLUSTER_COUNT", 120);
     let mut seeds = Vec::new();
-    for first in first_seeds.split(',') {
-        let first: u64 = first.trim().parse().expect("CLUSTER_SEED lists numbers");
-        seeds.extend(first..first + env_number("CLUSTER_COUNT", 120));
+    if let Ok(first_seeds) = std::env::var("CLUSTER_SEED") {
+        for first in first_seeds.split(',') {
+            let first: u64 = first.trim().parse().expect("CLUSTER_SEED lists numbers");
+            seeds.extend(first..first + count);
+        }
+    } else {
+        // The seeds of `member` take longest, so there are fewer, and they begin first.
+        seeds.extend(FIRST_MEMBER_SEED..FIRST_MEMBER_SEED + count / 2);
+        seeds.extend(0..count);
+        seeds.extend(FIRST_REPLAY_SEED..FIRST_REPLAY_SEED + count);
     }
     assert_seeds_pass(&seeds);
 }

@@ -1,11 +1,14 @@
 //! An operator who does what a step of `status` says, and nothing else.
 
-use serde_json::Value;
+use std::mem::replace;
+
+use serde_json::{Value, json};
 
 use super::access::Access;
 use super::faults::settle_ms;
+use super::member::execute;
 use super::repairs::{repair_conductor, repair_host, repair_node, repair_raft_address};
-use super::run::{Violation, elements};
+use super::run::{Run, Violation, elements};
 use super::runbooks::{
     discard_invalid_blocks, replay_blocks, resolve_fork, return_to_raft, start_manually,
 };
@@ -13,15 +16,19 @@ use super::truth::produces_steadily;
 use crate::common::program::launcher;
 use crate::common::simulated_cluster::{Call, Process, SimulatedCluster, World};
 
-/// Stand-ins for curl and sleep, which print their arguments and a form feed to stderr, and succeed.
+/// Stand-ins for the programs of a step. Each prints its arguments and a form feed to stderr, and
+/// succeeds.
 const FAKE_PROGRAMS: &str = r#"
 curl() { printf '%s\t' "$@" >&2; printf '\f' >&2; echo '{"result":null}'; }
+member() { printf '%s\t' member "$@" >&2; printf '\f' >&2; }
 sleep() { printf 'sleep %s\f' "$1" >&2; }"#;
 
 /// One part of a step that changes the cluster.
 #[derive(Debug, Clone)]
 pub(super) enum Change {
     Call(Call),
+    /// The arguments of a `member` command. [`run_member_commands`] replaces it with its calls.
+    Member(Vec<String>),
     Sleep {
         duration_ms: u64,
     },
@@ -104,11 +111,12 @@ pub(super) fn conditions(step: &Value) -> Vec<&str> {
 
 /// Runs a printed command in a shell, and returns its calls and its pauses.
 fn read_command(command: &str, cluster: &SimulatedCluster) -> Result<Vec<Change>, Violation> {
-    if !command.contains("curl ") {
+    if !command.contains("curl ") && !command.contains("op-conductor-init member ") {
         return Ok(Vec::new());
     }
+    let script = command.replace("op-conductor-init member ", "member ");
     let output = launcher("/bin/sh")
-        .args(["-c", &format!("{FAKE_PROGRAMS}\n{command}")])
+        .args(["-c", &format!("{FAKE_PROGRAMS}\n{script}")])
         .output()
         .unwrap();
     if !output.status.success() {
@@ -119,6 +127,11 @@ fn read_command(command: &str, cluster: &SimulatedCluster) -> Result<Vec<Change>
         if let Some(seconds) = line.strip_prefix("sleep ") {
             let duration_ms = seconds.parse::<u64>().unwrap() * 1_000;
             changes.push(Change::Sleep { duration_ms });
+            continue;
+        }
+        if line.starts_with("member\t") {
+            let args = line.split_terminator('\t').map(str::to_owned);
+            changes.push(Change::Member(args.collect()));
             continue;
         }
         let processes: Vec<Process> = line
@@ -142,6 +155,62 @@ fn read_command(command: &str, cluster: &SimulatedCluster) -> Result<Vec<Change>
     Ok(changes)
 }
 
+/// Runs the `member` commands among `changes` on a copy of `world`, and replaces each with the calls
+/// that it has made. Also returns the reason if a command was refused.
+pub(super) fn run_member_commands(
+    run: &mut Run,
+    cluster: &SimulatedCluster,
+    world: &World,
+    changes: Vec<Change>,
+) -> Result<(Vec<Change>, Option<String>), Violation> {
+    let mut calls = Vec::new();
+    for change in changes {
+        let Change::Member(args) = change else {
+            calls.push(change);
+            continue;
+        };
+        let start = apply(world, &calls);
+        let mut time_ms = None;
+        let original = replace(&mut cluster.state().world, start);
+        let execution = execute(run, cluster, &args, None)?;
+        cluster.state().world = original;
+
+        let report = &execution.report;
+        run.count("steps", "ran `member`");
+        run.log(format!(
+            "{}: {}: {}",
+            args.join(" "),
+            report["result"],
+            report["message"]
+        ));
+        for sent in &execution.changes {
+            if let Some(previous_ms) = time_ms.replace(sent.before.now_ms) {
+                let duration_ms = sent.before.now_ms - previous_ms;
+                calls.push(Change::Sleep { duration_ms });
+            }
+            calls.push(Change::Call(without_version(&sent.call)));
+        }
+        if execution.exit_status != Some(0) {
+            let refusal = (report["result"] == "refused").then(|| report["reason"].to_string());
+            return Ok((calls, refusal));
+        }
+    }
+    Ok((calls, None))
+}
+
+/// Returns a call that has the same effect in a world with another version of the membership.
+pub(super) fn without_version(call: &Call) -> Call {
+    let mut call = call.clone();
+    let last = call
+        .params
+        .as_array_mut()
+        .and_then(|params| params.last_mut());
+    if let Some(version @ Value::Number(_)) = last {
+        *version = json!(0);
+    }
+    call
+}
+
 /// Returns the world after `changes`. As in the printed commands, the first failure ends the calls.
 pub(super) fn apply(world: &World, changes: &[Change]) -> World {
     let mut world = world.clone();
@@ -153,6 +222,7 @@ pub(super) fn apply(world: &World, changes: &[Change]) -> World {
                 let result = world.call(call.process, &call.method, &call.params);
                 has_failed = result.is_err();
             }
+            Change::Member(args) => panic!("{args:?} has not been run"),
             Change::Sleep { duration_ms } => world.advance(*duration_ms),
             Change::RestartNode(server) => world.restart(Process::Node(*server)),
             Change::ReturnToRaft => return_to_raft(&mut world),

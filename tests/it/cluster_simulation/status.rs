@@ -1,12 +1,14 @@
 //! Runs `status` on a random world, checks each report, and follows its steps.
 
+use std::cell::OnceCell;
+
 use serde_json::Value;
 
 use super::access::{Access, AccessFault};
 use super::defects::find_defects;
 use super::faults::settle_ms;
 use super::history::History;
-use super::operator::{apply, follow_instructions, read_changes};
+use super::operator::{Change, apply, follow_instructions};
 use super::options::Options;
 use super::problems::check_problems;
 use super::run::{Run, Violation, elements, label, run_program};
@@ -48,6 +50,8 @@ pub(super) struct Observation<'a> {
     pub(super) exit_status: i32,
     /// The status of the cluster, which is `null` if the command printed only an error.
     pub(super) report: Value,
+    /// The changes of a step with a `member` command, once that command has been run.
+    pub(super) member_changes: OnceCell<Vec<Change>>,
 }
 
 pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
@@ -82,6 +86,7 @@ fn observe<'a>(
         was_host_slow: run.was_host_slow(),
         exit_status,
         report: json["live"][0].clone(),
+        member_changes: OnceCell::new(),
     };
     observation.log(run);
 
@@ -167,7 +172,7 @@ fn follow_steps(
         let world = observation.history.last();
         let step = &observation.report["step"];
         let must_end_halt = access.is_complete() && !produces_steadily(&mut world.clone());
-        let mut changes = read_changes(step, world, cluster)?;
+        let mut changes = observation.step_changes(run, world, cluster)?;
         // If a transfer has not ended the halt, its step refers to the leader's host first.
         let is_transfer = step["action"] == "transfer_leadership";
         if is_transfer && has_just_transferred && step["text"].to_string().contains("`status`") {
@@ -213,6 +218,30 @@ fn follow_steps(
     }
 }
 
+/// Returns the time within which the program must notice a change. It covers a sample, a failure
+/// in transit that is ignored, and the requests that are slow or get no response.
+pub(super) fn notice_ms(access: &Access, history: &History, options: Options) -> u64 {
+    let gateways = access.gateways.values();
+    let delay = gateways.clone().map(|gateway| gateway.delay).max().unwrap();
+    let may_hang = access.fault == Some(AccessFault::Glitch)
+        || gateways
+            .into_iter()
+            .any(|gateway| gateway.outage == Some(Failure::Hang))
+        || history
+            .moments
+            .iter()
+            .flat_map(|world| &world.servers)
+            .any(|server| {
+                [server.node.liveness, server.conductor.liveness].contains(&Liveness::Frozen)
+            });
+    let hang_ms = if may_hang {
+        2 * options.request_timeout_ms()
+    } else {
+        0
+    };
+    2_000 + 4 * u64::try_from(delay.as_millis()).unwrap() + hang_ms
+}
+
 impl Observation<'_> {
     pub(super) fn state(&self) -> &str {
         self.report["state"].as_str().unwrap_or("error")
@@ -231,29 +260,8 @@ impl Observation<'_> {
         }
     }
 
-    /// Returns the time within which the program must notice a change. It covers a sample, a failure
-    /// in transit that is ignored, and the requests that are slow or get no response.
     pub(super) fn notice_ms(&self) -> u64 {
-        let gateways = self.access.gateways.values();
-        let delay = gateways.clone().map(|gateway| gateway.delay).max().unwrap();
-        let may_hang = self.access.fault == Some(AccessFault::Glitch)
-            || gateways
-                .into_iter()
-                .any(|gateway| gateway.outage == Some(Failure::Hang))
-            || self
-                .history
-                .moments
-                .iter()
-                .flat_map(|world| &world.servers)
-                .any(|server| {
-                    [server.node.liveness, server.conductor.liveness].contains(&Liveness::Frozen)
-                });
-        let hang_ms = if may_hang {
-            2 * self.options.request_timeout_ms()
-        } else {
-            0
-        };
-        2_000 + 4 * u64::try_from(delay.as_millis()).unwrap() + hang_ms
+        notice_ms(self.access, &self.history, self.options)
     }
 
     /// Returns the states that the report can describe. On a slow host, it can be as old as the run.

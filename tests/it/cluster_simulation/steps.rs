@@ -1,8 +1,10 @@
 //! Checks the step of a report: it does no harm, and it leads to the cause of a halt.
 
+use super::access::Access;
 use super::defects::find_defects;
+use super::faults::settle_ms;
 use super::harm::{Harm, find_harm};
-use super::operator::{Change, apply, conditions, read_changes};
+use super::operator::{Change, apply, conditions, read_changes, run_member_commands};
 use super::repairs::{repair_host, without_hidden_faults};
 use super::run::{Run, Violation};
 use super::status::Observation;
@@ -10,6 +12,42 @@ use super::truth::{is_forked, produces_steadily, quorum};
 use crate::common::simulated_cluster::{Liveness, Process, SimulatedCluster, World};
 
 impl Observation<'_> {
+    /// Returns the changes of the step in `world`. A `member` command is run once, in the last
+    /// state, and stands for the calls that it has made there.
+    pub(super) fn step_changes(
+        &self,
+        run: &mut Run,
+        world: &World,
+        cluster: &SimulatedCluster,
+    ) -> Result<Vec<Change>, Violation> {
+        let changes = read_changes(&self.report["step"], world, cluster)?;
+        if !changes
+            .iter()
+            .any(|change| matches!(change, Change::Member(_)))
+        {
+            return Ok(changes);
+        }
+        if let Some(changes) = self.member_changes.get() {
+            return Ok(changes.clone());
+        }
+        let last = self.history.last();
+        let (calls, refusal) = run_member_commands(run, cluster, last, changes)?;
+        let mut future = last.clone();
+        future.advance(settle_ms(last));
+        let defects = find_defects(last, self.access);
+        let is_same_state = self.history.events.is_empty()
+            && self.access.fault.is_none()
+            && [self.history.first(), &future]
+                .iter()
+                .all(|other| find_defects(other, self.access) == defects);
+        match refusal {
+            Some(reason) if is_same_state => {
+                Err(Violation::usefulness("printed command is refused", reason))
+            }
+            _ => Ok(self.member_changes.get_or_init(|| calls).clone()),
+        }
+    }
+
     /// Checks that the step is harmless in one of the states that the report can describe.
     pub(super) fn check_step_is_harmless(
         &self,
@@ -20,7 +58,7 @@ impl Observation<'_> {
         for world in self.reported_states() {
             let mut world = world.clone();
             world.max_producer_count = 0;
-            let changes = read_changes(&self.report["step"], &world, cluster)?;
+            let changes = self.step_changes(run, &world, cluster)?;
             if changes.is_empty() {
                 return Ok(());
             }
@@ -89,7 +127,7 @@ impl Observation<'_> {
         }
         let step = &self.report["step"];
         if self.access.is_complete()
-            && self.does_any_transfer_help(world)
+            && does_any_transfer_help(world, self.access)
             && step["action"] != "transfer_leadership"
         {
             return Err(Violation::usefulness(
@@ -117,25 +155,25 @@ impl Observation<'_> {
         }
         Ok(())
     }
+}
 
-    /// Returns whether the leader's node is the only cause of a halt, and a transfer to any other
-    /// voter ends it.
-    fn does_any_transfer_help(&self, world: &World) -> bool {
-        let Some(leader) = world.clusters[0].leader else {
-            return false;
-        };
-        let is_only_cause = find_defects(world, self.access).iter().all(|defect| {
-            defect.process == Process::Node(leader) || defect.description == "has an old head"
-        });
-        // A restart of the node is as quick a remedy for an execution client that has lost blocks.
-        if !is_only_cause || world.servers[leader].node.client_head.is_some() {
-            return false;
-        }
-        let mut targets = world.clusters[0].voters();
-        targets.retain(|&server| server != leader);
-        targets.into_iter().all(|target| {
-            let mut next = world.clone();
-            next.transfer_leadership(leader, Some(target)).is_ok() && produces_steadily(&mut next)
-        })
+/// Returns whether the leader's node is the only cause of a halt, and a transfer to any other
+/// voter ends it.
+pub(super) fn does_any_transfer_help(world: &World, access: &Access) -> bool {
+    let Some(leader) = world.clusters[0].leader else {
+        return false;
+    };
+    let is_only_cause = find_defects(world, access).iter().all(|defect| {
+        defect.process == Process::Node(leader) || defect.description == "has an old head"
+    });
+    // A restart of the node is as quick a remedy for an execution client that has lost blocks.
+    if !is_only_cause || world.servers[leader].node.client_head.is_some() {
+        return false;
     }
+    let mut targets = world.clusters[0].voters();
+    targets.retain(|&server| server != leader);
+    targets.into_iter().all(|target| {
+        let mut next = world.clone();
+        next.transfer_leadership(leader, Some(target)).is_ok() && produces_steadily(&mut next)
+    })
 }
