@@ -14,6 +14,8 @@ use crate::common::program::empty_dir;
 use crate::common::temp_dir;
 use crate::docs_links::markdown_files;
 
+const OPERATIONS_GUIDE: &str = "docs/guides/operations.md";
+
 /// Returns the documents whose commands users paste. The commands in docs/development build and
 /// test the project instead.
 fn user_documents() -> Vec<PathBuf> {
@@ -93,17 +95,19 @@ fn every_documented_command_is_accepted() {
     assert!(count > 20, "only {count} commands were found");
 }
 
-/// A runbook repeats the function, so that a reader in an incident needs no second document.
 #[test]
-fn every_definition_of_the_rpc_function_is_the_same() {
-    let mut definitions = Vec::new();
-    for path in user_documents() {
-        let commands = shell_blocks(&fs::read_to_string(path).unwrap());
-        let lines = commands.lines().filter(|line| line.starts_with("rpc() "));
-        definitions.extend(lines.map(str::to_owned));
-    }
-    definitions.dedup();
-    assert_eq!(definitions.len(), 1, "{definitions:#?}");
+fn only_the_operations_guide_defines_the_shell_functions() {
+    let mut documents = user_documents();
+    documents.retain(|path| !shell_functions(&fs::read_to_string(path).unwrap()).is_empty());
+    assert_eq!(documents, [Path::new(OPERATIONS_GUIDE)]);
+}
+
+/// Returns the lines of a document that define the shell functions `rpc` and `newest`.
+fn shell_functions(document: &str) -> String {
+    shell_blocks(document)
+        .split_inclusive('\n')
+        .filter(|line| line.starts_with("rpc() ") || line.starts_with("newest() "))
+        .collect()
 }
 
 /// Returns the lines of a document's `sh` blocks, without the indentation that they have in a list.
@@ -233,6 +237,7 @@ fn compare_shells(lines: &str) -> Result<usize, String> {
 #[test]
 #[ignore = "extended: needs zsh"]
 fn documented_commands_behave_the_same_in_bash_and_zsh() {
+    let functions = shell_functions(&fs::read_to_string(OPERATIONS_GUIDE).unwrap());
     for path in user_documents() {
         let lines = shell_blocks(&fs::read_to_string(&path).unwrap());
         let path = path.display();
@@ -241,8 +246,8 @@ fn documented_commands_behave_the_same_in_bash_and_zsh() {
             "{path}: this would write outside of the test"
         );
         if !lines.is_empty() {
-            let call_count =
-                compare_shells(&lines).unwrap_or_else(|problems| panic!("{path}:\n{problems}"));
+            let call_count = compare_shells(&format!("{functions}{lines}"))
+                .unwrap_or_else(|problems| panic!("{path}:\n{problems}"));
             assert!(call_count > 0, "{path}: no program was called");
         }
     }

@@ -1,285 +1,180 @@
-//! Runs the RPC calls of docs/guides/operations.md that transfer leadership and change the
-//! membership, against real op-conductors in containers.
+//! Runs the `member` commands of docs/guides/operations.md and docs/runbooks/replace-server.md on a
+//! devnet. The devnet has three hosts, so a server that is added or moved reuses one of them.
 
-use std::path::Path;
-use std::time::Duration;
+use std::fs;
+use std::time::SystemTime;
 
-use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
-use op_conductor_init::gate::{Image, Target, check_docker};
-use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use crate::devnet::block_monitor::BlockMonitor;
+use crate::devnet::guide_runner::{CodeBlock, GuideRunner, OPERATIONS_GUIDE, code_blocks};
+use crate::devnet::namespace::run_in_namespace;
+use crate::devnet::{Devnet, SERVERS, rpc, wait_until};
 
-use crate::common::program::program;
-use crate::common::{CLUSTER_SLOTS, assert_no_docker_leftovers};
+const MIGRATION_GUIDE: &str = include_str!("../../docs/guides/migrate-to-ha.md");
+const REPLACEMENT_RUNBOOK: &str = include_str!("../../docs/runbooks/replace-server.md");
 
-const GUIDE: &str = include_str!("../../docs/guides/operations.md");
-const HEAD_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
-const RELEASE: &str = "v0.9.4";
-const TIMEOUT: Duration = Duration::from_secs(40);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The `suffrage` of a voter in the response to `conductor_clusterMembership`.
+const VOTER: u64 = 0;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn operations_guide_changes_leader_and_members_of_running_cluster() {
-    let _slots = CLUSTER_SLOTS.acquire_many(2).await.unwrap();
-    check_docker()
-        .await
-        .unwrap_or_else(|reason| panic!("{reason}"));
-    let site = Network::create().await.unwrap();
-    let site_name = site.name().to_owned();
+    let name = "membership_changes::operations_guide_changes_leader_and_members_of_running_cluster";
+    run_in_namespace(name, 4, run_guides).await;
+}
 
-    // Start three servers on generated state.
-    let mut cluster = ContainerCluster::new(site).await;
-    let state_dir = tempfile::tempdir().unwrap();
-    generate_state(state_dir.path());
-    for id in ["s1", "s2", "s3"] {
-        cluster.start_server(id, &state_dir.path().join(id)).await;
+fn run_guides() {
+    let mut runner = GuideRunner::start(MIGRATION_GUIDE);
+    let monitors = SERVERS.map(|server| BlockMonitor::start(&runner.devnet.host(server)));
+    migrate(&mut runner);
+
+    restart_conductors(&mut runner);
+    replace_server(&mut runner);
+    replace_server_with_new_id(&mut runner);
+    change_address_of_leader(&mut runner);
+    runner.run_section(OPERATIONS_GUIDE, "Update the other lists of servers");
+
+    for monitor in &monitors {
+        monitor.assert_no_block_lost();
     }
-    cluster.wait_for_leader(|id| id == "s1").await;
+}
 
-    // Transfer leadership to s2. A leader reports its own address in resolved form, at which the
-    // other servers can reach it too.
-    let transfer = guide_calls_of_method("Transfer leadership", "conductor_transferLeaderToServer");
-    cluster.send_to_leader(&transfer).await;
-    cluster.wait_for_leader(|id| id == "s2").await;
-    let leader = cluster.call("s2", "conductor_leaderWithID").await;
-    let resolved_address = leader["addr"].as_str().unwrap();
-
-    // Add a fourth server with an empty directory.
-    let empty_dir = tempfile::tempdir().unwrap();
-    cluster.start_server("s4", empty_dir.path()).await;
-    cluster
-        .send_to_leader(&guide_calls("Add a server", ""))
-        .await;
-    assert_eq!(cluster.member_ids().await, ["s1", "s2", "s3", "s4"]);
-
-    // Remove s3 twice. The second removal names a server that is not a member.
-    cluster
-        .conductors
-        .stop_and_remove("s3", tempfile::tempdir().unwrap().path())
-        .await
-        .unwrap();
-    for _ in 0..2 {
-        cluster
-            .send_to_leader(&guide_calls("Remove a server", ""))
-            .await;
-        assert_eq!(cluster.member_ids().await, ["s1", "s2", "s4"]);
+/// Follows the migration guide, which leaves a healthy cluster of sequencer-1 to sequencer-3.
+fn migrate(runner: &mut GuideRunner) {
+    for block in code_blocks(MIGRATION_GUIDE, "The steps") {
+        if block.commands.contains(" handover ") {
+            let now = SystemTime::now();
+            wait_until("a new block on all op-nodes", || {
+                runner.devnet.all_nodes_share_head_after(now)
+            });
+        }
+        runner.run_block(&block);
     }
-
-    // Re-add s3 with an empty directory.
-    cluster.start_conductor("s3", empty_dir.path()).await;
-    let add_voter = guide_calls_of_method("Re-add a removed server", "conductor_addServerAsVoter");
-    cluster.send_to_leader(&add_voter).await;
-    assert_eq!(cluster.member_ids().await, ["s1", "s2", "s4", "s3"]);
-
-    // Change the address of s2 while it is a follower.
-    cluster.call("s2", "conductor_transferLeader").await;
-    cluster.wait_for_leader(|id| id != "s2").await;
-    cluster
-        .send_to_leader(&guide_calls("Change addresses", resolved_address))
-        .await;
-    let members = cluster.members().await;
-    assert!(
-        members
-            .iter()
-            .any(|member| member.id == "s2" && member.address == resolved_address)
-    );
-
-    cluster.conductors.tear_down().await.unwrap();
-    assert_no_docker_leftovers(&site_name);
+    runner.write_members_file(str::to_owned);
+    runner.wait_until_healthy();
 }
 
-/// Generates the state of s1, s2 and s3, with s1 as the initial leader.
-fn generate_state(state_dir: &Path) {
-    let addresses = ["s1", "s2", "s3"].map(ConductorCluster::address).join(",");
-    let output = program()
-        .args([
-            "generate",
-            "--nodes",
-            &addresses,
-            "--server-ids",
-            "s1,s2,s3",
-        ])
-        .args(["--initial-leader", "s1", "--unsafe-head", HEAD_FILE])
-        .arg("--output-dir")
-        .arg(state_dir)
-        .output()
-        .unwrap();
-    assert!(output.status.success());
+/// Restarts each op-conductor without the `--paused` of the migration.
+fn restart_conductors(runner: &mut GuideRunner) {
+    runner.run_rolling_restart(|devnet, host| {
+        let mut flags = devnet.program_flags(host, "op-conductor");
+        flags.retain(|flag| flag != "--paused");
+        devnet.start_program(host, "op-conductor", &flags);
+    });
 }
 
-/// An RPC call that the guide sends to the leader.
-struct GuideCall {
-    method: String,
-    params: Value,
-}
-
-impl GuideCall {
-    /// Parses a line of the guide, and replaces its server ids and addresses with those of this
-    /// test. Returns `None` if the line is not a call to the leader.
-    fn parse(line: &str, new_address: &str) -> Option<GuideCall> {
-        let line = line.trim();
-        let call = line
-            .strip_prefix("rpc \"$(leader)\" ")
-            .or(line.strip_prefix("rpc \"$LEADER\" "))?;
-        let (method, arguments) = call.split_once(' ').unwrap_or((call, ""));
-        let quoted_params = arguments.split('\'').nth(1).unwrap_or_default();
-        let params = quoted_params
-            .replace("new-2.example:50050", new_address)
-            .replace("sequencer-", "s")
-            .replace("seq-", "s")
-            .replace(".example", "");
-        Some(GuideCall {
-            method: method.to_owned(),
-            params: serde_json::from_str(&format!("[{params}]")).expect("parameters are JSON"),
+/// Removes sequencer-3 while it is stopped, and re-adds it with an empty directory.
+fn replace_server(runner: &mut GuideRunner) {
+    let host = runner.devnet.host(2);
+    let flags = runner.devnet.program_flags(&host, "op-conductor");
+    runner.devnet.stop_program(&host, "op-conductor");
+    // If the server was the leader, the removal needs its successor.
+    wait_until("a leader that sequences", || {
+        (0..2).any(|server| {
+            rpc::returns_true(&runner.devnet.node_url(server), "admin_sequencerActive")
         })
-    }
+    });
+
+    run(
+        runner,
+        command(REPLACEMENT_RUNBOOK, "Steps", "member remove"),
+    );
+    assert_eq!(voter_ids(&runner.devnet), ["sequencer-1", "sequencer-2"]);
+
+    let state_dir = runner.devnet.home_dir(&host).join("raft-state/sequencer-3");
+    fs::remove_dir_all(state_dir).unwrap();
+    runner.devnet.start_program(&host, "op-conductor", &flags);
+    run(runner, command(REPLACEMENT_RUNBOOK, "Steps", "member add"));
+    runner.run_section(REPLACEMENT_RUNBOOK, "Check the result");
+    assert_eq!(
+        voter_ids(&runner.devnet),
+        ["sequencer-1", "sequencer-2", "sequencer-3"]
+    );
 }
 
-/// Returns the calls to the leader in a section of the guide. `new_address` replaces the address to
-/// which the guide moves a server.
-fn guide_calls(heading: &str, new_address: &str) -> Vec<GuideCall> {
-    let after_heading = GUIDE
-        .split(&format!("\n## {heading}\n"))
-        .nth(1)
-        .expect("the guide has this heading");
-    let section = after_heading.split("\n## ").next().unwrap_or_default();
-    let calls: Vec<GuideCall> = section
-        .lines()
-        .filter_map(|line| GuideCall::parse(line, new_address))
+/// Removes sequencer-3 while it runs, and adds sequencer-4 on its host.
+fn replace_server_with_new_id(runner: &mut GuideRunner) {
+    let remove = command(OPERATIONS_GUIDE, "Remove a server", "member remove");
+    run(runner, &format!("{remove} --yes"));
+    assert_eq!(voter_ids(&runner.devnet), ["sequencer-1", "sequencer-2"]);
+
+    restart_conductor_with(&mut runner.devnet, 2, "=sequencer-3", "=sequencer-4");
+    runner.write_members_file(|config| config.replace("sequencer-3", "sequencer-4"));
+    let add = command(OPERATIONS_GUIDE, "Add a server", "member add");
+    run(runner, &add.replace("seq-4.example", "seq-3.example"));
+    runner.wait_until_healthy();
+    assert_eq!(
+        voter_ids(&runner.devnet),
+        ["sequencer-1", "sequencer-2", "sequencer-4"]
+    );
+}
+
+/// Makes sequencer-2 the leader, and moves it to another Raft port.
+fn change_address_of_leader(runner: &mut GuideRunner) {
+    let conductor_url = runner.devnet.conductor_url(1);
+    runner.run_section(OPERATIONS_GUIDE, "Transfer leadership");
+    assert!(rpc::returns_true(&conductor_url, "conductor_leader"));
+    runner.wait_until_healthy();
+
+    run(
+        runner,
+        command(OPERATIONS_GUIDE, "Change addresses", "member drain"),
+    );
+    assert!(!rpc::returns_true(&conductor_url, "conductor_leader"));
+
+    let new_address = format!("{}:50051", runner.devnet.host(1));
+    restart_conductor_with(&mut runner.devnet, 1, "50050", "50051");
+    runner.write_members_file(|config| {
+        config
+            .replace("sequencer-3", "sequencer-4")
+            .replace("seq-2.example:50050", &new_address)
+    });
+    let set_address = command(OPERATIONS_GUIDE, "Change addresses", "member set-address");
+    run(
+        runner,
+        &set_address.replace("new-2.example:50050", &new_address),
+    );
+    runner.wait_until_healthy();
+    assert!(voters(&runner.devnet).contains(&("sequencer-2".to_owned(), new_address)));
+}
+
+/// Returns the code block that contains `text` in a section of `document`.
+fn command(document: &'static str, heading: &str, text: &str) -> &'static str {
+    code_blocks(document, heading)
+        .into_iter()
+        .map(|block| block.commands.trim())
+        .find(|commands| commands.contains(text))
+        .unwrap_or_else(|| panic!("{heading:?} has no command with {text:?}"))
+}
+
+fn run(runner: &mut GuideRunner, commands: &str) {
+    runner.run_block(&CodeBlock::from_commands(commands));
+}
+
+/// Restarts the op-conductor of a server, with `old` replaced by `new` in its flags.
+fn restart_conductor_with(devnet: &mut Devnet, server: usize, old: &str, new: &str) {
+    let host = devnet.host(server);
+    let flags: Vec<String> = devnet
+        .program_flags(&host, "op-conductor")
+        .iter()
+        .map(|flag| flag.replace(old, new))
         .collect();
-    assert!(!calls.is_empty(), "{heading}");
-    calls
+    devnet.start_program(&host, "op-conductor", &flags);
 }
 
-/// Returns only the calls of `method` in a section of the guide.
-fn guide_calls_of_method(heading: &str, method: &str) -> Vec<GuideCall> {
-    let mut calls = guide_calls(heading, "");
-    calls.retain(|call| call.method == method);
-    calls
+/// Returns the id and the address of each voter that sequencer-1 reports, sorted by id.
+fn voters(devnet: &Devnet) -> Vec<(String, String)> {
+    let membership = rpc::call(&devnet.conductor_url(0), "conductor_clusterMembership").unwrap();
+    let mut voters = Vec::new();
+    for server in membership["servers"].as_array().unwrap() {
+        if server["suffrage"] == VOTER {
+            let id = server["id"].as_str().unwrap();
+            let address = server["addr"].as_str().unwrap();
+            voters.push((id.to_owned(), address.to_owned()));
+        }
+    }
+    voters.sort();
+    voters
 }
 
-/// A server in the response to `conductor_clusterMembership`.
-struct ClusterMember {
-    id: String,
-    address: String,
-}
-
-/// Real op-conductors in containers, each with a stub for its op-node and execution client.
-struct ContainerCluster {
-    conductors: ConductorCluster,
-    conductor_image: ConductorImage,
-    stub_image: Image,
-}
-
-impl ContainerCluster {
-    /// Prepares the images, without starting a server.
-    async fn new(site: Network) -> ContainerCluster {
-        let target: Target = format!("op-conductor:{RELEASE}").parse().unwrap();
-        let image = Image::for_target(&target, &|_| ()).await.unwrap();
-        let conductor_image = ConductorImage::from_image(image, &site).await.unwrap();
-        let stub_image = Image::stub(&|_| ()).await.unwrap();
-        ContainerCluster {
-            conductors: ConductorCluster::new(site),
-            conductor_image,
-            stub_image,
-        }
-    }
-
-    /// Starts the stub and the op-conductor of a new server.
-    async fn start_server(&mut self, id: &str, server_dir: &Path) {
-        let payload = std::fs::read(HEAD_FILE).unwrap();
-        self.conductors
-            .start_stub(&self.stub_image, id, &payload, ChainHead::Seeded)
-            .await
-            .unwrap();
-        self.start_conductor(id, server_dir).await;
-    }
-
-    /// Starts an op-conductor and waits until it responds, which implies that its Raft is running.
-    async fn start_conductor(&mut self, id: &str, server_dir: &Path) {
-        self.conductors
-            .start(&self.conductor_image, id, server_dir, &[])
-            .await
-            .unwrap();
-        let deadline = Instant::now() + TIMEOUT;
-        while self
-            .conductors
-            .call(id, "conductor_active", &json!([]))
-            .await
-            .is_err()
-        {
-            assert!(
-                Instant::now() < deadline,
-                "{id} does not respond\n{}",
-                self.conductors.logs().await
-            );
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    /// Calls a method without parameters, which must succeed.
-    async fn call(&self, id: &str, method: &str) -> Value {
-        self.conductors.call(id, method, &json!([])).await.unwrap()
-    }
-
-    /// Waits until a server that `is_expected` accepts is both the leader and the active sequencer,
-    /// and returns its id.
-    async fn wait_for_leader(&self, is_expected: impl Fn(&str) -> bool) -> String {
-        let deadline = Instant::now() + TIMEOUT;
-        while Instant::now() < deadline {
-            if let Some(leader) = self.conductors.sequencing_leader().await.unwrap()
-                && is_expected(&leader)
-            {
-                return leader;
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-        panic!(
-            "the expected server is not the leader\n{}",
-            self.conductors.logs().await
-        );
-    }
-
-    /// Sends each call to the server that is the leader at that time. All calls must succeed.
-    async fn send_to_leader(&self, calls: &[GuideCall]) {
-        for GuideCall { method, params } in calls {
-            let leader = self.wait_for_leader(|_| true).await;
-            let deadline = Instant::now() + TIMEOUT;
-            while let Err(error) = self.conductors.call(&leader, method, params).await {
-                // The leader may still be waiting for a DNS query that it sent while the server was
-                // gone.
-                let error = format!("{error:?}");
-                let can_retry = error.contains("dial tcp: lookup ") && Instant::now() < deadline;
-                assert!(
-                    can_retry,
-                    "{method} {params}: {error}\n{}",
-                    self.conductors.logs().await
-                );
-                sleep(POLL_INTERVAL).await;
-            }
-        }
-    }
-
-    /// Returns the members that the leader reports.
-    async fn members(&self) -> Vec<ClusterMember> {
-        let leader = self.wait_for_leader(|_| true).await;
-        let membership = self.call(&leader, "conductor_clusterMembership").await;
-        membership["servers"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|server| ClusterMember {
-                id: server["id"].as_str().unwrap().to_owned(),
-                address: server["addr"].as_str().unwrap().to_owned(),
-            })
-            .collect()
-    }
-
-    async fn member_ids(&self) -> Vec<String> {
-        self.members()
-            .await
-            .into_iter()
-            .map(|member| member.id)
-            .collect()
-    }
+fn voter_ids(devnet: &Devnet) -> Vec<String> {
+    voters(devnet).into_iter().map(|(id, _)| id).collect()
 }

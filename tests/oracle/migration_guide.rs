@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::common::env_number;
 use crate::devnet::block_monitor::{BlockMonitor, longest_block_gap};
-use crate::devnet::guide_runner::{CodeBlock, GuideRunner, code_blocks};
+use crate::devnet::guide_runner::{CodeBlock, GuideRunner, OPERATIONS_GUIDE, code_blocks};
 use crate::devnet::namespace::run_in_namespace;
 use crate::devnet::{SERVERS, rpc, wait_for, wait_until};
 
@@ -38,13 +38,10 @@ fn run_guides() {
     assert_at_most_one_block_missed(&gaps);
 
     // Operate the new cluster.
-    let operations_guide = fs::read_to_string("docs/guides/operations.md").unwrap();
-    runner.preamble = code_blocks(&operations_guide, "# Operate a cluster")[0]
-        .commands
-        .to_owned();
-    transfer_leadership(&mut runner, &monitors, &operations_guide);
-    restart_nodes_one_by_one(&mut runner, &monitors, &operations_guide);
-    restart_all_programs(&mut runner, &monitors, &operations_guide);
+    runner.write_members_file(str::to_owned);
+    transfer_leadership(&mut runner, &monitors);
+    restart_nodes_one_by_one(&mut runner, &monitors);
+    restart_all_programs(&mut runner, &monitors);
 
     for monitor in &monitors {
         monitor.assert_no_block_lost();
@@ -135,7 +132,7 @@ fn assert_at_most_one_block_missed(gaps: &[Duration]) {
 }
 
 /// Transfers leadership away from server 1 with a plain RPC call, and back as the guide describes.
-fn transfer_leadership(runner: &mut GuideRunner, monitors: &[BlockMonitor], guide: &str) {
+fn transfer_leadership(runner: &mut GuideRunner, monitors: &[BlockMonitor]) {
     let conductor_url = runner.devnet.conductor_url(1);
 
     let start = Instant::now();
@@ -145,8 +142,9 @@ fn transfer_leadership(runner: &mut GuideRunner, monitors: &[BlockMonitor], guid
     });
     wait_for_blocks_and_print_gap(monitors, "leadership transfer at an arbitrary time", start);
 
+    runner.wait_until_healthy();
     let start = Instant::now();
-    runner.run_section(guide, "Transfer leadership");
+    runner.run_section(OPERATIONS_GUIDE, "Transfer leadership");
     wait_until("a new leader", || {
         rpc::returns_true(&conductor_url, "conductor_leader")
     });
@@ -154,26 +152,23 @@ fn transfer_leadership(runner: &mut GuideRunner, monitors: &[BlockMonitor], guid
 }
 
 /// Restarts op-geth and op-node on one server after another.
-fn restart_nodes_one_by_one(runner: &mut GuideRunner, monitors: &[BlockMonitor], guide: &str) {
-    for server in SERVERS {
-        let start = Instant::now();
-        let devnet = &mut runner.devnet;
-        let host = devnet.host(server);
-        let geth_flags = devnet.program_flags(&host, "op-geth");
-        let node_flags = devnet.program_flags(&host, "op-node");
+fn restart_nodes_one_by_one(runner: &mut GuideRunner, monitors: &[BlockMonitor]) {
+    runner.wait_until_healthy();
+    let start = Instant::now();
+    runner.run_rolling_restart(|devnet, host| {
+        let geth_flags = devnet.program_flags(host, "op-geth");
+        let node_flags = devnet.program_flags(host, "op-node");
 
-        devnet.stop_program(&host, "op-node");
-        devnet.start_program(&host, "op-geth", &geth_flags);
-        devnet.start_program(&host, "op-node", &node_flags);
+        devnet.stop_program(host, "op-node");
+        devnet.start_program(host, "op-geth", &geth_flags);
+        devnet.start_program(host, "op-node", &node_flags);
         devnet.connect_execution_clients();
-
-        runner.run_section(guide, "Restart op-node or the execution client");
-        wait_for_blocks_and_print_gap(monitors, "restart of op-node and op-geth", start);
-    }
+    });
+    wait_for_blocks_and_print_gap(monitors, "restart of op-node and op-geth", start);
 }
 
 /// Stops all programs on all servers, and then starts them again.
-fn restart_all_programs(runner: &mut GuideRunner, monitors: &[BlockMonitor], guide: &str) {
+fn restart_all_programs(runner: &mut GuideRunner, monitors: &[BlockMonitor]) {
     let devnet = &mut runner.devnet;
     let hosts = SERVERS.map(|server| devnet.host(server));
     let geth_flags = hosts
@@ -210,7 +205,7 @@ fn restart_all_programs(runner: &mut GuideRunner, monitors: &[BlockMonitor], gui
         devnet.start_program(&hosts[server], "op-conductor", &conductor_flags[server]);
     }
 
-    runner.run_section(guide, "Restart all servers at once");
+    runner.run_section(OPERATIONS_GUIDE, "Restart all servers at once");
     wait_for_blocks_and_print_gap(monitors, "restart of all programs", start);
 }
 

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::cluster::LocalCluster;
 use crate::common::promtool::assert_active_alerts;
-use crate::devnet::guide_runner::code_blocks;
+use crate::devnet::guide_runner::shell_functions;
 use crate::devnet::{SERVERS, TIMEOUT, wait_for, wait_until};
 
 const MONITORING_GUIDE: &str = include_str!("../../../docs/guides/monitoring.md");
@@ -69,11 +69,10 @@ struct MonitoringCommands {
 impl MonitoringCommands {
     /// Reads the commands, and asserts that the monitoring guide has no other.
     fn from_guides() -> MonitoringCommands {
-        let functions = code_blocks(OPERATIONS_GUIDE, "# ")[0].commands;
         let health_request = find_command(OPERATIONS_GUIDE, "conductor_sequencerHealthy");
         let commands = MonitoringCommands {
             status: status_commands(),
-            health_request: format!("{functions}{health_request}"),
+            health_request: format!("{}{health_request}", shell_functions()),
             cron_jobs: cron_jobs_as_script(),
             corruption_alert: find_command(MONITORING_GUIDE, "op-conductor-init verify "),
             state_checks: [

@@ -1,13 +1,20 @@
 //! Extracts the shell commands from the guides in docs/guides, and runs them on a devnet.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Command, Output};
+use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::{Devnet, SERVERS, TIMEOUT, rpc, wait_for};
 use crate::common::program::{launcher, search_path};
+
+pub(crate) const OPERATIONS_GUIDE: &str = include_str!("../../../docs/guides/operations.md");
+const MONITORING_GUIDE: &str = include_str!("../../../docs/guides/monitoring.md");
+
+/// A shell function that stands in for `ssh`. It prints its host, and waits for a line on stdin.
+const SSH_FUNCTION: &str = "ssh() { echo \"ssh $1\"; read -r reply; }\n";
 
 /// A script that stands in for `systemctl` and for the long-running programs. It appends its host,
 /// name and arguments to the file `$STARTED`, so that the runner can start or stop the real program
@@ -16,11 +23,12 @@ const SHIM_SCRIPT: &str =
     "#!/bin/sh\n{ printf '%s\\t' \"$HOST\" \"${0##*/}\" \"$@\"; echo; } >>\"$STARTED\"\n";
 
 /// Substrings that identify commands with side effects, which must not be retried.
-const SIDE_EFFECT_MARKERS: [&str; 7] = [
+const SIDE_EFFECT_MARKERS: [&str; 8] = [
     "handover \\",
     "handover --from",
     "generate",
     "transfer",
+    " member ",
     "admin_",
     "mv ",
     "op-node $",
@@ -88,6 +96,11 @@ pub(crate) fn code_blocks<'a>(guide: &'a str, heading: &str) -> Vec<CodeBlock<'a
         .collect()
 }
 
+/// Returns the definitions of the shell functions that the guides and runbooks use.
+pub(crate) fn shell_functions() -> &'static str {
+    code_blocks(OPERATIONS_GUIDE, "Call the RPC API")[0].commands
+}
+
 /// Returns the text between the first `start` and the next `end`.
 fn text_between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(start)?;
@@ -98,7 +111,7 @@ fn text_between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
 pub(crate) struct GuideRunner {
     pub(crate) devnet: Devnet,
     /// The guide's shell variables and functions, which are defined before each code block.
-    pub(crate) preamble: String,
+    preamble: String,
 }
 
 impl GuideRunner {
@@ -112,14 +125,58 @@ impl GuideRunner {
             fs::write(bin_dir.join(program), SHIM_SCRIPT).unwrap();
             fs::set_permissions(bin_dir.join(program), fs::Permissions::from_mode(0o755)).unwrap();
         }
-        let preamble = code_blocks(migration_guide, "What you need")[0]
-            .commands
-            .to_owned();
+        let variables = code_blocks(migration_guide, "What you need")[0].commands;
+        let preamble = format!("{}{variables}", shell_functions());
 
         let host = devnet.host(0);
         let flags = devnet.standalone_node_flags(&host);
         devnet.start_program(&host, "op-node", &flags);
         GuideRunner { devnet, preamble }
+    }
+
+    /// Writes the config.toml of the monitoring guide to the shared directory, after `edit` has
+    /// changed its text.
+    pub(crate) fn write_members_file(&self, edit: impl Fn(&str) -> String) {
+        let config = edit(text_between(MONITORING_GUIDE, "```toml\n", "```").unwrap());
+        let path = self.devnet.path().join("config.toml");
+        fs::write(path, self.replace_host_names(config)).unwrap();
+    }
+
+    /// Waits until `status` reports that the cluster of config.toml is healthy.
+    pub(crate) fn wait_until_healthy(&mut self) {
+        self.run_block(&CodeBlock::from_commands(
+            "op-conductor-init status --members config.toml --wait 1m",
+        ));
+    }
+
+    /// Runs the rolling restart of the operations guide, and asserts that it reaches every server.
+    /// `restart` is called with a server's host in place of each `ssh` command.
+    pub(crate) fn run_rolling_restart(&mut self, mut restart: impl FnMut(&mut Devnet, &str)) {
+        let commands = code_blocks(OPERATIONS_GUIDE, "Restart or upgrade the servers")[0].commands;
+        let mut shell = self
+            .shell_command(None, &format!("{SSH_FUNCTION}{commands}"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut stdin = shell.stdin.take().unwrap();
+        let stdout = BufReader::new(shell.stdout.take().unwrap());
+
+        let mut healthy_count = 0;
+        for line in stdout.lines() {
+            let line = line.unwrap();
+            println!("{line}");
+            if let Some(number) = line.strip_prefix("ssh sequencer-") {
+                let host = self.devnet.host(number.parse::<usize>().unwrap() - 1);
+                restart(&mut self.devnet, &host);
+                writeln!(stdin).unwrap();
+            } else if line.starts_with("HEALTHY") {
+                healthy_count += 1;
+            }
+        }
+        assert!(shell.wait().unwrap().success());
+        // The loop exits with 0 even if it ends early.
+        assert_eq!(healthy_count, SERVERS.len(), "{}", self.devnet.log_tails());
     }
 
     /// Runs all code blocks in a section of `guide`.
@@ -152,7 +209,7 @@ impl GuideRunner {
         let commands = block.commands;
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let output = self.run_shell(server, commands);
+            let output = self.shell_command(server, commands).output().unwrap();
             let stdout = String::from_utf8_lossy(&output.stdout);
             let has_expected_output = block
                 .expected_output
@@ -173,8 +230,9 @@ impl GuideRunner {
         }
     }
 
-    /// Runs commands in the home directory of `server`, or in the shared directory if it is `None`.
-    fn run_shell(&self, server: Option<usize>, commands: &str) -> Output {
+    /// Returns a shell that runs commands in the home directory of `server`, or in the shared
+    /// directory if it is `None`.
+    fn shell_command(&self, server: Option<usize>, commands: &str) -> Command {
         let mut work_dir = self.devnet.path().to_owned();
         let mut script = self.preamble.clone();
         if let Some(server) = server {
@@ -186,22 +244,25 @@ impl GuideRunner {
         }
         script += commands;
 
-        // Replace the guide's host names with the devnet's addresses.
+        // The option `-a` exports all variables, so that the shims can read `$HOST`.
+        let mut command = launcher("sh");
+        command
+            .args(["-aeuc", &self.replace_host_names(script)])
+            .current_dir(work_dir)
+            .env("PATH", search_path(&[&self.devnet.path().join("bin")]))
+            .env("STARTED", self.devnet.path().join("started"));
+        command
+    }
+
+    /// Replaces the host names of the guides with the devnet's addresses.
+    fn replace_host_names(&self, mut text: String) -> String {
         for server in SERVERS {
-            script = script.replace(
+            text = text.replace(
                 &format!("seq-{}.example", server + 1),
                 &self.devnet.host(server),
             );
         }
-
-        // The option `-a` exports all variables, so that the shims can read `$HOST`.
-        launcher("sh")
-            .args(["-aeuc", &script])
-            .current_dir(work_dir)
-            .env("PATH", search_path(&[&self.devnet.path().join("bin")]))
-            .env("STARTED", self.devnet.path().join("started"))
-            .output()
-            .unwrap()
+        text
     }
 
     /// Starts and stops the programs for which the shims recorded a call.

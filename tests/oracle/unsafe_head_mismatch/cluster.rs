@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::{MISMATCH_MESSAGE, RUNBOOK};
+use super::MISMATCH_MESSAGE;
 use crate::common::program::launcher;
+use crate::devnet::guide_runner::shell_functions;
 use crate::devnet::{Devnet, SERVERS, TIMEOUT, rpc};
 
 /// The flags that all op-conductors share.
@@ -113,17 +114,13 @@ impl MismatchCluster {
     /// The placeholders `CONDUCTOR`, `NODE` and `URL` are replaced with the URLs of `server`, and
     /// the runbook's `rpc` function is defined.
     pub(super) fn run_commands(&self, server: usize, commands: &str) -> String {
-        let rpc_function = RUNBOOK
-            .lines()
-            .find(|line| line.starts_with("rpc() "))
-            .unwrap();
         let commands = commands
             .replace("CONDUCTOR", &self.devnet.conductor_url(server))
             .replace("NODE", &self.devnet.node_url(server))
             .replace("URL", &self.devnet.execution_url(server));
 
         let output = launcher("sh")
-            .args(["-c", &format!("{rpc_function}\n{commands}")])
+            .args(["-c", &format!("{}{commands}", shell_functions())])
             .current_dir(self.devnet.path())
             .output()
             .unwrap();

@@ -159,7 +159,7 @@ fn start_sequencer_manually(cluster: &MismatchCluster) {
     let calls: Vec<&str> = runbook_section("Start the sequencer manually")
         .lines()
         .map(str::trim_start)
-        .filter(|line| line.starts_with("rpc "))
+        .filter(|line| line.starts_with("rpc ") || line.starts_with("op-conductor-init member "))
         .collect();
     let [
         pause,
@@ -199,9 +199,7 @@ fn start_sequencer_manually(cluster: &MismatchCluster) {
 
     // Make that server the leader.
     if best_server != leader {
-        let transfer = transfer
-            .replace("sequencer-2", &format!("sequencer-{best_server}"))
-            .replace("seq-2.example", &cluster.devnet.host(best_server));
+        let transfer = transfer.replace("sequencer-2", &format!("sequencer-{best_server}"));
         cluster.run_commands(leader, &transfer);
         cluster.wait_until("the next leader", || cluster.leaders() == [best_server]);
     }
