@@ -6,7 +6,9 @@ SCENARIOS=(
     initial_leader_starts_the_chain
     status_reports_a_paused_server
     rpc_script_reports_failures_by_its_exit_status
+    leadership_moves_to_a_standby
     rolling_restart_recreates_every_server
+    rolling_restart_stops_before_it_loses_the_quorum
     cluster_continues_after_all_servers_were_removed
     watchers_replay_the_blocks_after_a_power_cut
     operator_replays_the_blocks_while_the_watchers_are_stopped
@@ -80,6 +82,17 @@ rpc_script_reports_failures_by_its_exit_status() {
     expect_status 2 ./rpc.sh sequencer-1:50050 conductor_leader
 }
 
+leadership_moves_to_a_standby() {
+    local blocks old_leader new_leader
+    blocks=$(latest_blocks)
+    old_leader=$(leader)
+    follow_guide "Change the leader or the members" 1
+    new_leader=$(leader)
+    test "$new_leader" != "$old_leader"
+    expect_chain_continues "$blocks"
+    wait_until_healthy
+}
+
 rolling_restart_recreates_every_server() {
     local blocks old_containers output
     blocks=$(latest_blocks)
@@ -88,6 +101,19 @@ rolling_restart_recreates_every_server() {
     expect_equal 3 "$(grep -c '^HEALTHY' <<<"$output")"
     expect_equal 3 "$(docker compose ps --quiet "${SERVERS[@]}" | grep -cvxF "$old_containers")"
     expect_chain_continues "$blocks"
+}
+
+rolling_restart_stops_before_it_loses_the_quorum() {
+    local blocks containers
+    op_conductor_init member drain sequencer-2 --members /config.toml
+    docker compose stop sequencer-2
+    blocks=$(latest_blocks)
+    containers=$(docker compose ps --quiet "${SERVERS[@]}")
+    follow_guide "Restart or upgrade the servers" 1
+    expect_equal "$containers" "$(docker compose ps --quiet "${SERVERS[@]}")"
+    expect_chain_continues "$blocks"
+    docker compose start sequencer-2
+    wait_until_healthy
 }
 
 cluster_continues_after_all_servers_were_removed() {
@@ -155,9 +181,10 @@ cron_job_backs_up_all_servers_and_keeps_14_backups() {
 }
 
 corrupt_server_is_replaced() {
-    local -x SERVER LEADER
-    local blocks backups
+    local -x SERVER
+    local leader blocks backups
     wait_until_healthy
+    leader=$(leader)
     SERVER=$(follower)
     docker compose stop "$SERVER"
     truncate --size=9000 "work/raft-state/$SERVER/raft-log.db"
@@ -169,9 +196,8 @@ corrupt_server_is_replaced() {
     expect_equal "$backups" "$(ls work/backups)"
 
     blocks=$(latest_blocks)
-    LEADER=$(leader)
     follow_guide "Replace a server" 1
-    expect_equal 2 "$(member_ids "$LEADER" | wc -w)"
+    expect_equal 2 "$(member_ids "$leader" | wc -w)"
     follow_guide "Replace a server" 2
     follow_guide "Replace a server" 3
     expect_equal "${SERVERS[*]}" "$(member_ids "$(leader)")"

@@ -48,6 +48,10 @@ status_reports_only() {
         expect_equal "sequencer-1 $2" "$(jq -r '.live[0] | [.leader] + ([.problems[].id] | unique) | join(" ")' <<<"$report")"
 }
 
+wait_until_healthy() {
+    on_host 1 op-conductor-init status --members config.toml --wait 2m
+}
+
 member_ids() {
     rpc 1 conductor_clusterMembership | jq -r '[.servers[].id] | sort | join(" ")'
 }
@@ -197,14 +201,13 @@ corrupt_server_is_neither_started_nor_backed_up() {
 
 # follow_step HOST STEP: carries out one step from the JSON output of `verify`.
 follow_step() {
-    local command method
+    local command
     command=$(jq -r '.command // empty' <<<"$2")
-    method=$(jq -r '.rpc.method // empty' <<<"$2")
     if [ -n "$command" ]; then
         on_host "$1" sh -ec "$command"
-    elif [ -n "$method" ]; then
-        # The leader refuses to add a server until its port is open.
-        wait_until rpc 1 "$method" "$(jq -c .rpc.params <<<"$2")"
+    else
+        # An RPC call without a command would leave the operator with curl.
+        expect_equal null "$(jq -c .rpc <<<"$2")"
     fi
 }
 
@@ -225,11 +228,43 @@ printed_steps_repair_a_corrupt_server() {
         fi
     done
 
-    wait_until follows_initial_leader 3
     expect_equal "sequencer-1 sequencer-2 sequencer-3" "$(member_ids)"
-    wait_until status_reports_only 1 "$STUB_PROBLEMS"
+    wait_until_healthy
     # The directory that was moved aside does not disturb later backups.
     on_host 3 systemctl start op-conductor-backup
+}
+
+runbook_replaces_a_server_that_has_lost_its_state() {
+    local commands
+    on_host 1 op-conductor-init member drain sequencer-3 --members config.toml
+    on_host 3 rm "$STATE_DIR/sequencer-3/raft-log.db"
+    commands=$(code_blocks docs/runbooks/replace-server.md Steps sh)
+    # The runbook expects `verify` to fail.
+    commands=${commands/op-conductor-init verify/! op-conductor-init verify}
+    on_host 3 sh -ec "${commands//raft-state/$STATE_DIR}"
+    on_host 3 sh -ec "$(code_blocks docs/runbooks/replace-server.md "Check the result" sh)"
+    on_host 3 test -d sequencer-3.old
+    expect_equal "sequencer-1 sequencer-2 sequencer-3" "$(member_ids)"
+}
+
+# Prints the id that systemd has given to the current run of each op-conductor.
+unit_invocations() {
+    local host
+    for host in "${HOSTS[@]}"; do
+        on_host "$host" systemctl show --value --property=InvocationID op-conductor
+    done
+}
+
+rolling_restart_restarts_every_unit() {
+    local commands old_invocations output
+    commands=$(code_blocks docs/guides/operations.md "Restart or upgrade the servers" sh)
+    old_invocations=$(unit_invocations)
+    # The hosts have neither ssh nor sudo, so the loop runs outside of them.
+    commands=${commands//op-conductor-init/on_host 1 op-conductor-init}
+    # shellcheck disable=SC2016 # eval expands the variable.
+    output=$(eval "${commands/'ssh "$server" sudo'/'on_host "${server#sequencer-}"'}")
+    expect_equal 3 "$(grep -c '^HEALTHY' <<<"$output")"
+    expect_equal 3 "$(unit_invocations | grep -cvxF "$old_invocations")"
 }
 
 verify_names_the_unit_of_a_running_server() {
@@ -263,13 +298,20 @@ units_start_after_a_recovery_that_changes_an_address() {
     done
 }
 
-watchers_replay_the_blocks_after_a_power_cut() {
-    local host log
+# The later scenarios need a real chain. For example, `member add` promotes no server whose op-node is a stub.
+cluster_starts_on_a_real_chain() {
+    local host
     create_chain
     for host in "${HOSTS[@]}"; do
+        code_blocks docs/guides/monitoring.md "List the servers in config.toml" toml | on_host "$host" tee config.toml >/dev/null
         follow_guide "$host" "Start the cluster"
     done
     wait_for_blocks 2
+    wait_until_healthy
+}
+
+watchers_replay_the_blocks_after_a_power_cut() {
+    local host log
     cut_power
     expect_lost_block_is_back
     # A follower may get the blocks from its peers before its own watcher acts.
@@ -327,10 +369,13 @@ for scenario in \
     timer_makes_up_for_a_missed_backup \
     offsite_backup_reaches_another_host \
     server_with_an_empty_disk_rejoins \
-    corrupt_server_is_neither_started_nor_backed_up \
-    printed_steps_repair_a_corrupt_server \
     verify_names_the_unit_of_a_running_server \
     units_start_after_a_recovery_that_changes_an_address \
+    cluster_starts_on_a_real_chain \
+    corrupt_server_is_neither_started_nor_backed_up \
+    printed_steps_repair_a_corrupt_server \
+    runbook_replaces_a_server_that_has_lost_its_state \
+    rolling_restart_restarts_every_unit \
     watchers_replay_the_blocks_after_a_power_cut \
     operator_replays_the_blocks_while_the_watchers_are_stopped \
     status_names_a_unit_that_keeps_failing; do
