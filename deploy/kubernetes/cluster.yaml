@@ -1,4 +1,4 @@
-# The cluster members at the first start. To add or remove members later, use op-conductor's RPC API. Update this
+# The cluster members at the first start. To add or remove members later, use `op-conductor-init member`. Update this
 # ConfigMap only when none of these members keeps both its id and its address.
 apiVersion: v1
 kind: ConfigMap
