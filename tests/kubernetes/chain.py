@@ -10,6 +10,8 @@ import string
 import subprocess
 import threading
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -115,6 +117,29 @@ def try_connect_op_nodes() -> bool:
     for node, peer in itertools.combinations(OP_NODES, 2):
         identity = rpc(peer, PORT, "opp2p_self")["peerID"]
         rpc(node, PORT, "opp2p_connectPeer", f"/ip4/{pod_address(peer)}/tcp/9222/p2p/{identity}")
+    return True
+
+
+@contextmanager
+def fourth_node() -> Iterator[None]:
+    """Runs op-node-3 and op-reth-3, which have caught up with the chain, for the duration of a `with` block."""
+    stateful_sets = ["statefulset/op-reth", "statefulset/op-node"]
+    kubectl("scale", *stateful_sets, "--replicas=4")
+    try:
+        wait_until("the new op-node and its client have peers", try_connect_fourth_node)
+        latest = block(CLIENTS[0], "latest")
+        wait_until("op-reth-3 catches up", lambda: block("op-reth-3", latest["number"]))
+        yield
+    finally:
+        kubectl("scale", *stateful_sets, "--replicas=3")
+
+
+def try_connect_fourth_node() -> bool:
+    for node, client in zip(OP_NODES, CLIENTS):
+        enode = rpc(client, PORT, "admin_nodeInfo")["enode"].split("@")[0]
+        rpc("op-reth-3", PORT, "admin_addPeer", f"{enode}@{pod_address(client)}:30303")
+        peer_id = rpc(node, PORT, "opp2p_self")["peerID"]
+        rpc("op-node-3", PORT, "opp2p_connectPeer", f"/ip4/{pod_address(node)}/tcp/9222/p2p/{peer_id}")
     return True
 
 

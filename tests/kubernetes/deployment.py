@@ -9,6 +9,8 @@ import paths
 from kube import Unavailable, expect, get_pod, is_ready, kubectl, rpc, wait_until
 
 PORT = 8547
+# The `suffrage` of a voter in the response to conductor_clusterMembership.
+VOTER = 0
 PODS = [f"op-conductor-{index}" for index in range(3)]
 SELECTOR = "app.kubernetes.io/name=op-conductor"
 MANIFESTS = paths.WORKSTATION / "deploy/kubernetes"
@@ -31,6 +33,11 @@ def leader() -> str:
 
 def members() -> list[str]:
     return sorted(server["id"] for server in rpc(leader(), PORT, "conductor_clusterMembership")["servers"])
+
+
+def voters() -> list[str]:
+    servers = rpc(leader(), PORT, "conductor_clusterMembership")["servers"]
+    return sorted(server["id"] for server in servers if server["suffrage"] == VOTER)
 
 
 def is_marker_set() -> bool:

@@ -80,9 +80,18 @@ def migrate() -> None:
         deployment.complete_first_start()
     print(f"  longest gap between blocks during the migration: {monitor.longest_seconds:.1f} s")
 
-    guide.run("Roll out a new image")
+    roll_out()
     expect(not any(rpc(pod, PORT, "conductor_paused") for pod in PODS), "no restarted op-conductor is paused")
     chain.expect_blocks_kept(blocks)
+
+
+def roll_out() -> None:
+    """Runs the rollout of the guide. Its loop exits with 0 even if it ends early."""
+    old_uids = {deployment.pod_uid(pod) for pod in PODS}
+    output = guide.run("Roll out a new image")
+    healthy_count = sum(line.startswith("HEALTHY") for line in output.splitlines())
+    expect(healthy_count == len(PODS), f"the cluster is healthy after each restart:\n{output}")
+    expect(old_uids.isdisjoint(deployment.pod_uid(pod) for pod in PODS), "every pod is recreated")
 
 
 def retry_first_start() -> None:
@@ -143,6 +152,16 @@ def diagnose() -> None:
     guide.run_commands("deploy/kubernetes/tools/rpc.sh op-conductor-0:8547 conductor_misspelled\n", 1, {})
     guide.run_commands("deploy/kubernetes/tools/rpc.sh misspelled:8547 conductor_leader\n", 2, {})
     expect(not kubectl("get", "pods", "-l", "app.kubernetes.io/name=op-conductor-init"), "run.sh deletes its pods")
+
+
+def transfer() -> None:
+    """`member` moves leadership to a standby."""
+    deployment.require_cluster()
+    blocks = chain.latest_blocks()
+    old_leader = deployment.leader()
+    guide.run("Change the leader or the members")
+    expect(deployment.leader() != old_leader, "another server is the leader")
+    chain.expect_blocks_kept(blocks)
 
 
 def delete_leader() -> None:
@@ -270,31 +289,38 @@ def corrupt_volume() -> None:
     wait_until("the init container fails", lambda: has_failed_init_container(pod))
     expect("BOLT-" in guide.run("Check the volume of a pod", exit_status=1), "verify reports the corrupt database")
 
-    guide.run("Replace a failed node or volume", POD=pod, LEADER=deployment.leader())
+    guide.run("Replace a failed node or volume", POD=pod)
     wait_until("the new server responds", lambda: rpc(pod, PORT, "conductor_active"))
     expect(not is_ready(pod), "a server that is not a member is not ready")
-    guide.run("Add a server", POD=pod, LEADER=deployment.leader())
+    guide.run("Add a server", POD=pod)
     deployment.wait_until_healthy()
-    expect(deployment.members() == PODS, "all servers are members")
+    expect(deployment.voters() == PODS, "all servers are voters")
 
 
 def scale() -> None:
-    """A fourth server can be added and removed. It stays paused, because it borrows the op-node of another server."""
+    """A fourth server, with its own op-node and execution client, can be added as a voter and removed."""
     pod = "op-conductor-3"
     deployment.require_cluster()
-    leader = deployment.leader()
-    set_env = ["set", "env", "statefulset/op-conductor", "--containers=op-conductor"]
-    urls = ["OP_CONDUCTOR_NODE_RPC=http://op-node-2.op-node:8545", "OP_CONDUCTOR_EXECUTION_RPC=http://op-reth-2.op-reth:8545"]
-    kubectl(*set_env, "OP_CONDUCTOR_PAUSED=true", *urls)
-    kubectl("scale", "statefulset/op-conductor", "--replicas=4")
-    guide.run("Add a server", POD=pod, LEADER=leader)
-    expect(deployment.members() == [*PODS, pod], "the new server is a member")
+    blocks = chain.latest_blocks()
+    members_file = deployment.MANIFESTS / "config.toml"
+    original_members = members_file.read_text()
+    last_entry = original_members[original_members.index("[sequencers.op-conductor-2]"):]
+    members_file.write_text(f"{original_members}\n{last_entry.replace('-2', '-3')}")
+    deployment.edit_manifest("config.toml", '"op-conductor-2"]', f'"op-conductor-2", "{pod}"]')
 
-    guide.run("Remove a server", POD=pod, LEADER=deployment.leader())
-    kubectl("apply", "-k", str(deployment.MANIFESTS))
-    kubectl(*set_env, "OP_CONDUCTOR_PAUSED-")
+    # With the requests of the manifest, a node with two cores would have no room for the pod of run.sh.
+    kubectl("set", "resources", "statefulset/op-conductor", "--containers=op-conductor", "--requests=cpu=50m")
+    with chain.fourth_node():
+        kubectl("scale", "statefulset/op-conductor", "--replicas=4")
+        guide.run("Add a server", POD=pod)
+        expect(deployment.voters() == [*PODS, pod], "the new server is a voter")
+
+        guide.run("Remove a server", POD=pod)
+        kubectl("apply", "-k", str(deployment.MANIFESTS))
     kubectl("delete", "pvc", f"data-{pod}")
+    members_file.write_text(original_members)
     expect(deployment.members() == PODS, "the new server is removed")
+    chain.expect_blocks_kept(blocks)
 
 
 def backup() -> None:
@@ -377,6 +403,7 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "first-start": first_start,
     "clear-marker": clear_marker,
     "diagnose": diagnose,
+    "transfer": transfer,
     "delete-leader": delete_leader,
     "drain": drain,
     "restart-all": restart_all,
