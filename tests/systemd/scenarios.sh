@@ -202,9 +202,10 @@ corrupt_server_is_neither_started_nor_backed_up() {
 # follow_step HOST STEP: carries out one step from the JSON output of `verify`.
 follow_step() {
     local command
-    command=$(jq -r '.command // empty' <<<"$2")
+    command=$(jq -r '.command // .rpc.member_command // empty' <<<"$2")
     if [ -n "$command" ]; then
-        on_host "$1" sh -ec "$command"
+        # Corrupt state names no other server, so the operator replaces this placeholder.
+        on_host "$1" sh -ec "${command//LEADER/seq-1.example}"
     else
         # An RPC call without a command would leave the operator with curl.
         expect_equal null "$(jq -c .rpc <<<"$2")"
