@@ -45,6 +45,8 @@ mod isolation;
 mod layers;
 mod local_host;
 mod log;
+#[cfg(target_os = "linux")]
+mod member;
 mod monitoring;
 mod output_escaping;
 mod pages;
@@ -52,7 +54,6 @@ mod random_operations;
 mod recover;
 mod released;
 mod replace;
-#[cfg(target_os = "linux")]
 mod replay;
 mod restore;
 mod salvage;

@@ -41,6 +41,7 @@ fn short_help_fits_on_one_screen() {
     let subcommands = [
         "generate",
         "handover",
+        "member",
         "replay",
         "verify",
         "status",

@@ -1,0 +1,146 @@
+//! Tests the arguments and the output of `member` on a simulated cluster. tests/it/cluster_simulation
+//! runs it under random faults.
+
+use std::fs;
+use std::process::Output;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::common::command::{format_output, run};
+use crate::common::simulated_cluster::{Layout, Process, SimulatedCluster, World};
+use crate::common::strict_schema;
+use crate::fixtures::command_line::stdout_json;
+
+/// The voters a, b and c, an empty server d, and a members file that lists all four.
+struct Site {
+    cluster: SimulatedCluster,
+    dir: TempDir,
+}
+
+impl Site {
+    fn start() -> Site {
+        let mut world = World::new(1_000, 100_000);
+        let [a, b, c, d] = ["a", "b", "c", "d"].map(|id| world.add_server(id));
+        world.form_cluster(&[a, b, c]);
+        world.activate_cluster(0);
+        world.servers[d].node.flags = world.servers[c].node.flags;
+        world.start_empty_conductor(d);
+        world.advance(10_000);
+        let cluster = SimulatedCluster::start(world, Layout::SeparateHosts);
+
+        let mut config = "[networks.test]\nsequencers = ['a', 'b', 'c', 'd']\n".to_owned();
+        let servers = cluster.state().world.servers.clone();
+        for (index, server) in servers.iter().enumerate() {
+            config += &format!(
+                "[sequencers.{}]\nraft_addr = '{}'\nconductor_rpc_url = '{}'\nnode_rpc_url = '{}'\n",
+                server.id,
+                server.raft_address,
+                cluster.url(Process::Conductor(index)),
+                cluster.url(Process::Node(index)),
+            );
+        }
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("config.toml"), config).unwrap();
+        Site { cluster, dir }
+    }
+
+    fn run(&self, line: &str, exit_status: i32) -> Output {
+        let output = run(self.dir.path(), &Vec::from_iter(line.split(' ')));
+        let code = output.status.code();
+        assert_eq!(code, Some(exit_status), "{}", format_output(&output));
+        output
+    }
+
+    fn member(&self, line: &str, exit_status: i32) -> Value {
+        let line = format!("member {line} --members config.toml --timeout 10s --format json");
+        let report = stdout_json(&self.run(&line, exit_status));
+        let schema = if line.starts_with("member list") {
+            "member-list"
+        } else {
+            "member"
+        };
+        jsonschema::validate(&strict_schema(schema), &report).unwrap();
+        report
+    }
+
+    fn change_count(&self) -> usize {
+        let state = self.cluster.state();
+        state.calls.iter().filter(|call| call.is_mutating()).count()
+    }
+}
+
+fn methods(report: &Value) -> Vec<&str> {
+    let calls = report["calls"].as_array().unwrap().iter();
+    calls.map(|call| call["method"].as_str().unwrap()).collect()
+}
+
+#[test]
+fn dry_run_names_the_calls_of_the_real_run_and_sends_none() {
+    let site = Site::start();
+    let add = format!(
+        "add d={}",
+        site.cluster.state().world.servers[3].raft_address
+    );
+    let dry_run = site.member(&format!("{add} --dry-run"), 0);
+    assert_eq!(dry_run["not_checked"], json!(["server_id", "promotion"]));
+    assert_eq!(site.change_count(), 0);
+
+    let report = site.member(&add, 0);
+    assert_eq!(
+        methods(&report),
+        [
+            "conductor_addServerAsNonvoter",
+            "conductor_addServerAsVoter"
+        ]
+    );
+    assert_eq!(methods(&dry_run), methods(&report));
+    assert_eq!(
+        site.cluster.state().world.clusters[0].voters(),
+        [0, 1, 2, 3]
+    );
+    assert_eq!(site.member(&add, 0)["result"], "unchanged");
+}
+
+#[test]
+fn removal_needs_a_member_and_a_confirmation() {
+    let site = Site::start();
+    assert_eq!(site.member("remove x", 1)["reason"], "not_a_member");
+    assert_eq!(
+        site.member("remove x --if-present", 0)["result"],
+        "unchanged"
+    );
+    assert_eq!(site.member("remove c", 1)["reason"], "not_confirmed");
+    assert_eq!(site.change_count(), 0);
+}
+
+#[test]
+fn list_is_valid_input_for_generate() {
+    let site = Site::start();
+    let list = site.member("list", 0);
+    fs::write(site.dir.path().join("members.json"), list.to_string()).unwrap();
+    site.run("generate --members members.json --output-dir state", 0);
+    for id in ["a", "b", "c"] {
+        assert!(site.dir.path().join("state").join(id).is_dir());
+    }
+    assert!(!site.dir.path().join("state/d").exists());
+}
+
+#[test]
+fn first_guesses_suggest_the_command() {
+    let dir = tempfile::tempdir().unwrap();
+    for (guess, suggestion) in [
+        ("add", "'member add'"),
+        ("join", "'member add'"),
+        ("replace", "'member'"),
+        ("transfer-leader", "'member transfer'"),
+        ("member join", "'add'"),
+    ] {
+        let output = run(dir.path(), &Vec::from_iter(guess.split(' ')));
+        let text = format_output(&output);
+        assert!(
+            output.status.code() == Some(2) && text.contains(suggestion),
+            "{text}"
+        );
+    }
+}
