@@ -33,7 +33,9 @@ fn invocations(document: &str) -> Vec<Vec<String>> {
         .split("<!-- The rest of this file is generated.")
         .next()
         .unwrap();
-    let text = handwritten.replace("\\\n", " ");
+    let text = handwritten
+        .replace("\\\n", " ")
+        .replace("\"$server\"", "sequencer-1");
     let code_lines = text.split("```").skip(1).step_by(2).flat_map(str::lines);
 
     let mut invocations = Vec::new();

@@ -260,7 +260,7 @@ fn directory_with_an_unknown_name_may_belong_to_the_absent_member() {
         let steps = steps_text(&report);
         assert_eq!(code, 0, "{steps}");
         assert!(steps.contains(&format!("mv ./{name} ./c\n")), "{steps}");
-        assert!(!steps.contains("conductor_removeServer"), "{steps}");
+        assert!(!steps.contains("Remove server"), "{steps}");
         fs::rename(cluster.path().join(name), cluster.path().join("c")).unwrap();
     }
 
@@ -283,7 +283,7 @@ fn empty_directory_with_nearly_a_members_name_suggests_a_mistyped_id() {
         assert_eq!(finding_labels(&report, "error").len(), 1, "{report:#}");
         let steps = steps_text(&report);
         assert!(steps.contains("--raft.server.id=a,"), "{steps}");
-        assert!(!steps.contains("conductor_addServer"), "{steps}");
+        assert!(!steps.contains("On its host, add"), "{steps}");
         fs::remove_dir_all(cluster.path().join(other)).unwrap();
     }
 }
@@ -296,8 +296,8 @@ fn empty_directory_gets_the_calls_that_re_add_its_server() {
     let (code, _, stderr) = run_in(cluster.path(), &["verify", "n2"]);
     let [condition, removal, parameters, start] = [
         "Only if ",
-        "conductor_removeServer",
-        "[\"n2\",0]",
+        "member remove n2 ",
+        "--if-present",
         "--raft.bootstrap=false",
     ]
     .map(|text| stderr.find(text).unwrap_or_else(|| panic!("{stderr}")));

@@ -146,7 +146,9 @@ impl<'a> Operator<'a> {
         if condition == "the cluster cannot keep a leader" {
             return !self.other_servers_run;
         }
-        if condition.ends_with("or can be started") || condition == "the cluster has a leader" {
+        if condition.ends_with("or can be started")
+            || condition.starts_with("the cluster has a leader")
+        {
             return self.other_servers_run;
         }
         condition.ends_with(" lost") && !self.other_servers_run

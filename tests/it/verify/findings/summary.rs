@@ -34,7 +34,7 @@ fn forecast_and_advice_fit_on_one_screen() {
     );
     assert_eq!(code, 1, "{text}");
     assert!(text.contains(PAGE_INVALID), "{text}");
-    assert!(text.contains("conductor_removeServer"), "{text}");
+    assert!(text.contains("member remove b "), "{text}");
     let on_screen = text
         .lines()
         .skip_while(|line| !line.starts_with("Quorum:"))
