@@ -6,7 +6,7 @@ use super::Obstacle;
 use super::situation::Situation;
 use crate::cluster::{is_same_endpoint, unreachable_members};
 use crate::raft::{Configuration, Server};
-use crate::status::observation::{ConductorObservation, NoResponse};
+use crate::status::observation::{ConductorObservation, NoResponse, ServerObservation};
 use crate::status::observe::Candidate;
 
 impl Situation<'_> {
@@ -64,7 +64,7 @@ impl Situation<'_> {
         if member.is_some_and(|member| member.has_wrong_url) {
             return Err(wrong_server("another server"));
         }
-        if response.members.is_empty() && member.is_some_and(|member| member.is_voter()) {
+        if response.members.is_empty() && member.is_some_and(ServerObservation::is_voter) {
             return Err(Obstacle::EmptyVoter(id()));
         }
         Ok(response)
