@@ -144,8 +144,8 @@ const TYPING_SCRIPT: &str = r#"
 
 /// Shell functions that replace every other program and record its arguments in the file `calls`.
 ///
-/// In their output, seq-1 is the leader, the unsafe head advances with each call, and every file
-/// contains two flags.
+/// In their output, seq-1 is the leader, the unsafe head advances with each call, every file
+/// contains two flags, and every watcher has stopped.
 const PROGRAM_STUBS: &str = r#"
         command_not_found_handle() {
             echo "$(printf '[%s]' "$@")" >>calls
@@ -153,6 +153,7 @@ const PROGRAM_STUBS: &str = r#"
             curl*syncStatus*) echo '"unsafe_l2":{"hash":"0xab","number":'"$(grep -c . calls)" ;;
             curl*seq-1*) echo true ;;
             cat*) echo --one --two ;;
+            kubectl\ logs*) echo the watcher is stopped ;;
             esac
         }
         command_not_found_handler() { command_not_found_handle "$@"; }
