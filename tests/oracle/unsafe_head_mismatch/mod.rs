@@ -85,10 +85,12 @@ fn fix_lagging_leader_by_transfer(cluster: &mut MismatchCluster, current_leader:
 
     let transfer_command = documented_fix()
         .split('`')
-        .find(|code| code.ends_with(" conductor_transferLeader"))
-        .unwrap();
+        .find(|code| code.contains(" member transfer ID "))
+        .unwrap()
+        .replace(" ID ", &format!(" sequencer-{current_leader} "))
+        .replace("--members config.toml", "--conductor-rpc CONDUCTOR --yes");
     if rollback.is_halted {
-        cluster.run_commands(lagging_server, transfer_command);
+        cluster.run_commands(lagging_server, &transfer_command);
     }
     cluster.wait_for_block_production("the leader's execution client is behind");
 }
