@@ -4,12 +4,10 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::address::RpcAddress;
 use super::error::{CallError, JsonError};
-use super::jsonrpc::{decode_result, request_object};
 use super::status_client::StatusClient;
 
 /// A version that no configuration has. It is the highest integer that survives a gateway which
@@ -120,13 +118,11 @@ impl MemberClient {
         call: &MemberCall,
         version: u64,
     ) -> Result<(), MemberCallError> {
-        let request = request_object(0, call.method(), &call.params(version)).to_string();
-        let (body, _) = self
+        let response = self
             .0
-            .send(address, ips, request)
-            .map_err(|_| MemberCallError::Unknown)?;
-        match decode_result::<IgnoredAny>(&body) {
-            Ok(_) => Ok(()),
+            .call(address, ips, call.method(), &call.params(version));
+        match response.map_err(|_| MemberCallError::Unknown)? {
+            Ok(()) => Ok(()),
             Err(JsonError::Answer { code, message }) => Err(MemberCallError::new(code, &message)),
             Err(_) => Err(MemberCallError::Unknown),
         }

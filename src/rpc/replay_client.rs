@@ -4,12 +4,10 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::address::RpcAddress;
 use super::error::{CallError, JsonError};
-use super::jsonrpc::{decode_result, request_object};
 use super::status_client::{BatchError, StatusClient};
 
 /// Part of op-node's error for a block that does not match its hash. (op-node/node/api.go
@@ -62,13 +60,9 @@ impl ReplayClient {
         method: &str,
         params: &Value,
     ) -> Result<(), ReplayCallError> {
-        let request = request_object(0, method, params).to_string();
-        let (body, _) = self
-            .0
-            .send(address, ips, request)
-            .map_err(ReplayCallError::NoResponse)?;
-        match decode_result::<IgnoredAny>(&body) {
-            Ok(_) => Ok(()),
+        let response = self.0.call(address, ips, method, params);
+        match response.map_err(ReplayCallError::NoResponse)? {
+            Ok(()) => Ok(()),
             Err(JsonError::Answer { message, .. }) if message.contains(BAD_HASH_MESSAGE) => {
                 Err(ReplayCallError::BadBlockHash)
             }

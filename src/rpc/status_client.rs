@@ -8,16 +8,16 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use ureq::http::Response;
 use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body};
 
 use super::address::RpcAddress;
-use super::error::{CallError, truncate_message};
+use super::error::{CallError, JsonError, truncate_message};
 use super::identify_program::NodeProgram;
-use super::jsonrpc::request_object;
+use super::jsonrpc::{decode_result, request_object};
 use super::system_resolver::FixedResolver;
 use super::tls::TrustStore;
 use super::transport::base_config;
@@ -185,8 +185,21 @@ impl StatusClient {
         Ok(BatchResponse { clock, ..decoded })
     }
 
+    /// Sends a single call for a client that changes something. The inner result is the response.
+    pub(super) fn call(
+        &self,
+        address: &RpcAddress,
+        ips: &[IpAddr],
+        method: &str,
+        params: &Value,
+    ) -> Result<Result<(), JsonError>, BatchError> {
+        let request = request_object(0, method, params).to_string();
+        let (body, _) = self.send(address, ips, request)?;
+        Ok(decode_result::<IgnoredAny>(&body).map(drop))
+    }
+
     /// Sends `body`, and returns that of the response together with the server's time.
-    pub(super) fn send(
+    fn send(
         &self,
         address: &RpcAddress,
         ips: &[IpAddr],
