@@ -62,17 +62,19 @@ impl Situation<'_> {
                 Err(_) if *may_be_absent => Ok(Step::Done),
                 Err(obstacle) => Err(obstacle),
             },
-            Request::Transfer(None) => Ok(self.send_with_care(self.plan_any_transfer()?)),
+            Request::Transfer(None) => {
+                Ok(self.step_with_start_confirmation(self.plan_any_transfer()?))
+            }
             Request::Transfer(Some(id)) if *id == self.leader.id => self.check_production(),
             Request::Transfer(Some(id)) => {
-                Ok(self.send_with_care(self.plan_transfer(self.member(id)?)?))
+                Ok(self.step_with_start_confirmation(self.plan_transfer(self.member(id)?)?))
             }
             Request::Drain(id) => self.drain(self.member(id)?),
         }
     }
 
     /// Returns the step for a call that can let a sequencer start.
-    fn send_with_care(&self, call: MemberCall) -> Step {
+    fn step_with_start_confirmation(&self, call: MemberCall) -> Step {
         Step::Send(vec![call], self.start_confirmation())
     }
 
@@ -239,7 +241,7 @@ impl Situation<'_> {
             }
         }
         self.check_reconnection(server, &entry.address)?;
-        Ok(self.send_with_care(call))
+        Ok(self.step_with_start_confirmation(call))
     }
 
     fn remove(&self, server: &ServerObservation) -> Result<Step, Obstacle> {
@@ -273,7 +275,7 @@ impl Situation<'_> {
         }
 
         if server.id == self.leader.id {
-            return Ok(self.send_with_care(self.plan_any_transfer()?));
+            return Ok(self.step_with_start_confirmation(self.plan_any_transfer()?));
         }
         if server.is_sequencing() == Some(true) {
             return Err(Obstacle::Unsafe(format!("{} is sequencing", server.id)));

@@ -192,7 +192,8 @@ struct Run<'a> {
     connection: &'a mut Connection,
     task: &'a Task,
     on_event: &'a mut dyn FnMut(Event<'_>),
-    /// What remains of the task's request.
+    /// The task's request, with the target of a transfer fixed, and a removed server allowed to be
+    /// absent.
     request: Request,
     report: Report,
     /// Whether the observations include the URLs of the server that the request names.
@@ -487,17 +488,16 @@ impl Run<'_> {
         let members = self
             .connection
             .query_members(observations, situation.leader);
-        match (version, members) {
-            (_, Some(members)) if !members.iter().eq(observations.members()) => {
-                let latest = version.unwrap_or_default();
-                Err(MemberCallError::VersionChanged { latest })
-            }
-            (Some(version), Some(_)) => Ok(version),
-            _ => {
-                self.report.note_unchecked(Unchecked::ConcurrentChange);
-                Ok(version.unwrap_or_default())
-            }
+        if let Some(members) = &members
+            && !members.iter().eq(observations.members())
+        {
+            let latest = version.unwrap_or_default();
+            return Err(MemberCallError::VersionChanged { latest });
         }
+        if version.is_none() || members.is_none() {
+            self.report.note_unchecked(Unchecked::ConcurrentChange);
+        }
+        Ok(version.unwrap_or_default())
     }
 
     /// Waits for the leader's next block, so that its successor has a whole block time to take over.

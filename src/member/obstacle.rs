@@ -1,6 +1,7 @@
 //! The reasons why a cluster is not changed, or does not reach the goal, each with the way forward.
 
 use crate::rpc::MemberCallError;
+use crate::status::next_step::NO_OTHER_SEQUENCER;
 use crate::status::observation::NoResponse;
 
 const RUN_STATUS: &str = "run `status`, and follow its next step";
@@ -36,9 +37,7 @@ impl Risk {
 pub(crate) enum Confirmation {
     #[error("{0} is still running, and you mean to remove it")]
     RemoveRunningServer(String),
-    #[error(
-        "no other sequencer is active for this chain (another site, or a handover in progress)"
-    )]
+    #[error("{NO_OTHER_SEQUENCER}")]
     NoOtherSequencer,
 }
 

@@ -65,13 +65,12 @@ impl<'a> Situation<'a> {
     /// Returns whether no op-conductor would start a sequencer, as on a standby site. Only Raft
     /// matters then.
     pub(super) fn is_paused(&self) -> bool {
-        let responding = || {
-            self.view
-                .voters()
-                .filter(|voter| voter.response().is_some())
-        };
-        responding().all(|voter| voter.is_paused() == Some(true))
-            && responding().count() >= self.view.quorum()
+        let voters = self.view.voters();
+        let responding: Vec<_> = voters.filter(|voter| voter.response().is_some()).collect();
+        responding.len() >= self.view.quorum()
+            && responding
+                .iter()
+                .all(|voter| voter.is_paused() == Some(true))
             && self.leader.is_sequencing() == Some(false)
     }
 

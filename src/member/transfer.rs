@@ -37,7 +37,7 @@ impl Situation<'_> {
     /// Returns the transfer to `target`, which is not the leader.
     pub(super) fn plan_transfer(&self, target: &ServerObservation) -> Result<MemberCall, Obstacle> {
         let id = target.id.clone();
-        let Some(member) = target.member.as_ref().filter(|_| target.is_voter()) else {
+        let (true, Some(member)) = (target.is_voter(), &target.member) else {
             return Err(Obstacle::NotAVoter(id));
         };
         if target.identity != Identity::Confirmed || target.has_wrong_url {

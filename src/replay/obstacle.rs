@@ -1,6 +1,7 @@
 //! The reasons why blocks are not replayed, each with the way forward.
 
 use super::BlockRange;
+use crate::status::next_step::NO_OTHER_SEQUENCER;
 use crate::status::observation::NoResponse;
 
 const MANUAL_START: &str = "\"Start the sequencer manually\" in docs/runbooks/chain-halted.md";
@@ -151,10 +152,7 @@ impl Obstacle {
                 "start its op-node and its execution client. If op-conductor runs with \
                  --rpc.enable-proxy=false, give the op-node URLs in --members"
             }
-            Obstacle::NotConfirmed => {
-                "confirm that no other sequencer is active for this chain (another site, or a \
-                 handover in progress), and add --yes"
-            }
+            Obstacle::NotConfirmed => &format!("confirm that {NO_OTHER_SEQUENCER}, and add --yes"),
             Obstacle::VoterUnreachable { .. }
             | Obstacle::ConductorPaused { .. }
             | Obstacle::LeaderOverride { .. }

@@ -96,6 +96,7 @@ impl Replay {
         };
 
         let situation = self.gather(chain, client_head)?;
+        // A lead of one block may be an import in progress, which must not cause a reset.
         if situation
             .op_node_head()
             .is_some_and(|head| head.number == number + 1)

@@ -33,6 +33,11 @@ use super::observation::{
 use super::problem::{Problem, ProblemCause, Scope};
 use crate::host::{StartupStage, Supervisor};
 
+/// The condition for starting a sequencer. Another site whose blocks do not arrive cannot
+/// be detected from here.
+pub(crate) const NO_OTHER_SEQUENCER: &str =
+    "no other sequencer is active for this chain (another site, or a handover in progress)";
+
 /// An action that has passed the final check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ChosenStep {

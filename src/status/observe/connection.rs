@@ -36,8 +36,8 @@ pub(crate) struct ServerUrls {
     pub op_node: Option<RpcAddress>,
 }
 
-/// What a server that is to be added, or to get a new address, says about itself. It is queried
-/// apart from the cluster, because it may belong to another one.
+/// The facts about a server that is to be added or to get a new address. It is queried apart from
+/// the cluster, because it may belong to another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Candidate {
     /// This is [`NoResponse::NotQueried`] if the server's RPC URL is not known.

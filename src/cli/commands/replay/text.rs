@@ -3,9 +3,7 @@
 use crate::cli::render::text::{ResultWord, paragraph, result_line, wrap};
 use crate::replay::Obstacle;
 use crate::replay::manual::Report;
-
-const NO_OTHER_SEQUENCER: &str =
-    "no other sequencer is active for this chain (another site, or a handover in progress)";
+use crate::status::next_step::NO_OTHER_SEQUENCER;
 
 pub(super) fn render(report: &Report, is_dry_run: bool) -> String {
     let word = match &report.obstacle {

@@ -17,7 +17,7 @@ use crate::raft::Suffrage;
 use crate::replay::BlockRange;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{
-    Action, ChosenStep, Dependency, KeepRunningReason, PauseReason, Runbook,
+    Action, ChosenStep, Dependency, KeepRunningReason, NO_OTHER_SEQUENCER, PauseReason, Runbook,
 };
 use crate::status::observation::{
     AnnouncedAddress, ChainProgress, NoResponse, Observations, ServerKey,
@@ -25,11 +25,6 @@ use crate::status::observation::{
 use crate::status::observe::NotObserved;
 use crate::status::problem::ProblemCause;
 use crate::text::one_line;
-
-/// The condition for starting a sequencer. Another site whose blocks do not arrive cannot
-/// be detected from here.
-const NO_OTHER_SEQUENCER: &str =
-    "no other sequencer is active for this chain (another site, or a handover in progress)";
 
 const MANUAL_START: &str = "\"Start the sequencer manually\" in docs/runbooks/chain-halted.md";
 const DISCARD_BLOCKS: &str = "\"Discard invalid blocks\" in docs/runbooks/chain-halted.md";
