@@ -243,7 +243,16 @@ impl MismatchCluster {
         servers: &[usize],
         next_leader: Option<usize>,
     ) -> RollbackOutcome {
+        // A chain that is catching up with the clock leaves its followers several blocks behind.
+        self.wait_until("all clients to follow the chain closely", || {
+            let mut numbers = self.latest_block_numbers();
+            numbers.sort_unstable();
+            numbers[2] - numbers[0] <= 1
+        });
         let last_block = self.pause_and_stop_sequencer();
+        self.wait_until("all clients to have the last block", || {
+            self.latest_block_numbers() == [last_block.number; 3]
+        });
 
         let target = last_block.number - 3;
         for &server in servers {

@@ -308,6 +308,11 @@ impl WatchedCluster<'_> {
                     format!("n{server} is at {client_head}"),
                 ));
             }
+            // A server that was repaired before this one can restart the chain during the command.
+            // The stopped watchers do not save the new blocks, which then leave the short log.
+            if exit_status != 0 && world.clusters[0].unsafe_head != Some(head) {
+                break;
+            }
             if exit_status != 0 {
                 return Err(Violation::usefulness("no manual recovery", json));
             }
