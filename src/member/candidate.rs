@@ -112,7 +112,8 @@ impl Situation<'_> {
     /// Returns whether `response` comes from a server with the state of another cluster.
     ///
     /// A server that has bootstrapped itself has its own entry in common with this cluster, so that
-    /// entry proves nothing. On its host, such a server even passes for the whole cluster.
+    /// entry proves nothing. On its host, such a server even passes for the whole cluster, so the
+    /// sole member of a cluster cannot be told from it.
     fn is_foreign(&self, entry: &Server, response: &ConductorObservation) -> bool {
         let observations = self.view.observations;
         let has_common_member = response.members.iter().any(|known| {

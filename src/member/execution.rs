@@ -63,6 +63,8 @@ pub(crate) enum Unchecked {
     ConcurrentChange,
     /// No op-node was visible when a call was sent.
     Production,
+    /// The op-node of a drained server is not visible, and a paused op-conductor does not control it.
+    Sequencing,
 }
 
 /// The progress of a command.
@@ -249,6 +251,11 @@ impl Run<'_> {
         let step = situation.decide(&self.request, candidate.as_ref())?;
         if candidate.is_some_and(|candidate| candidate.local_id.is_none()) {
             self.report.note_unchecked(Unchecked::ServerId);
+        }
+        if let Request::Drain(id) = &self.request
+            && situation.may_sequence_unseen(situation.member(id)?)
+        {
+            self.report.note_unchecked(Unchecked::Sequencing);
         }
         match step {
             Step::Done => Ok(Progress::Done),

@@ -74,6 +74,12 @@ impl<'a> Situation<'a> {
             && self.leader.is_sequencing() == Some(false)
     }
 
+    /// Returns whether `server` could be the sequencer without that being visible. Before a handover,
+    /// one op-node sequences although all op-conductors are paused, which looks like a standby site.
+    pub(super) fn may_sequence_unseen(&self, server: &ServerObservation) -> bool {
+        self.is_paused() && server.is_sequencing().is_none() && !server.op_node.seems_down()
+    }
+
     /// Returns the leader's head, if the leader is seen to produce blocks.
     pub(super) fn produced_block(&self) -> Option<u64> {
         let op_node = self.leader.op_node.status()?;

@@ -269,6 +269,19 @@ fn sequencer_of_a_migration_is_neither_drained_nor_made_the_leader() {
 }
 
 #[test]
+fn hidden_op_node_of_a_paused_cluster_may_be_the_sequencer() {
+    let may_sequence = |cluster: Cluster| {
+        let status = cluster.status();
+        let situation = Situation::new(&cluster.0, &status, &[]).unwrap();
+        situation.may_sequence_unseen(situation.member("b").unwrap())
+    };
+    let paused = |cluster: Cluster| cluster.paused(&ALL).sequencing("a", Some(false));
+    assert!(may_sequence(paused(Cluster::healthy())));
+    assert!(!may_sequence(paused(visible())));
+    assert!(!may_sequence(Cluster::healthy()));
+}
+
+#[test]
 fn urls_that_lead_elsewhere_are_refused() {
     let mixed = Cluster::healthy().server("b", |server| {
         server.conductor = Err(NoResponse::OtherCluster);

@@ -331,7 +331,7 @@ impl<T> Backend<T> {
         }
     }
 
-    fn seems_down(&self) -> bool {
+    pub(crate) fn seems_down(&self) -> bool {
         matches!(
             self,
             Backend::Failed(

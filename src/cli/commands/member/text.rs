@@ -98,6 +98,10 @@ fn describe_unchecked(unchecked: Unchecked) -> &'static str {
         Unchecked::ServerId => "whether the id is the server's --raft.server.id",
         Unchecked::Promotion => "whether the server catches up, and could take over",
         Unchecked::Production => "whether the chain still produces blocks",
+        Unchecked::Sequencing => {
+            "whether its op-node is sequencing, as one is before a handover. To check that, give \
+             the op-node URLs in --members"
+        }
         Unchecked::ConcurrentChange => "whether anyone changed the members at the same time",
     }
 }

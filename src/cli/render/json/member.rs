@@ -74,6 +74,7 @@ impl<'a> ChangeOutput<'a> {
             Unchecked::ServerId => "server_id",
             Unchecked::Promotion => "promotion",
             Unchecked::Production => "production",
+            Unchecked::Sequencing => "sequencing",
             Unchecked::ConcurrentChange => "concurrent_change",
         });
         ChangeOutput {
