@@ -16,11 +16,12 @@ use super::condition::Condition;
 use super::error::Error;
 use super::info::BackupInfo;
 use super::manifest::{ConfigurationInfo, NodeEntry, NodeInfo};
-use super::names::{Naming, find_backup_names, has_backup_name, holds_live_state, time_from_name};
+use super::names::{Naming, find_backup_names, holds_live_state, time_from_name};
 use super::open::Backup;
 use crate::cluster::{find_member_id, have_common_member};
 use crate::durable::{Presence, presence, utc_now};
 use crate::raft::{Configuration, Suffrage};
+use crate::state::origin::has_backup_name;
 use crate::state::{CheckLevel, Node, ServerDirs};
 
 /// The maximum difference between the clocks of the hosts that create and read backups.
@@ -147,7 +148,7 @@ impl Catalog {
     /// Returns the time of the latest backup of each server of each cluster.
     ///
     /// Backups that are empty or have no reliable date are left out, because they would hide that
-    /// no useful backups are being created.
+    /// no useful backups are being created. So are servers that have been removed.
     pub(crate) fn latest_times(&self) -> Vec<LatestBackupTime<'_>> {
         let mut times = Vec::new();
         let mut clusters_by_server: HashMap<&str, BTreeSet<ClusterId>> = HashMap::new();
@@ -163,6 +164,9 @@ impl Catalog {
                 if entry.empty_ids.contains(&server.id) || !clusters.insert(cluster) {
                     continue;
                 }
+                if self.was_removed_after(entry, &server.id) {
+                    continue;
+                }
                 let other_cluster = if clusters.len() > 1 {
                     entry.first_address()
                 } else {
@@ -176,6 +180,20 @@ impl Catalog {
             }
         }
         times
+    }
+
+    /// Returns whether the latest backup of the cluster of `entry` no longer lists the server `id`. A
+    /// backup that is less advanced does not count, because its server may have missed an addition.
+    fn was_removed_after(&self, entry: &CatalogEntry, id: &str) -> bool {
+        let latest = self.entries.iter().rfind(|other| {
+            other.cluster == entry.cluster
+                && other.manifest == ManifestStatus::Intact
+                && !other.is_empty(None)
+                && other.advancement(None) >= entry.advancement(Some(id))
+        });
+        latest
+            .and_then(CatalogEntry::configuration)
+            .is_some_and(|members| members.servers.iter().all(|member| member.id != id))
     }
 }
 

@@ -5,8 +5,10 @@ use std::path::Path;
 use super::NO_PROGRESS;
 use super::error::Error;
 use super::verification::verify;
+use crate::payload::BlockRef;
 use crate::report::with_sources;
 use crate::state::Validity;
+use crate::verify::{Report, latest_head};
 
 /// How far a backup can be trusted, from worst to best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +35,8 @@ impl Grade {
 pub(super) struct Condition {
     pub(super) grade: Grade,
     pub(super) corruption: Option<Corruption>,
+    /// The latest unsafe head of any server. A manifest does not record its timestamp.
+    pub(super) head: Option<BlockRef>,
 }
 
 /// The first sign of corruption in a backup.
@@ -50,9 +54,7 @@ impl Condition {
     /// Fails on an I/O error, which says nothing about the backup itself.
     pub(super) fn check(path: &Path) -> Result<Condition, Error> {
         match verify(path, None, NO_PROGRESS) {
-            Ok(verified) => Ok(Condition::from_validity(Validity::new(
-                &verified.report.findings,
-            ))),
+            Ok(verified) => Ok(Condition::from_report(&verified.report)),
             Err(error) if error.is_corruption() => {
                 let corruption = Corruption {
                     finding: None,
@@ -61,6 +63,7 @@ impl Condition {
                 Ok(Condition {
                     grade: Grade::Unusable,
                     corruption: Some(corruption),
+                    head: None,
                 })
             }
             Err(error) => Err(error),
@@ -68,7 +71,8 @@ impl Condition {
     }
 
     /// Grades a backup by the findings of its verification.
-    fn from_validity(validity: Validity<'_>) -> Condition {
+    fn from_report(report: &Report) -> Condition {
+        let validity = Validity::new(&report.findings);
         let grade = if validity.passes() {
             Grade::Valid
         } else if validity.is_intact() {
@@ -82,6 +86,10 @@ impl Condition {
             finding: Some(finding.id),
             description: format!("{} in {}: {}", finding.id, finding.place, finding.message),
         });
-        Condition { grade, corruption }
+        Condition {
+            grade,
+            corruption,
+            head: latest_head(&report.nodes).map(|head| (&head).into()),
+        }
     }
 }

@@ -9,10 +9,10 @@ use serde::Serialize;
 use super::catalog::{Catalog, CatalogEntry, ManifestStatus};
 use super::condition::{Corruption, Grade};
 use super::error::{Error, NoBackup};
-use super::names::has_backup_name;
 use crate::cluster::find_member_id;
 use crate::raft::Configuration;
 use crate::report::{lossy_path, with_sources};
+use crate::state::origin::has_backup_name;
 use crate::state::{CheckLevel, Node, ServerDirs};
 
 /// The backups that were chosen from a directory.
@@ -44,7 +44,7 @@ pub(crate) enum SkipCause {
     Corrupt,
     /// The backup was made after its servers had lost their state.
     Empty,
-    /// The backup is the latest one of another cluster.
+    /// The backup is the latest one of another cluster, or the most advanced one of another chain.
     OtherCluster,
     /// The backup or a chosen one is dated in the future, so the more advanced one was chosen.
     FutureDate,
@@ -278,6 +278,13 @@ impl<'a> Choice<'a> {
             match entry.condition().map(|condition| &condition.corruption) {
                 Ok(Some(corruption)) => self.skip_corrupt(entry, corruption),
                 Err(error) => self.skip(entry, SkipCause::Unreadable, &with_sources(&error)),
+                Ok(None) if self.is_of_other_chain(entry) => {
+                    let reason = "it has a higher but earlier block than the chosen backup, so it \
+                                  is of another chain, as from before a reset";
+                    if self.skipped.iter().all(|(_, other)| other.reason != reason) {
+                        self.skip(entry, SkipCause::OtherCluster, reason);
+                    }
+                }
                 Ok(None) => {
                     let reason = "it is more advanced than the chosen backup, but has an earlier \
                                   date. Either a clock was wrong, or the state was moved back";
@@ -318,6 +325,12 @@ impl<'a> Choice<'a> {
                 entry.info.problem.as_deref().unwrap_or_default(),
             );
         }
+    }
+
+    fn is_of_other_chain(&self, entry: &CatalogEntry) -> bool {
+        let head = |entry: &CatalogEntry| entry.condition().ok()?.head;
+        let mut chosen_heads = self.chosen.iter().filter_map(|chosen| head(chosen));
+        head(entry).is_some_and(|own| chosen_heads.any(|chosen| chosen.is_of_other_chain(own)))
     }
 
     fn is_skipped(&self, entry: &CatalogEntry) -> bool {

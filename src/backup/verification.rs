@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use super::NO_PROGRESS;
 use super::copy::{CopyError, copy_and_hash};
 use super::error::Error;
-use super::manifest::{FileEntry, Manifest, NodeEntry, NodeInfo};
+use super::manifest::{FileEntry, MANIFEST_FILE, Manifest, NodeEntry, NodeInfo, SUMS_FILE};
 use super::open::{Backup, BackupFormat};
-use crate::durable::{IoError, TempDir, ensure_free_space, temp_dir};
+use crate::durable::{IoError, TempDir, ensure_free_space, sha256, temp_dir};
 use crate::payload::Release;
 use crate::report::{Finding, FindingId, Progress};
 use crate::state::CheckLevel;
@@ -82,6 +82,22 @@ impl BackupContent {
             });
         }
         BackupContent::unpack(backup, temp_dir_label, progress)
+    }
+
+    /// Unpacks an archive to a temporary directory that is the same backup, with its manifest.
+    pub(crate) fn unpack_as_backup(
+        backup: &Backup,
+        progress: &dyn Progress,
+    ) -> Result<BackupContent, Error> {
+        progress.expect(backup.manifest().total_size());
+        let content = BackupContent::unpack(backup, "backup", progress)?;
+        let manifest = backup.manifest().encode();
+        let sums = backup.manifest().format_checksums(&sha256(&manifest));
+        for (name, bytes) in [(MANIFEST_FILE, &*manifest), (SUMS_FILE, sums.as_bytes())] {
+            let path = content.root.join(name);
+            fs::write(&path, bytes).map_err(IoError::context("writing", &path))?;
+        }
+        Ok(content)
     }
 
     /// Copies the files of `backup` to a new temporary directory, and checks them in the same pass.

@@ -11,7 +11,7 @@ use crate::cluster::{CLUSTER_FILE, ClusterSpec, canonical_address, have_common_m
 use crate::durable::{self, JournalState, Presence, presence};
 use crate::raft::{Configuration, Suffrage};
 use crate::report::{Finding, Severity};
-use crate::state::copy_mark::is_unused_copy;
+use crate::state::StateOrigin;
 use crate::state::{
     self, CheckLevel, Node, PathKind, ServerDirs, StateDir, StoredClusterFile, has_state,
     is_server, read_cluster_file,
@@ -336,7 +336,7 @@ impl Configurations<'_> {
         // Nothing has changed the addresses in state that comes straight from `generate`, so that
         // state was generated from other flags.
         let is_from_generate =
-            node.is_freshly_generated() && !is_unused_copy(&StateDir::new(&node.path));
+            node.is_freshly_generated() && StateOrigin::of(node) != StateOrigin::Restored;
         if is_same_cluster && !is_from_generate {
             return Ok(());
         }

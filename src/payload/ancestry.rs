@@ -1,7 +1,7 @@
 //! How two blocks are related.
 //!
-//! Only hashes and parent hashes relate blocks. A higher number, a later date and a higher Raft
-//! term prove nothing, because the block may be on another branch.
+//! Only hashes and parent hashes prove descent. A higher number, a later date and a higher Raft term
+//! do not, because the block may be on another branch. Timestamps can only disprove it.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -11,11 +11,33 @@ use serde::{Deserialize, Serialize};
 use super::{Hash, Head};
 
 /// The identity of a block, and of its parent if that is known.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Eq, Serialize, Deserialize)]
 pub(crate) struct BlockRef {
     pub(crate) number: u64,
     pub(crate) hash: Hash,
     pub(crate) parent_hash: Option<Hash>,
+    /// The time of the block in seconds since the Unix epoch, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) timestamp: Option<u64>,
+}
+
+/// The hash covers the timestamp, so it does not matter whether that is known.
+impl PartialEq for BlockRef {
+    fn eq(&self, other: &BlockRef) -> bool {
+        (self.number, self.hash, self.parent_hash) == (other.number, other.hash, other.parent_hash)
+    }
+}
+
+impl BlockRef {
+    /// Returns whether the higher of the two blocks is the earlier one, as after a reset of a devnet.
+    /// Equal timestamps prove nothing, because a chain can have several blocks per second.
+    pub(crate) fn is_of_other_chain(self, other: BlockRef) -> bool {
+        let (Some(own_time), Some(other_time)) = (self.timestamp, other.timestamp) else {
+            return false;
+        };
+        (self.number > other.number && own_time < other_time)
+            || (self.number < other.number && own_time > other_time)
+    }
 }
 
 impl From<&Head> for BlockRef {
@@ -24,6 +46,8 @@ impl From<&Head> for BlockRef {
             number: head.number,
             hash: head.hash,
             parent_hash: Some(head.parent_hash),
+            // A header that a client has returned has a zero in place of a missing field.
+            timestamp: Some(head.timestamp).filter(|timestamp| *timestamp != 0),
         }
     }
 }
@@ -34,7 +58,7 @@ pub(crate) enum Relation {
     Same,
     Ancestor,
     Descendant,
-    /// The blocks are on different branches.
+    /// The blocks are on different branches, or belong to different chains.
     Diverged,
     /// A block between the two is missing. This is normal, because logs are compacted, and it is
     /// neither a conflict nor a proof.
@@ -85,6 +109,7 @@ impl Ancestry {
         match self.ancestor_at(higher, lower.number) {
             Some(hash) if hash == lower.hash => relation,
             Some(_) => Relation::Diverged,
+            None if block.is_of_other_chain(other) => Relation::Diverged,
             None => Relation::Unknown,
         }
     }
@@ -117,6 +142,7 @@ impl Ancestry {
             number: child.number.checked_sub(1)?,
             hash: child.parent_hash.or(recorded)?,
             parent_hash: None,
+            timestamp: None,
         })
     }
 }
@@ -130,6 +156,7 @@ mod tests {
             number,
             hash: Hash([hash; 32]),
             parent_hash: Some(Hash([parent_hash; 32])),
+            timestamp: None,
         }
     }
 

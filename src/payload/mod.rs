@@ -16,6 +16,7 @@ mod block_hash;
 mod check;
 mod compat;
 mod envelope;
+mod fate;
 mod hash_workers;
 mod head;
 mod hex;
@@ -34,6 +35,7 @@ pub use check::{PayloadChecker, StoredHead};
 #[allow(deprecated)]
 pub use compat::{RightHash, Tried};
 pub use envelope::{Envelope, EnvelopeError, HashMatch, PayloadError};
+pub(crate) use fate::Fate;
 #[cfg(test)]
 pub(crate) use head::BLOCK_NUMBER_OFFSET;
 pub use head::{Head, NotAPayload, Version};

@@ -4,7 +4,6 @@
 use std::collections::hash_map::{Entry, HashMap};
 use std::path::{Path, PathBuf};
 
-use super::copy_detection::real_locations;
 use super::error::Error;
 use super::facts::{Damage, ServerFacts};
 use super::input::Input;
@@ -12,6 +11,7 @@ use crate::backup::{self, Backup, BackupContent, MANIFEST_FILE};
 use crate::durable::{Presence, parent, presence};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::SNAPSHOTS_DIR;
+use crate::state::origin::real_locations;
 use crate::state::{ServerDirs, StateDir};
 
 /// Results of comparing backups with their manifests, so that each backup is hashed only once.

@@ -3,9 +3,8 @@
 use serde::Serialize;
 
 use super::clients::{ClientKind, ObservedClient};
-use super::head_choice::{Fate, SeenBlocks, fate};
-use super::lost_blocks::describe_discarded;
-use crate::payload::{Ancestry, Head, Relation};
+use super::head_choice::SeenBlocks;
+use crate::payload::{Ancestry, Fate, Head, Relation};
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
 
@@ -41,11 +40,11 @@ impl<'a> ClientComparison<'a> {
         let Ok(latest) = client.latest else {
             return ClientFit::NotChecked;
         };
-        match fate(self.ancestry, latest, self.head.into()) {
+        match self.ancestry.fate(latest, self.head) {
             Fate::Kept if self.head.number - latest.number <= 1 => ClientFit::Ready,
             Fate::Kept | Fate::Unknown => ClientFit::Behind,
             Fate::Above => ClientFit::Ahead,
-            Fate::OtherBranch => ClientFit::OtherBranch,
+            Fate::OtherBranch | Fate::OtherChain => ClientFit::OtherBranch,
         }
     }
 
@@ -74,7 +73,16 @@ impl<'a> ClientComparison<'a> {
             .clients
             .iter()
             .any(|client| client.server.is_none() && self.fit(client) == ClientFit::Ready);
-        let can_start = is_bare_client_ready || !self.ready_voters(members).is_empty();
+        // The bare client may be that of any voter, but not of one whose op-node cannot start. After a
+        // reorg, op-reth still returns the block that its op-node has dropped.
+        let may_be_ready = |id: &String| {
+            let mut clients = self.clients.iter();
+            !clients.any(|client| {
+                client.server.as_ref() == Some(id) && self.fit(client) == ClientFit::Behind
+            })
+        };
+        let can_start = !self.ready_voters(members).is_empty()
+            || (is_bare_client_ready && members.voters().any(|voter| may_be_ready(&voter.id)));
         let mut findings = Vec::new();
         for client in self.clients {
             let Some(id) = &client.server else { continue };
@@ -108,8 +116,15 @@ impl<'a> ClientComparison<'a> {
             Ok(latest) => *latest,
             Err(reason) => {
                 let message = format!("{client} was not checked: {reason}");
-                let hint =
-                    "if that client has later blocks than the plan, the recovery discards them";
+                let hint = match client.kind {
+                    ClientKind::ExecutionClient => {
+                        "if that client has later blocks than the plan, the recovery discards them"
+                    }
+                    ClientKind::OpNode => {
+                        "make sure that this op-node is not sequencing. If it has later blocks \
+                         than the plan, the recovery discards them"
+                    }
+                };
                 return Some(Finding::warning(FindingId::RecoveryNotChecked, message).hint(hint));
             }
         };
@@ -133,7 +148,7 @@ impl<'a> ClientComparison<'a> {
             ClientFit::Ahead | ClientFit::OtherBranch => {
                 let message = format!(
                     "the plan discards what {client} has: {}. The planned head is block {}",
-                    describe_discarded(self.ancestry, latest, self.head.into()),
+                    self.ancestry.describe_discarded(latest, self.head.into()),
                     self.head.number
                 );
                 let hint = "to keep these blocks, create the plan with a bare --execution-rpc URL \

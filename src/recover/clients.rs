@@ -279,5 +279,6 @@ fn from_op_node(block: Block) -> BlockRef {
         number: block.number,
         hash: block.hash,
         parent_hash: None,
+        timestamp: None,
     }
 }

@@ -8,12 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use super::backup_checksums::BackupChecksums;
 use super::error::{Error, FormatError};
-use super::facts::ServerFacts;
+use super::facts::{History, Position, ServerFacts};
 use super::input::{BlockLocation, Input, LoggedBlock, Origin, WhichHead};
 use super::rollback_check::mark_rolled_back;
 use crate::payload::{BlockRef, Head, StoredHead};
-use crate::state::ServerDirs;
+use crate::raft::Term;
+use crate::state::{ServerDirs, StateOrigin};
 use crate::text::{check_version, decode_text};
+use crate::verify::{Claim, LogOutline, MajorityProof, StoredEntries};
 
 /// Number of blocks at the end of a log whose identities are collected, which take about 300 KB.
 const MAX_COLLECTED_BLOCKS: usize = 1000;
@@ -51,6 +53,9 @@ pub struct CollectedServer {
     /// See [`Input::hidden_tip`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     hidden_tip: Option<BlockRef>,
+    /// See [`Input::outline`]. Releases up to 0.6.0 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    outline: Option<LogOutline>,
 }
 
 /// Collects the facts about the servers in `path`, which is a server's directory or the parent of
@@ -88,6 +93,7 @@ impl CollectedServer {
             hidden_tip: input.hidden_tip,
             recent_blocks: input.recent_blocks[first..].to_vec(),
             origin: Some(input.origin),
+            outline: Some(input.outline),
             facts: input.facts,
             head_ssz,
             last_head_ssz,
@@ -104,21 +110,79 @@ impl CollectedServer {
         };
         let is_origin_unknown = matches!(self.origin, Some(Origin::Collected) | None);
         let head = locate_head(&self.facts, highest.as_deref());
+        let mut recent_blocks = self.recent_blocks;
+        for bytes in highest.iter().chain(&last) {
+            add_timestamp(&mut recent_blocks, bytes);
+        }
         let mut input = Input {
             hidden_tip: self.hidden_tip,
-            recent_blocks: self.recent_blocks,
+            recent_blocks,
             origin,
             path: path.to_owned(),
             facts: self.facts,
             blocks: BlockLocation::Collected { highest, last },
-            last_appended_at: None,
+            outline: LogOutline::default(),
+            unchecked: Vec::new(),
             is_origin_unknown,
-            is_salvaged: false,
+            state_origin: match origin {
+                Origin::Backup => StateOrigin::Backup,
+                Origin::Directory | Origin::Collected => StateOrigin::Live,
+            },
         };
         if input.tip().is_none() {
             input.recent_blocks.splice(..0, head);
         }
+        input.outline = self.outline.unwrap_or_else(|| derive_outline(&input));
         Ok(input)
+    }
+}
+
+/// Derives as much of an outline as a file of releases up to 0.6.0 shows. It has only the latest
+/// configuration, and no terms but that of the last entry.
+fn derive_outline(input: &Input) -> LogOutline {
+    let facts = &input.facts;
+    let mut claims = Vec::new();
+    if facts.has_been_used() && facts.is_intact() {
+        claims.extend(facts.last.map(|last| Claim::Term(last.term)));
+        claims.extend(facts.snapshot.map(|end| Claim::Snapshot(end.log_id())));
+    }
+    // The voters of a later configuration need not have the entry.
+    if let (Some(tip), Some(members)) = (input.tip(), &facts.configuration)
+        && let Some(parent) = input.recent_blocks.iter().find(|block| {
+            block.hash == tip.parent_hash && !block.in_snapshot && members.index < block.index
+        })
+    {
+        claims.push(Claim::Parent {
+            entry: (parent.term, parent.index),
+            child: tip.into(),
+        });
+    }
+
+    let proofs = claims.into_iter().map(|claim| MajorityProof {
+        claim,
+        configurations: Vec::from_iter(facts.members()),
+    });
+    LogOutline {
+        // A freshly generated server has seen no term.
+        seen_term: Some(match facts.history {
+            History::Generated => Term(0),
+            _ => facts.current_term,
+        }),
+        log: Some(StoredEntries {
+            last: facts.last_log_id().unwrap_or_default(),
+            head: input.tip().map(BlockRef::from),
+            snapshot: facts.snapshot.map(Position::log_id),
+            ..StoredEntries::default()
+        }),
+        proofs: proofs.collect(),
+    }
+}
+
+/// Copies the timestamp of the encoded block to its entry in `blocks`.
+fn add_timestamp(blocks: &mut [LoggedBlock], bytes: &[u8]) {
+    let Ok(head) = Head::peek(bytes) else { return };
+    for block in blocks.iter_mut().filter(|block| block.hash == head.hash) {
+        block.timestamp = BlockRef::from(&head).timestamp;
     }
 }
 

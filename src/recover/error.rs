@@ -282,8 +282,9 @@ impl Error {
         Some(match self {
             Error::NoHead => "pass the unsafe head with --execution-rpc URL or --unsafe-head FILE",
             Error::NoEntries => {
-                "move the directories away, and run `generate` with --execution-rpc to continue \
-                 from an execution client's latest block"
+                "add the state of other servers, or a backup. If there is none, move the \
+                 directories away, and run `generate` with --execution-rpc to continue from an \
+                 execution client's latest block"
             }
             Error::UnclearHead { .. } => {
                 "pass --head highest (op-conductor's default), --head last (if reorg recovery is \

@@ -1,7 +1,7 @@
 //! Detects inputs that belong to another cluster than the source server.
 //!
-//! Only configurations are compared, because backups and collected facts show less than directories
-//! do.
+//! Only configurations and outlines are compared, because backups and collected facts show less than
+//! directories do.
 
 use super::Error;
 use super::facts::History;
@@ -10,8 +10,9 @@ use super::source_server::SourceServer;
 use crate::cluster::have_common_member;
 use crate::raft::{ConfigurationAt, Index};
 
-/// Returns the inputs that have no member in common with the source server. They may still belong
-/// to its cluster, because a recovery can change all addresses.
+/// Returns the inputs that have no member in common with the source server, or that it leaves out
+/// although it lacks their committed entries. They may still belong to its cluster, because a recovery
+/// can change all members.
 ///
 /// # Errors
 /// Fails if an input certainly belongs to another cluster, because its log began with other
@@ -26,6 +27,9 @@ pub(super) fn find_foreign_inputs<'a>(
 
     let mut foreign = Vec::new();
     for input in inputs {
+        if input.has_started_anew(inputs) {
+            continue;
+        }
         let Some(actual) = comparable_configuration(input) else {
             continue;
         };
@@ -47,7 +51,13 @@ pub(super) fn find_foreign_inputs<'a>(
                 reason,
             });
         }
-        if !have_common_member(&actual.configuration, &expected.configuration) {
+        let is_left_behind = !input.is_copy()
+            && expected.configuration.server(&input.facts.id).is_none()
+            && source
+                .input
+                .outline
+                .lacks_committed_entry_of(&input.outline);
+        if is_left_behind || !have_common_member(&actual.configuration, &expected.configuration) {
             foreign.push(input);
         }
     }

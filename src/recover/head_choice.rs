@@ -11,7 +11,7 @@ use super::facts::ServerFacts;
 use super::input::{Input, LoggedBlock, WhichHead};
 use super::quorum_coverage::Coverage;
 use super::source_server::SourceServer;
-use crate::payload::{Ancestry, BlockRef, Envelope, EnvelopeError, Head, Relation};
+use crate::payload::{Ancestry, BlockRef, Envelope, EnvelopeError, Fate, Head};
 use crate::state::TERM_DISTANCE;
 
 /// Where the unsafe head of a recovery comes from.
@@ -120,9 +120,10 @@ fn choose_default_head(seen: &SeenBlocks<'_>) -> Result<ChosenHead, Error> {
     }
     // `SeenBlocks` has checked the hashes of these blocks. Any block is higher than a source that
     // has none, because `None` is less than every number.
-    for tip in seen.other_tips.iter().filter(|tip| !tip.is_uncommitted) {
+    for tip in &seen.other_tips {
         let facts = &tip.input.facts;
         if let Some(bytes) = &tip.payload
+            && tip.commitment == Commitment::Possible
             && Some(tip.block.number) > source.facts().head_number()
         {
             let description = format!("the highest block of {}", facts.id);
@@ -246,8 +247,19 @@ pub(super) struct OtherTip<'a> {
     pub(super) block: LoggedBlock,
     /// The encoded block, if it is readable and matches its hash.
     payload: Option<Vec<u8>>,
-    /// Whether Raft's rules prove that the block was never committed.
-    pub(super) is_uncommitted: bool,
+    pub(super) commitment: Commitment,
+}
+
+/// What Raft's rules say about a block that the source's log does not have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Commitment {
+    /// The block was never committed.
+    Never,
+    /// A later leader of the same history has continued without the block. The entries that would
+    /// show whether it was overwritten, or committed and then replaced by a reorg, are compacted.
+    Superseded,
+    /// The block may have been committed, and may be the latest one.
+    Possible,
 }
 
 /// All blocks of the inputs and the clients.
@@ -293,7 +305,7 @@ impl<'a> SeenBlocks<'a> {
             if source_blocks
                 .iter()
                 .rev()
-                .any(|own| own.is_same_entry(&block) && own.hash == block.hash)
+                .any(|own| own.is_same_block(&block))
             {
                 continue;
             }
@@ -307,8 +319,11 @@ impl<'a> SeenBlocks<'a> {
                     input,
                     block,
                     payload,
-                    is_uncommitted: coverage.has_quorum()
-                        && was_overwritten(input, block, &source, &ancestry),
+                    commitment: if coverage.has_quorum() {
+                        judge_commitment(input, block, &source, &ancestry)
+                    } else {
+                        Commitment::Possible
+                    },
                 });
             }
         }
@@ -331,40 +346,40 @@ impl<'a> SeenBlocks<'a> {
         self.source
             .input
             .tip()
-            .is_none_or(|tip| fate(&self.ancestry, tip.into(), block) == Fate::Kept)
+            .is_none_or(|tip| self.ancestry.fate(tip, block) == Fate::Kept)
     }
 }
 
-/// Returns whether `block` is the last proposal of a leader, which the source's later leader did
-/// not have. If the inputs cover a quorum, such a block was never committed.
-fn was_overwritten(
+/// Decides whether `block`, which the source's log does not have, can have been committed. The inputs
+/// must cover a quorum.
+///
+/// A leader that is cut off keeps its last proposal, which the next leader overwrites:
+///
+/// ```text
+/// input   term 4: block 7, block 8'
+/// source  term 4: block 7            term 5: no-op, block 8
+/// ```
+///
+/// A reorg in the source's log looks the same once compaction has removed block 7.
+fn judge_commitment(
     input: &Input,
     block: LoggedBlock,
     source: &SourceServer<'_>,
     ancestry: &Ancestry,
-) -> bool {
+) -> Commitment {
     let source_blocks = &source.input.recent_blocks;
     let is_proposal = input.facts.has_been_used()
         && input
             .facts
             .snapshot
             .is_none_or(|snapshot| snapshot.index < block.index);
-    if !is_proposal || block.term >= source.term {
-        return false;
-    }
-
-    // op-node builds a block only after its parent is committed, so a longer tail contradicts the
-    // quorum. (op-node/rollup/sequencing/sequencer.go onBuildSealed) A parent that compaction has
-    // cut off from the head contradicts nothing.
     let parent = ancestry.chain(block.into()).nth(1);
-    let is_only_lost_block = parent
-        .zip(source.input.tip())
-        .is_some_and(|(parent, head)| {
-            matches!(
-                fate(ancestry, parent, head.into()),
-                Fate::Kept | Fate::Unknown
-            )
-        });
+    let (Some(parent), Some(head)) = (parent, source.input.tip()) else {
+        return Commitment::Possible;
+    };
+    if !is_proposal || block.term >= source.term || ancestry.fate(block, head) == Fate::OtherChain {
+        return Commitment::Possible;
+    }
 
     // Terms order entries only within one history. A recovery starts another history at a distant
     // term, and state that was generated again has other blocks in the same terms.
@@ -372,31 +387,23 @@ fn was_overwritten(
         .recent_blocks
         .iter()
         .rfind(|parent| parent.hash == block.parent_hash)
-        .is_some_and(|parent| source_blocks.contains(parent));
+        .is_some_and(|parent| source_blocks.iter().any(|own| own.is_same_block(parent)));
     let is_same_history = (shares_parent_entry || source.term.0 - block.term.0 < TERM_DISTANCE)
         && !source_blocks
             .iter()
             .any(|own| own.term == block.term && own.index >= block.index);
-    is_only_lost_block && is_same_history
-}
+    if !is_same_history {
+        return Commitment::Possible;
+    }
 
-/// The outcome for a block if the chain continues from a head.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
-    Kept,
-    /// The block is discarded, because it is higher than the head.
-    Above,
-    /// The block is discarded, because the head is on another branch.
-    OtherBranch,
-    /// The block is lower than the head, and the blocks in between are missing.
-    Unknown,
-}
-
-pub(super) fn fate(ancestry: &Ancestry, block: BlockRef, head: BlockRef) -> Fate {
-    match ancestry.relation(block, head) {
-        Relation::Same | Relation::Ancestor => Fate::Kept,
-        Relation::Diverged => Fate::OtherBranch,
-        Relation::Unknown if block.number < head.number => Fate::Unknown,
-        Relation::Descendant | Relation::Unknown => Fate::Above,
+    // op-node builds a block only after its parent is committed, so a longer tail contradicts the
+    // quorum. (op-node/rollup/sequencing/sequencer.go onBuildSealed)
+    let was_compacted = source_blocks
+        .iter()
+        .all(|own| own.in_snapshot || own.index > block.index);
+    match ancestry.fate(parent, head) {
+        Fate::Kept if shares_parent_entry || !was_compacted => Commitment::Never,
+        Fate::Kept | Fate::Unknown => Commitment::Superseded,
+        Fate::Above | Fate::OtherBranch | Fate::OtherChain => Commitment::Possible,
     }
 }

@@ -7,17 +7,20 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::Error;
 use super::content_hash::ContentHash;
 use super::facts::{Damage, History, Position, ServerFacts, StoredBlock, last_entry};
-use super::replacement_traces::ReplacementTraces;
-use super::{Error, copy_detection};
+use super::replacement_traces::{ReplacementTraces, rollback_evidence};
 use crate::durable::{self, read_file};
 use crate::payload::{BlockRef, Envelope, Hash, Head, StoredHead};
 use crate::raft::{Index, Log, LogType, STATE_FILE, Term};
-use crate::report::Severity;
+use crate::report::{Finding, Severity};
 use crate::state::block_scan::{may_hide_blocks, scan_blocks};
 use crate::state::entries::{Entries, block_head};
-use crate::state::{CheckLevel, Node, ServerDirs, StateDir, lock_shared, snapshots};
+use crate::state::{
+    CheckLevel, Node, ReplacedState, ServerDirs, StateDir, StateOrigin, lock_shared, snapshots,
+};
+use crate::verify::{LogHistory, LogOutline};
 
 /// Number of blocks at the end of a log whose identities are kept in memory. With op-conductor's
 /// defaults, a log has fewer than 20,000 entries.
@@ -54,12 +57,14 @@ pub struct Input {
     pub(super) recent_blocks: Vec<LoggedBlock>,
     /// The highest block in the bytes of a corrupt log, if it is above all readable blocks.
     pub(super) hidden_tip: Option<BlockRef>,
-    /// The time at which a leader appended the last entry of the log.
-    pub(super) last_appended_at: Option<Timestamp>,
+    /// What the log proves about the other servers, and what their proofs are tested against.
+    pub(super) outline: LogOutline,
+    /// Notes about what could not be compared with the state.
+    pub(super) unchecked: Vec<Finding>,
     /// Whether the facts were collected by a release that did not record if they came from a copy.
     pub(super) is_origin_unknown: bool,
-    /// Whether the input is a directory that `salvage` wrote. Its origin is [`Origin::Backup`].
-    pub(crate) is_salvaged: bool,
+    /// The kind of copy, for which the stored formats have only [`Origin::Backup`].
+    pub(crate) state_origin: StateOrigin,
 }
 
 /// Where the encoded blocks of an input can be read.
@@ -103,12 +108,22 @@ pub(super) struct LoggedBlock {
     pub(super) term: Term,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) in_snapshot: bool,
+    /// Releases up to 0.6.0 did not record this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) timestamp: Option<u64>,
 }
 
 impl LoggedBlock {
     /// Returns whether Raft takes both for the same entry.
     pub(super) fn is_same_entry(&self, other: &LoggedBlock) -> bool {
         self.index == other.index && self.term == other.term
+    }
+
+    /// Returns whether both are the same entry, and hold the same block.
+    pub(super) fn is_same_block(&self, other: &LoggedBlock) -> bool {
+        self.is_same_entry(other)
+            && (self.number, self.hash, self.parent_hash)
+                == (other.number, other.hash, other.parent_hash)
     }
 }
 
@@ -121,6 +136,7 @@ impl From<StoredHead> for LoggedBlock {
             index: Index(stored.index),
             term: Term(stored.term),
             in_snapshot: stored.in_snapshot,
+            timestamp: BlockRef::from(&stored.head).timestamp,
         }
     }
 }
@@ -131,6 +147,7 @@ impl From<LoggedBlock> for BlockRef {
             number: block.number,
             hash: block.hash,
             parent_hash: Some(block.parent_hash),
+            timestamp: block.timestamp,
         }
     }
 }
@@ -160,33 +177,43 @@ impl Input {
     fn read_with_traces(dir: &StateDir, traces: &ReplacementTraces) -> Result<Input, Error> {
         // The lock is held until this function returns. A running server prevents it.
         let lock = lock_shared(dir)?;
-        let origin = if copy_detection::is_copy(dir) {
-            Origin::Backup
-        } else {
-            Origin::Directory
-        };
-
-        let mut input = Input::read_stores(dir, origin, dir.path())?;
-        input.is_salvaged = copy_detection::is_salvaged(dir.path());
+        let (mut input, node, last_block_time) = Input::read_stores(dir, dir.path())?;
+        input.set_origin(StateOrigin::of(&node));
         input.facts.running = lock.is_none();
         input
             .facts
             .corruption_mut()
             .extend(traces.check_interrupted(dir)?);
-        if let Some(evidence) = traces.rollback_evidence(dir, &input.facts, input.last_appended_at)
-        {
+
+        let replaced = ReplacedState::find(dir.path(), dir.id());
+        if let Some(evidence) = rollback_evidence(&node, last_block_time, &replaced.readable) {
             input.facts.mark_rolled_back(&evidence);
         }
+        input.unchecked = replaced.unchecked;
         Ok(input)
     }
 
-    /// Reads the stores in `dir`. `given_path` is the path that the caller named, such as an
-    /// archive that was unpacked to `dir`.
-    pub(super) fn read_stores(
+    /// Reads the server in `dir` as part of the backup at `backup_path`, which may be an archive that
+    /// was unpacked to `dir`.
+    pub(super) fn read_in_backup(dir: &StateDir, backup_path: &Path) -> Result<Input, Error> {
+        let (mut input, ..) = Input::read_stores(dir, backup_path)?;
+        input.set_origin(StateOrigin::Backup);
+        Ok(input)
+    }
+
+    fn set_origin(&mut self, origin: StateOrigin) {
+        if origin.is_copy() {
+            self.origin = Origin::Backup;
+        }
+        self.state_origin = origin;
+    }
+
+    /// Reads the stores in `dir`, which the caller named `given_path`. Also returns the state, and the
+    /// time at which a leader appended its last block.
+    fn read_stores(
         dir: &StateDir,
-        origin: Origin,
         given_path: &Path,
-    ) -> Result<Input, Error> {
+    ) -> Result<(Input, Node, Option<Timestamp>), Error> {
         let snapshots = snapshots::list(&dir.snapshots_path())?;
         let snapshot_index = snapshots.listed.first().map_or(Index(0), |meta| meta.index);
 
@@ -196,16 +223,46 @@ impl Input {
             // The log is being read again from its start.
             None => builder = FactsBuilder::new(snapshot_index),
         })?;
-        Ok(Input {
-            origin,
+        builder.history.discard_superseded_configurations(&node);
+        let last_block_time = builder.last_block_time;
+        let input = Input {
+            origin: Origin::Directory,
             path: given_path.to_owned(),
             hidden_tip: find_hidden_tip(dir, &node),
             recent_blocks: builder.recent_blocks(&node),
+            outline: LogOutline::new(&node, &builder.history),
             facts: builder.finish(&node),
             blocks: BlockLocation::Directory(dir.path().to_owned()),
-            last_appended_at: node.log.times.map(|(_, last)| last),
+            unchecked: Vec::new(),
             is_origin_unknown: false,
-            is_salvaged: false,
+            state_origin: StateOrigin::Live,
+        };
+        Ok((input, node, last_block_time))
+    }
+
+    /// Returns whether this state has no block, and is of another history than one of `inputs` that
+    /// has some. That is what a server leaves that has lost its disk and then bootstrapped itself.
+    /// Each restart raises its term, so it can outrank the cluster's logs.
+    ///
+    /// Within one history, a log without a block is merely old, or has overwritten a first block
+    /// that was never committed.
+    pub(super) fn has_started_anew(&self, inputs: &[Input]) -> bool {
+        let facts = &self.facts;
+        if self.tip().is_some() || !facts.is_intact() || facts.history == History::Empty {
+            return false;
+        }
+        let is_alone = facts.configuration.as_ref().is_some_and(|latest| {
+            latest.index == Index(1) && latest.configuration.servers.len() == 1
+        });
+        let mut with_blocks = inputs.iter().filter(|other| other.tip().is_some());
+        with_blocks.any(|other| {
+            let is_in_other_cluster = is_alone
+                && other.facts.members().is_some_and(|members| {
+                    members.servers.len() > 1 && members.server(&facts.id).is_some()
+                });
+            is_in_other_cluster
+                || (facts.last_log_id() > other.facts.last_log_id()
+                    && self.outline.lacks_committed_entry_of(&other.outline))
         })
     }
 
@@ -266,6 +323,8 @@ struct FactsBuilder {
     highest_log_term: Term,
     heads: HeadTracker,
     log_blocks: VecDeque<LoggedBlock>,
+    last_block_time: Option<Timestamp>,
+    history: LogHistory,
 }
 
 impl FactsBuilder {
@@ -275,11 +334,14 @@ impl FactsBuilder {
             highest_log_term: Term(0),
             heads: HeadTracker::new(snapshot_index),
             log_blocks: VecDeque::new(),
+            last_block_time: None,
+            history: LogHistory::default(),
         }
     }
 
     fn add_entry(&mut self, entry: &Log<'_>) {
         self.hash.add_entry(entry);
+        self.history.add(entry);
         self.highest_log_term = self.highest_log_term.max(entry.term);
         if entry.kind == LogType::Command {
             self.heads.apply_command(
@@ -289,6 +351,7 @@ impl FactsBuilder {
             );
         }
         if let Some(head) = block_head(entry) {
+            self.last_block_time = entry.appended_at.timestamp();
             if self.log_blocks.len() == MAX_RECENT_BLOCKS {
                 self.log_blocks.pop_front();
             }

@@ -7,12 +7,14 @@ use std::path::{Path, PathBuf};
 use super::backup_checksums::{BackupChecksums, add_checksum_mismatches};
 use super::collect::CollectedFile;
 use super::error::{Error, FormatError};
-use super::input::{Input, Origin};
+use super::input::Input;
 use super::rollback_check::mark_rolled_back;
 use crate::backup::{self, Backup, BackupContent, Catalog};
+use crate::bolt::is_archive;
 use crate::durable::{IoError, Presence, TempDir, open_file, parent, presence, read_input};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::{ServerDirs, StateDir, is_server};
+use crate::state::origin::has_backup_name;
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir, StateOrigin, is_server};
 use crate::text::TextError;
 
 /// Size limit for a `recover collect` file, which has a block of up to a few MiB for each server.
@@ -76,6 +78,13 @@ pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
 }
 
 impl Inputs {
+    /// Returns an ignored file that may hold state nevertheless: an archive, a database under another
+    /// name, or the empty result of a failed transfer.
+    pub(crate) fn unread_state_file(&self) -> Option<&Path> {
+        let mut paths = self.left_out.iter().map(PathBuf::as_path);
+        paths.find(|path| may_hold_state(path))
+    }
+
     /// Adds the servers at `path`. Returns [`Error::Unknown`] for a file that holds no server
     /// state.
     fn add_path(&mut self, path: &Path) -> Result<(), Error> {
@@ -84,6 +93,7 @@ impl Inputs {
             return Ok(());
         }
         match Backup::open(path) {
+            Ok(_) if is_in_service(path) => self.add_servers(path),
             Ok(backup) => self.add_backup(&backup),
             Err(error) if presence(path)? == Presence::Directory => {
                 self.add_directory(path, &error)
@@ -102,6 +112,10 @@ impl Inputs {
         {
             return self.add_newest_backups(path);
         }
+        self.add_servers(path)
+    }
+
+    fn add_servers(&mut self, path: &Path) -> Result<(), Error> {
         let servers = ServerDirs::find(path)?;
         self.list.extend(self.checksums.read_servers(&servers)?);
         Ok(())
@@ -122,13 +136,22 @@ impl Inputs {
         let content = BackupContent::read(backup, "recover", &())?;
         for node in &backup.manifest().nodes {
             let dir = StateDir::new(content.root.join(&node.id));
-            let mut input = Input::read_stores(&dir, Origin::Backup, backup.path())?;
+            let mut input = Input::read_in_backup(&dir, backup.path())?;
             add_checksum_mismatches(&mut input.facts, &content.findings, &node.id);
             self.list.push(input);
         }
         self._unpacked_archives.extend(content.unpacked);
         Ok(())
     }
+}
+
+/// Returns whether the backup at `path` has become a storage directory, on which servers have run.
+fn is_in_service(path: &Path) -> bool {
+    let has_run = |dir: &StateDir| {
+        Node::load(dir, CheckLevel::Content).is_ok_and(|node| !StateOrigin::of(&node).is_copy())
+    };
+    !has_backup_name(path)
+        && ServerDirs::find(path).is_ok_and(|servers| servers.dirs().iter().any(has_run))
 }
 
 /// Reads the servers in a `recover collect` file. Returns [`Error::Unknown`] for any other kind of
@@ -178,4 +201,16 @@ fn may_be_collected_file(path: &Path) -> Result<bool, Error> {
         .read_to_end(&mut magic)
         .map_err(read_error)?;
     Ok(magic != ZSTD_MAGIC)
+}
+
+/// Returns whether the file at `path` is anything but text. A pipe has been read already, and counts.
+fn may_hold_state(path: &Path) -> bool {
+    const PREFIX_LEN: u64 = 512;
+    if !matches!(presence(path), Ok(Presence::File)) {
+        return true;
+    }
+    let mut prefix = Vec::new();
+    let read = open_file(path).and_then(|file| file.take(PREFIX_LEN).read_to_end(&mut prefix));
+    let is_utf16 = prefix.starts_with(b"\xff\xfe") || prefix.starts_with(b"\xfe\xff");
+    read.is_err() || prefix.is_empty() || is_archive(&prefix) || (prefix.contains(&0) && !is_utf16)
 }

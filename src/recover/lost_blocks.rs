@@ -4,52 +4,23 @@
 //! every input, including copies and corrupt state. [`super::client_checks`] does the same for the
 //! clients.
 
-use std::collections::HashMap;
-
 use super::clients::ObservedClient;
-use super::head_choice::{Fate, SeenBlocks, fate};
-use crate::payload::{Ancestry, BlockRef, Hash, Relation};
+use super::head_choice::{Commitment, OtherTip, SeenBlocks};
+use crate::payload::{BlockRef, Fate, Relation};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};
+
+const OTHER_CHAIN_HINT: &str = "the chain was reset, or an input belongs to another network. Plan \
+                                only from the inputs of the chain to keep. Allow this check only \
+                                to discard the other chain on purpose";
 
 /// Names every stored block that `head` does not keep. That is an error (RECOVER-003) unless
 /// the block was never committed (RECOVER-017), or the relation is unknown (RECOVER-018).
 pub(super) fn check_blocks_kept(seen: &SeenBlocks<'_>, head: BlockRef) -> Vec<Finding> {
     let mut findings = Vec::from_iter(check_source_head(seen, head));
     for tip in &seen.other_tips {
-        let block = tip.block.into();
-        let path = tip.input.path.display();
-        let finding = match fate(&seen.ancestry, block, head) {
-            Fate::Kept => continue,
-            Fate::Unknown => {
-                let message = format!(
-                    "block {} in {path} was not compared with the planned head, because no \
-                     input has the blocks in between",
-                    tip.block.number
-                );
-                Finding::note(FindingId::RecoveryNotChecked, message)
-            }
-            Fate::Above | Fate::OtherBranch if tip.is_uncommitted => {
-                let message = format!(
-                    "the plan discards {}, which was never committed",
-                    describe_discarded(&seen.ancestry, block, head)
-                );
-                Finding::note(FindingId::RecoveryDiscardsUncommittedBlock, message)
-            }
-            Fate::Above | Fate::OtherBranch => {
-                let message = format!(
-                    "the plan continues from block {}, and discards {} in {path}, which may \
-                     have been committed",
-                    head.number,
-                    describe_discarded(&seen.ancestry, block, head)
-                );
-                let hint = "check which branch the execution clients have. To keep this one, \
-                            pass such a client as a bare --execution-rpc URL, or plan from this \
-                            input alone. Allow this check only if the blocks were abandoned";
-                Finding::error(FindingId::RecoveryChangesHead, message).hint(hint)
-            }
-        };
-        findings.push(finding.in_node(&tip.input.facts.id));
+        let finding = check_other_tip(seen, tip, head);
+        findings.extend(finding.map(|finding| finding.in_node(&tip.input.facts.id)));
     }
     for &(input, block) in &seen.hidden_tips {
         if is_discarded(seen, block, head) {
@@ -57,6 +28,52 @@ pub(super) fn check_blocks_kept(seen: &SeenBlocks<'_>, head: BlockRef) -> Vec<Fi
         }
     }
     findings
+}
+
+fn check_other_tip(seen: &SeenBlocks<'_>, tip: &OtherTip<'_>, head: BlockRef) -> Option<Finding> {
+    let path = tip.input.path.display();
+    let fate = seen.ancestry.fate(tip.block, head);
+    if fate == Fate::Kept {
+        return None;
+    }
+    if fate == Fate::Unknown {
+        let message = format!(
+            "block {} in {path} was not compared with the planned head, because no input has the \
+             blocks in between",
+            tip.block.number
+        );
+        return Some(Finding::note(FindingId::RecoveryNotChecked, message));
+    }
+
+    let discarded = seen.ancestry.describe_discarded(tip.block.into(), head);
+    Some(match tip.commitment {
+        Commitment::Never => Finding::note(
+            FindingId::RecoveryDiscardsUncommittedBlock,
+            format!("the plan discards {discarded}, which was never committed"),
+        ),
+        Commitment::Superseded => Finding::note(
+            FindingId::RecoveryNotChecked,
+            format!(
+                "the plan discards {discarded}, which a later leader has replaced. It was not \
+                 checked whether it had been committed"
+            ),
+        ),
+        Commitment::Possible => {
+            let message = format!(
+                "the plan continues from block {}, and discards blocks in {path} that may have \
+                 been committed: {discarded}",
+                head.number
+            );
+            let hint = if fate == Fate::OtherChain {
+                OTHER_CHAIN_HINT
+            } else {
+                "check which branch the execution clients have. To keep this one, pass such a \
+                 client as a bare --execution-rpc URL, or plan from this input alone. Allow this \
+                 check only if the blocks were abandoned"
+            };
+            Finding::error(FindingId::RecoveryChangesHead, message).hint(hint)
+        }
+    })
 }
 
 /// Returns whether `head` provably keeps the source server's head, and discards no other block
@@ -70,10 +87,7 @@ pub(super) fn keeps_all_blocks(seen: &SeenBlocks<'_>, head: BlockRef) -> bool {
 }
 
 fn is_discarded(seen: &SeenBlocks<'_>, block: BlockRef, head: BlockRef) -> bool {
-    matches!(
-        fate(&seen.ancestry, block, head),
-        Fate::Above | Fate::OtherBranch
-    )
+    seen.ancestry.fate(block, head).is_discarded()
 }
 
 /// Returns the index of the first block after `head`, if the source's log continues beyond it.
@@ -96,7 +110,7 @@ pub(super) fn first_replayable_index(seen: &SeenBlocks<'_>, head: BlockRef) -> O
 fn hidden_tip_finding(seen: &SeenBlocks<'_>, block: BlockRef, head: BlockRef) -> Finding {
     let message = format!(
         "the plan discards {} in the corrupt part of this server's log",
-        describe_discarded(&seen.ancestry, block, head)
+        seen.ancestry.describe_discarded(block, head)
     );
     // op-node builds a block only after its parent is committed. If the source lacks two blocks,
     // the first of them was committed, whatever the quorum shows.
@@ -121,21 +135,23 @@ fn hidden_tip_finding(seen: &SeenBlocks<'_>, block: BlockRef, head: BlockRef) ->
 /// (op-conductor consensus/raft_fsm.go Apply)
 fn check_last_source_block(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Finding> {
     let last = BlockRef::from(seen.source.input.last_block_if_not_tip()?);
-    if fate(&seen.ancestry, last, head) != Fate::OtherBranch {
+    if seen.ancestry.fate(last, head) != Fate::OtherBranch {
         return None;
     }
     let message = format!(
         "the plan discards {}, which server {} stored after its highest block",
-        describe_discarded(&seen.ancestry, last, head),
+        seen.ancestry.describe_discarded(last, head),
         seen.source.id()
     );
     let hint = "if the execution clients have that block, pass --head last";
     Some(Finding::warning(FindingId::RecoveryChangesHead, message).hint(hint))
 }
 
+/// Compares the head with the source server's own. They differ if the head comes from a client, a
+/// file or another input.
 fn check_source_head(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Finding> {
     let stored: BlockRef = seen.source.input.tip()?.into();
-    let hint = match fate(&seen.ancestry, stored, head) {
+    let hint = match seen.ancestry.fate(stored, head) {
         Fate::Kept => return check_last_source_block(seen, head),
         Fate::Unknown => {
             let message = format!(
@@ -149,64 +165,24 @@ fn check_source_head(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Finding> {
             );
             return Some(Finding::warning(FindingId::RecoveryNotChecked, message).hint(hint));
         }
-        Fate::OtherBranch => "execution clients on the planned branch cannot reach the stored \
-                              head. If that branch is canonical, such as after a reorg, allow \
-                              this check to discard the stored blocks"
-            .to_owned(),
+        Fate::OtherChain => OTHER_CHAIN_HINT,
+        Fate::OtherBranch => {
+            "execution clients on the planned branch cannot reach the stored head. If that branch \
+             is canonical, such as after a reorg, allow this check to discard the stored blocks"
+        }
         Fate::Above if first_replayable_index(seen, head).is_some() => {
             "send these blocks to the execution clients with `replay`, instead of discarding them"
-                .to_owned()
         }
         Fate::Above => {
-            "first roll back every execution client to the planned block or its parent. \
-                        To keep the source server's head, do not pass another head"
-                .to_owned()
+            "first roll back every execution client to the planned block or its parent. To keep \
+             the source server's head, do not pass another head"
         }
     };
     let message = format!(
-        "the plan continues from block {}, and discards {} from the source server {}",
+        "the plan continues from block {}, and discards what the source server {} has: {}",
         head.number,
-        describe_discarded(&seen.ancestry, stored, head),
-        seen.source.id()
+        seen.source.id(),
+        seen.ancestry.describe_discarded(stored, head)
     );
     Some(Finding::error(FindingId::RecoveryChangesHead, message).hint(hint))
-}
-
-/// Names the blocks up to `tip` that `head` discards, as in "blocks 105 to 110 (0x...)".
-pub(super) fn describe_discarded(ancestry: &Ancestry, tip: BlockRef, head: BlockRef) -> String {
-    debug_assert!(matches!(
-        fate(ancestry, tip, head),
-        Fate::Above | Fate::OtherBranch
-    ));
-    let kept: HashMap<u64, Hash> = ancestry
-        .chain(head)
-        .map(|block| (block.number, block.hash))
-        .collect();
-    let mut first = tip;
-    let mut has_common_block = false;
-    for block in ancestry.chain(tip) {
-        if kept.get(&block.number) == Some(&block.hash) {
-            has_common_block = true;
-            break;
-        }
-        first = block;
-    }
-
-    let last = format!("{} ({})", tip.number, tip.hash);
-    if fate(ancestry, tip, head) != Fate::OtherBranch {
-        return match head.number.saturating_add(1) {
-            next if next == tip.number => format!("block {last}"),
-            next => format!("blocks {next} to {last}"),
-        };
-    }
-    if !has_common_block {
-        return format!("another branch that ends in block {last}");
-    }
-    if first.number == tip.number {
-        return format!("block {last} of another branch");
-    }
-    format!(
-        "blocks {} ({}) to {last} of another branch",
-        first.number, first.hash
-    )
 }

@@ -34,9 +34,9 @@ pub(crate) fn unrecovered_servers(
     unrecovered
 }
 
-/// Returns whether the log of the server in `directory` is readable, so that a new plan could use
-/// it.
-pub(crate) fn has_readable_log(directory: &Path) -> bool {
+/// Returns whether the log of the server in `directory` is readable and has a block, so that a new
+/// plan could use it.
+pub(crate) fn has_readable_block(directory: &Path) -> bool {
     Node::load(&StateDir::new(directory), CheckLevel::Content)
-        .is_ok_and(|node| node.known_log().is_some())
+        .is_ok_and(|node| node.known_log().is_some() && node.head.is_some())
 }

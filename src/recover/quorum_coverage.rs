@@ -14,6 +14,7 @@ use super::facts::History;
 use super::input::Input;
 use super::source_server::SourceServer;
 use crate::raft::{Index, Term};
+use crate::state::StateOrigin;
 use crate::verify::{VoteRecord, VoteTally};
 
 /// The voters that have usable state among the inputs, and whether they are a quorum.
@@ -160,8 +161,8 @@ impl Coverage {
 pub(super) enum Exclusion {
     #[error("no state found")]
     Missing,
-    #[error("a backup or copy, and the server may have run since it was made")]
-    Copy,
+    #[error("{}, so the server may have newer state", describe_copy(.0))]
+    Copy(StateOrigin),
     #[error("another input has newer state of this server")]
     Superseded,
     #[error("the server is running")]
@@ -172,6 +173,8 @@ pub(super) enum Exclusion {
     CorruptAndGenerated,
     #[error("the state is empty")]
     Empty,
+    #[error("the server has lost its state, and started anew without a block")]
+    StartedAnew,
     #[error("the state is freshly generated")]
     Generated,
     #[error("the state is freshly recovered, but server {source_id} has been used")]
@@ -193,17 +196,27 @@ pub(super) enum Exclusion {
     },
 }
 
+fn describe_copy(origin: &StateOrigin) -> &'static str {
+    match origin {
+        StateOrigin::Replaced => "in an undo point",
+        StateOrigin::Restored => "restored or compacted, and not used since",
+        StateOrigin::Salvaged => "salvaged",
+        _ => "a backup or copy",
+    }
+}
+
 impl Exclusion {
     /// Returns whether the server's own log may be longer than this input shows.
     pub(super) fn may_hide_entries(&self) -> bool {
         match self {
             Exclusion::Missing
-            | Exclusion::Copy
+            | Exclusion::Copy(_)
             | Exclusion::Superseded
             | Exclusion::Running
             | Exclusion::Corrupt
             | Exclusion::CorruptAndGenerated => true,
             Exclusion::Empty
+            | Exclusion::StartedAnew
             | Exclusion::Generated
             | Exclusion::RecoveredButUnused { .. }
             | Exclusion::NotRecovered { .. }
@@ -221,11 +234,12 @@ impl Exclusion {
             | Exclusion::RolledBack { .. }
             | Exclusion::LostCandidacy { .. } => true,
             Exclusion::Missing
-            | Exclusion::Copy
+            | Exclusion::Copy(_)
             | Exclusion::Superseded
             | Exclusion::Running
             | Exclusion::Corrupt
             | Exclusion::Empty
+            | Exclusion::StartedAnew
             | Exclusion::NotRecovered { .. } => false,
         }
     }
@@ -258,7 +272,7 @@ pub(super) fn exclusion_reason(
     // The order decides which reason is reported, and so whether the input counts as rolled back. A
     // copy or a running server may be behind for harmless reasons.
     if input.is_copy() {
-        return Some(Exclusion::Copy);
+        return Some(Exclusion::Copy(input.state_origin.clone()));
     }
     if facts.running {
         return Some(Exclusion::Running);
@@ -268,6 +282,9 @@ pub(super) fn exclusion_reason(
             return Some(Exclusion::CorruptAndGenerated);
         }
         return Some(Exclusion::Corrupt);
+    }
+    if input.has_started_anew(inputs) {
+        return Some(Exclusion::StartedAnew);
     }
     match (facts.history, source.facts().history) {
         (History::Empty, _) => return Some(Exclusion::Empty),

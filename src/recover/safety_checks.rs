@@ -4,6 +4,8 @@
 //! [`DraftPlan::run_safety_checks`] lists the checks. The final ones have their own files:
 //! `lost_blocks` compares the head with the inputs, and `client_checks` with the clients.
 
+use std::collections::BTreeSet;
+
 use super::client_checks::ClientComparison;
 use super::clients::ObservedClient;
 use super::facts::{History, Position};
@@ -20,7 +22,7 @@ use crate::report::{Finding, FindingId};
 use crate::text::flag_with_value;
 
 /// The ids of the safety checks that refuse a plan unless they are overridden.
-pub const GUARDS: [&str; 10] = [
+pub const GUARDS: [&str; 11] = [
     FindingId::RecoveryMayLoseEntries.code(),
     FindingId::RecoveryRisksSplitBrain.code(),
     FindingId::RecoveryChangesHead.code(),
@@ -31,6 +33,7 @@ pub const GUARDS: [&str; 10] = [
     FindingId::RecoveryServerRunning.code(),
     FindingId::RecoveryForeignInput.code(),
     FindingId::RecoveryDiscardsClientBlocks.code(),
+    FindingId::RecoveryNoClientAnswered.code(),
 ];
 
 /// The decisions of a plan, before they are checked.
@@ -66,6 +69,7 @@ impl DraftPlan<'_> {
         // The inputs must hold every committed entry, and the lost servers must not return.
         findings.extend(check_quorum(coverage, source, head, self.seen.clients));
         findings.extend(check_split_brain(coverage, source, inputs, spec));
+        findings.extend(check_any_client_answered(coverage, self.seen.clients));
         // A client that responds shows that the leader's host has survived.
         let clients = ClientComparison::new(&self.seen, head);
         let ready_voters = clients.ready_voters(spec.configuration());
@@ -92,6 +96,8 @@ impl DraftPlan<'_> {
         for input in &self.foreign_inputs {
             findings.push(foreign_input_finding(source, input));
         }
+        findings.extend(check_inputs_are_members(source, inputs, spec));
+        findings.extend(inputs.iter().flat_map(|input| input.unchecked.clone()));
 
         // Whatever was decided above, no block that was seen is discarded silently.
         findings.extend(check_blocks_kept(&self.seen, head.into()));
@@ -145,6 +151,46 @@ fn check_quorum(
          the plan keeps the blocks of their execution clients"
     };
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
+}
+
+/// Refuses a plan without a quorum if clients were given and none has answered (RECOVER-020).
+///
+/// The operator has accepted RECOVER-001 in the belief that the clients have the later blocks.
+fn check_any_client_answered(coverage: &Coverage, clients: &[ObservedClient]) -> Option<Finding> {
+    let has_answer = clients.iter().any(|client| client.latest.is_ok());
+    if coverage.has_quorum() || clients.is_empty() || has_answer {
+        return None;
+    }
+    let message = "no client has answered, so the plan may lack blocks that they have";
+    let hint = "correct the URLs or --rpc-header, or start the clients. Allow this check only if \
+                all of them are lost";
+    Some(Finding::error(FindingId::RecoveryNoClientAnswered, message).hint(hint))
+}
+
+/// Warns about inputs that are members neither of the source's configuration nor of the plan
+/// (RECOVER-019). The output lists no change for them, and they keep their state.
+fn check_inputs_are_members(
+    source: &SourceServer<'_>,
+    inputs: &[Input],
+    spec: &ClusterSpec,
+) -> Option<Finding> {
+    let old_members = source.facts().members().unwrap_or_default();
+    let left_out: BTreeSet<&str> = inputs
+        .iter()
+        .map(|input| input.facts.id.as_str())
+        .filter(|id| old_members.server(id).is_none() && spec.configuration().server(id).is_none())
+        .collect();
+    if left_out.is_empty() {
+        return None;
+    }
+    let message = format!(
+        "the plan leaves out {}, which the source server {} does not list as members",
+        Vec::from_iter(left_out).join(", "),
+        source.id()
+    );
+    let hint = "if those servers were removed, never start them again. To keep one, pass --add \
+                ID=HOST:PORT";
+    Some(Finding::warning(FindingId::RecoveryLeavesOutInput, message).hint(hint))
 }
 
 /// Refuses a plan without a quorum that keeps an address which lost servers know (RECOVER-002).
@@ -277,16 +323,14 @@ fn check_head_not_stale(chosen: &ChosenHead, source: &SourceServer<'_>) -> Optio
     Some(Finding::error(FindingId::RecoveryChangesHead, message).hint(hint))
 }
 
-/// Refuses an input that has no member in common with the source server, because it may belong to
-/// another cluster (RECOVER-012).
+/// Refuses an input that may belong to another cluster than the source server (RECOVER-012).
 fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) -> Finding {
     let message = format!(
-        "this server may belong to another cluster, because it has no member (id and address) in \
-         common with {}",
+        "this server may belong to another cluster, because no member of {} has its id and address",
         source.id()
     );
-    let hint = "remove inputs of other clusters. Allow this check only if all addresses have \
-                changed and the source server has the new ones";
+    let hint = "remove inputs of other clusters. Allow this check only if the members have changed \
+                and the source server has the new ones";
     Finding::error(FindingId::RecoveryForeignInput, message)
         .hint(hint)
         .in_node(&input.facts.id)

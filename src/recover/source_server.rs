@@ -52,7 +52,9 @@ impl<'a> SourceServer<'a> {
         if is_healthy(most_up_to_date.facts()) {
             return Ok(most_up_to_date);
         }
-        let healthy_inputs = inputs.iter().filter(|input| is_healthy(&input.facts));
+        let healthy_inputs = inputs
+            .iter()
+            .filter(|input| is_healthy(&input.facts) && !input.has_started_anew(inputs));
         if let Some(healthy) = SourceServer::most_up_to_date(healthy_inputs)
             && (has_quorum(&healthy) || most_up_to_date.was_overtaken_by(&healthy))
         {
@@ -62,17 +64,17 @@ impl<'a> SourceServer<'a> {
     }
 
     /// Finds the source server. Freshly generated state is a candidate only if no server has been
-    /// used.
+    /// used. State without a block is none if state of another history has blocks.
     ///
     /// # Errors
     /// Fails if no input has a log entry or a snapshot.
     pub fn find(inputs: &'a [Input]) -> Result<SourceServer<'a>, Error> {
-        let is_cluster_used = inputs
+        let kept = inputs
             .iter()
-            .any(|input| input.facts.is_from_used_cluster());
-        let candidates = inputs
-            .iter()
-            .filter(|input| !is_cluster_used || input.facts.is_from_used_cluster());
+            .filter(|input| !input.has_started_anew(inputs));
+        let is_cluster_used = kept.clone().any(|input| input.facts.is_from_used_cluster());
+        let candidates =
+            kept.filter(|input| !is_cluster_used || input.facts.is_from_used_cluster());
         SourceServer::most_up_to_date(candidates).ok_or(Error::NoEntries)
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 pub use super::RestorePlan as Plan;
 use super::{Error, PreparedRestore, Rename, Request, RestoreOptions, RestorePlan, prepare};
 use crate::durable::{Owner, Recovery};
+use crate::payload::Fate;
 use crate::report::Progress;
 use crate::state::{Operation, Stage};
 
@@ -92,6 +93,8 @@ impl PreparedPath {
             plan,
             client_mismatch: None,
             suggested_rename: None,
+            block_fate: Fate::Unknown,
+            reverses_mistake: false,
             stage,
             operation,
             is_lossless_undo: false,

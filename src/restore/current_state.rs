@@ -10,7 +10,7 @@ use super::{Error, NodeChange};
 use crate::backup::NodeInfo;
 use crate::durable::{self, IoError, Presence, Root, TempDir, is_entry_name, presence};
 use crate::payload::{Ancestry, Head};
-use crate::raft::Index;
+use crate::raft::{Index, LogType, Term};
 use crate::report::with_sources;
 use crate::state::block_scan::{may_hide_blocks, scan_blocks};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, parent_and_name};
@@ -42,6 +42,10 @@ pub(super) struct CurrentServer {
     pub(super) unreadable_reason: Option<String>,
     /// The highest block and the last block. They differ after a reorg.
     pub(super) tips: Vec<ChainTip>,
+    /// The last entry that a leader appended and that is not a no-op, or the snapshot that covers it.
+    pub(super) last_data_entry: Option<(Index, Term)>,
+    /// Whether the directory was found beside the restored ones, and was not named by the user.
+    pub(super) is_sibling: bool,
 }
 
 /// A block at which a server's chain ends.
@@ -77,7 +81,11 @@ impl CurrentCluster {
                 cluster.add_peer(dir.path(), dir.id());
             }
         }
+        let named_count = cluster.peers.len();
         cluster.add_siblings(targets, staged)?;
+        for peer in &mut cluster.peers[named_count..] {
+            peer.is_sibling = true;
+        }
         Ok(cluster)
     }
 
@@ -202,10 +210,13 @@ impl CurrentServer {
         }
 
         let mut last = None;
+        let mut last_data_entry = None;
         let result = Node::read(directory, CheckLevel::Content, &mut |entry| {
-            if let Some(entry) = entry
-                && let Some(block) = block_head(entry)
-            {
+            let Some(entry) = entry else { return };
+            if entry.kind != LogType::Noop && !entry.appended_at.is_zero() {
+                last_data_entry = Some((entry.index, entry.term));
+            }
+            if let Some(block) = block_head(entry) {
                 ancestry.insert(&block);
                 last = Some(ChainTip {
                     block,
@@ -227,6 +238,11 @@ impl CurrentServer {
                     .tips
                     .extend(last.filter(|tip| tip.index > snapshot_index));
                 server.tips.dedup_by_key(|tip| tip.block);
+                // The snapshot of a recovery has the time 0 in its name.
+                let snapshot = node.snapshots.listed.first();
+                let snapshot = snapshot.filter(|meta| !meta.id.ends_with("-0"));
+                server.last_data_entry =
+                    last_data_entry.max(snapshot.map(|meta| (meta.index, meta.term)));
                 if !node.is_readable() {
                     server.unreadable_reason = Some(describe_unreadable(&node).to_owned());
                 }

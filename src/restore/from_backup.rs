@@ -73,10 +73,12 @@ pub(super) fn prepare(
         rename: options.rename,
         undo: None,
     };
-    restore.decide(&mut plan, options.allow);
+    let block_fate = restore.decide(&mut plan, options.allow);
     Ok(PreparedRestore {
         plan,
         client_mismatch: None,
+        block_fate,
+        reverses_mistake: false,
         suggested_rename: restore.suggest_rename(),
         stage: Some(staged.stage),
         operation: Operation::Restore,

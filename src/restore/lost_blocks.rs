@@ -6,22 +6,21 @@
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
-use super::current_state::{ChainTip, CurrentCluster, CurrentServer};
-use crate::payload::{Ancestry, Head, Relation};
+use super::current_state::{ChainTip, CurrentServer};
+use crate::payload::{Ancestry, Fate, Head};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::{self, Entries, block_head};
 
-/// The effect of a restore on a block, from the best case to the worst.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum BlockOutcome {
-    Kept,
-    /// The restored unsafe head is higher, but the blocks in between are in no log.
-    Unknown,
-    Lost,
+/// The result of [`check_blocks_kept`].
+pub(super) struct BlockCheck {
+    /// An error for each discarded branch, and a note if a block could not be checked.
+    pub(super) findings: Vec<Finding>,
+    /// The worst fate of any block.
+    pub(super) fate: Fate,
 }
 
 /// Blocks of one branch that the restore would discard.
@@ -32,22 +31,25 @@ struct LostBranch<'a> {
     servers: BTreeSet<&'a str>,
 }
 
-/// Returns an error for each branch of the replaced servers and of `peers` that the `restored`
-/// servers lack, and a note if a block could not be checked.
+/// Checks that the `restored` servers keep the blocks of all `servers`, whose links are in `ancestry`.
+///
+/// `is_foreign` selects the servers of another cluster than the backup's. Their blocks count as
+/// discarded unless the restored head provably descends from them.
 pub(super) fn check_blocks_kept(
-    current: &CurrentCluster,
-    peers: &[CurrentServer],
+    servers: &[&CurrentServer],
+    ancestry: &Ancestry,
     restored: &[Node],
-) -> Vec<Finding> {
-    let mut tips: Vec<(&str, ChainTip)> = Vec::new();
-    for server in current.servers.iter().chain(peers) {
-        tips.extend(server.tips.iter().map(|tip| (server.name.as_str(), *tip)));
+    is_foreign: impl Fn(&CurrentServer) -> bool,
+) -> BlockCheck {
+    let mut tips: Vec<(&CurrentServer, ChainTip)> = Vec::new();
+    for &server in servers {
+        tips.extend(server.tips.iter().map(|tip| (server, *tip)));
     }
     // The highest block of a branch comes first, so that the lower ones join its finding.
     tips.sort_by_key(|(_, tip)| Reverse(tip.block.number));
 
     // Reading a restored log again is expensive, and rarely needed.
-    let mut ancestry = Cow::Borrowed(&current.ancestry);
+    let mut ancestry = Cow::Borrowed(ancestry);
     for node in restored {
         if tips
             .iter()
@@ -59,27 +61,30 @@ pub(super) fn check_blocks_kept(
 
     let mut lost: Vec<LostBranch<'_>> = Vec::new();
     let mut unchecked = None;
+    let mut worst = Fate::Kept;
     for (server, tip) in tips {
-        match outcome_in_cluster(server, &tip, restored, &ancestry) {
-            (BlockOutcome::Kept, _) => {}
-            (BlockOutcome::Unknown, _) => {
-                unchecked = unchecked.or(Some((server, tip.block.number)));
-            }
-            (BlockOutcome::Lost, restored_head) => {
-                let same_branch = lost.iter_mut().find(|branch| {
-                    let relation = ancestry.relation(&tip.block, &branch.tip.block);
-                    matches!(relation, Relation::Same | Relation::Ancestor)
-                });
-                if let Some(branch) = same_branch {
-                    branch.servers.insert(server);
-                } else {
-                    lost.push(LostBranch {
-                        tip,
-                        restored_head,
-                        servers: BTreeSet::from([server]),
-                    });
-                }
-            }
+        let name = server.name.as_str();
+        let (mut fate, restored_head) = fate_in_cluster(name, &tip, restored, &ancestry);
+        if fate == Fate::Unknown && is_foreign(server) {
+            fate = Fate::OtherChain;
+        }
+        worst = worst.max(fate);
+        if fate == Fate::Unknown {
+            unchecked = unchecked.or(Some((name, tip.block.number)));
+        }
+        if !fate.is_discarded() {
+            continue;
+        }
+        let same_branch = lost
+            .iter_mut()
+            .find(|branch| ancestry.fate(&tip.block, &branch.tip.block) == Fate::Kept);
+        match same_branch {
+            Some(branch) => _ = branch.servers.insert(name),
+            None => lost.push(LostBranch {
+                tip,
+                restored_head,
+                servers: BTreeSet::from([name]),
+            }),
         }
     }
 
@@ -94,19 +99,23 @@ pub(super) fn check_blocks_kept(
         );
         findings.push(Finding::note(FindingId::RestoreLosesEntries, message));
     }
-    findings
+    BlockCheck {
+        findings,
+        fate: worst,
+    }
 }
 
-/// Returns the outcome of a block of `server`, and the restored unsafe head that decides it.
+/// Returns the fate of a block of `server`, and the restored unsafe head that decides it.
 ///
 /// Unless the same server keeps the block, a majority of the voters must. The others could
-/// otherwise elect a leader that lacks it.
-fn outcome_in_cluster(
+/// otherwise elect a leader that lacks it. For example, restored heads of 8, 8 and 9 keep block 9 of
+/// the third server, which may never have been committed, but not block 9 of the first.
+fn fate_in_cluster(
     server: &str,
     tip: &ChainTip,
     restored: &[Node],
     ancestry: &Ancestry,
-) -> (BlockOutcome, Option<Head>) {
+) -> (Fate, Option<Head>) {
     let newest = restored.iter().max_by_key(|node| {
         let (index, term) = node.last();
         (term, index)
@@ -120,49 +129,45 @@ fn outcome_in_cluster(
         .iter()
         .any(|node| voter_ids.contains(node.id.as_str()));
 
-    let mut outcomes = Vec::new();
+    let mut fates = Vec::new();
     for node in restored {
-        let outcome = outcome_on_server(tip, node, ancestry);
+        let fate = fate_on_server(tip, node, ancestry);
         let head = node.head.map(|stored| stored.head);
-        if outcome == BlockOutcome::Kept && node.id == server {
-            return (outcome, head);
+        if fate == Fate::Kept && node.id == server {
+            return (fate, head);
         }
         // If the members are unknown, or none of their voters is restored, every server counts.
         if !has_voter || voter_ids.contains(node.id.as_str()) {
-            outcomes.push((outcome, head));
+            fates.push((fate, head));
         }
     }
     // A majority does at least as well as the server in the middle.
-    outcomes.sort_by_key(|(outcome, head)| (*outcome, Reverse(head.map(|head| head.number))));
-    outcomes
-        .get(outcomes.len() / 2)
+    fates.sort_by_key(|(fate, head)| (*fate, Reverse(head.map(|head| head.number))));
+    fates
+        .get(fates.len() / 2)
         .copied()
-        .unwrap_or((BlockOutcome::Lost, None))
+        .unwrap_or((Fate::Above, None))
 }
 
-fn outcome_on_server(tip: &ChainTip, restored: &Node, ancestry: &Ancestry) -> BlockOutcome {
-    let head = match restored.head {
-        Some(stored) if stored.head.number >= tip.block.number => stored.head,
-        _ => return BlockOutcome::Lost,
+fn fate_on_server(tip: &ChainTip, restored: &Node, ancestry: &Ancestry) -> Fate {
+    let Some(stored) = restored.head else {
+        return Fate::Above;
     };
-    match ancestry.relation(&tip.block, &head) {
-        Relation::Same | Relation::Ancestor => BlockOutcome::Kept,
-        // The restored log continues the current one. A reorg in it is not the restore's doing.
-        _ if has_same_entry(restored, tip) => BlockOutcome::Kept,
-        Relation::Unknown => BlockOutcome::Unknown,
-        Relation::Diverged | Relation::Descendant => BlockOutcome::Lost,
+    let fate = ancestry.fate(&tip.block, &stored.head);
+    // The restored log continues the current one. A reorg in it is not the restore's doing.
+    if fate != Fate::Kept && stored.head.number >= tip.block.number && has_same_entry(restored, tip)
+    {
+        return Fate::Kept;
     }
+    fate
 }
 
 /// Returns whether the log of `restored` could show if, or where, its chain leaves that of `tip`.
 fn needs_links(tip: &ChainTip, restored: &Node, ancestry: &Ancestry) -> bool {
-    match outcome_on_server(tip, restored, ancestry) {
-        BlockOutcome::Kept => false,
-        BlockOutcome::Unknown => true,
-        BlockOutcome::Lost => restored.head.is_some_and(|stored| {
-            ancestry.relation(&tip.block, &stored.head) == Relation::Diverged
-        }),
-    }
+    matches!(
+        fate_on_server(tip, restored, ancestry),
+        Fate::Unknown | Fate::OtherBranch
+    )
 }
 
 /// Adds the blocks of a restored server. Its verification has already reported any read error.
@@ -202,25 +207,18 @@ impl LostBranch<'_> {
         let names = servers.join(", ");
         let loss = match &self.restored_head {
             None => format!(
-                "every block up to {} of {names}, and leaves no unsafe head",
+                "every block up to {}, and leaves no unsafe head",
                 tip.number
             ),
-            Some(head) if ancestry.relation(tip, head) == Relation::Diverged => format!(
-                "{} ({}) of {names}, and moves the unsafe head to block {} ({}) of another branch",
-                describe_range(first_diverged_number(tip, head, ancestry), tip.number),
-                tip.hash,
-                head.number,
-                head.hash
-            ),
             Some(head) => format!(
-                "{} of {names}, and lowers the unsafe head to block {}",
-                describe_range(head.number.saturating_add(1), tip.number),
+                "{}, and sets the unsafe head to block {}",
+                ancestry.describe_discarded(tip.into(), head.into()),
                 head.number
             ),
         };
         let message = format!(
-            "the restore discards {loss}. A sequencer whose execution client has a discarded \
-             block cannot start"
+            "on {names}, the restore discards {loss}. A sequencer whose execution client has a \
+             discarded block cannot start"
         );
         let mut finding = Finding::error(FindingId::RestoreLosesEntries, message);
         if self.tip.index.is_none() {
@@ -231,30 +229,5 @@ impl LostBranch<'_> {
             [only] => finding.in_node(only),
             _ => finding,
         }
-    }
-}
-
-/// Returns the lowest number at which the chains of two blocks are known to differ.
-fn first_diverged_number(tip: &Head, other: &Head, ancestry: &Ancestry) -> u64 {
-    let other_chain: HashMap<_, _> = ancestry
-        .chain(other.into())
-        .map(|block| (block.number, block.hash))
-        .collect();
-    ancestry
-        .chain(tip.into())
-        .filter(|block| {
-            other_chain
-                .get(&block.number)
-                .is_some_and(|hash| *hash != block.hash)
-        })
-        .last()
-        .map_or(tip.number, |block| block.number)
-}
-
-fn describe_range(first: u64, last: u64) -> String {
-    if first == last {
-        format!("block {last}")
-    } else {
-        format!("blocks {first} to {last}")
     }
 }

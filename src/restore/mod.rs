@@ -18,6 +18,7 @@ mod backup_choice;
 mod compat;
 mod current_state;
 mod destination;
+mod elections_only;
 mod error;
 mod from_backup;
 mod lost_blocks;
@@ -51,6 +52,7 @@ pub(crate) use undo::{PointContent, UndoPoint, find_undo_points, has_record, poi
 
 use crate::backup::Backup;
 use crate::durable::{Committed, LOCK_TIMEOUT, Owner};
+use crate::payload::Fate;
 use crate::report::Progress;
 use crate::rpc::Endpoint;
 use crate::state::{Operation, Stage};
@@ -121,6 +123,10 @@ pub struct PreparedRestore {
     /// If the destination holds another cluster, the renaming that would map the backup's members
     /// to it.
     pub(crate) suggested_rename: Option<Rename>,
+    /// The worst outcome for any block that the current state has.
+    block_fate: Fate,
+    /// Whether this is an undo that brings back a higher block.
+    reverses_mistake: bool,
     /// The staged state and its locks, or `None` if the restore was refused before anything was
     /// staged.
     stage: Option<Stage>,
@@ -158,6 +164,8 @@ impl PreparedRestore {
             plan,
             client_mismatch: None,
             suggested_rename: None,
+            block_fate: Fate::Unknown,
+            reverses_mistake: false,
             stage: None,
             operation: Operation::Restore,
             is_lossless_undo: false,

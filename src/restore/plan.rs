@@ -98,6 +98,13 @@ impl RestorePlan {
             .any(|check| self.is_refused_by(check))
     }
 
+    /// Returns whether the restore is refused only because servers whose state was read would go back.
+    pub(super) fn is_refused_only_for_rollback(&self) -> bool {
+        let mut refusals = self.refused_by.iter();
+        !self.is_refused_by(FindingId::RestoreCurrentStateUnreadable)
+            && refusals.all(|id| DATA_LOSS_CHECKS.iter().any(|check| check.code() == *id))
+    }
+
     /// Returns the highest unsafe head that any server has after the restore.
     pub(crate) fn restored_head(&self) -> Option<Head> {
         self.nodes

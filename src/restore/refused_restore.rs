@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use super::{PreparedRestore, Rename, RestorePlan};
 use crate::backup;
 use crate::durable::parent;
+use crate::payload::Fate;
 use crate::report::FindingId;
 use crate::state;
 use crate::verify::{Report, verify_all};
@@ -14,6 +15,11 @@ use crate::verify::{Report, verify_all};
 pub(crate) enum RestoreRemedy<'a> {
     /// Repair the server from the leader that its cluster still has.
     RepairFromLeader,
+    /// The backup is of another chain than the current state. No command is suggested, because only
+    /// the operator knows which chain to keep.
+    ChooseChain,
+    /// The undo brings back later blocks, and is safe if all servers go back together.
+    UndoEverywhere,
     /// The destination holds another cluster. Restore with this mapping to its ids and addresses.
     RestoreWithRename(&'a Rename),
     /// The restore could lose data, so restart the servers without it.
@@ -41,10 +47,21 @@ pub(crate) enum RestartMethod {
 /// Chooses the next step for a refused restore. This may verify the current state.
 pub(crate) fn choose_restore_remedy(refused: &PreparedRestore) -> RestoreRemedy<'_> {
     let plan = &refused.plan;
+    let discards_blocks =
+        refused.block_fate.is_discarded() && plan.is_refused_by(FindingId::RestoreLosesEntries);
+    let is_other_chain =
+        refused.block_fate == Fate::OtherChain || refused.suggested_rename.is_some();
     if plan.is_refused_by(FindingId::RestoreClusterHasLeader) {
         RestoreRemedy::RepairFromLeader
+    } else if discards_blocks && is_other_chain {
+        RestoreRemedy::ChooseChain
     } else if let Some(rename) = &refused.suggested_rename {
         RestoreRemedy::RestoreWithRename(rename)
+    } else if refused.reverses_mistake
+        && !refused.block_fate.is_discarded()
+        && plan.is_refused_only_for_rollback()
+    {
+        RestoreRemedy::UndoEverywhere
     } else if plan.is_refused_for_data_loss() {
         RestoreRemedy::Restart(choose_restart_method(plan))
     } else {

@@ -5,16 +5,17 @@
 //! 2. [`StagedRestore::decide`] compares the staged state with the current one.
 //! 3. [`run_live_checks`] queries the cluster and the execution client, if the caller asks for it.
 //!
-//! Two rules have their own files: `regression` compares terms, votes and logs, and `lost_blocks`
-//! compares blocks.
+//! Three rules have their own files: `regression` compares terms, votes and logs, `elections_only`
+//! exempts a harmless regression, and `lost_blocks` compares blocks.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::current_state::CurrentCluster;
+use super::current_state::{CurrentCluster, CurrentServer};
 use super::destination::Destinations;
-use super::lost_blocks::{check_blocks_kept, log_contains_block};
+use super::elections_only::discards_only_elections;
+use super::lost_blocks::{BlockCheck, check_blocks_kept, log_contains_block};
 use super::regression::{
     ComparedWith, Regression, RestoreScope, find_regressions, regression_findings,
 };
@@ -26,9 +27,10 @@ use crate::backup::{ConfigurationInfo, NodeEntry, NodeInfo};
 use crate::cluster::have_common_member;
 use crate::head::{BlockId, fetch_head};
 use crate::live_checks::{OtherLeader, explain_head_mismatch, find_other_leader};
+use crate::payload::Fate;
 use crate::raft::{Configuration, ConfigurationAt, Index, Term};
 use crate::report::{Finding, FindingId, Severity, apply_allow_list};
-use crate::state::{Node, Replacement, Validity, dir};
+use crate::state::{Node, Replacement, StateOrigin, Validity, dir};
 use crate::text::flag_with_value;
 
 /// The ids of the safety checks that refuse a restore unless they are overridden.
@@ -124,14 +126,21 @@ struct ServerPair<'a> {
 }
 
 impl StagedRestore<'_> {
-    /// Adds the findings of the safety checks to `plan`, and records which of them refuse it.
-    pub(super) fn decide(&self, plan: &mut RestorePlan, allow: &[String]) {
-        plan.findings.extend(self.check());
+    /// Adds the findings of the safety checks to `plan`, and records which of them refuse it. Returns
+    /// the worst outcome for any block.
+    pub(super) fn decide(&self, plan: &mut RestorePlan, allow: &[String]) -> Fate {
+        // An overridden GUARD-001 is still among the findings.
+        let mut earlier = plan.findings.iter();
+        let is_stopped = !earlier.any(|finding| finding.is(FindingId::RestoreServerRunning));
+        let (findings, fate) = self.check(is_stopped);
+        plan.findings.extend(findings);
         apply_overrides(plan, allow);
+        fate
     }
 
-    /// Runs the safety checks. Returns their findings, and those about the backup itself.
-    fn check(&self) -> Vec<Finding> {
+    /// Runs the safety checks. Returns their findings together with those about the backup itself,
+    /// and the worst outcome for any block.
+    fn check(&self, is_stopped: bool) -> (Vec<Finding>, Fate) {
         let verified = &self.staged.report;
         let backup_findings = [&self.staged.checksum_findings[..], &verified.findings].concat();
         let mut findings = Vec::new();
@@ -153,30 +162,38 @@ impl StagedRestore<'_> {
         // The undo is then the same as never having replaced the state, whatever the peers have
         // done in the meantime, so it only names the blocks that it drops.
         if self.undo.is_some_and(UndoEvidence::is_lossless) {
-            for mut finding in check_blocks_kept(self.current, &[], &verified.nodes) {
+            let blocks = self.check_blocks(&[]);
+            for mut finding in blocks.findings {
                 finding.severity = finding.severity.min(Severity::Warning);
                 findings.push(finding);
             }
             findings.extend(backup_findings);
-            return findings;
+            return (findings, blocks.fate);
         }
 
         // The backup must be intact, and belong to this cluster.
+        let peers = self.peers();
         findings.extend(check_backup_valid(&backup_findings));
         findings.extend(self.check_same_cluster());
 
         // No server may forget a term, a vote or an entry on which the others rely.
         findings.extend(self.check_peers_readable());
         let missing_voters = self.missing_voters();
-        let scope = if missing_voters.is_empty() && self.current.peers.is_empty() {
+        let has_raft_peers = peers.iter().any(|peer| self.takes_part_in_raft(peer));
+        let scope = if missing_voters.is_empty() && !has_raft_peers {
             RestoreScope::AllServers
         } else {
             RestoreScope::SomeServers
         };
-        findings.extend(regression_findings(&self.regressions(), scope));
-        if let Some(undo) = self.undo {
-            findings.extend(self.check_undo(undo));
+        let is_harmless = is_stopped
+            && (self.undo.is_none() || self.raises_head())
+            && scope == RestoreScope::AllServers
+            && discards_only_elections(self.current, &verified.nodes);
+        if !is_harmless {
+            findings.extend(regression_findings(&self.regressions(), scope));
+            findings.extend(self.undo.iter().flat_map(|undo| self.check_unused(undo)));
         }
+        findings.extend(self.undo.iter().flat_map(|undo| undo.defect_findings()));
 
         // Once a cluster has been used, servers may exist whose state cannot be seen from here.
         if self.is_cluster_used() {
@@ -192,17 +209,72 @@ impl StagedRestore<'_> {
         }
 
         // Whatever the checks above concluded, every block that was seen must be kept.
-        let block_findings = check_blocks_kept(self.current, &self.current.peers, &verified.nodes);
-        if block_findings
-            .iter()
-            .any(|finding| finding.severity == Severity::Error)
-        {
+        let blocks = self.check_blocks(&peers);
+        if blocks.fate.is_discarded() {
             // The lost blocks refuse the restore under the same id, and say more than log indexes.
             findings.retain(|finding| !finding.is(FindingId::RestoreLosesEntries));
         }
-        findings.extend(block_findings);
+        findings.extend(blocks.findings);
         findings.extend(backup_findings);
-        findings
+        (findings, blocks.fate)
+    }
+
+    /// Returns whether the restored state has a higher block than the state that it replaces. An undo
+    /// then reverses a mistake, which is often noticed only after a start.
+    pub(super) fn raises_head(&self) -> bool {
+        let number = |node: &Node| node.head.map(|stored| stored.head.number);
+        self.staged.report.nodes.iter().map(number).max() > self.replaced_nodes().map(number).max()
+    }
+
+    /// Runs the final check on the replaced servers and on `peers`.
+    fn check_blocks(&self, peers: &[&CurrentServer]) -> BlockCheck {
+        let mut servers = Vec::from_iter(&self.current.servers);
+        servers.extend(peers);
+        let restored = &self.staged.report.nodes;
+        // A cluster that has not run has its block from elsewhere, and so has a mere copy.
+        check_blocks_kept(&servers, &self.current.ancestry, restored, |server| {
+            server.node.as_ref().is_some_and(|node| {
+                self.undo.is_none()
+                    && node.has_been_used()
+                    && !self.may_share_history(node)
+                    && !StateOrigin::of(node).is_copy()
+            })
+        })
+    }
+
+    /// Returns the servers that keep their state, except those of another cluster that merely shares
+    /// the storage directory.
+    fn peers(&self) -> Vec<&CurrentServer> {
+        let is_unrelated = |peer: &CurrentServer, node: &Node| {
+            let mut restored = self.staged.report.nodes.iter();
+            // Without state of the restored servers, the destination is probably the wrong one.
+            peer.is_sibling
+                && self.replaced_nodes().next().is_some()
+                && !is_listed_in(self.staged.report.nodes.iter(), peer)
+                && !self.may_share_history(node)
+                && restored.all(|staged| has_other_members(node, staged.members().as_ref()))
+                && !is_listed_in(self.replaced_nodes(), peer)
+        };
+        let peers = self.current.peers.iter();
+        peers
+            .filter(|peer| {
+                !peer
+                    .node
+                    .as_ref()
+                    .is_some_and(|node| is_unrelated(peer, node))
+            })
+            .collect()
+    }
+
+    /// Returns whether the terms and votes of `peer` matter. Those of a directory such as `s1.bak` do
+    /// not, because no member has its name.
+    fn takes_part_in_raft(&self, peer: &CurrentServer) -> bool {
+        let nodes = self.current.nodes().chain(&self.staged.report.nodes);
+        !peer.is_sibling || is_listed_in(nodes, peer)
+    }
+
+    fn replaced_nodes(&self) -> impl Iterator<Item = &Node> {
+        self.current.servers.iter().flat_map(|server| &server.node)
     }
 
     /// Checks that op-conductor would find each restored server in its directory.
@@ -227,6 +299,8 @@ impl StagedRestore<'_> {
 
     /// Pairs each restored server with its own current state, and with that of each peer.
     fn pairs(&self) -> Vec<ServerPair<'_>> {
+        let mut peers = self.peers();
+        peers.retain(|peer| self.takes_part_in_raft(peer));
         let mut pairs = Vec::new();
         for server in &self.current.servers {
             let Some(staged) = self.staged.server(&server.name) else {
@@ -239,7 +313,7 @@ impl StagedRestore<'_> {
                     compared_with: ComparedWith::SameServer,
                 });
             }
-            for existing in self.current.peers.iter().flat_map(|peer| &peer.node) {
+            for existing in peers.iter().flat_map(|peer| &peer.node) {
                 let is_used = existing.has_been_used();
                 pairs.push(ServerPair {
                     staged,
@@ -275,7 +349,7 @@ impl StagedRestore<'_> {
     /// to it by position. Returns `None` if their numbers differ, or if the user passed new names.
     pub(super) fn suggest_rename(&self) -> Option<Rename> {
         let pair = self.find_other_cluster()?;
-        if self.may_share_history(&pair) {
+        if self.may_share_history(pair.existing) {
             return None;
         }
         let existing = pair.existing.members()?.configuration;
@@ -316,7 +390,9 @@ impl StagedRestore<'_> {
     fn missing_voters(&self) -> Vec<String> {
         let staged = self.staged.report.nodes.iter();
         let mut configurations: Vec<_> = staged.filter_map(Node::latest_configuration).collect();
-        for mut latest in self.current.nodes().filter_map(Node::latest_configuration) {
+        let peers = self.peers().into_iter().flat_map(|peer| &peer.node);
+        let current = peers.chain(self.replaced_nodes());
+        for mut latest in current.filter_map(Node::latest_configuration) {
             // If the new names do not fit this configuration, it counts with its own names.
             if let Ok(renamed) = self.rename.configuration(&latest.configuration) {
                 latest.configuration = Arc::new(renamed);
@@ -350,7 +426,7 @@ impl StagedRestore<'_> {
         let mut regressions = Vec::new();
         for pair in self.pairs() {
             // A term and a vote that were only generated can be discarded safely.
-            if pair.existing.planned_term().is_none() && self.may_share_history(&pair) {
+            if pair.existing.planned_term().is_none() && self.may_share_history(pair.existing) {
                 regressions.extend(find_regressions(
                     &pair.staged.id,
                     &self.rename.with_renamed_vote(NodeInfo::from(pair.existing)),
@@ -362,24 +438,26 @@ impl StagedRestore<'_> {
         regressions
     }
 
-    /// Returns whether both servers may have a common history. Terms and indexes of different
-    /// histories cannot be compared.
-    fn may_share_history(&self, pair: &ServerPair<'_>) -> bool {
-        let backed_up = newest_configuration(self.backup_nodes);
-        if pair.staged.members().is_none() || !has_other_members(pair.existing, backed_up.as_ref())
-        {
+    /// Returns whether `existing` may have a common history with the backup. Terms and indexes of
+    /// different histories cannot be compared.
+    fn may_share_history(&self, existing: &Node) -> bool {
+        if !has_other_members(existing, newest_configuration(self.backup_nodes).as_ref()) {
             return true;
         }
         // All members may have moved since the backup. The log then still shows the common history,
         // and a log that cannot be read does not rule it out.
-        pair.staged.head.is_some_and(|stored| {
-            log_contains_block(pair.existing, Index(stored.index), &stored.head).unwrap_or(true)
-        })
+        let restored = &self.staged.report.nodes;
+        let heads = restored.iter().filter_map(|node| node.head);
+        restored.iter().all(|node| node.members().is_none())
+            || heads
+                .max_by_key(|stored| stored.index)
+                .is_some_and(|stored| {
+                    log_contains_block(existing, Index(stored.index), &stored.head).unwrap_or(true)
+                })
     }
 
-    /// Refuses an undo of servers that may have run since the replacement (GUARD-004), or whose old
-    /// state is incomplete (GUARD-007).
-    fn check_undo(&self, undo: &UndoEvidence) -> Vec<Finding> {
+    /// Refuses an undo of servers that may have run since the replacement (GUARD-004).
+    fn check_unused(&self, undo: &UndoEvidence) -> Vec<Finding> {
         let mut findings = Vec::new();
         let mut changed_ids = Vec::new();
         for server in &self.current.servers {
@@ -396,12 +474,6 @@ impl StagedRestore<'_> {
         }
         if !changed_ids.is_empty() {
             findings.push(changed_since_replacement_finding(&changed_ids));
-        }
-        for defect in &undo.defects {
-            findings.push(match defect {
-                UndoDefect::LostFiles { id, paths } => incomplete_old_state_finding(id, paths),
-                UndoDefect::InvalidRecord(reason) => invalid_record_finding(reason),
-            });
         }
         findings
     }
@@ -515,6 +587,14 @@ impl UndoEvidence {
         self.has_record && self.is_lossless()
     }
 
+    /// Refuses an undo whose old state is incomplete (GUARD-007).
+    fn defect_findings(&self) -> impl Iterator<Item = Finding> {
+        self.defects.iter().map(|defect| match defect {
+            UndoDefect::LostFiles { id, paths } => incomplete_old_state_finding(id, paths),
+            UndoDefect::InvalidRecord(reason) => invalid_record_finding(reason),
+        })
+    }
+
     pub(super) fn status(&self, id: &str) -> UndoStatus {
         self.servers.get(id).copied().unwrap_or(UndoStatus::Unknown)
     }
@@ -554,6 +634,12 @@ fn has_other_members(existing: &Node, expected: Option<&ConfigurationAt>) -> boo
             && !known
                 .configuration
                 .has_same_members(&expected.configuration))
+}
+
+/// Returns whether any of `nodes` has a member with the name of `server`.
+fn is_listed_in<'a>(nodes: impl Iterator<Item = &'a Node>, server: &CurrentServer) -> bool {
+    let mut configurations = nodes.filter_map(Node::members);
+    configurations.any(|latest| latest.configuration.server(&server.name).is_some())
 }
 
 fn refusal(id: FindingId, message: impl Into<String>, hint: impl Into<String>) -> Finding {

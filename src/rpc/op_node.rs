@@ -42,6 +42,7 @@ impl From<Block> for BlockRef {
             number: block.number,
             hash: block.hash,
             parent_hash: None,
+            timestamp: None,
         }
     }
 }

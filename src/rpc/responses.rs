@@ -97,6 +97,7 @@ impl From<BlockInfo> for BlockRef {
             number: block.number,
             hash: block.hash,
             parent_hash: block.parent_hash,
+            timestamp: None,
         }
     }
 }

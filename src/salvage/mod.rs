@@ -254,6 +254,7 @@ pub(crate) fn salvage_in_mode(
 
     let StagedSalvage {
         salvaged,
+        last_entry,
         rebuilt_snapshot_file,
     } = pipeline::stage_salvaged_state(which, &mut output, progress)?;
     let directory = match destination {
@@ -267,7 +268,11 @@ pub(crate) fn salvage_in_mode(
         Destination::InPlace => dir.path().to_owned(),
         Destination::Directory(parent) => {
             output.copy_snapshots(rebuilt_snapshot_file.as_ref())?;
-            output.write_file(SALVAGE_FILE, &salvaged.to_mark().encode())?;
+            let last_entry = last_entry.map(|entry| (entry.term, entry.index));
+            output.write_file(
+                SALVAGE_FILE,
+                &salvaged.to_mark().encode_with_last_entry(last_entry),
+            )?;
             parent.join(dir.id())
         }
     };

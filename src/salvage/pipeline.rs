@@ -22,6 +22,8 @@ use crate::state::{SALVAGE_FILE, SalvageMark, StateDir, write_stable_store};
 /// The result of staging the databases of a server.
 pub(super) struct StagedSalvage {
     pub(super) salvaged: Salvaged,
+    /// The last entry of the log, or of the snapshot if that is newer.
+    pub(super) last_entry: Option<EntryId>,
     /// The repaired file of the newest snapshot. It is not staged yet, because snapshots are
     /// written only when the state is copied to another directory.
     pub(super) rebuilt_snapshot_file: Option<RebuiltFile>,
@@ -100,12 +102,9 @@ pub(super) fn stage_salvaged_state(
         WhichLog::Newest => stage_newest_log(snapshot_index, output, progress)?,
         WhichLog::Older => stage_previous_log(output, progress)?,
     };
+    let entry_ends = log.last_entry.into_iter().chain(snapshot_end);
     // The salvaged term must not be below the term of any entry.
-    let highest_term_entry = log
-        .last_entry
-        .into_iter()
-        .chain(snapshot_end)
-        .max_by_key(|entry| entry.term);
+    let highest_term_entry = entry_ends.clone().max_by_key(|entry| entry.term);
     let stable = stage_stable_store(highest_term_entry, output, progress)?;
 
     let snapshot_check = check_snapshot(snapshot.as_ref(), output)?;
@@ -132,6 +131,7 @@ pub(super) fn stage_salvaged_state(
     };
     Ok(StagedSalvage {
         salvaged,
+        last_entry: entry_ends.max_by_key(|entry| entry.index),
         rebuilt_snapshot_file: snapshot_check.rebuilt_file,
     })
 }

@@ -5,13 +5,14 @@
 //! records where the copied log ended, and expires when a leader appends an entry. Starting the
 //! server, voting, compacting the databases and cutting the log do not make it expire.
 
+use std::path::Path;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::node::Node;
 use super::path_kind::COPY_MARK_FILE;
 use super::replacement::Stage;
-use super::{CheckLevel, StateDir};
 use crate::durable::{self, Presence, presence, read_file, utc_now};
 use crate::text::check_version;
 
@@ -68,22 +69,19 @@ pub(crate) fn mark_as_copy(
     stage.files.write_file(path, &bytes, MARK_MODE)
 }
 
-/// Returns whether `dir` holds a marked copy to which no leader has appended an entry. A mark that
-/// cannot be read or compared with the log has not expired.
-pub(crate) fn is_unused_copy(dir: &StateDir) -> bool {
-    let is_unmarked = matches!(
-        presence(&dir.path().join(COPY_MARK_FILE)),
-        Ok(Presence::Absent)
-    );
-    !is_unmarked && has_later_entry(dir) != Some(true)
+/// Returns whether `directory` marks `node` as a copy to which no leader has appended an entry. A mark
+/// that cannot be read or compared with the log has not expired.
+pub(super) fn is_unused_copy(directory: &Path, node: &Node) -> bool {
+    let path = directory.join(COPY_MARK_FILE);
+    !matches!(presence(&path), Ok(Presence::Absent)) && has_later_entry(&path, node) != Some(true)
 }
 
 /// Returns whether the log has grown since it was marked, or `None` if that cannot be determined.
-fn has_later_entry(dir: &StateDir) -> Option<bool> {
-    let bytes = read_file(&dir.path().join(COPY_MARK_FILE), MAX_MARK_LEN).ok()?;
+fn has_later_entry(mark_path: &Path, node: &Node) -> Option<bool> {
+    let bytes = read_file(mark_path, MAX_MARK_LEN).ok()?;
     check_version(&bytes, FORMAT_VERSION).ok()?;
     let copied: CopyMark = serde_json::from_slice(&bytes).ok()?;
-    let current = CopyMark::from_node(&Node::load(dir, CheckLevel::Content).ok()?)?;
+    let current = CopyMark::from_node(node)?;
 
     // The position is independent of clocks. The time is needed if the databases were deleted and
     // the directory now serves a new cluster, whose terms are lower.

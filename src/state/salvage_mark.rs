@@ -3,12 +3,14 @@
 use std::io;
 use std::path::Path;
 
+use jiff::Timestamp;
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 
 use super::corruption::REJOIN_HINT;
 use super::path_kind::SALVAGE_FILE;
 use crate::durable::{IoError, ReadError, read_file};
+use crate::raft::{Index, LogSummary, Term};
 use crate::report::{Finding, FindingId, with_sources};
 use crate::text::check_version;
 
@@ -30,6 +32,16 @@ pub struct SalvageMark {
     pub is_replaced: bool,
 }
 
+/// The whole content of salvage.json.
+#[derive(Serialize, Deserialize)]
+struct StoredMark {
+    #[serde(flatten)]
+    mark: SalvageMark,
+    /// The term and the index of the last salvaged entry. Releases up to 0.6.0 did not record them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_entry: Option<(Term, Index)>,
+}
+
 impl SalvageMark {
     /// The current format version.
     pub const VERSION: u32 = 1;
@@ -39,21 +51,7 @@ impl SalvageMark {
     /// # Errors
     /// Fails if the mark exists but cannot be read. The state must then not be trusted.
     pub fn read(directory: &Path) -> Result<Option<SalvageMark>, ReadError> {
-        let path = directory.join(SALVAGE_FILE);
-        let bytes = match read_file(&path, MAX_MARK_LEN) {
-            Ok(bytes) => bytes,
-            Err(error) if error.is_not_found() => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        let mark = SalvageMark::decode(&bytes)
-            .map_err(io::Error::from)
-            .map_err(IoError::context("reading", &path))?;
-        Ok(if mark.is_replaced { None } else { Some(mark) })
-    }
-
-    fn decode(bytes: &[u8]) -> Result<SalvageMark, serde_json::Error> {
-        check_version(bytes, SalvageMark::VERSION).map_err(serde_json::Error::custom)?;
-        serde_json::from_slice(bytes)
+        Ok(StoredMark::read(directory)?.map(|stored| stored.mark))
     }
 
     /// Returns the bytes that cancel the mark in `directory` when its state is replaced, or `None`
@@ -73,11 +71,58 @@ impl SalvageMark {
 
     /// Encodes the mark as indented JSON.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = serde_json::to_vec_pretty(self)
-            .expect("a mark has only strings, a number and a boolean");
+        self.encode_with_last_entry(None)
+    }
+
+    /// Encodes the mark together with the end of the salvaged log, by which it can expire.
+    pub(crate) fn encode_with_last_entry(&self, last_entry: Option<(Term, Index)>) -> Vec<u8> {
+        let mark = self.clone();
+        let mut bytes = serde_json::to_vec_pretty(&StoredMark { mark, last_entry })
+            .expect("a mark has only strings, numbers and booleans");
         bytes.push(b'\n');
         bytes
     }
+}
+
+impl StoredMark {
+    fn read(directory: &Path) -> Result<Option<StoredMark>, ReadError> {
+        let path = directory.join(SALVAGE_FILE);
+        let bytes = match read_file(&path, MAX_MARK_LEN) {
+            Ok(bytes) => bytes,
+            Err(error) if error.is_not_found() => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let stored = StoredMark::decode(&bytes)
+            .map_err(io::Error::from)
+            .map_err(IoError::context("reading", &path))?;
+        Ok(Some(stored).filter(|stored| !stored.mark.is_replaced))
+    }
+
+    fn decode(bytes: &[u8]) -> Result<StoredMark, serde_json::Error> {
+        check_version(bytes, SalvageMark::VERSION).map_err(serde_json::Error::custom)?;
+        serde_json::from_slice(bytes)
+    }
+}
+
+/// Returns whether `directory` marks its state as salvaged, unless nothing was lost and a leader has
+/// appended an entry to `log` since. A mark that cannot be read counts.
+pub(super) fn is_unused_salvage(directory: &Path, log: Option<&LogSummary>) -> bool {
+    let stored = match StoredMark::read(directory) {
+        Ok(None) => return false,
+        Ok(Some(stored)) if stored.mark.nothing_lost => stored,
+        Ok(Some(_)) | Err(_) => return true,
+    };
+    if let Some(salvaged) = stored.last_entry {
+        let last = log.and_then(|log| log.last);
+        return last.is_none_or(|(index, term)| (term, index) <= salvaged);
+    }
+    // A copy that loses the time of the file only delays the expiry.
+    let metadata = directory.join(SALVAGE_FILE).metadata();
+    let written = metadata.and_then(|metadata| metadata.modified()).ok();
+    let written = written.and_then(|time| Timestamp::try_from(time).ok());
+    written
+        .zip(log.and_then(|log| log.times))
+        .is_none_or(|(written, (_, last_appended))| last_appended <= written)
 }
 
 /// Reports salvaged state in the server directory `directory`. The finding is an error unless the

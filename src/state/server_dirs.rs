@@ -13,7 +13,7 @@ use std::{fs, io};
 use super::cluster_file::{StoredClusterFile, read_cluster_file};
 use super::dir::{self, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, StateDir, parent_and_name};
 use super::entries::Entries;
-use super::foreign_store::{has_named_store, is_named_store};
+use super::foreign_store::{ForeignStore, has_named_store, is_named_store};
 use super::path_kind::{LOST_FOUND, is_empty_dir, readable_entries};
 use super::{CheckLevel, Error, Node, snapshots};
 use crate::cluster::CLUSTER_FILE;
@@ -271,7 +271,10 @@ pub(crate) fn has_state(directory: &Path) -> Result<bool, Error> {
             Err(source) => return Err(IoError::context("inspecting", &path)(source).into()),
         }
     }
-    Ok(has_named_store(directory))
+    // Other programs use the same databases as forks do, but only Raft adds an empty `snapshots`.
+    let is_fork =
+        is_empty_dir(&directory.join(SNAPSHOTS_DIR)) && ForeignStore::find(directory).is_some();
+    Ok(is_fork || has_named_store(directory))
 }
 
 /// Returns whether `directory` contains something that Raft's snapshot store wrote. Its name alone

@@ -1,15 +1,24 @@
 //! A compact summary of one server's log: the term at each index, and the configuration entries.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
+use jiff::{SignedDuration, Timestamp};
+
 use super::node_queries::{last_index, newest_snapshot};
+use crate::payload::BlockRef;
 use crate::raft::codec::decode_configuration;
-use crate::raft::{Configuration, ConfigurationAt, Index, Log, LogType, SnapshotMeta, Term};
+use crate::raft::{Configuration, ConfigurationAt, Index, Log, LogType, Term};
 use crate::state::Node;
+use crate::state::entries::block_head;
 
 /// Only this many of a log's last configurations are kept. No real cluster changes its members
 /// more often between two snapshots.
 const MAX_CONFIGURATIONS: usize = 1000;
+
+/// An upper bound for the leader lease, which is 500 ms in op-conductor. A leader steps down if it
+/// hears from no quorum for that long.
+const MAX_LEADER_LEASE: SignedDuration = SignedDuration::from_secs(10);
 
 /// A range of consecutive entries that have the same term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,12 +44,16 @@ pub(crate) struct LogHistory {
     configurations: Vec<ConfigurationAt>,
     first_leader_index: Option<Index>,
     last_leader_start: Option<(Index, Term)>,
+    last_block: Option<((Term, Index), BlockRef)>,
+    last_child: Option<((Term, Index), BlockRef)>,
+    /// The last entry of each second, from the last one that is older than the lease.
+    recent_entries: VecDeque<(Timestamp, (Term, Index))>,
 }
 
 impl LogHistory {
     /// Adds the next entry of the log.
     #[inline]
-    pub(super) fn add(&mut self, entry: &Log<'_>) {
+    pub(crate) fn add(&mut self, entry: &Log<'_>) {
         let Log { index, term, .. } = *entry;
         match self.spans.last_mut() {
             Some(span) if span.term == term && span.last.checked_add(1) == Some(index.0) => {
@@ -63,6 +76,18 @@ impl LogHistory {
             self.last_leader_start = Some((index, term));
         }
 
+        if let Some(time) = entry.appended_at.timestamp() {
+            self.add_time(time, (term, index));
+        }
+        if let Some(head) = block_head(entry) {
+            if let Some((parent_entry, parent)) = self.last_block
+                && parent.hash == head.parent_hash
+            {
+                self.last_child = Some((parent_entry, (&head).into()));
+            }
+            self.last_block = Some(((term, index), (&head).into()));
+        }
+
         if entry.kind == LogType::Configuration
             && let Ok(members) = decode_configuration(entry.data.as_deref().unwrap_or_default())
         {
@@ -77,8 +102,38 @@ impl LogHistory {
         }
     }
 
-    /// Forgets the configurations that may have been replaced before the server received
-    /// `snapshot` or an earlier one, so that no check takes them for committed.
+    fn add_time(&mut self, time: Timestamp, entry: (Term, Index)) {
+        let recent = &mut self.recent_entries;
+        // A later leader's clock may be behind that of an earlier one.
+        while recent
+            .back()
+            .is_some_and(|(last, _)| last.as_second() >= time.as_second())
+        {
+            recent.pop_back();
+        }
+        recent.push_back((time, entry));
+        while recent
+            .get(1)
+            .is_some_and(|(second, _)| time.duration_since(*second) > MAX_LEADER_LEASE)
+        {
+            recent.pop_front();
+        }
+    }
+
+    /// Returns the last entry after which the leader kept appending for longer than its lease.
+    pub(super) fn last_entry_before_lease(&self) -> Option<(Term, Index)> {
+        let (first_time, entry) = self.recent_entries.front()?;
+        let (last_time, _) = self.recent_entries.back()?;
+        (last_time.duration_since(*first_time) > MAX_LEADER_LEASE).then_some(*entry)
+    }
+
+    /// Returns the last block that directly follows its parent, and the entry of that parent.
+    pub(super) fn last_child(&self) -> Option<((Term, Index), BlockRef)> {
+        self.last_child
+    }
+
+    /// Forgets the configurations that may have been replaced before `node` received its newest
+    /// snapshot or an earlier one, so that no check takes them for committed.
     ///
     /// A follower that installs a snapshot keeps its old entries and continues after the snapshot,
     /// which leaves a gap in its log. No leader overwrites the entries before that gap, although
@@ -88,7 +143,10 @@ impl LogHistory {
     /// Of the configurations before a gap, only the last one is in doubt, because a leader appends
     /// a configuration only after the previous one is committed. One that a later leader has built
     /// on is kept too, as evidence of the cluster that the log belongs to.
-    pub(super) fn discard_superseded_configurations(&mut self, snapshot: &SnapshotMeta) {
+    pub(crate) fn discard_superseded_configurations(&mut self, node: &Node) {
+        let Some(snapshot) = newest_snapshot(node) else {
+            return;
+        };
         for (position, span) in self.spans.iter().enumerate() {
             let next = self.spans.get(position + 1);
             let is_before_gap = next.is_none_or(|next| !span.is_followed_by(next));

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::payload::{Ancestry, Head, Relation};
-use crate::raft::{Index, Log, Term};
+use crate::raft::{Index, Log};
 use crate::state::Node;
 use crate::state::entries::{Entries, block_head};
 
@@ -21,12 +21,11 @@ pub(super) fn map_entries<T>(
     })
 }
 
-/// A block, and the index and term of the entry that holds it.
+/// A block, and the index of the entry that holds it.
 #[derive(Clone, Copy)]
 pub(super) struct LoggedBlock {
     pub head: Head,
     pub index: Index,
-    pub term: Term,
 }
 
 /// Returns the blocks in the log of the server directory `dir`, starting at the index `start`.
@@ -36,7 +35,6 @@ pub(super) fn read_blocks(dir: &Path, start: Index) -> impl Iterator<Item = Logg
         Some(LoggedBlock {
             head: block_head(entry)?,
             index: entry.index,
-            term: entry.term,
         })
     })
     .flatten()
@@ -74,8 +72,6 @@ pub(super) fn relation_in_log(node: Option<&Node>, block: &Head, other: &Head) -
 pub(super) struct ConsecutiveBlocks {
     pub first_number: u64,
     pub last_number: u64,
-    /// The parent of the last block, which is the newest block that is known to be committed.
-    pub last_committed: LoggedBlock,
 }
 
 impl ConsecutiveBlocks {
@@ -92,7 +88,6 @@ impl ConsecutiveBlocks {
                 found = Some(ConsecutiveBlocks {
                     first_number,
                     last_number: block.head.number,
-                    last_committed: parent,
                 });
             }
             previous = Some(block);

@@ -22,6 +22,7 @@ mod execution_clients;
 mod forecast;
 mod history;
 mod log_reread;
+mod majority;
 mod node_queries;
 mod pipeline;
 mod preflight;
@@ -44,7 +45,7 @@ pub use benign_causes::Cause;
 pub use checks::expected_members::compare_members;
 pub use checks::permissions::User;
 pub(crate) use checks::permissions::owner_of;
-pub(crate) use checks::replaced_state::replaced_state;
+pub(crate) use checks::replaced_state::newest_replaced_state;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use compat::{
@@ -57,14 +58,18 @@ pub use forecast::{
     ClientHead, FaultTolerance, Lead, Sequence, ServerStart, StartupForecast,
     UnderReplicatedEntries, UnreachableMember, VotesNeeded,
 };
+pub(crate) use history::LogHistory;
 pub use history::TermSpan;
+pub(crate) use majority::{
+    Claim, LogOutline, MajorityProof, StoredEntries, Witness, find_violations,
+};
 pub(crate) use node_queries::{latest_head, members_of};
 pub(crate) use preflight::{HostCheck, HostProblem};
 pub use preflight::{HostEnvironment, VolumeForecast};
 pub(crate) use report::ExternalFacts;
 pub use report::{Counts, Report};
 pub use term_history::TermHistory;
-pub(crate) use untrusted_servers::find_untrusted_servers;
+pub(crate) use untrusted_servers::{Suspect, find_untrusted_servers};
 pub(crate) use vote_records::{VoteRecord, VoteTally};
 
 use self::checks::{bootstrap, missing_servers};

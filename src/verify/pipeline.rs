@@ -14,11 +14,9 @@ use super::node_queries::{foreign_ids, has_own_finding, members_of, without_fore
 use super::report::possible_winners;
 use super::scan::{ClusterScan, StateLocation, scan_with_retry};
 use super::term_history::term_histories;
-use crate::durable;
 use crate::payload::Release;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Progress};
-use crate::state::dir::is_backup;
 use crate::state::{CheckLevel, Error, Node, ServerDirs, StateDir};
 
 /// A path that the caller passed, and the servers' directories that were found there.
@@ -54,15 +52,6 @@ pub(super) fn verify_inputs(
             .map_or(0, |metadata| metadata.len());
         progress.expect(log_len);
     }
-    let is_in_backup = dirs
-        .iter()
-        .any(|dir| is_backup(durable::parent(dir.path())));
-    // No server is started inside a backup, even if the caller took it for a state directory.
-    let location = if is_in_backup {
-        StateLocation::Copied
-    } else {
-        location
-    };
     let (scan, comparison_findings) = scan_with_retry(&dirs, depth, location, progress)?;
     build_report(scan, comparison_findings, inputs, release)
 }
@@ -93,6 +82,7 @@ fn build_report(
     if scan.location == StateLocation::InPlace {
         findings.extend(check_start_in_place(scan.logs(), &forecast));
     }
+    findings.extend(layout::check_unpacked_backups(&scan.origins));
     findings.extend(check_electable(nodes, forecast.election()));
     findings.extend(cluster_findings);
     findings.extend(heads::check_payloads(nodes, release));

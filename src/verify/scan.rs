@@ -10,10 +10,10 @@ use super::checks::{
     recovery_plans, snapshots, unused_state, votes,
 };
 use super::history::{LogHistory, ServerLogs};
-use super::node_queries::{databases, foreign_ids, newest_snapshot};
+use super::node_queries::{databases, foreign_ids};
 use crate::raft::Log;
 use crate::report::{Finding, FindingId, Progress, Severity};
-use crate::state::{CheckLevel, Error, Node, StateDir, Store, is_not_regular_file};
+use crate::state::{CheckLevel, Error, Node, StateDir, StateOrigin, Store, is_not_regular_file};
 
 /// Whether the directories are the ones that the servers run on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +31,8 @@ pub(super) struct ClusterScan {
     /// A digest is empty if there is no second server to compare with.
     digests: Vec<LogDigest>,
     pub permission_findings: Vec<Finding>,
+    /// The origin of each of `nodes`. This is empty if the caller knows that they are copies.
+    pub origins: Vec<StateOrigin>,
     pub location: StateLocation,
 }
 
@@ -99,6 +101,7 @@ impl ClusterScan {
             histories: Vec::new(),
             digests: Vec::new(),
             permission_findings: Vec::new(),
+            origins: Vec::new(),
             location,
         }
     }
@@ -126,11 +129,7 @@ impl ClusterScan {
             };
             match result {
                 Ok(node) => {
-                    if let Some(snapshot) = newest_snapshot(&node) {
-                        collector
-                            .history
-                            .discard_superseded_configurations(snapshot);
-                    }
+                    collector.history.discard_superseded_configurations(&node);
                     scan.permission_findings
                         .extend(permissions::check_as_directory_owner(&node));
                     scan.push(node, collector.history, collector.digest);
@@ -150,6 +149,14 @@ impl ClusterScan {
                 LogHistory::default(),
                 LogDigest::default(),
             );
+        }
+
+        if location == StateLocation::InPlace {
+            scan.origins = scan.nodes.iter().map(StateOrigin::of).collect();
+        }
+        // No server is started inside a backup, even if the caller took it for a state directory.
+        if scan.origins.contains(&StateOrigin::Backup) {
+            scan.location = StateLocation::Copied;
         }
         Ok(scan)
     }
@@ -172,7 +179,7 @@ impl ClusterScan {
         }
     }
 
-    pub(super) fn rollback_check(&self) -> RollbackCheck<'_> {
+    fn rollback_check(&self) -> RollbackCheck<'_> {
         RollbackCheck {
             logs: self.logs(),
             are_copies: self.location == StateLocation::Copied,
@@ -186,7 +193,7 @@ impl ClusterScan {
     fn compare_servers(&self) -> Result<Vec<Finding>, Error> {
         if self.nodes.len() < 2 {
             let mut findings = Vec::new();
-            findings.extend(self.rollback_check().finding());
+            findings.extend(self.rollback_check().run());
             findings.extend(identity::check_copied_directories(self.logs()));
             return Ok(findings);
         }
@@ -224,7 +231,7 @@ impl ClusterScan {
         findings.extend(leaders::check_leader_entries(nodes));
         findings.extend(heads::check_conflicting_heads(nodes));
         findings.extend(heads::check_conflicting_snapshots(nodes));
-        findings.extend(self.rollback_check().finding());
+        findings.extend(self.rollback_check().run());
         Ok(findings)
     }
 

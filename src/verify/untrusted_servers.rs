@@ -4,7 +4,7 @@
 //! for servers of one cluster that still have everything that they ever stored.
 
 use super::checks::{identity, log_matching};
-use super::node_queries::{is_about_server, lagging_servers};
+use super::node_queries::is_about_server;
 use super::scan::{ClusterScan, StateLocation};
 use crate::state::{CheckLevel, Error, Node, StateDir};
 
@@ -37,9 +37,10 @@ impl UntrustedServers {
     }
 }
 
-/// Compares the servers in `dirs`, and returns those that the others show to be unreliable.
+/// Compares the entries of the servers in `dirs`, and returns those that the others show to be
+/// unreliable. [`super::majority`] has the checks that need only an outline of each log.
 pub(crate) fn find_untrusted_servers(dirs: &[StateDir]) -> Result<UntrustedServers, Error> {
-    let scan = ClusterScan::read(dirs, CheckLevel::Content, StateLocation::InPlace, &())?;
+    let scan = ClusterScan::read(dirs, CheckLevel::Content, StateLocation::Copied, &())?;
     let mut untrusted = UntrustedServers::default();
     if let Some(finding) = scan.check_foreign_servers()?.into_iter().next() {
         untrusted.foreign = finding.place.node.map(|id| Suspect {
@@ -70,15 +71,5 @@ pub(crate) fn find_untrusted_servers(dirs: &[StateDir]) -> Result<UntrustedServe
         copies,
         "its directory appears to be a copy of another server's (CLUSTER-019)",
     );
-
-    if let Some(violation) = scan.rollback_check().run()
-        && violation.suggests_rollback
-    {
-        let reason = format!(
-            "it lacks entries or a term that a majority may have had ({})",
-            violation.finding.id
-        );
-        untrusted.add_rolled_back(lagging_servers(nodes), &reason);
-    }
     Ok(untrusted)
 }

@@ -4,23 +4,14 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use crate::backup::{Backup, Catalog, EXTENSION};
+use crate::backup::{Backup, BackupContent, Catalog, EXTENSION};
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::shell_quote_path;
-use crate::durable::{TempDir, temp_dir};
-use crate::report::FindingId;
-use crate::restore::{self, RestoreOptions, RestorePlan};
+use crate::durable::TempDir;
+use crate::report::{Finding, Severity};
 use crate::state::{Node, ServerDirs};
-
-/// The safety checks that do not apply to a temporary copy. No server starts on that copy, and the
-/// subcommand that inspects it reports such problems itself.
-const CHECKS_SKIPPED_FOR_COPY: [FindingId; 3] = [
-    FindingId::RestoreSingleServer,
-    FindingId::RestoreDirectoryNameMismatch,
-    FindingId::RestoreLogStartUncovered,
-];
 
 /// The state that `--state-dir` names. For a directory of backups, this is the latest backup.
 pub(crate) struct StateSource {
@@ -31,43 +22,31 @@ pub(crate) struct StateSource {
 }
 
 impl StateSource {
-    /// Opens `path`, and unpacks any kind of backup. Other paths are not checked.
-    ///
-    /// # Errors
-    /// Fails if the backup cannot be restored. An older backup is not tried, because that would
-    /// hide the problem.
+    /// Opens `path`, and lets `restore` copy any kind of backup to a temporary directory. Other paths
+    /// are not checked.
     #[cfg(feature = "gate")]
-    pub(crate) fn open(path: &Path) -> Result<StateSource, Failure> {
-        match find_backup(path) {
-            Some(backup) => StateSource::unpack(backup),
-            None => StateSource::open_unpacking_archive(path),
-        }
+    pub(crate) fn open(
+        path: &Path,
+        restore: impl Fn(&Path) -> Result<TempDir, Failure>,
+    ) -> Result<StateSource, Failure> {
+        let backup = find_backup(path);
+        Ok(StateSource {
+            unpacked: backup.as_deref().map(restore).transpose()?,
+            display_path: backup.unwrap_or_else(|| path.to_owned()),
+        })
     }
 
     /// Opens `path`, and unpacks only an archive. A backup that is a directory is read in place.
     ///
     /// # Errors
-    /// Fails if the archive cannot be restored. An older backup is not tried, because that would
-    /// hide the problem.
+    /// Fails if the archive is corrupt. An older backup is not tried, because that would hide the
+    /// problem.
     pub(crate) fn open_unpacking_archive(path: &Path) -> Result<StateSource, Failure> {
-        match find_backup(path) {
-            Some(archive) if !archive.is_dir() => StateSource::unpack(archive),
-            Some(backup) => Ok(StateSource {
-                display_path: backup,
-                unpacked: None,
-            }),
-            None => Ok(StateSource {
-                display_path: path.to_owned(),
-                unpacked: None,
-            }),
-        }
-    }
-
-    fn unpack(backup: PathBuf) -> Result<StateSource, Failure> {
-        let copy = restore_to_temp_dir(&backup)?;
+        let backup = find_backup(path);
+        let archive = backup.as_deref().filter(|backup| !backup.is_dir());
         Ok(StateSource {
-            display_path: backup,
-            unpacked: Some(copy),
+            unpacked: archive.map(unpack_archive).transpose()?.flatten(),
+            display_path: backup.unwrap_or_else(|| path.to_owned()),
         })
     }
 
@@ -194,35 +173,26 @@ fn find_backup(path: &Path) -> Option<PathBuf> {
     Some(catalog.latest()?.path.clone())
 }
 
-/// Restores a backup to a new temporary directory.
-fn restore_to_temp_dir(backup: &Path) -> Result<TempDir, Failure> {
-    let directory = temp_dir("backup").map_err(Failure::new)?;
-    let allow = CHECKS_SKIPPED_FOR_COPY.map(|id| id.code().to_owned());
-    let options = RestoreOptions {
-        allow: &allow,
-        ..RestoreOptions::new(backup, directory.path())
-    };
-
-    let prepared =
-        restore::prepare(&options, &ProgressBar::bytes("unpacking")).map_err(restore_failure)?;
-    if !prepared.plan.refused_by.is_empty() {
-        return Err(refusal(backup, &prepared.plan));
+/// Unpacks an archive to a temporary directory, which every command then takes for that backup.
+fn unpack_archive(path: &Path) -> Result<Option<TempDir>, Failure> {
+    let content = Backup::open(path)
+        .and_then(|backup| {
+            BackupContent::unpack_as_backup(&backup, &ProgressBar::bytes("unpacking"))
+        })
+        .map_err(|error| Failure::from(error).context("--state-dir"))?;
+    let mut errors = content.findings;
+    errors.retain(|finding| finding.severity == Severity::Error);
+    if errors.is_empty() {
+        Ok(content.unpacked)
+    } else {
+        Err(unusable_backup(path, &errors))
     }
-    let (_, committed) = prepared.commit();
-    committed.map_err(restore_failure)?;
-    Ok(directory)
 }
 
-fn restore_failure(error: restore::Error) -> Failure {
-    Failure::from(error).context("--state-dir")
-}
-
-/// Returns the failure for a backup that the safety checks refuse to restore.
-fn refusal(backup: &Path, plan: &RestorePlan) -> Failure {
-    let reasons: Vec<String> = plan
-        .findings
+/// Returns the failure for a backup that cannot be used because of `findings`.
+pub(crate) fn unusable_backup(backup: &Path, findings: &[Finding]) -> Failure {
+    let reasons: Vec<String> = findings
         .iter()
-        .filter(|finding| plan.refused_by.contains(&finding.id))
         .map(|finding| format!("{}: {}", finding.id, finding.message))
         .collect();
     let error = anyhow::anyhow!(

@@ -217,6 +217,10 @@ impl ClientOptions {
     /// Returns the execution client, if one was given.
     pub(crate) fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
         match &self.execution_rpc {
+            Some(url) if split_clients(url).iter().any(|(id, _)| id.is_some()) => {
+                let error = anyhow!("{EXECUTION_RPC_FLAG}: expected one URL without a server id");
+                Err(Failure::new(error).hint("pass the client of the server with the latest block"))
+            }
             Some(url) => resolve_endpoint(EXECUTION_RPC_FLAG, url, &self.rpc_header).map(Some),
             None => Ok(None),
         }
@@ -312,6 +316,10 @@ pub(crate) fn resolve_endpoint(
     url: &Secret,
     headers: &[Secret],
 ) -> Result<Endpoint, Failure> {
+    if url.expose().trim().is_empty() {
+        return Err(Failure::new(anyhow!("{flag}: the value is empty"))
+            .hint("if it comes from a variable such as CLIENTS, set that in this shell"));
+    }
     let url = secret::resolve_one(flag, url.expose())?;
     let mut header_lines = Vec::new();
     for header in headers {

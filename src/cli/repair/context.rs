@@ -5,12 +5,11 @@ use std::path::PathBuf;
 
 use super::condition;
 use super::step::{self, MemberAddress, RepairStep, ServerDir, VerifyCommand, only_if};
-use crate::durable::parent;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
-use crate::state::Node;
 use crate::state::dir::is_backup;
-use crate::verify::{RecoveryHead, Report, UnreachableMember, User, replaced_state};
+use crate::state::{Node, ReplacedState};
+use crate::verify::{RecoveryHead, Report, UnreachableMember, User, newest_replaced_state};
 
 /// The facts that a `verify` command has in addition to the state files.
 #[derive(Debug, Default)]
@@ -123,16 +122,11 @@ impl<'a> RepairContext<'a> {
         let mut found: BTreeMap<PathBuf, Vec<ServerDir>> = BTreeMap::new();
         for node in self.nodes {
             if self.has_finding(&node.id, FindingId::NewerStateReplaced)
-                && let Some((_, path)) = replaced_state(node)
+                && let Some((_, state)) =
+                    newest_replaced_state(ReplacedState::find(&node.path, &node.id).readable)
             {
-                // Inside a server's own directory, replaced state has no level for the server id.
-                let replaced_dir = if path.ends_with(&node.id) {
-                    parent(&path)
-                } else {
-                    &path
-                };
                 found
-                    .entry(replaced_dir.to_owned())
+                    .entry(state.point)
                     .or_default()
                     .push(self.server_dir(&node.id));
             }

@@ -15,7 +15,7 @@ use target_group::{TargetGroup, TargetServer, is_mount_point};
 use super::Error;
 use super::clients::ClientAddress;
 use super::plan_file::PlanFile;
-use crate::durable::{Committed, LOCK_TIMEOUT, Owner, Recovery};
+use crate::durable::{Committed, LOCK_TIMEOUT, Owner, Recovery, parent};
 use crate::plan::Plan;
 use crate::report::Finding;
 use crate::state::{Operation, Replacement, RunMode, Stage};
@@ -26,7 +26,7 @@ pub enum Destination<'a> {
     /// A directory for new state. It must not hold other state.
     New(&'a Path),
     /// The parent of the servers' directories, or one server's own directory. Existing state is
-    /// replaced only if it was an input of the plan.
+    /// replaced only if it was an input of the plan, or has no term, vote or entry.
     InPlace(&'a Path),
 }
 
@@ -189,6 +189,11 @@ pub(super) fn apply_with_mount_points(
         let committed = group.commit()?;
         replaced_dirs.extend(committed.replaced);
         crash_recoveries.extend(committed.recovered);
+    }
+
+    // An undo point that holds only cluster.json comes after those that hold servers.
+    if groups.len() > 1 && groups[0].ids().is_empty() {
+        replaced_dirs.sort_by_key(|dir| parent(dir) == groups[0].targets.root);
     }
 
     if !options.dry_run {

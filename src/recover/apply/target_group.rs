@@ -8,12 +8,13 @@ use rustix::fs::{Access, access};
 use super::{Destination, ServerOutcome};
 use crate::cluster::find_member_id;
 use crate::durable::{self, IoError, Presence, presence};
+use crate::raft::Term;
 use crate::recover::Error;
 use crate::recover::applied_state::{AppliedState, applied_state};
 use crate::recover::input::Input;
 use crate::recover::plan_file::PlanFile;
 use crate::state::{
-    CheckLevel, Node, ReplacementTargets, RootKind, StateDir, has_state, is_server,
+    CheckLevel, Node, ReplacementTargets, RootKind, StateDir, has_state, is_empty_dir, is_server,
 };
 
 /// Servers that share a root directory, so that one atomic replacement can write them all.
@@ -27,7 +28,7 @@ pub(super) struct TargetGroup {
 #[derive(Clone)]
 pub(super) struct TargetServer {
     pub(super) id: String,
-    /// Whether the server's directory holds any state now.
+    /// Whether the server's directory holds any term, vote or entry now.
     pub(super) has_state: bool,
     pub(super) outcome: ServerOutcome,
 }
@@ -173,8 +174,9 @@ impl TargetGroup {
         id: &str,
         current_dir: &StateDir,
     ) -> Result<TargetServer, Error> {
-        let has_state =
-            presence(current_dir.path())? != Presence::Absent && has_state(current_dir.path())?;
+        let has_state = presence(current_dir.path())? != Presence::Absent
+            && has_state(current_dir.path())?
+            && !is_blank(current_dir);
         let outcome = if has_state {
             self.check_existing_state(file, id, current_dir)?
         } else {
@@ -227,6 +229,20 @@ impl TargetGroup {
         }
         Ok(ServerOutcome::Written)
     }
+}
+
+/// Returns whether `dir` has only the databases that op-conductor creates on an empty disk, without a
+/// term, a vote or an entry. State that cannot be read is not blank.
+fn is_blank(dir: &StateDir) -> bool {
+    let snapshots = dir.snapshots_path();
+    (matches!(presence(&snapshots), Ok(Presence::Absent)) || is_empty_dir(&snapshots))
+        && dir.foreign_store().is_none()
+        && Node::load(dir, CheckLevel::Pages).is_ok_and(|node| {
+            node.is_intact()
+                && node.is_empty()
+                && node.seen_term() == Some(Term(0))
+                && node.stable.last_vote().is_none()
+        })
 }
 
 /// Returns the id of the server that `only` names, or the ids of all servers of the plan.

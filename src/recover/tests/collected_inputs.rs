@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// Collects each of these servers to its own file, and reads the files as inputs. `edit` may change
-/// the facts before they are written.
+/// Collects each of these servers to its own file in the format of release 0.6.0, which has no outline,
+/// and reads the files as inputs. `edit` may change the facts before they are written.
 fn collect_separately(
     cluster: &TestCluster,
     ids: &[&str],
@@ -14,7 +14,10 @@ fn collect_separately(
         let mut file = collect(&cluster.dir(id)).unwrap();
         edit(&mut file.servers[0].facts);
         let path = cluster.path().join(format!("{id}.json"));
-        fs::write(&path, file.encode()).unwrap();
+        let mut json = serde_json::to_value(&file).unwrap();
+        let server = json["servers"][0].as_object_mut().unwrap();
+        server.remove("outline").unwrap();
+        fs::write(&path, json.to_string()).unwrap();
         paths.push(path);
     }
     read_inputs(&paths).unwrap().list

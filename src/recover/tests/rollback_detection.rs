@@ -216,46 +216,43 @@ fn snapshot_does_not_cover_a_replaced_entry_of_a_later_term() {
     }
 }
 
-/// Overwrites server a with a shorter log whose last entry was appended at `unix_seconds`, and
-/// returns whether that counts as a rollback.
-fn is_rolled_back_if_last_used_at(cluster: &TestCluster, unix_seconds: i64) -> bool {
+/// Overwrites server a with a log of a lower term that ends in `last`, which was appended at
+/// `unix_seconds`, and returns whether that counts as a rollback.
+fn is_rolled_back_if_used(cluster: &TestCluster, last: Log<'static>, unix_seconds: i64) -> bool {
     let first = Log {
         appended_at: AppendedAt::ZERO,
         ..bootstrap(ABC)
     };
     let last = Log {
         appended_at: AppendedAt::from_unix(unix_seconds, 0),
-        ..noop(2, 2)
+        ..last
     };
     cluster.write_server("a", &[first, last], 2, None);
     is_rolled_back(cluster, "a")
 }
 
 #[test]
-fn replaced_state_is_ignored_once_all_voters_were_replaced_and_used() {
+fn replaced_state_expires_once_the_cluster_has_moved_on() {
     // These Unix times are in 2017 and 2023, and the replacement was in 2020.
-    const BEFORE_REPLACEMENT: i64 = 1_500_000_000;
-    const AFTER_REPLACEMENT: i64 = 1_700_000_000;
+    const BEFORE: i64 = 1_500_000_000;
+    const AFTER: i64 = 1_700_000_000;
     let cluster = TestCluster::with_three_voters();
     let old_dir = keep_as_replaced(&cluster, ".replaced-20200131-235959");
 
-    assert!(is_rolled_back_if_last_used_at(&cluster, BEFORE_REPLACEMENT));
-    assert_eq!(origin_of(&old_dir), Origin::Backup);
+    assert!(is_rolled_back_if_used(
+        &cluster,
+        block(2, 2, BLOCK_100),
+        BEFORE
+    ));
+    assert!(!is_rolled_back_if_used(
+        &cluster,
+        block(2, 2, BLOCK_100),
+        AFTER
+    ));
     assert!(
-        is_rolled_back_if_last_used_at(&cluster, AFTER_REPLACEMENT),
-        "the server may have helped to elect a leader that lacks its lost entries"
+        is_rolled_back_if_used(&cluster, noop(2, 2), AFTER),
+        "the server may have helped to elect a leader that lacks its lost block"
     );
-    assert_eq!(origin_of(&old_dir), Origin::Backup);
-
-    for id in ["b", "c"] {
-        fs::create_dir(old_dir.with_file_name(id)).unwrap();
-    }
-    assert!(
-        !is_rolled_back_if_last_used_at(&cluster, AFTER_REPLACEMENT),
-        "the cluster was restarted on purpose"
-    );
-    assert_eq!(origin_of(&old_dir), Origin::Backup);
-    assert!(is_rolled_back_if_last_used_at(&cluster, BEFORE_REPLACEMENT));
     assert_eq!(origin_of(&old_dir), Origin::Backup);
 
     fs::remove_dir_all(cluster.dir("a")).unwrap();

@@ -186,6 +186,8 @@ finding_ids! {
     UnknownFileNewerThanLog = "NODE-034", ServerDirectory, Other;
     EarlyGoToolState = "NODE-035", ServerDirectory, Other;
     LocksNotChecked = "NODE-036", ServerDirectory, Other;
+    ReplacedStateNotChecked = "NODE-037", ServerDirectory, Other;
+    BackupInService = "NODE-038", ServerDirectory, Other;
 
     LogsDiverge = "CLUSTER-001", Cluster, Other;
     ConfigurationsDiffer = "CLUSTER-002", Cluster, Other;
@@ -235,6 +237,8 @@ finding_ids! {
     RecoveryDiscardsClientBlocks = "RECOVER-016", RecoveryCheck, Other;
     RecoveryDiscardsUncommittedBlock = "RECOVER-017", RecoveryPlan, Other;
     RecoveryNotChecked = "RECOVER-018", RecoveryPlan, Other;
+    RecoveryLeavesOutInput = "RECOVER-019", RecoveryPlan, Other;
+    RecoveryNoClientAnswered = "RECOVER-020", RecoveryCheck, Other;
 
     SalvageLastStateUnknown = "SALVAGE-001", Salvage, Other;
     SalvageNewerMetaLost = "SALVAGE-002", Salvage, Other;

@@ -262,10 +262,12 @@ impl Undo {
             rename: options.rename,
             undo: Some(&evidence),
         };
-        restore.decide(&mut plan, options.allow);
+        let block_fate = restore.decide(&mut plan, options.allow);
         Ok(PreparedRestore {
             plan,
             client_mismatch: None,
+            block_fate,
+            reverses_mistake: restore.raises_head(),
             suggested_rename: None,
             stage: Some(staged.stage),
             operation: Operation::Undo,

@@ -119,7 +119,9 @@ impl Error {
                  outside them"
             }
             Error::Backup { .. } => {
-                "restore the backup to another directory, and run the command on that directory"
+                "restore the backup to another directory, and run the command on that directory. If \
+                 this is a storage directory into which a backup was unpacked, remove manifest.json \
+                 and SHA256SUMS from it"
             }
             Error::Existing { .. } => "pass an empty or new directory as --output-dir",
             Error::OtherStore { .. } => {

@@ -18,6 +18,7 @@ pub(crate) use filter::block_head;
 pub use filter::{Filter, FilterError, Indexes, Span, WantedBlock};
 pub(crate) use statistics::{EntryTotals, LogStatistics};
 
+use super::Node;
 use crate::bolt::{self, Cursor, LiveSource, Reader, RetryPolicy, read_committed};
 use crate::durable::{IoError, open_file};
 use crate::payload::Head;
@@ -436,6 +437,18 @@ fn next_block<R: bolt::ReadAt>(
         entry = cursor.next()?;
     }
     Ok(None)
+}
+
+/// Returns whether the newest snapshot of `node` covers the entry with this index and term, or its log
+/// has that entry.
+pub(crate) fn has_entry(node: &Node, index: Index, term: Term) -> Result<bool, Error> {
+    let snapshot = node.snapshots.listed.first();
+    if snapshot.is_some_and(|snapshot| snapshot.index >= index && snapshot.term >= term) {
+        return Ok(true);
+    }
+    let mut log = Entries::open(&node.path, index)?.with_single_entry_first_chunk();
+    let entry = log.next_log()?;
+    Ok(entry.is_some_and(|entry| entry.index == index && entry.term == term))
 }
 
 #[cfg(test)]

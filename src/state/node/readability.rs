@@ -8,7 +8,7 @@ use std::io::Read;
 use super::Node;
 use crate::bolt::is_archive;
 use crate::raft::{Index, LogSummary, StableState, Term};
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::Validity;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 
@@ -40,6 +40,12 @@ impl Node {
     pub(crate) fn is_readable(&self) -> bool {
         let were_opened = self.log_store.page_size != 0 && self.stable_store.page_size != 0;
         were_opened && Validity::new(&self.findings).is_fully_read()
+    }
+
+    /// Returns whether the state was read completely, and has no error.
+    pub(crate) fn is_intact(&self) -> bool {
+        let mut findings = self.findings.iter();
+        self.is_readable() && findings.all(|finding| finding.severity < Severity::Error)
     }
 
     /// Returns [`Node::last`], unless the log store is missing or unreadable.

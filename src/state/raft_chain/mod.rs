@@ -288,6 +288,7 @@ impl Walk {
             number: block.number - 1,
             hash: block.parent_hash,
             parent_hash: None,
+            timestamp: None,
         };
         true
     }

@@ -155,7 +155,8 @@ fn replace_corrupt_backup(report: &Report) -> Option<Repair> {
         let is_in_backup = is_backup(&node.path) || is_backup(parent(&node.path));
         is_in_backup && node.findings.iter().any(is_corruption)
     });
-    is_corrupt_backup.then_some(Repair::ReplaceBackup)
+    let is_in_service = report.has_finding(FindingId::BackupInService);
+    (is_corrupt_backup && !is_in_service).then_some(Repair::ReplaceBackup)
 }
 
 /// Returns the repair for errors of the host, if the Raft state itself has none.

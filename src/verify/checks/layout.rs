@@ -10,13 +10,31 @@ use std::path::Path;
 use crate::durable::parent;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
-use crate::state::{Node, ServerDirs, has_state, is_empty_dir};
+use crate::state::dir::BACKUP_MARKER_FILES;
+use crate::state::{Node, ServerDirs, StateOrigin, has_state, is_empty_dir};
 
 /// Reports Raft files that are one level too high or too low for op-conductor to find them.
 pub(crate) fn check_misplaced_state(path: &Path, servers: &ServerDirs) -> Vec<Finding> {
     let mut findings = Vec::from_iter(stray_files_warning(&servers.stray_files()));
     for id in nested_server_ids(path, servers) {
         findings.push(nested_directory_warning(&id));
+    }
+    findings
+}
+
+/// Reports each storage directory that still has the files of the backup from which it was unpacked.
+pub(crate) fn check_unpacked_backups(origins: &[StateOrigin]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for origin in origins {
+        if let StateOrigin::UnpackedBackup { storage_dir } = origin {
+            let message = format!(
+                "servers have run on a backup that was unpacked into {}. Commands that replace \
+                 state take that directory for a backup, and refuse to change it",
+                storage_dir.display()
+            );
+            let hint = format!("remove {} there", BACKUP_MARKER_FILES.join(" and "));
+            findings.push(Finding::warning(FindingId::BackupInService, message).hint(hint));
+        }
     }
     findings
 }

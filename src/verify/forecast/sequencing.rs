@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 use std::fs;
 
-use crate::payload::{Head, Relation, Release};
+use crate::payload::{BlockRef, Head, Relation, Release};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
@@ -210,6 +210,9 @@ fn client_mismatch_finding(
     let can_catch_up = number < head.number && !has_diverged;
     let relation = match number.cmp(&head.number) {
         Ordering::Equal => "a different block at the same height as",
+        _ if BlockRef::from(head).is_of_other_chain((&client.latest).into()) => {
+            "on another chain, as after a reset, than"
+        }
         _ if has_diverged => "on a different branch than",
         Ordering::Less => "behind",
         Ordering::Greater => "ahead of",

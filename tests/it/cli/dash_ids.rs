@@ -73,7 +73,15 @@ fn printed_commands_apply_a_recovery_plan_to_every_server() {
         .lines()
         .filter(|line| line.contains("op-conductor-init recover apply"))
     {
-        run_in_shell(dir.path(), command);
+        // The command is printed for the initial leader, and repeated for the other servers.
+        let command = command.replace(" --execution-rpc \"$CLIENTS\"", "");
+        run_in_shell(dir.path(), &command);
+        for id in IDS {
+            run_in_shell(
+                dir.path(),
+                &command.replace("--only=-q", &format!("--only={id}")),
+            );
+        }
     }
 
     assert!(IDS.iter().all(|id| {

@@ -63,14 +63,14 @@ fn start_op_node(blocks: Vec<Envelope>, sequencer_active: Value) -> String {
 }
 
 /// Returns the URL of a server that closes every connection without a response.
-fn start_dead_client() -> String {
+pub(super) fn start_dead_client() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || listener.incoming().for_each(drop));
     url
 }
 
-fn severity<'a>(output: &'a Value, id: &str) -> Option<&'a str> {
+pub(super) fn severity<'a>(output: &'a Value, id: &str) -> Option<&'a str> {
     let findings = output["findings"].as_array().unwrap();
     findings.iter().find(|finding| finding["id"] == id)?["severity"].as_str()
 }
@@ -189,7 +189,9 @@ fn last_proposal_needs_no_override_if_the_block_that_replaced_it_is_compacted() 
 
     let output = cluster.plan_both_ways();
     assert_eq!(output["refused_by"], json!([]));
-    assert_eq!(severity(&output, UNCOMMITTED_BLOCK_DISCARDED), Some("note"));
+    // A block that was committed and then replaced by a reorg looks the same.
+    assert_eq!(severity(&output, UNCOMMITTED_BLOCK_DISCARDED), None);
+    assert_eq!(severity(&output, NOT_CHECKED), Some("note"));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 mod apply;
 mod evidence;
 mod kept_blocks;
+mod leftovers;
 mod library;
 mod output;
 mod plan;

@@ -78,8 +78,8 @@ fn dry_runs_and_refusals_leave_an_interrupted_replacement_unfinished() {
     // Each command checks the state as it will be once the replacement is finished.
     let before = read_file_tree(&fixture.state);
     for (code, _, stderr) in [
-        fixture.restore(&older, &["--dry-run"]),
-        fixture.restore(&older, &["--force"]),
+        fixture.restore(&older, &["--node", "a", "--dry-run"]),
+        fixture.restore(&older, &["--node", "a", "--force"]),
         fixture.generate(&fixture.state, &["--initial-term", "7"]),
         fixture.generate(&fixture.state, &["--initial-term", "7", "--dry-run"]),
         fixture.apply_recovery(&plan),

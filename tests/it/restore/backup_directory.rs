@@ -89,13 +89,14 @@ fn per_host_backups_are_never_restored_together() {
         assert!(!dir.join("new/b").exists(), "{stdout}{stderr}");
         let [a, b, c] = newest.each_ref().map(|path| path.display());
         let suggestion = format!(
-            "op-conductor-init recover plan {c} {b} {a} --execution-rpc URL --output plan.json\n"
+            "op-conductor-init recover plan {c} {b} {a} --execution-rpc \"$CLIENTS\" --output plan.json\n"
         );
         assert!(stderr.ends_with(&suggestion), "{stderr}");
     }
 
     // That command, and a plan from the directory, both start from the longest log.
     let (_, _, stderr) = restore(&per_host, &dir.join("new"), &["--force"]);
+    let stderr = stderr.replace(" --execution-rpc \"$CLIENTS\"", "");
     let risks = [COMMITTED_ENTRIES_AT_RISK, LOST_SERVERS_MAY_RETURN].join(",");
     let allow = ["--allow", &risks, "--format", "json"];
     let plan_from_directory = [&["recover", "plan", "each"][..], &allow].concat();
@@ -165,6 +166,7 @@ fn verify_suggests_a_recovery_from_all_per_host_backups() {
     }
     assert_eq!(
         suggested_recovery(dir),
-        "op-conductor-init recover plan each --execution-rpc URL --output plan.json"
+        "op-conductor-init recover plan each --output plan.json --execution-rpc a=URL \
+         --execution-rpc b=URL --execution-rpc c=URL"
     );
 }

@@ -93,7 +93,7 @@ fn unsafe_head_on_another_branch_is_refused_at_any_height() {
         assert_names_blocks(
             &dry_run(backup.path(), current.path(), &[]),
             "error",
-            &[101, 102],
+            &[102],
         );
     }
 }

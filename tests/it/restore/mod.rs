@@ -236,9 +236,9 @@ fn kept_directory(stdout: &str) -> PathBuf {
     Path::new(arguments[0]).join(format!(".replaced-{}", arguments[1]))
 }
 
-/// Returns the decimal numbers in `text`, in order.
+/// Returns the decimal numbers in `text`, in order. A hash is none.
 fn numbers_in(text: &str) -> Vec<u64> {
-    text.split(|character: char| !character.is_ascii_digit())
-        .filter_map(|digits| digits.parse().ok())
+    text.split(|character: char| !character.is_ascii_alphanumeric())
+        .filter_map(|word| word.parse().ok())
         .collect()
 }

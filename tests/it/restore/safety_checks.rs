@@ -83,18 +83,37 @@ fn freshly_generated_state_does_not_block_a_restore() {
 }
 
 #[test]
-fn rollback_of_a_term_vote_or_log_is_refused() {
-    let fixture = Fixture::new();
+fn rollback_of_a_term_vote_or_log_is_refused_if_the_state_of_a_member_is_missing() {
+    let fixture_without_c = || {
+        let fixture = Fixture::new();
+        fs::remove_dir_all(fixture.state.join("c")).unwrap();
+        fixture
+    };
+    let fixture = fixture_without_c();
     fixture.set_term("b", LATER_TERM);
     assert_refused_until_allowed(&fixture, &[], &[TERM_ROLLBACK]);
 
-    let fixture = Fixture::new();
+    let fixture = fixture_without_c();
     fixture.set_vote_term("b", GENERATED_TERM);
     fixture.set_stable("b", LAST_VOTE_CAND, b"c.example:50050");
     assert_refused_until_allowed(&fixture, &[], &[VOTE_LOST]);
 
-    let fixture = Fixture::new();
+    let fixture = fixture_without_c();
     fixture.append_noop("b", 4, 4);
+    assert_refused_until_allowed(&fixture, &[], &[LOG_ROLLBACK]);
+}
+
+#[test]
+fn all_members_may_go_back_by_an_election_but_not_by_another_entry() {
+    let fixture = Fixture::new();
+    fixture.set_term("b", LATER_TERM);
+    fixture.set_vote_term("b", LATER_TERM);
+    fixture.append_noop("b", 4, LATER_TERM);
+    let (code, stdout, stderr) = fixture.restore(&["--dry-run"]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+
+    let log = fixture.state.join("b/raft-log.db");
+    append_log_entry(&log, 5, LATER_TERM, LogType::Barrier, None);
     assert_refused_until_allowed(&fixture, &[], &[LOG_ROLLBACK]);
 }
 
@@ -395,7 +414,9 @@ fn rollback_to_an_older_block_is_reported_once_and_ends_with_the_next_command() 
     let (_, _, stderr) = restore(&backup, state, &["--force"]);
     assert_eq!(
         last_line(&stderr),
-        format!("op-conductor-init recover plan {dir} --execution-rpc URL --output plan.json")
+        format!(
+            "op-conductor-init recover plan {dir} --execution-rpc \"$CLIENTS\" --output plan.json"
+        )
     );
 
     // If no log is readable, the suggestion is to recover from the backup.
@@ -406,7 +427,9 @@ fn rollback_to_an_older_block_is_reported_once_and_ends_with_the_next_command() 
     let backup = backup.to_str().unwrap();
     assert_eq!(
         last_line(&stderr),
-        format!("op-conductor-init recover plan {backup} --execution-rpc URL --output plan.json")
+        format!(
+            "op-conductor-init recover plan {backup} --execution-rpc \"$CLIENTS\" --output plan.json"
+        )
     );
 }
 
@@ -425,7 +448,7 @@ fn recovery_plan_for_other_state_is_refused_with_the_next_command() {
     let (code, _, stderr) = run_in(dir, &apply);
     assert_eq!(code, 1, "{stderr}");
     assert!(
-        stderr.ends_with("plan state --execution-rpc URL --output plan-2.json\n"),
+        stderr.ends_with("plan state --execution-rpc \"$CLIENTS\" --output plan-2.json\n"),
         "{stderr}"
     );
 

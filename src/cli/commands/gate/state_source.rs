@@ -5,10 +5,21 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 
-use crate::cli::args::state_source;
+use crate::cli::args::state_source::{self, unusable_backup};
 use crate::cli::failure::Failure;
+use crate::cli::render::progress::ProgressBar;
+use crate::durable::{TempDir, temp_dir};
 use crate::gate::{Error, StateCopy};
+use crate::report::FindingId;
 use crate::report::with_sources;
+use crate::restore::{self, RestoreOptions};
+
+/// The safety checks that do not apply to a temporary copy. `gate` reports such problems itself.
+const CHECKS_SKIPPED_FOR_COPY: [FindingId; 3] = [
+    FindingId::RestoreSingleServer,
+    FindingId::RestoreDirectoryNameMismatch,
+    FindingId::RestoreLogStartUncovered,
+];
 
 /// Where the tested state comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,7 +47,7 @@ impl fmt::Display for TestedState {
 
 /// Copies the state directory or the backup at `path` to a temporary directory.
 pub(super) fn copy_state(path: &Path) -> Result<(TestedState, StateCopy), Failure> {
-    let source = state_source::StateSource::open(path)?;
+    let source = state_source::StateSource::open(path, restore_to_temp_dir)?;
     let copy = StateCopy::copy(source.path())
         .map_err(|error| state_failure(&error, |message| source.replace_temp_path(message)))?;
     let origin = if source.is_unpacked() {
@@ -52,4 +63,26 @@ pub(super) fn copy_state(path: &Path) -> Result<(TestedState, StateCopy), Failur
 pub(super) fn state_failure(error: &Error, rewrite_paths: impl Fn(&str) -> String) -> Failure {
     let message = rewrite_paths(&format!("--state-dir: {}", with_sources(error)));
     Failure::refused_if(error.is_refusal(), anyhow!(message)).optional_hint(error.hint())
+}
+
+/// Restores a backup to a new temporary directory.
+fn restore_to_temp_dir(backup: &Path) -> Result<TempDir, Failure> {
+    let directory = temp_dir("backup").map_err(Failure::new)?;
+    let allow = CHECKS_SKIPPED_FOR_COPY.map(|id| id.code().to_owned());
+    let options = RestoreOptions {
+        allow: &allow,
+        ..RestoreOptions::new(backup, directory.path())
+    };
+    let restore_failure = |error| Failure::from(error).context("--state-dir");
+
+    let prepared =
+        restore::prepare(&options, &ProgressBar::bytes("unpacking")).map_err(restore_failure)?;
+    let (mut plan, committed) = prepared.commit();
+    if committed.map_err(restore_failure)?.is_none() {
+        let refused_by = plan.refused_by;
+        plan.findings
+            .retain(|finding| refused_by.contains(&finding.id));
+        return Err(unusable_backup(backup, &plan.findings));
+    }
+    Ok(directory)
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::cli::failure::Message;
-use crate::cli::render::shell::plan_command;
+use crate::cli::render::shell::{CLIENTS_NOTE, plan_command};
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::restore::{RestartMethod, RestorePlan, RestoreRemedy};
 use crate::text::flag_with_value;
@@ -16,6 +16,19 @@ pub(super) fn refusal_hint(
 ) -> Message {
     match remedy {
         RestoreRemedy::RepairFromLeader => other_leader_hint(),
+        RestoreRemedy::ChooseChain => format!(
+            "the backup and the current state are of different chains. To keep the current chain, \
+             choose one of its backups. To discard it on purpose, add --allow {}",
+            plan.refused_by.join(",")
+        )
+        .into(),
+        RestoreRemedy::UndoEverywhere => format!(
+            "this undo discards no block that is stored here, but the servers have run since the \
+             replacement. If no other host has a later block, stop op-conductor on every host, and \
+             undo the replacement on all of them with --allow {}",
+            plan.refused_by.join(",")
+        )
+        .into(),
         RestoreRemedy::RestoreWithRename(rename) => Message::with_command(
             "the state directory belongs to another cluster. To replace that cluster with the \
              backup and keep its ids and addresses, run:",
@@ -62,13 +75,13 @@ pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan) -> Messag
              the cause, run:",
             &verify,
         ),
-        RestartMethod::RecoverFromCurrentState => Message::with_command(
-            "create a recovery plan from the current state:",
-            &plan_command(&[state_dir]),
+        RestartMethod::RecoverFromCurrentState => plan_hint(
+            "create a recovery plan from the current state",
+            &[state_dir],
         ),
-        RestartMethod::RecoverFromBackup => Message::with_command(
-            "the current state is missing or unreadable. Create a recovery plan from the backup:",
-            &plan_command(&[&plan.backup]),
+        RestartMethod::RecoverFromBackup => plan_hint(
+            "the current state is missing or unreadable. Create a recovery plan from the backup",
+            &[&plan.backup],
         ),
         RestartMethod::RecoverFromServerBackups(backups) => recover_from_backups(backups),
     }
@@ -76,10 +89,15 @@ pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan) -> Messag
 
 /// Suggests a recovery from several backups that each hold different servers.
 pub(super) fn recover_from_backups(backups: &[PathBuf]) -> Message {
-    Message::with_command(
-        "create a recovery plan from the latest backup of each server:",
-        &plan_command(backups),
+    plan_hint(
+        "create a recovery plan from the latest backup of each server",
+        backups,
     )
+}
+
+/// Returns the hint `text`, followed by the command that plans a recovery from `inputs`.
+pub(crate) fn plan_hint(text: &str, inputs: &[impl AsRef<Path>]) -> Message {
+    Message::with_command(&format!("{text}. {CLIENTS_NOTE}"), &plan_command(inputs))
 }
 
 /// Suggests an older backup of all servers, as the alternative to a recovery.

@@ -11,7 +11,7 @@ use anyhow::anyhow;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
-pub(super) use self::hints::other_leader_hint;
+pub(super) use self::hints::{other_leader_hint, plan_hint};
 pub(crate) use self::positional::assign_backup_argument;
 use super::backups::report_skipped;
 use super::discard_replaced::discard_replaced;

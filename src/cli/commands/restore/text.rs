@@ -5,10 +5,11 @@ use std::path::Path;
 use crate::backup::NodeInfo;
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::replacement_notices::undo_instructions;
-use crate::cli::render::shell::plan_command;
+use crate::cli::render::shell::{CLIENTS_NOTE, plan_command};
 use crate::cli::render::text::{
     ResultWord, format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line,
 };
+use crate::cluster::CLUSTER_FILE;
 use crate::payload::Head;
 use crate::report::Severity;
 use crate::restore::{NodeChange, RestorePlan};
@@ -78,8 +79,10 @@ pub(super) fn render_dry_run(plan: &RestorePlan) -> String {
 pub(super) fn render_preview(plan: &RestorePlan) -> String {
     let mut head_text = unsafe_head_text(plan);
     if !head_text.is_empty() {
-        head_text +=
-            "If the chain has advanced since the backup, create a recovery plan instead:\n";
+        head_text += &paragraph(&format!(
+            "If the chain has advanced since the backup, create a recovery plan instead. \
+             {CLIENTS_NOTE}"
+        ));
         head_text += &format!("  {}\n", plan_command(&[&plan.backup]));
     }
     join_sections(&[
@@ -108,6 +111,14 @@ pub(super) fn confirmation_question(plan: &RestorePlan) -> String {
 }
 
 fn success_line(plan: &RestorePlan) -> String {
+    // Each mounted volume has an undo point of its own, and their parent one for cluster.json.
+    if plan.nodes.is_empty() {
+        let summary = format!(
+            "restored only {CLUSTER_FILE} in {}. The servers have undo points of their own",
+            plan.root.display()
+        );
+        return result_line(ResultWord::Warning, &summary);
+    }
     let summary = format!("restored {} to {}", server_count(plan), plan.root.display());
     result_line(success_word(plan), &summary)
 }

@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::commands::{self, Receiver, ServerCall, find_local};
 use crate::cli::render::actions::{ActionId, ConditionId, Instruction, RenderedStep};
 use crate::cli::render::server_lists::join_with_and;
+use crate::cli::render::shell::{CLIENTS_FLAG, CLIENTS_NOTE};
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::host::Supervisor;
 use crate::payload::Hash;
@@ -614,10 +615,13 @@ fn restore_quorum(
     let Some(dir) = survivor.and_then(|server| state_dir(server, observations)) else {
         return manual_step(ActionId::StartServers, &text);
     };
-    let command = commands::on_directory("recover plan", dir) + " --output plan.json";
+    let command = format!(
+        "{} {CLIENTS_FLAG} --output plan.json",
+        commands::on_directory("recover plan", dir)
+    );
     step(
         ActionId::CreateRecoveryPlan,
-        &format!("{text}, which begins with"),
+        &format!("{text}. {CLIENTS_NOTE} Its plan is created with"),
         Some(command),
     )
     .with_condition(

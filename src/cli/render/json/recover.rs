@@ -8,8 +8,8 @@ use super::path_string;
 use crate::backup::SkippedBackup;
 use crate::payload::Hash;
 use crate::recover::{
-    ApplyOutcome, ClientFit, ClientKind, CollectedFile, ObservedClient, PlanFile, PlanOutcome,
-    ServerOutcome,
+    ApplyOutcome, ClientFit, ClientKind, CollectedFile, Inputs, ObservedClient, PlanFile,
+    PlanOutcome, ServerOutcome,
 };
 use crate::report::Finding;
 use crate::state::RunMode;
@@ -25,6 +25,8 @@ pub(crate) struct PlanOutput<'a> {
     clients: Vec<ClientOutput<'a>>,
     /// The backups in a directory of backups that are not among the plan's inputs.
     skipped: &'a [SkippedBackup],
+    /// The files among the arguments that hold no Raft state.
+    ignored_files: Vec<String>,
     plan: &'a PlanFile,
     /// The file that the plan was written to.
     output: Option<String>,
@@ -34,7 +36,7 @@ impl<'a> PlanOutput<'a> {
     pub(crate) fn new(
         planned: &'a PlanOutcome,
         clients: &'a [(ObservedClient, ClientFit)],
-        skipped: &'a [SkippedBackup],
+        inputs: &'a Inputs,
         output: Option<&Path>,
     ) -> Self {
         let is_refused = !planned.refused_by.is_empty();
@@ -43,7 +45,12 @@ impl<'a> PlanOutput<'a> {
             refused_by: &planned.refused_by,
             findings: &planned.findings,
             clients: clients.iter().map(ClientOutput::new).collect(),
-            skipped,
+            skipped: &inputs.skipped_backups,
+            ignored_files: inputs
+                .left_out
+                .iter()
+                .map(|path| path_string(path))
+                .collect(),
             plan: &planned.file,
             output: if is_refused {
                 None

@@ -68,15 +68,20 @@ pub(crate) fn swap_databases_command(dir: &Path) -> String {
     )
 }
 
-/// Returns a command that plans a recovery from `inputs` and the latest block of an execution
-/// client.
+/// The flag with which the disaster recovery runbook passes the execution clients of all servers.
+pub(crate) const CLIENTS_FLAG: &str = "--execution-rpc \"$CLIENTS\"";
+/// The sentence that explains [`CLIENTS_FLAG`].
+pub(crate) const CLIENTS_NOTE: &str =
+    "CLIENTS lists every server's execution client, as ID=URL,ID=URL,...";
+
+/// Returns the runbook's command that plans a recovery from `inputs` and the execution clients.
 pub(crate) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
     let inputs: Vec<String> = inputs
         .iter()
         .map(|path| shell_quote_path(path.as_ref()))
         .collect();
     format!(
-        "op-conductor-init recover plan {} --execution-rpc URL --output {}",
+        "op-conductor-init recover plan {} {CLIENTS_FLAG} --output {}",
         inputs.join(" "),
         unused_plan_name()
     )

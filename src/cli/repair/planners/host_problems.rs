@@ -105,7 +105,7 @@ pub(super) fn plan_new_backup(context: &RepairContext<'_>) -> RepairPlan {
         .input_dirs
         .iter()
         .flat_map(|dir| [dir.as_path(), parent(dir)])
-        .find(|dir| is_backup(dir));
+        .find(|dir| dir.is_file() || is_backup(dir));
     let steps = vec![step::verify_backup(backup), step::create_backup()];
     RepairPlan::new(situation::corrupt_backup(), steps)
 }

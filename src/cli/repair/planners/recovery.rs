@@ -236,14 +236,14 @@ pub(super) fn propose_recovery_if_lost(
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
     context.if_lost(unchecked, || {
-        let create_plan = match backup_dir_containing(unchecked, context) {
-            Some(backup_dir) => step::create_plan_from_backups(backup_dir),
-            None => step::create_plan_from_checked(
-                &context.recovery_inputs(),
-                &flags_without_quorum(context),
-            ),
-        };
-        vec![create_plan]
+        let mut flags = flags_without_quorum(context);
+        let mut inputs = context.recovery_inputs();
+        if let Some(backup_dir) = backup_dir_containing(unchecked, context) {
+            inputs = vec![backup_dir.to_owned()];
+            // With the state of every server, the plan chooses the leader.
+            flags.initial_leader = None;
+        }
+        vec![step::create_plan_from_checked(&inputs, &flags)]
     })
 }
 

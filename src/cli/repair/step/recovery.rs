@@ -13,7 +13,6 @@ use super::{RepairStep, ServerDir, Starts};
 use crate::cli::render::actions::ActionId;
 use crate::cli::render::output_file::unused_plan_name;
 use crate::cli::render::server_lists::{ids_with_noun, join_with_and};
-use crate::cli::render::shell;
 use crate::cli::render::text::shell_quote_path;
 use crate::text::one_line;
 
@@ -111,13 +110,6 @@ pub(crate) fn create_plan(proposal: &RecoveryProposal) -> RepairStep {
 pub(crate) fn create_plan_from_checked(inputs: &[PathBuf], flags: &PlanFlags) -> RepairStep {
     let text = format!("Create a recovery plan.{KEEP_LOST_MEMBERS}");
     let command = plan_command_with_flags(&quote_paths(inputs), &flags.to_arguments());
-    RepairStep::new(ActionId::CreateRecoveryPlan, Starts::NoServer, text).command(command)
-}
-
-/// Creates a plan from a directory that has backups of several servers.
-pub(crate) fn create_plan_from_backups(backup_dir: &Path) -> RepairStep {
-    let text = format!("Create a recovery plan.{KEEP_LOST_MEMBERS}");
-    let command = shell::plan_command(&[backup_dir]);
     RepairStep::new(ActionId::CreateRecoveryPlan, Starts::NoServer, text).command(command)
 }
 

@@ -748,6 +748,7 @@ fn each_case_triggers_its_finding() {
 /// - PAY-010 in tests/it/execution_client.rs
 /// - NODE-006 in the library's unit tests
 /// - host findings in tests/it/verify/preflight.rs, and NODE-036 in tests/it/local_host.rs
+/// - NODE-037 and NODE-038 in tests/it/recover/leftovers.rs
 /// - CLUSTER-026 in tests/it/verify/addresses.rs
 /// - CLUSTER-029 in tests/it/verify/printed_recovery.rs
 #[test]
@@ -755,7 +756,7 @@ fn error_catalog_lists_exactly_the_tested_findings() {
     let tested_here = CASES.iter().map(|(id, ..)| (*id).to_owned());
     let tested_elsewhere = (1..=29)
         .map(|number| format!("BOLT-{number:03}"))
-        .chain([6, 15, 16, 17, 32, 33, 36].map(|number| format!("NODE-{number:03}")))
+        .chain([6, 15, 16, 17, 32, 33, 36, 37, 38].map(|number| format!("NODE-{number:03}")))
         .chain(["PAY-010", "CLUSTER-026", "CLUSTER-029"].map(str::to_owned));
     let tested: BTreeSet<String> = tested_here.chain(tested_elsewhere).collect();
 

@@ -10,7 +10,7 @@ use clap::ArgGroup;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
 use crate::cli::args::unsafe_head::resolve_clients;
-use crate::cli::commands::restore::other_leader_hint;
+use crate::cli::commands::restore::{other_leader_hint, plan_hint};
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::{findings_text, set_quiet_findings};
 use crate::cli::render::json::recover::ApplyOutput;
@@ -18,7 +18,7 @@ use crate::cli::render::output::{notice, notice_paragraph};
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
 };
-use crate::cli::render::shell::{move_aside_command, plan_command};
+use crate::cli::render::shell::move_aside_command;
 use crate::cli::render::text::name_list;
 use crate::durable::{Presence, presence, read_input};
 use crate::recover::{
@@ -159,9 +159,7 @@ impl Options {
             findings: &applied.findings,
         };
         set_quiet_findings(outcome.findings, "");
-        if !self.dry_run {
-            self.print_notices(&outcome);
-        }
+        self.print_notices(&outcome);
         self.format.print(
             || text::render(self, &outcome),
             || {
@@ -205,14 +203,13 @@ impl Options {
         }
 
         if let Some(id) = &self.only {
-            let had_state = outcome
-                .replaced
-                .iter()
-                .any(|replaced| !matches!(presence(&replaced.join(id)), Ok(Presence::Absent)));
+            let kept = outcome.replaced.iter().map(|replaced| replaced.join(id));
+            let mut old_dirs = kept.chain(self.dry_run.then(|| outcome.directory.join(id)));
+            let had_state = old_dirs.any(|dir| !matches!(presence(&dir), Ok(Presence::Absent)));
             if !had_state && outcome.applied.storage_dir.as_deref() == Some(outcome.directory) {
                 warn_about_unrecovered_servers(outcome);
             }
-        } else {
+        } else if !self.dry_run {
             report_other_entries(
                 outcome.directory,
                 outcome.plan.servers.iter().map(|server| server.id.as_str()),
@@ -276,17 +273,16 @@ fn refusal_hint(refused_by: &[&str]) -> Message {
 
 /// Returns the next step if the state of server `id` in `path` is not the plan's input.
 fn changed_state_hint(id: &str, path: &Path, directory: &Path) -> Message {
-    if recover::has_readable_log(path) {
-        Message::with_command(
-            &format!(
-                "server {id} may have newer blocks. Create a new plan from the current state:"
-            ),
-            &plan_command(&[directory]),
-        )
+    if recover::has_readable_block(path) {
+        let text = format!(
+            "server {id} may have newer blocks. Create a new plan from the current state, and add \
+             the inputs of this one"
+        );
+        plan_hint(&text, &[directory])
     } else {
         Message::with_command(
-            "if the plan has the execution clients' latest block, move the corrupt state away and \
-             apply the plan again:",
+            "this state has no readable block. If the plan has the execution clients' latest block, \
+             move the state away and apply the plan again:",
             &move_aside_command(path, id),
         )
     }

@@ -3,7 +3,7 @@
 use super::{ApplyReport, Options};
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::next_steps::{NextStep, next_steps};
-use crate::cli::render::replacement_notices::undo_instructions;
+use crate::cli::render::replacement_notices::undo_command;
 use crate::cli::render::text::{
     ResultWord, narrow_table, paragraph, pluralize, result_line, shell_quote_path,
 };
@@ -48,11 +48,13 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
     if !outcome.findings.is_empty() {
         sections.push(format!("{}\n", findings_text(outcome.findings).trim_end()));
     }
-    for replaced in &outcome.replaced {
-        sections.push(
-            undo_instructions(replaced)
-                + "Never start a server on the old state while recovered servers are running.\n",
-        );
+    if !outcome.replaced.is_empty() {
+        let mut section = "The old state is kept. To undo this:\n".to_owned();
+        for replaced in &outcome.replaced {
+            section += &format!("  {}\n", undo_command(replaced));
+        }
+        section += "Never start a server on the old state while recovered servers are running.\n";
+        sections.push(section);
     }
 
     if servers
@@ -128,10 +130,13 @@ fn remaining_steps(options: &Options, outcome: &ApplyReport<'_>) -> Vec<NextStep
         )));
     }
 
-    steps.push(NextStep::new(format!(
-        "When the plan is applied to every member, start every op-conductor with \
+    steps.push(
+        NextStep::new(format!(
+            "When the plan is applied to every member, start every op-conductor with \
          --raft.bootstrap=false. Server {} must be running for the first election.",
-        outcome.plan.leader
-    )));
+            outcome.plan.leader
+        ))
+        .with_command("op-conductor-init status --wait 1m".to_owned()),
+    );
     steps
 }

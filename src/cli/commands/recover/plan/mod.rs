@@ -63,7 +63,8 @@ any input or client that provably continues that log. The plan names every block
 that it has seen and does not keep.
 
 A backup can be the source, but never counts toward the quorum. The same applies
-to salvaged state and to .replaced-<time> directories.
+to .replaced-<time> directories, and to restored or salvaged state on which the
+server has not run yet.
 
 Each safety check has an id. Run `explain ID` for details, and add --allow ID to
 accept the risk.
@@ -157,6 +158,16 @@ impl From<HeadArgument> for WhichHead {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let inputs = recover::read_inputs(&self.inputs)?;
+        if let Some(path) = inputs.unread_state_file() {
+            let error = anyhow!(
+                "{} may hold Raft state, but is neither a backup nor a `recover collect` file",
+                path.display()
+            );
+            return Err(Failure::new(error).hint(
+                "if it is an archive, unpack it and pass the directory. If it is empty, copy it \
+                 again. Otherwise, leave it out",
+            ));
+        }
         report_skipped(&inputs.skipped_backups);
         self.report_ignored_files(&inputs);
 
@@ -175,7 +186,7 @@ impl Options {
         set_quiet_findings(&planned.findings, "");
         self.format.print(
             || text::render(&planned, &inputs.list, &clients, output),
-            || PlanOutput::new(&planned, &clients, &inputs.skipped_backups, output),
+            || PlanOutput::new(&planned, &clients, &inputs, output),
         )?;
         let Some(remedy) = remedy else {
             return Ok(Verdict::Passed);

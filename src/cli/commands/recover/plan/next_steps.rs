@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::cli::render::next_steps::NextStep;
 use crate::cli::render::output_file::unused_plan_name;
+use crate::cli::render::shell::{CLIENTS_FLAG, CLIENTS_NOTE};
 use crate::cli::render::text::{name_list, shell_quote, shell_quote_path};
 use crate::raft::Suffrage;
 use crate::recover::{ClientFit, ObservedClient, PlanFile};
@@ -35,13 +36,13 @@ pub(super) fn plan_steps(
     steps.extend(missing_members_step(file));
     steps.extend(unchecked_clients_step(file, clients));
     steps.push(apply_step(file, &plan_path));
-    steps.push(start_step(file));
+    steps.push(start_step(file).with_command("op-conductor-init status --wait 1m".to_owned()));
 
     // A cluster needs three servers to tolerate a failure.
     if file.members.len() < file.members_before.len().min(3) {
         steps.push(NextStep::new(
             "Re-add the other servers. Start each on an empty directory with \
-             --raft.bootstrap=false, then call conductor_addServerAsVoter on the leader.",
+             --raft.bootstrap=false, and run `member add` for it.",
         ));
     }
     steps
@@ -83,17 +84,16 @@ fn unchecked_clients_step(
     )))
 }
 
-/// Returns the step that applies the plan, with one command per member.
+/// Returns the step that applies the plan, with the runbook's command for the initial leader.
 fn apply_step(file: &PlanFile, plan_path: &str) -> NextStep {
-    let mut step =
-        NextStep::new("Apply the plan on every host. DIR is op-conductor's --raft.storage.dir.");
-    for server in &file.members {
-        let only = flag_with_value("--only", &shell_quote(&server.id));
-        step = step.with_command(format!(
-            "op-conductor-init recover apply {plan_path} DIR {only}"
-        ));
-    }
-    step
+    let only = flag_with_value("--only", &shell_quote(&file.leader));
+    NextStep::new(format!(
+        "Apply the plan on every host, with its --raft.storage.dir as DIR and its server after \
+         --only. {CLIENTS_NOTE}"
+    ))
+    .with_command(format!(
+        "op-conductor-init recover apply {plan_path} DIR {only} {CLIENTS_FLAG}"
+    ))
 }
 
 /// Returns the step that starts the cluster, with a warning if it has a single voter.

@@ -127,14 +127,14 @@ fn inputs_table(file: &PlanFile, inputs: &[Input]) -> String {
 fn input_row(input: &PlannedInput, inputs: &[Input]) -> Vec<String> {
     let facts = &input.facts;
     // The format of a plan has one origin for all kinds of copies.
-    let is_salvaged = inputs
+    let read = inputs
         .iter()
-        .any(|read| read.is_salvaged && read.path.to_string_lossy() == input.path);
-    let origin = match input.origin {
-        Origin::Directory => "directory",
-        Origin::Backup if is_salvaged => "salvaged",
-        Origin::Backup => "backup",
-        Origin::Collected => "collected",
+        .find(|read| read.facts.id == facts.id && read.path.to_string_lossy() == input.path);
+    let origin = match (input.origin, read) {
+        (Origin::Directory, _) => "directory".to_owned(),
+        (Origin::Backup, Some(read)) => read.state_origin.to_string(),
+        (Origin::Backup, None) => "backup".to_owned(),
+        (Origin::Collected, _) => "collected".to_owned(),
     };
     let usable = match &input.uncounted {
         Some(reason) => format!("no ({reason})"),
@@ -142,7 +142,7 @@ fn input_row(input: &PlannedInput, inputs: &[Input]) -> Vec<String> {
     };
     vec![
         facts.id.clone(),
-        origin.to_owned(),
+        origin,
         facts.current_term.to_string(),
         or_dash(facts.last.map(|last| last.index)),
         or_dash(facts.last.map(|last| last.term)),

@@ -1,0 +1,54 @@
+//! Recognizes a restore that discards nothing but elections, as after an upgrade that has failed
+//! before its first block.
+//!
+//! A lost term or vote is harmful only if some server still remembers that term, and a no-op carries
+//! no data. If every member goes back at once, the cluster is as if those elections had never been
+//! held. That includes the nonvoters, which would otherwise keep entries that a new leader of the same
+//! term writes differently. The blocks are left to the final check.
+
+use std::collections::BTreeSet;
+
+use super::current_state::{CurrentCluster, CurrentServer};
+use crate::state::Node;
+use crate::state::entries::has_entry;
+
+/// Returns whether the `restored` servers replace the intact state of every member, and keep all of
+/// its entries except no-ops. The servers must be stopped.
+pub(super) fn discards_only_elections(current: &CurrentCluster, restored: &[Node]) -> bool {
+    let replaced: Option<Vec<&Node>> = current.servers.iter().map(intact_state).collect();
+    let Some(replaced) = replaced else {
+        return false;
+    };
+    let replaced_ids: BTreeSet<&str> = replaced.iter().map(|node| node.id.as_str()).collect();
+    let has_every_member = replaced.iter().copied().chain(restored).all(|node| {
+        node.members().is_some_and(|latest| {
+            let mut members = latest.configuration.servers.iter();
+            members.all(|member| replaced_ids.contains(member.id.as_str()))
+        })
+    });
+    has_every_member
+        && restored.len() == replaced.len()
+        && current
+            .servers
+            .iter()
+            .all(|server| keeps_data_of(server, restored))
+}
+
+/// Returns the state of `server`, unless it is missing, corrupt or empty. A server that has lost its
+/// state may have acknowledged anything.
+fn intact_state(server: &CurrentServer) -> Option<&Node> {
+    server
+        .readable()
+        .filter(|node| node.is_intact() && !node.is_empty())
+}
+
+/// Returns whether the last entry of `server` that is not a no-op remains on that server, or on a
+/// majority from which it will get the entry again.
+fn keeps_data_of(server: &CurrentServer, restored: &[Node]) -> bool {
+    let Some((index, term)) = server.last_data_entry else {
+        return true;
+    };
+    let keeps = |node: &&Node| matches!(has_entry(node, index, term), Ok(true));
+    let mut own = restored.iter().filter(|node| node.id == server.name);
+    own.any(|node| keeps(&node)) || 2 * restored.iter().filter(keeps).count() > restored.len()
+}

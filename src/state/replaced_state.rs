@@ -1,0 +1,103 @@
+//! The earlier state of a server that commands have kept in `.replaced-<time>` directories.
+
+use std::path::{Path, PathBuf};
+
+use jiff::Timestamp;
+
+use super::entries::Entries;
+use super::server_dirs::has_state;
+use super::snapshots::heads_of_snapshots;
+use crate::durable::{REPLACED_PREFIX, list_replaced_dirs, open_file, parent, parse_time_prefix};
+use crate::payload::Head;
+use crate::raft::{Index, LOG_FILE};
+use crate::report::{Finding, FindingId, with_sources};
+
+/// The last block is almost always among this many of a log's last entries.
+const SHORT_SEARCH_LEN: u64 = 10;
+/// The search for the last block gives up after this many entries, to avoid reading the whole log.
+const LONG_SEARCH_LEN: u64 = 1_000;
+
+/// The state that one server had before a command replaced it.
+#[derive(Debug, Clone)]
+pub(crate) struct ReplacedState {
+    /// The `.replaced-<time>` directory.
+    pub point: PathBuf,
+    /// The directory that holds the old databases.
+    pub path: PathBuf,
+}
+
+/// The result of [`ReplacedState::find`].
+#[derive(Debug, Default)]
+pub(crate) struct ReplacedStates {
+    /// The states that can be read.
+    pub readable: Vec<ReplacedState>,
+    /// A note for each state that cannot be opened, and that may therefore be newer.
+    pub unchecked: Vec<Finding>,
+}
+
+impl ReplacedState {
+    /// Finds the earlier states of the server `id` in `server_dir`. They are beside that directory or,
+    /// if it is a mounted volume, inside it.
+    pub(crate) fn find(server_dir: &Path, id: &str) -> ReplacedStates {
+        let absolute = std::path::absolute(server_dir).unwrap_or_default();
+        let has_name = server_dir.file_name().is_some();
+        let storage_dir = parent(if has_name { server_dir } else { &absolute });
+
+        let mut found = ReplacedStates::default();
+        for (root, inner) in [(storage_dir, Some(id)), (server_dir, None)] {
+            for name in list_replaced_dirs(root) {
+                let point = root.join(name);
+                let path = inner.map_or_else(|| point.clone(), |id| point.join(id));
+                match can_be_read(&path) {
+                    Ok(true) => found.readable.push(ReplacedState { point, path }),
+                    Ok(false) => {}
+                    Err(reason) => {
+                        let message = format!(
+                            "it was not checked whether the replaced state in {} is newer: {reason}",
+                            point.display()
+                        );
+                        let note = Finding::note(FindingId::ReplacedStateNotChecked, message);
+                        found.unchecked.push(note.in_node(id));
+                    }
+                }
+            }
+        }
+        found
+    }
+
+    /// Returns the second in which the state was replaced.
+    pub(crate) fn replaced_at(&self) -> Option<Timestamp> {
+        let name = self.point.file_name()?.to_str()?;
+        parse_time_prefix(name.strip_prefix(REPLACED_PREFIX)?)
+    }
+
+    /// Returns the last block near the end of the log, or else that of the newest snapshot. A corrupt
+    /// log has none: it is the usual reason for a replacement, and no evidence against its successor.
+    pub(crate) fn last_block(&self) -> Option<Head> {
+        self.last_logged_block().or_else(|| {
+            let snapshot_heads = heads_of_snapshots(&self.path).ok()?;
+            snapshot_heads.first().map(|stored| stored.head)
+        })
+    }
+
+    fn last_logged_block(&self) -> Option<Head> {
+        let (_, last_index) = Entries::open(&self.path, Index(0)).ok()?.bounds().ok()??;
+        [SHORT_SEARCH_LEN, LONG_SEARCH_LEN]
+            .into_iter()
+            .find_map(|search_len| {
+                let start = Index(last_index.0.saturating_sub(search_len));
+                Entries::open(&self.path, start).ok()?.last_block().ok()?
+            })
+    }
+}
+
+/// Returns whether `path` holds state, or the reason why that state cannot be opened.
+fn can_be_read(path: &Path) -> Result<bool, String> {
+    if !has_state(path).map_err(|error| with_sources(&error))? {
+        return Ok(false);
+    }
+    match open_file(&path.join(LOG_FILE)) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.to_string()),
+        _ => Ok(true),
+    }
+}

@@ -1,0 +1,112 @@
+//! Tests of what a lost disk, a careless copy or an earlier command leaves for a recovery.
+
+use std::os::unix::fs::symlink;
+
+use serde_json::json;
+
+use super::kept_blocks::{severity, start_dead_client};
+use super::*;
+
+#[test]
+fn named_file_that_may_hold_state_is_an_error_and_a_text_file_is_listed() {
+    let cluster = StoppedCluster::new();
+    let file = cluster.path("b.tar.gz");
+    for content in [&b"\x1f\x8b\x08 compressed"[..], b"", b"\0\0\0\0"] {
+        fs::write(&file, content).unwrap();
+        let (code, _, stderr) = cluster.run(&["recover", "plan", cluster.state_dir(), &file]);
+        assert_eq!(code, 2, "{stderr}");
+        assert!(stderr.contains("DIR/b.tar.gz"), "{stderr}");
+    }
+
+    fs::write(&file, "notes").unwrap();
+    let (code, output) = run_json(&["recover", "plan", cluster.state_dir(), &file]);
+    assert_eq!((code, &output["ignored_files"]), (0, &json!([file])));
+}
+
+#[test]
+fn silent_clients_refuse_a_plan_only_without_a_quorum() {
+    let cluster = StoppedCluster::new();
+    let client = format!("a={}", start_dead_client());
+    let refusals = |input: &str, allowed: &str| {
+        let flags = ["--execution-rpc", &client, "--allow", allowed];
+        run_json(&[&["recover", "plan", input], &flags[..]].concat()).1["refused_by"].clone()
+    };
+    let survivor = cluster.server("a");
+    assert_eq!(refusals(cluster.state_dir(), "RECOVER-001"), json!([]));
+    assert_eq!(
+        refusals(&survivor, "RECOVER-001,RECOVER-002"),
+        json!(["RECOVER-020"])
+    );
+    assert_eq!(
+        refusals(&survivor, "RECOVER-001,RECOVER-002,RECOVER-020"),
+        json!([])
+    );
+}
+
+#[test]
+fn input_that_is_no_member_is_reported() {
+    let cluster = StoppedCluster::new();
+    fs::rename(cluster.server("c"), cluster.server("d")).unwrap();
+    let (_, output) = run_json(&["recover", "plan", cluster.state_dir()]);
+    assert_eq!(severity(&output, "RECOVER-019"), Some("warning"));
+}
+
+#[test]
+fn undo_point_that_cannot_be_opened_is_reported_as_not_checked() {
+    let cluster = StoppedCluster::new();
+    let old_dir = cluster.state.join(".replaced-20260131-235959/a");
+    fs::create_dir_all(&old_dir).unwrap();
+    // A loop of links fails for root too.
+    symlink(LOG_FILE, old_dir.join(LOG_FILE)).unwrap();
+    for command in [&["verify"][..], &["recover", "plan"]] {
+        let (code, output) = run_json(&[command, &[cluster.state_dir()]].concat());
+        assert_eq!(
+            (code, severity(&output, "NODE-037")),
+            (0, Some("note")),
+            "{output}"
+        );
+    }
+}
+
+#[test]
+fn unpacked_backup_becomes_live_state_once_a_leader_has_appended_to_it() {
+    let cluster = StoppedCluster::new();
+    let (_, output) = run_json(&["backup", cluster.state_dir(), &cluster.path("backups")]);
+    fs::remove_dir_all(&cluster.state).unwrap();
+    fs::rename(output["backup"].as_str().unwrap(), &cluster.state).unwrap();
+    let plan = ["recover", "plan", cluster.state_dir()];
+    let verify = ["verify", cluster.state_dir()];
+    assert_eq!(run_json(&plan).1["plan"]["coverage"]["counted"], json!([]));
+    assert_eq!(severity(&run_json(&verify).1, "NODE-038"), None);
+
+    for id in ["a", "b"] {
+        let log = cluster.state.join(id).join(LOG_FILE);
+        append_log_entry(&log, 6, LEADER_TERM, LogType::Noop, None);
+    }
+    assert_eq!(
+        run_json(&plan).1["plan"]["coverage"]["counted"],
+        json!(["a", "b"])
+    );
+    assert_eq!(severity(&run_json(&verify).1, "NODE-038"), Some("warning"));
+    let (code, _, stderr) = run(&["compact", cluster.state_dir(), "--in-place"]);
+    assert_eq!(code, 1);
+    assert!(
+        stderr.contains("manifest.json") && stderr.contains("SHA256SUMS"),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn server_of_a_fork_without_bolt_files_is_not_left_out_of_a_backup() {
+    let cluster = StoppedCluster::new();
+    let dir = cluster.state.join("c");
+    fs::remove_dir_all(&dir).unwrap();
+    for name in ["pebble", "snapshots"] {
+        fs::create_dir_all(dir.join(name)).unwrap();
+    }
+    for name in ["CURRENT", "MANIFEST-000001"] {
+        fs::write(dir.join("pebble").join(name), "MANIFEST-000001\n").unwrap();
+    }
+    let (code, _, stderr) = run(&["backup", cluster.state_dir(), &cluster.path("backups")]);
+    assert_eq!(code, 1, "{stderr}");
+}
