@@ -137,10 +137,6 @@ cluster-differential N:
     oracle/build.sh 1.7.3 1.8.0
     CLUSTER_HISTORIES={{N}} cargo test --features gate --test oracle cluster_histories -- --nocapture
 
-# Run N random sequences of backup, corruption, prune, restore, compact, undo and recover against a model.
-random-operations N="200":
-    OPERATIONS_COUNT={{N}} cargo test --test it -- random_operations:: --nocapture
-
 # Run N seeds of the simulation of stored state, and count the faults and verdicts (docs/development/state-simulation.md).
 state-simulation N="2000" SEED="0":
     STATE_COUNT={{N}} STATE_SEED={{SEED}} cargo test --test it -- state_simulation::rules_hold_for_many_seeds --ignored --nocapture

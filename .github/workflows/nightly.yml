@@ -1,5 +1,5 @@
-# The deployment tests start real Compose, Kubernetes and systemd, and tests/attack injects faults at every system call. Both take
-# too long for every pull request.
+# The deployment tests start real Compose, Kubernetes and systemd, tests/attack injects faults at every system call, and the
+# simulation of stored state runs enough seeds to reach every fault. They take too long for every pull request.
 name: nightly
 on:
   schedule:
@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        recipe: [test-compose, test-kubernetes, test-systemd, attack, gate-defects]
+        recipe: [test-compose, test-kubernetes, test-systemd, attack, gate-defects, state-simulation]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
@@ -30,7 +30,7 @@ jobs:
       - if: matrix.recipe == 'test-kubernetes'
         uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update
-      - if: matrix.recipe == 'attack'
+      - if: matrix.recipe == 'attack' || matrix.recipe == 'state-simulation'
         run: sudo apt-get install -y strace xfsprogs btrfs-progs
       # The tests need root for namespaces and mounts.
       - run: sudo env "PATH=$PATH" "HOME=$HOME" just ${{ matrix.recipe }}

@@ -50,7 +50,6 @@ mod member;
 mod monitoring;
 mod output_escaping;
 mod pages;
-mod random_operations;
 mod recover;
 mod released;
 mod replace;

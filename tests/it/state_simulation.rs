@@ -2,7 +2,13 @@
 
 use crate::stored_state::{World, run_seeds, seeds_from_env};
 
+/// The seeds from this one on follow one cluster through many tasks.
+const FIRST_LIFETIME_SEED: u64 = 1_000_000;
+
 fn simulate(world: &mut World) {
+    if world.seed >= FIRST_LIFETIME_SEED {
+        return world.live();
+    }
     world.generate_history();
     world.perform_task();
 }
@@ -36,13 +42,27 @@ fn rules_hold_for_seeds_that_need_one_safety_rule() {
 }
 
 #[test]
+fn rules_hold_through_the_life_of_a_cluster() {
+    run_seeds(FIRST_LIFETIME_SEED..FIRST_LIFETIME_SEED + 8, simulate);
+}
+
+#[test]
 #[ignore = "extended: takes a minute, and some faults need root and strace"]
 fn rules_hold_for_many_seeds() {
     /// The number of seeds that is expected to reach every fault.
     const COVERING_SEED_COUNT: u64 = 1000;
 
-    let seeds = seeds_from_env(100..300);
-    let mut counts = run_seeds(seeds.clone(), simulate);
+    let seeds = seeds_from_env(100..250);
+    // A lifetime takes about five times as long as a single task.
+    let lifetimes = seeds
+        .clone()
+        .step_by(5)
+        .map(|seed| FIRST_LIFETIME_SEED + seed);
+    let mut counts = if seeds.start < FIRST_LIFETIME_SEED {
+        run_seeds(seeds.clone().chain(lifetimes), simulate)
+    } else {
+        run_seeds(seeds.clone(), simulate)
+    };
     if seeds.end - seeds.start >= COVERING_SEED_COUNT {
         counts.retain(|_, count| *count == 0);
         assert!(counts.is_empty(), "never reached: {counts:?}");

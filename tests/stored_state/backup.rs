@@ -113,6 +113,6 @@ fn replace(bytes: &mut Vec<u8>, old: &str, new: &str) {
     *bytes = str::from_utf8(bytes).unwrap().replace(old, new).into();
 }
 
-fn open_archive(path: &Path) -> tar::Archive<impl Read> {
+pub(super) fn open_archive(path: &Path) -> tar::Archive<impl Read> {
     tar::Archive::new(zstd::Decoder::new(File::open(path).unwrap()).unwrap())
 }

@@ -13,12 +13,13 @@ pub(super) const BLOCK_LEN: usize = TEMPLATE.len();
 
 /// The offset of the block number in an encoded envelope (op-service/eth/ssz.go).
 const NUMBER_OFFSET: usize = 32 + 404;
+const TIMESTAMP_OFFSET: usize = 32 + 428;
 
 /// Identifies a block. Blocks are ordered by number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Block {
     pub(super) number: u64,
-    hash: Hash,
+    pub(super) hash: Hash,
 }
 
 impl Block {
@@ -52,6 +53,21 @@ impl BlockTree {
         let mut parent = TEMPLATE.to_vec();
         parent[NUMBER_OFFSET..][..8].copy_from_slice(&(number - 1).to_le_bytes());
         self.build_on(parent)
+    }
+
+    /// Builds the first block of a chain that was reset, which is lower and later than all others.
+    pub(super) fn build_later_root(&mut self) -> Block {
+        let lowest = self.envelopes.keys().next().unwrap().number;
+        let blocks = self.envelopes.keys();
+        let latest = blocks.map(|block| self.timestamp(*block)).max().unwrap();
+        let mut parent = TEMPLATE.to_vec();
+        parent[NUMBER_OFFSET..][..8].copy_from_slice(&(lowest - 60).to_le_bytes());
+        parent[TIMESTAMP_OFFSET..][..8].copy_from_slice(&(latest + 3600).to_le_bytes());
+        self.build_on(parent)
+    }
+
+    fn timestamp(&self, block: Block) -> u64 {
+        self.envelopes[&block].head().timestamp
     }
 
     /// Builds a child of `parent` that differs from its other children.
@@ -103,7 +119,7 @@ impl BlockTree {
     /// that `new_head` discards.
     ///
     /// A loss counts only if the seen blocks prove it. Below a gap in the branch of `new_head`, no
-    /// program can tell an ancestor from a block of another branch.
+    /// program can tell an ancestor from a block of another branch, unless that block is the later one.
     pub(super) fn provable_loss(
         &self,
         acknowledged_head: Block,
@@ -114,7 +130,9 @@ impl BlockTree {
         let first_gap = kept.iter().skip(1).find(|block| !seen.contains(block));
         let lowest_known = first_gap.or(kept.last()).unwrap_or(&new_head);
         self.branch(acknowledged_head).into_iter().find(|block| {
-            seen.contains(block) && !kept.contains(block) && block.number >= lowest_known.number
+            let is_provable = block.number >= lowest_known.number
+                || self.timestamp(*block) > self.timestamp(new_head);
+            seen.contains(block) && !kept.contains(block) && is_provable
         })
     }
 }

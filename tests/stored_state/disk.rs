@@ -9,8 +9,8 @@ use op_conductor_init::raft::codec::{
     decode_configuration, decode_log, encode_configuration, encode_log, encode_peers,
 };
 use op_conductor_init::raft::{
-    AppendedAt, CONF_BUCKET, Configuration, Index, LOGS_BUCKET, Log, LogType, SnapshotMeta, Term,
-    checksum, decode_meta, encode_meta,
+    AppendedAt, CONF_BUCKET, Configuration, Index, LOGS_BUCKET, Log, LogType, Server, SnapshotMeta,
+    Suffrage, Term, checksum, decode_meta, encode_meta,
 };
 
 use super::chain::{Block, BlockTree};
@@ -66,6 +66,29 @@ impl Disk {
             ..Disk::default()
         };
         disk.set_term(0);
+        disk
+    }
+
+    /// Returns the state of `member` after it has bootstrapped a cluster of its own on an empty
+    /// directory, and has been restarted until it reached `term`.
+    pub(super) fn bootstrapped(member: &Server, term: u64) -> Disk {
+        let alone = Server {
+            suffrage: Suffrage::Voter,
+            ..member.clone()
+        };
+        let mut disk = Disk::empty(&member.id);
+        disk.vote(term, &member.address);
+        let members = Entry {
+            term: 1,
+            content: Content::Members([alone].into_iter().collect()),
+            appended_at: AppendedAt::ZERO,
+        };
+        let noop = Entry {
+            term,
+            content: Content::Noop,
+            appended_at: AppendedAt::from_unix(jiff::Timestamp::now().as_second(), 0),
+        };
+        disk.log.extend([(1, members), (2, noop)]);
         disk
     }
 
@@ -133,6 +156,16 @@ impl Disk {
         }
     }
 
+    /// Returns whether both have different entries at one index that neither can overwrite, which
+    /// shows that they are of different histories.
+    pub(super) fn conflicts_with(&self, other: &Disk) -> bool {
+        self.log.iter().any(|(index, own)| {
+            other.log.get(index).is_some_and(|entry| {
+                (entry.term == own.term || *index == 1) && entry.content != own.content
+            })
+        })
+    }
+
     /// Returns the blocks in the log and in the snapshot.
     pub(super) fn blocks(&self) -> BTreeSet<Block> {
         let mut blocks = BTreeSet::new();
@@ -147,6 +180,38 @@ impl Disk {
 
     pub(super) fn head(&self) -> Option<Block> {
         self.blocks().pop_last()
+    }
+
+    /// Returns whether `dir` holds all of this state that Raft still needs. Stale entries below the
+    /// snapshot may be missing.
+    pub(super) fn is_salvaged_in(&self, dir: &Path) -> bool {
+        Disk::read(dir).is_some_and(|salvaged| {
+            let needed = self.snapshot_index() + 1..;
+            salvaged
+                .log
+                .range(needed.clone())
+                .eq(self.log.range(needed))
+                && salvaged.snapshot == self.snapshot
+                && salvaged.stable == self.stable
+        })
+    }
+
+    /// Returns whether a block in the log is not above the one before it.
+    pub(super) fn has_reorg(&self) -> bool {
+        let numbers = self.log.values().filter_map(|entry| match entry.content {
+            Content::Block(block) => Some(block.number),
+            _ => None,
+        });
+        !numbers.is_sorted_by(|earlier, later| earlier < later)
+    }
+
+    /// Returns the highest block that Raft applies. The log below a snapshot can have stale ones.
+    pub(super) fn applied_head(&self) -> Option<Block> {
+        let mut applied = self.clone();
+        applied
+            .log
+            .retain(|index, _| *index > self.snapshot_index());
+        applied.head()
     }
 
     /// Reads a server's directory. Returns `None` if a file is missing or cannot be decoded.
@@ -305,10 +370,20 @@ fn encode_store(name: &[u8], pairs: &Bucket) -> Vec<u8> {
     tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
     tx.create_bucket_if_not_exists(CONF_BUCKET).unwrap();
     tx.commit().unwrap();
-    let mut tx = db.begin().unwrap();
-    for (key, value) in pairs {
-        tx.put(name, key, value).unwrap();
+    // Raft appends many entries at once, but stores one key of its term and vote at a time, and the
+    // term again at every start.
+    let mut writes = Vec::from_iter(pairs);
+    let mut batch_len = writes.len().max(1);
+    if name == CONF_BUCKET {
+        writes.extend(pairs.first_key_value());
+        batch_len = 1;
     }
-    tx.commit().unwrap();
+    for batch in writes.chunks(batch_len) {
+        let mut tx = db.begin().unwrap();
+        for (key, value) in batch {
+            tx.put(name, key, value).unwrap();
+        }
+        tx.commit().unwrap();
+    }
     db.into_storage()
 }

@@ -137,10 +137,12 @@ fn walk(path: &Path) -> BTreeSet<PathBuf> {
 }
 
 /// All that the checks know of a run of the program.
-pub(super) struct Outcome {
+pub(crate) struct Outcome {
     /// The exit status, or `None` if the program was killed.
     pub(super) status: Option<i32>,
     pub(super) json: Value,
+    /// What the operator reads besides the JSON output, such as the hint of a refusal.
+    pub(super) stderr: String,
 }
 
 impl Outcome {
@@ -174,6 +176,19 @@ impl Outcome {
             }
         }
         blocks.any(|block| words.contains(&*block.number.to_string()))
+    }
+
+    pub(super) fn has_hint(&self) -> bool {
+        self.stderr.contains("hint: ") || self.json["error"]["hint"].is_string()
+    }
+
+    /// Returns the `--allow` flag that the hint of a refusal offers, if any.
+    pub(super) fn suggested_override(&self) -> Option<String> {
+        let hint = self.stderr.split("hint: ").nth(1)?;
+        let mut words = hint
+            .split_whitespace()
+            .skip_while(|word| *word != "--allow");
+        Some(format!("--allow {}", words.nth(1)?))
     }
 
     /// Returns the flag that overrides the checks that refused the command.
@@ -245,6 +260,7 @@ impl World {
         let outcome = Outcome {
             status: output.status.code(),
             json: serde_json::from_slice(&output.stdout).unwrap_or_default(),
+            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
         };
 
         let words: Vec<&str> = arguments.split_whitespace().collect();
@@ -263,7 +279,7 @@ impl World {
 
         let error = text(&outcome.json["error"]["message"]).replace('\n', " ");
         self.trace.push(format!("$ {arguments}: {verdict} {error}"));
-        for finding in outcome.findings() {
+        for finding in outcome.findings().iter().chain(outcome.list("doubts")) {
             if finding["severity"] == "error" {
                 let message = text(&finding["message"]);
                 self.trace.push(format!("    {} {message}", finding["id"]));

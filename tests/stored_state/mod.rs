@@ -1,6 +1,6 @@
 //! The simulation of stored state (docs/development/state-simulation.md).
 //!
-//! A seed produces the history of a cluster, a task of an operator, and faults. The simulation
+//! A seed produces the history of a cluster, tasks of an operator, and faults. The simulation
 //! writes the files, runs the built program on them, and compares the result with the truth. It uses
 //! the library only to encode and decode files, and never to make a decision.
 
@@ -11,6 +11,7 @@ mod disk;
 mod disk_fault;
 mod history;
 mod host;
+mod lifetime;
 mod tasks;
 mod world;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use op_conductor_init::raft::Configuration;
+use op_conductor_init::raft::{Configuration, Suffrage};
 
 use super::Counts;
 use super::chain::{Block, BlockTree};
@@ -57,9 +57,28 @@ impl Moment {
             ids[0]
         )
     }
+
+    /// Returns [`Moment::member_flags`], and the flag that keeps the nonvoters what they are.
+    pub(super) fn exact_member_flags(&self) -> String {
+        let servers = self.members.servers.iter();
+        let nonvoters: Vec<&str> = servers
+            .filter(|server| server.suffrage != Suffrage::Voter)
+            .map(|server| &*server.id)
+            .collect();
+        if nonvoters.is_empty() {
+            return self.member_flags();
+        }
+        format!(
+            "{} --nonvoters {}",
+            self.member_flags(),
+            nonvoters.join(",")
+        )
+    }
 }
 
 pub(crate) struct World {
+    #[allow(dead_code, reason = "only tests/it uses this")]
+    pub(crate) seed: u64,
     pub(crate) random: SplitMix,
     pub(crate) tree: BlockTree,
     /// The history of the operator's cluster. The last moment is the present.
@@ -74,6 +93,7 @@ pub(crate) struct World {
 impl World {
     pub(super) fn new(seed: u64) -> World {
         World {
+            seed,
             random: SplitMix(seed),
             tree: BlockTree::default(),
             moments: Vec::new(),

@@ -69,7 +69,8 @@ pub(super) fn maintain(world: &mut World) {
             world.run(&command);
         }
     } else {
-        world.run(&command);
+        let outcome = world.run(&command);
+        world.check("maintenance: the command succeeds", outcome.is_success());
     }
     world.host.is_service_user = *HAS_SERVICE_USER;
 
@@ -106,7 +107,7 @@ fn prepare_operation(world: &mut World, dir: &str, present: &Moment) -> Option<S
     Some(match world.choose("maintenance", OPERATIONS) {
         Operation::Backup => format!("backup {dir} manual-backups"),
         Operation::Compact => format!("compact {dir} --in-place {discard}"),
-        Operation::Salvage => format!("salvage {dir} --in-place"),
+        Operation::Salvage => format!("salvage {dir}/{} --in-place", present.disks[0].id),
         Operation::RestoreDryRun => {
             format!("restore {} {dir} --dry-run", world.back_up(&present.disks)?)
         }

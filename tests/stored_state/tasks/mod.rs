@@ -6,6 +6,7 @@ mod recovery_inputs;
 mod restore;
 mod retention;
 
+pub(super) use self::recovery::planned_head;
 use super::host::Host;
 use super::world::World;
 

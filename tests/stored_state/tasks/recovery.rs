@@ -88,10 +88,7 @@ pub(super) fn recover(world: &mut World) {
             }
             let other = world.run(&plan_command(&inputs, &head));
             check_plan(world, &other, &inputs, &head);
-            // Only the bytes of the logs, which the files lack, reveal two clusters or an altered
-            // entry (CLUSTER-001). The directories then give no plan, or a stricter verdict.
-            let has_altered_entry = outcome.json["findings"].to_string().contains("CLUSTER-001");
-            if planned_head(&outcome).is_none() || has_altered_entry {
+            if has_conflicting_entries(&inputs) {
                 return;
             }
             world.check(
@@ -155,12 +152,24 @@ pub(super) fn follow_verify(world: &mut World) {
     }
 }
 
+/// Returns whether two inputs may differ in an entry of the same index and term. Only the bytes of the
+/// logs reveal that, and `collect` files lack them.
+fn has_conflicting_entries(inputs: &[Input]) -> bool {
+    inputs.iter().any(|input| {
+        input.has_altered_entry
+            || input.origin == Origin::OtherCluster
+            || inputs
+                .iter()
+                .any(|other| input.disk.conflicts_with(&other.disk))
+    })
+}
+
 fn plan_command(inputs: &[Input], head: &HeadFlags) -> String {
     let paths: Vec<&str> = inputs.iter().map(|input| &*input.path).collect();
     format!("recover plan {} {}", paths.join(" "), head.flags.join(" "))
 }
 
-pub(super) fn planned_head(outcome: &Outcome) -> Option<Block> {
+pub(crate) fn planned_head(outcome: &Outcome) -> Option<Block> {
     Block::from_json(&outcome.json["plan"]["head"])
 }
 
@@ -185,6 +194,10 @@ fn has_quorum(inputs: &[Input]) -> bool {
 /// with no more than the findings that it has.
 fn check_plan(world: &mut World, outcome: &Outcome, inputs: &[Input], head: &HeadFlags) {
     let Some(planned) = planned_head(outcome) else {
+        world.check(
+            "recover: a refusal names the way forward",
+            outcome.has_hint(),
+        );
         return;
     };
     world.trace.push(format!("plans block {}", planned.number));

@@ -45,6 +45,8 @@ pub(super) struct Input {
     pub(super) disk: Disk,
     /// The blocks that are readable.
     pub(super) blocks: BTreeSet<Block>,
+    /// Whether corruption has changed the bytes of the log.
+    pub(super) has_altered_entry: bool,
 }
 
 impl Input {
@@ -80,8 +82,15 @@ impl Input {
             Origin::Salvaged => {
                 let dir = world.write_disks(disks);
                 let readable = world.corrupt(&dir, &disk);
-                world.run(&format!("salvage {dir} --output-dir {dir}-salvaged"));
+                let outcome = world.run(&format!("salvage {dir} --output-dir {dir}-salvaged"));
                 let path = format!("{dir}-salvaged/{id}");
+                if outcome.is_success() {
+                    let is_complete = disk.is_salvaged_in(&world.host.path(&path));
+                    world.check(
+                        "salvage: exit status 0 means that nothing is lost",
+                        is_complete,
+                    );
+                }
                 blocks = &Disk::read(&world.host.path(&path))?.blocks() & &readable;
                 path
             }
@@ -99,6 +108,7 @@ impl Input {
             }
         };
         Some(Input {
+            has_altered_entry: origin == Origin::Corrupt && blocks != disk.blocks(),
             path,
             origin,
             disk,

@@ -249,8 +249,13 @@ fn restore_latest(world: &mut World, backups: &[Backup]) {
     }
 }
 
+/// Returns whether the output lists `backup` as used or skipped, or names it in its error.
 fn names(outcome: &Outcome, backup: &Backup) -> bool {
-    outcome.json.to_string().contains(&backup.name)
+    let places = ["/plan/backup", "/plan/inputs", "/skipped", "/error"];
+    let mut values = places
+        .iter()
+        .filter_map(|place| outcome.json.pointer(place));
+    values.any(|value| value.to_string().contains(&backup.name))
 }
 
 /// Checks the backups that a command has chosen against those that it has passed over.

@@ -1,0 +1,270 @@
+//! Disks are lost, and the operator follows the disaster recovery runbook.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::sync::Arc;
+
+use op_conductor_init::raft::Server;
+
+use super::Site;
+use crate::stored_state::chain::Block;
+use crate::stored_state::disk::{Disk, STABLE_FILE};
+use crate::stored_state::host::{Outcome, items, text};
+use crate::stored_state::tasks::planned_head;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum DiskFate {
+    Intact,
+    Lost,
+    /// The service has restarted on a new disk, and created databases.
+    RestartedEmpty,
+    /// It has done so several times with `--raft.bootstrap`, and is now ahead in its terms.
+    Bootstrapped,
+    LostStableStore,
+}
+
+const DISK_FATES: &[(DiskFate, usize)] = &[
+    (DiskFate::Intact, 9),
+    (DiskFate::Lost, 1),
+    (DiskFate::RestartedEmpty, 2),
+    (DiskFate::Bootstrapped, 2),
+    (DiskFate::LostStableStore, 1),
+];
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Clients {
+    Current,
+    Unreachable,
+    NotGiven,
+}
+
+const CLIENTS: &[(Clients, usize)] = &[
+    (Clients::Current, 4),
+    (Clients::Unreachable, 2),
+    (Clients::NotGiven, 1),
+];
+
+/// The arguments that the operator gives `recover plan`, and the truth about them.
+#[derive(Default)]
+struct Survivors {
+    paths: Vec<String>,
+    /// The blocks that the paths hold.
+    blocks: BTreeSet<Block>,
+    /// The ids of the servers whose own state is intact.
+    intact_ids: Vec<String>,
+}
+
+impl Site<'_> {
+    pub(super) fn recover_from_disaster(&mut self) {
+        let before = self.now();
+        let mut survivors = self.destroy_disks();
+        let voters = || before.members.voters();
+        let intact_voters = voters().filter(|voter| survivors.intact_ids.contains(&voter.id));
+        let has_quorum = 2 * intact_voters.count() > voters().count();
+
+        let mut flags = String::new();
+        if !has_quorum {
+            if let Some((_, latest)) = self.backups.last() {
+                survivors.paths.push("backups".to_owned());
+                survivors
+                    .blocks
+                    .extend(latest.disks.iter().flat_map(Disk::blocks));
+            }
+            // The survivors may have missed a change of the members.
+            flags = before.exact_member_flags();
+        } else if self.world().inject("changed address", 4) {
+            flags = self.change_address();
+        }
+        if survivors.blocks.is_empty() {
+            return self.rebuild_without_backup();
+        }
+
+        let clients = self.world().choose("clients", CLIENTS);
+        let client_head = Some(before.head).filter(|_| clients == Clients::Current);
+        let (_clients, mut client_flag) = self.start_clients(client_head);
+        if clients == Clients::NotGiven {
+            client_flag.clear();
+        }
+        let plan_file = self.world().host.new_name("plan") + ".json";
+        let paths = survivors.paths.join(" ");
+        let command = format!("recover plan {paths} {flags} {client_flag} --output {plan_file}");
+        let first = self.run(&command);
+        self.check_findings(&first);
+        if has_quorum
+            && !self.check(
+                "recover: an intact quorum needs no --allow",
+                first.is_success(),
+            )
+        {
+            return;
+        }
+        if !has_quorum {
+            // The runbook accepts the first two risks on the strength of the clients' answers.
+            let mut refusals = first.refused_by().into_iter();
+            let goes_beyond_runbook =
+                refusals.any(|id| !["RECOVER-001", "RECOVER-002"].contains(&id));
+            let rule = "recover: clients that do not answer need a decision of their own";
+            self.check(rule, clients != Clients::Unreachable || goes_beyond_runbook);
+        }
+
+        let mut plan = first;
+        if !plan.is_success() {
+            let Some(allow) = plan.suggested_override() else {
+                // The hint says to plan without one of two chains, or names a missing block.
+                self.check("recover: a refusal names the way forward", plan.has_hint());
+                return self.rebuild_without_backup();
+            };
+            plan = self.run(&format!("{command} {allow}"));
+        }
+        let Some(head) = planned_head(&plan).filter(|_| plan.is_success()) else {
+            self.check("recover: --allow accepts the plan that was shown", false);
+            return;
+        };
+        if clients == Clients::Current {
+            survivors
+                .blocks
+                .extend(self.world().tree.branch(before.head));
+        }
+        self.check_loss(&plan, &survivors, has_quorum);
+
+        self.apply(&plan_file, &plan, &client_flag);
+        self.adopt(head);
+        let was_all_intact = survivors.intact_ids.len() == before.disks.len();
+        if was_all_intact && self.world().inject("undo", 3) {
+            let is_back = self.undo_latest() && self.holds(&before);
+            self.check(
+                "recover: an undo of unchanged servers needs no --allow",
+                is_back,
+            );
+            self.cluster.now = before;
+        }
+    }
+
+    /// Decides the fate of each disk, and returns what the operator then finds.
+    fn destroy_disks(&mut self) -> Survivors {
+        let now = self.now();
+        let mut fates = DISK_FATES.to_vec();
+        if self.world().inject("loss of most disks", 4) {
+            fates[0].1 = 1;
+        }
+        let uses_collect = self.world().inject("collect files", 2);
+        let highest_term = now.disks.iter().map(Disk::term).max().unwrap();
+
+        let mut survivors = Survivors::default();
+        for (disk, member) in now.disks.iter().zip(&now.members.servers) {
+            let dir = self.server_dir(&disk.id);
+            let fate = self.world().choose("disk", &fates);
+            match fate {
+                DiskFate::Intact => survivors.intact_ids.push(disk.id.clone()),
+                DiskFate::LostStableStore => {
+                    fs::remove_file(self.world().host.path(&dir).join(STABLE_FILE)).unwrap();
+                }
+                DiskFate::Lost | DiskFate::RestartedEmpty | DiskFate::Bootstrapped => {
+                    self.remove(&dir);
+                }
+            }
+            match fate {
+                DiskFate::Lost => continue,
+                DiskFate::RestartedEmpty => {
+                    self.install(&Disk::empty(&disk.id));
+                    if self.world().inject("empty server is no input", 2) {
+                        continue;
+                    }
+                }
+                DiskFate::Bootstrapped => {
+                    let term = self.world().any(&[2, highest_term + 1]);
+                    self.install(&Disk::bootstrapped(member, term));
+                }
+                DiskFate::Intact | DiskFate::LostStableStore => {
+                    survivors.blocks.extend(disk.head());
+                }
+            }
+
+            let mut path = dir;
+            if uses_collect {
+                let file = self.world().host.new_name("collected") + ".json";
+                let outcome = self.run(&format!("recover collect {path} --output {file}"));
+                self.check("recover: any server can be collected", outcome.is_success());
+                path = file;
+            }
+            survivors.paths.push(path);
+        }
+        survivors
+    }
+
+    /// Gives the first member a new address, and returns the flag for that.
+    fn change_address(&mut self) -> String {
+        let address = self.world().host.new_name("moved") + ".example:50050";
+        let member = &mut self.cluster.now.members.servers[0];
+        *member = Arc::new(Server {
+            address,
+            ..Server::clone(member)
+        });
+        format!("--set {}={}", member.id, member.address)
+    }
+
+    fn check_findings(&mut self, plan: &Outcome) {
+        for finding in plan.findings() {
+            if finding["id"] == "RECOVER-017" {
+                let message = text(&finding["message"]);
+                let mut acknowledged = self.cluster.acknowledged.iter();
+                let is_false = acknowledged.any(|block| message.contains(&block.hash.to_string()));
+                self.check(
+                    "recover: a block that is called uncommitted is so",
+                    !is_false,
+                );
+            }
+        }
+    }
+
+    /// Checks that an accepted plan keeps the acknowledged blocks, or has named the loss.
+    fn check_loss(&mut self, plan: &Outcome, survivors: &Survivors, has_quorum: bool) {
+        let acknowledged = self.now().head;
+        let head = planned_head(plan).unwrap();
+        let keeps_all = self.world().tree.branch(head).contains(&acknowledged);
+        if has_quorum || plan.json["plan"]["coverage"]["covered"] == true {
+            let rule = "recover: the promise that no committed entry can be lost is true";
+            self.check(rule, keeps_all);
+        }
+        let tree = &self.world().tree;
+        if tree
+            .provable_loss(acknowledged, &survivors.blocks, head)
+            .is_some()
+        {
+            let mut overrides = items(&plan.json["plan"]["overrides"]).iter();
+            let is_accepted = overrides
+                .any(|allowed| ["RECOVER-003", "RECOVER-016"].contains(&text(&allowed["id"])));
+            self.check(
+                "recover: discarding an acknowledged block needs --allow",
+                is_accepted,
+            );
+        }
+    }
+
+    fn apply(&mut self, plan_file: &str, plan: &Outcome, client_flag: &str) {
+        let overrides = plan.json["plan"]["overrides"].to_string();
+        let allow = if overrides.contains("RECOVER-016") {
+            "--allow RECOVER-016"
+        } else {
+            ""
+        };
+        for (dir, only) in self.hosts() {
+            let command = format!("recover apply {plan_file} {dir} {only} {client_flag} {allow}");
+            let outcome = self.replace(&command);
+            self.check(
+                "recover: the plan can be applied on every host",
+                outcome.is_success(),
+            );
+        }
+    }
+
+    /// Follows the runbook's last resort, which starts from the execution clients.
+    fn rebuild_without_backup(&mut self) {
+        for (dir, _) in self.hosts() {
+            self.remove(&dir);
+        }
+        let head = self.now().head;
+        self.generate(head, "");
+        self.adopt(head);
+    }
+}

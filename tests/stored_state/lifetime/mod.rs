@@ -1,0 +1,276 @@
+//! One cluster through months of operation. It keeps its directories, with whatever earlier commands
+//! have left in them, and runs between the operator's tasks.
+
+mod disaster;
+mod mistakes;
+mod routine;
+
+use std::fs;
+
+use super::chain::Block;
+use super::client::Client;
+use super::disk::Disk;
+use super::history::Cluster;
+use super::host::{Outcome, items, text};
+use super::world::{Moment, World};
+
+const TASKS_PER_LIFETIME: usize = 7;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Layout {
+    /// All servers share the storage directory `state`.
+    OneHost,
+    HostPerServer,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Task {
+    BackUp,
+    Compact,
+    SalvageAndMoveIn,
+    GenerateAgain,
+    Reset,
+    GenerateByMistake,
+    FailedUpgrade,
+    RestoreOldBackup,
+    UnpackBackup,
+    Disaster,
+}
+
+const TASKS: &[(Task, usize)] = &[
+    (Task::BackUp, 4),
+    (Task::Compact, 1),
+    (Task::SalvageAndMoveIn, 1),
+    (Task::GenerateAgain, 2),
+    (Task::Reset, 2),
+    (Task::GenerateByMistake, 2),
+    (Task::FailedUpgrade, 2),
+    (Task::RestoreOldBackup, 3),
+    (Task::UnpackBackup, 1),
+    (Task::Disaster, 7),
+];
+
+/// A cluster, its hosts and its backups. `cluster.now` is the truth about the present.
+struct Site<'a> {
+    cluster: Cluster<'a>,
+    layout: Layout,
+    /// The path of each backup in the directory `backups`, and what it was made of.
+    backups: Vec<(String, Moment)>,
+    /// The ids of the servers that have a directory.
+    installed_ids: Vec<String>,
+}
+
+impl World {
+    /// Simulates the life of a cluster. It ends at the first violation, after which the truth is lost.
+    #[allow(dead_code, reason = "only tests/it uses this")]
+    pub(crate) fn live(&mut self) {
+        let layouts = [(Layout::OneHost, 3), (Layout::HostPerServer, 2)];
+        let layout = self.choose("layout", &layouts);
+        let mut site = Site {
+            cluster: Cluster::in_real_time(self),
+            layout,
+            backups: Vec::new(),
+            installed_ids: Vec::new(),
+        };
+        if !site.world().random.one_in(3) {
+            site.generate(site.now().head, "");
+            site.adopt(site.now().head);
+        }
+        for _ in 0..TASKS_PER_LIFETIME {
+            if !site.world().violations.is_empty() {
+                return;
+            }
+            site.run_cluster();
+            match site.world().choose("lifetime task", TASKS) {
+                Task::BackUp => site.back_up_and_prune(),
+                Task::Compact => site.compact(),
+                Task::SalvageAndMoveIn => site.salvage_and_move_in(),
+                Task::GenerateAgain => site.generate_again(),
+                Task::Reset => site.reset(),
+                Task::GenerateByMistake => site.generate_by_mistake(),
+                Task::FailedUpgrade => site.fail_upgrade(),
+                Task::RestoreOldBackup => site.restore_old_backup(),
+                Task::UnpackBackup => site.unpack_backup(),
+                Task::Disaster => site.recover_from_disaster(),
+            }
+        }
+    }
+}
+
+impl Site<'_> {
+    fn world(&mut self) -> &mut World {
+        self.cluster.world
+    }
+
+    fn now(&self) -> Moment {
+        self.cluster.now.clone()
+    }
+
+    fn check(&mut self, rule: &'static str, holds: bool) -> bool {
+        self.world().check(rule, holds)
+    }
+
+    fn storage_dir(&self, id: &str) -> String {
+        match self.layout {
+            Layout::OneHost => "state".to_owned(),
+            Layout::HostPerServer => format!("host-{id}"),
+        }
+    }
+
+    fn server_dir(&self, id: &str) -> String {
+        format!("{}/{id}", self.storage_dir(id))
+    }
+
+    /// Returns the directories of all members, as arguments.
+    fn server_dirs(&self) -> String {
+        let disks = self.cluster.now.disks.iter();
+        let dirs: Vec<String> = disks.map(|disk| self.server_dir(&disk.id)).collect();
+        dirs.join(" ")
+    }
+
+    /// Returns each host's storage directory, and the flag that selects its server.
+    fn hosts(&self) -> Vec<(String, String)> {
+        if self.layout == Layout::OneHost {
+            return vec![("state".to_owned(), String::new())];
+        }
+        let disks = self.cluster.now.disks.iter();
+        disks
+            .map(|disk| (self.storage_dir(&disk.id), format!("--only {}", disk.id)))
+            .collect()
+    }
+
+    /// Starts the cluster, lets it produce blocks through a few events, and stops it.
+    fn run_cluster(&mut self) {
+        self.cluster.run_for_a_while();
+        self.write_disks();
+        let report = self.run(&format!("verify {}", self.server_dirs()));
+        self.check("verify: intact state has no error", report.is_success());
+    }
+
+    /// Starts the cluster, which elects leaders but produces no block, and stops it.
+    fn hold_elections(&mut self) {
+        self.cluster.hold_elections();
+        self.write_disks();
+    }
+
+    /// Brings the directories up to date. As Raft does, this leaves all other files alone.
+    fn write_disks(&mut self) {
+        let now = self.now();
+        for id in std::mem::take(&mut self.installed_ids) {
+            if now.disk(&id).is_none() {
+                self.remove(&self.server_dir(&id));
+            }
+        }
+        for disk in &now.disks {
+            self.install(disk);
+            self.installed_ids.push(disk.id.clone());
+        }
+    }
+
+    fn install(&mut self, disk: &Disk) {
+        let dir = self.server_dir(&disk.id);
+        self.remove(&format!("{dir}/snapshots"));
+        let world = self.world();
+        world.trace.push(disk.to_string());
+        disk.write(&world.host.path(&dir), &world.tree);
+    }
+
+    fn remove(&mut self, dir: &str) {
+        let path = self.world().host.path(dir);
+        if path.exists() {
+            fs::remove_dir_all(path).unwrap();
+        }
+    }
+
+    fn read_disks(&self) -> Vec<Option<Disk>> {
+        let disks = self.cluster.now.disks.iter();
+        disks
+            .map(|disk| Disk::read(&self.cluster.world.host.path(&self.server_dir(&disk.id))))
+            .collect()
+    }
+
+    /// Returns whether the directories hold exactly the state of `moment`.
+    fn holds(&self, moment: &Moment) -> bool {
+        moment.disks.iter().all(|disk| {
+            let storage_dir = self.storage_dir(&disk.id);
+            (self.cluster.world).holds(&storage_dir, std::slice::from_ref(disk))
+        })
+    }
+
+    /// Checks that the members would start with the true members and with `head`, and continues from
+    /// the state that a command has written for them.
+    fn adopt(&mut self, head: Block) {
+        let members = self.now().members;
+        let disks: Option<Vec<Disk>> = self.read_disks().into_iter().collect();
+        let written = disks.and_then(Moment::from_disks).filter(|written| {
+            written.members == members && written.disks.iter().all(|disk| disk.head() == Some(head))
+        });
+        let rule = "the cluster starts with the right members and the right head";
+        self.check(rule, written.is_some());
+        self.cluster.now = written.unwrap_or(self.now());
+    }
+
+    /// Runs a command. Unless it succeeds, it must not change the state of any server.
+    fn run(&mut self, command: &str) -> Outcome {
+        let before = self.read_disks();
+        let outcome = self.world().run(command);
+        if !outcome.is_success() || command.ends_with("--dry-run") {
+            let is_unchanged = self.read_disks() == before;
+            self.check("a dry run or a refusal changes nothing", is_unchanged);
+        }
+        outcome
+    }
+
+    /// Runs a command that replaces state, sometimes after its dry run.
+    fn replace(&mut self, command: &str) -> Outcome {
+        if !self.world().inject("dry run", 2) {
+            return self.run(command);
+        }
+        let preview = self.run(&format!("{command} --dry-run"));
+        let outcome = self.run(command);
+        let agrees =
+            preview.status == outcome.status && preview.refused_by() == outcome.refused_by();
+        self.check("a dry run agrees with the real run", agrees);
+        outcome
+    }
+
+    /// Runs `generate` for the present members on every host.
+    fn generate(&mut self, head: Block, flags: &str) {
+        let file = self.world().write_block(head);
+        let members = self.now().exact_member_flags();
+        for (dir, only) in self.hosts() {
+            let command = format!(
+                "generate {members} --unsafe-head {file} --output-dir {dir} {only} {flags}"
+            );
+            let outcome = self.run(&command);
+            self.check(
+                "generate: stopped state can be replaced",
+                outcome.is_success(),
+            );
+        }
+    }
+
+    /// Undoes the latest replacement on every host, and returns whether all commands have succeeded.
+    fn undo_latest(&mut self) -> bool {
+        self.hosts().into_iter().all(|(dir, _)| {
+            let list = self.run(&format!("undo {dir}"));
+            let point = items(&list.json["points"]).last();
+            let point = point.map_or("", |point| text(&point["point"]));
+            self.replace(&format!("undo {dir} {point} --force"))
+                .is_success()
+        })
+    }
+
+    /// Starts the execution client of every member at `head`, and returns the flag that lists them.
+    /// Without a head, they are down.
+    fn start_clients(&mut self, head: Option<Block>) -> (Vec<Client>, String) {
+        let mut clients = Vec::new();
+        let mut pairs = Vec::new();
+        for disk in self.now().disks {
+            let client = Client::start(&self.world().tree, head);
+            pairs.push(format!("{}={}", disk.id, client.url()));
+            clients.push(client);
+        }
+        (clients, format!("--execution-rpc {}", pairs.join(",")))
+    }
+}
