@@ -70,6 +70,7 @@ pub(crate) enum Relation {
 pub(crate) struct Ancestry {
     /// The number is part of the key, so forged hashes cannot form a cycle.
     parents: HashMap<(u64, Hash), Hash>,
+    timestamps: HashMap<Hash, u64>,
     /// Sets of blocks that are known to be on one branch, although they need not be adjacent.
     branches: Vec<HashMap<u64, Hash>>,
 }
@@ -80,6 +81,9 @@ impl Ancestry {
         let block = block.into();
         if let Some(parent_hash) = block.parent_hash {
             self.parents.insert((block.number, block.hash), parent_hash);
+        }
+        if let Some(timestamp) = block.timestamp {
+            self.timestamps.insert(block.hash, timestamp);
         }
     }
 
@@ -109,9 +113,22 @@ impl Ancestry {
         match self.ancestor_at(higher, lower.number) {
             Some(hash) if hash == lower.hash => relation,
             Some(_) => Relation::Diverged,
-            None if block.is_of_other_chain(other) => Relation::Diverged,
+            None if self.are_of_different_chains(block, other) => Relation::Diverged,
             None => Relation::Unknown,
         }
+    }
+
+    /// Returns whether the higher block, or one of its ancestors above the lower block, is earlier
+    /// than the lower block.
+    pub(super) fn are_of_different_chains(&self, block: BlockRef, other: BlockRef) -> bool {
+        let (lower, higher) = if block.number < other.number {
+            (block, other)
+        } else {
+            (other, block)
+        };
+        self.chain(higher)
+            .take_while(|link| link.number > lower.number)
+            .any(|link| link.is_of_other_chain(lower))
     }
 
     /// Returns `block` and its known ancestors, from the highest to the lowest.
@@ -138,11 +155,12 @@ impl Ancestry {
 
     fn parent(&self, child: &BlockRef) -> Option<BlockRef> {
         let recorded = self.parents.get(&(child.number, child.hash)).copied();
+        let hash = child.parent_hash.or(recorded)?;
         Some(BlockRef {
             number: child.number.checked_sub(1)?,
-            hash: child.parent_hash.or(recorded)?,
+            hash,
             parent_hash: None,
-            timestamp: None,
+            timestamp: self.timestamps.get(&hash).copied(),
         })
     }
 }

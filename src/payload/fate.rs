@@ -35,7 +35,7 @@ impl Ancestry {
         let head = head.into();
         match self.relation(block, head) {
             Relation::Same | Relation::Ancestor => Fate::Kept,
-            Relation::Diverged if block.is_of_other_chain(head) => Fate::OtherChain,
+            Relation::Diverged if self.are_of_different_chains(block, head) => Fate::OtherChain,
             Relation::Diverged => Fate::OtherBranch,
             Relation::Unknown if block.number < head.number => Fate::Unknown,
             Relation::Descendant | Relation::Unknown => Fate::Above,
@@ -106,6 +106,18 @@ mod tests {
             parent_hash: None,
             timestamp,
         }
+    }
+
+    #[test]
+    fn an_earlier_ancestor_of_a_later_head_shows_a_concurrent_chain() {
+        let parent = block(19, Some(499));
+        let head = BlockRef {
+            parent_hash: Some(parent.hash),
+            ..block(20, Some(501))
+        };
+        let mut ancestry = Ancestry::default();
+        ancestry.insert(parent);
+        assert_eq!(ancestry.fate(block(10, Some(500)), head), Fate::OtherChain);
     }
 
     #[test]

@@ -3,6 +3,8 @@
 //! [`SeenBlocks`] gathers the blocks of all inputs and clients, and [`choose_head`] selects one.
 //! `lost_blocks` then checks the result without knowing how it was chosen.
 
+use std::collections::BTreeSet;
+
 use std::cmp::Reverse;
 
 use super::Error;
@@ -319,7 +321,9 @@ impl<'a> SeenBlocks<'a> {
                     input,
                     block,
                     payload,
-                    commitment: if coverage.has_quorum() {
+                    commitment: if coverage.has_quorum()
+                        && count_holders(&block, inputs) < coverage.quorum
+                    {
                         judge_commitment(input, block, &source, &ancestry)
                     } else {
                         Commitment::Possible
@@ -348,6 +352,19 @@ impl<'a> SeenBlocks<'a> {
             .tip()
             .is_none_or(|tip| self.ancestry.fate(tip, block) == Fate::Kept)
     }
+}
+
+/// Returns the number of servers that have stored `block` in any of their inputs.
+fn count_holders(block: &LoggedBlock, inputs: &[Input]) -> usize {
+    let holders = inputs.iter().filter(|input| {
+        input
+            .recent_blocks
+            .iter()
+            .rev()
+            .any(|own| own.is_same_block(block))
+    });
+    let ids: BTreeSet<&str> = holders.map(|input| input.facts.id.as_str()).collect();
+    ids.len()
 }
 
 /// Decides whether `block`, which the source's log does not have, can have been committed. The inputs

@@ -266,6 +266,26 @@ impl Input {
         })
     }
 
+    /// Returns whether this is a copy from before the cluster was generated again. Its terms can be
+    /// higher than the present ones, although it lacks what a live server proves to be committed.
+    pub(super) fn is_copy_of_past_history(&self, inputs: &[Input]) -> bool {
+        if !self.is_copy() || !self.facts.is_intact() {
+            return false;
+        }
+        let own_number = self.tip().map_or(0, |tip| tip.number);
+        inputs.iter().any(|live| {
+            // Only the last block of a log can be uncommitted.
+            let has_later_blocks = live
+                .tip()
+                .is_some_and(|tip| tip.number.saturating_sub(1) > own_number);
+            !live.is_copy()
+                && live.facts.has_been_used()
+                && live.facts.is_intact()
+                && self.facts.last_log_id() > live.facts.last_log_id()
+                && has_later_blocks
+        })
+    }
+
     /// Returns whether the input is a copy of any kind, so that the server may have newer state.
     pub(super) fn is_copy(&self) -> bool {
         self.origin == Origin::Backup

@@ -319,8 +319,9 @@ fn is_superseded(input: &Input, inputs: &[Input]) -> bool {
     let facts = &input.facts;
     inputs
         .iter()
+        .filter(|other| other.facts.id == facts.id && other.facts.has_been_used())
+        .filter(|other| !other.is_copy_of_past_history(inputs))
         .map(|other| &other.facts)
-        .filter(|other| other.id == facts.id && other.has_been_used())
         .any(|other| {
             other.current_term > facts.current_term || other.last_log_id() > facts.last_log_id()
         })
@@ -332,6 +333,7 @@ fn is_superseded(input: &Input, inputs: &[Input]) -> bool {
 fn lost_candidacy(input: &Input, inputs: &[Input]) -> Option<Exclusion> {
     let records: Vec<VoteRecord<'_>> = inputs
         .iter()
+        .filter(|other| !other.is_copy_of_past_history(inputs))
         .map(|other| other.facts.vote_record())
         .collect();
     let candidate = input.facts.vote_record();

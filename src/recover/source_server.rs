@@ -54,7 +54,7 @@ impl<'a> SourceServer<'a> {
         }
         let healthy_inputs = inputs
             .iter()
-            .filter(|input| is_healthy(&input.facts) && !input.has_started_anew(inputs));
+            .filter(|input| is_healthy(&input.facts) && is_of_present_history(input, inputs));
         if let Some(healthy) = SourceServer::most_up_to_date(healthy_inputs)
             && (has_quorum(&healthy) || most_up_to_date.was_overtaken_by(&healthy))
         {
@@ -64,14 +64,14 @@ impl<'a> SourceServer<'a> {
     }
 
     /// Finds the source server. Freshly generated state is a candidate only if no server has been
-    /// used. State without a block is none if state of another history has blocks.
+    /// used. State of another history is none if it has no block, or is an old copy.
     ///
     /// # Errors
     /// Fails if no input has a log entry or a snapshot.
     pub fn find(inputs: &'a [Input]) -> Result<SourceServer<'a>, Error> {
         let kept = inputs
             .iter()
-            .filter(|input| !input.has_started_anew(inputs));
+            .filter(|input| is_of_present_history(input, inputs));
         let is_cluster_used = kept.clone().any(|input| input.facts.is_from_used_cluster());
         let candidates =
             kept.filter(|input| !is_cluster_used || input.facts.is_from_used_cluster());
@@ -145,4 +145,8 @@ impl<'a> SourceServer<'a> {
 /// Returns whether the state has been used, and is neither corrupt nor rolled back.
 fn is_healthy(facts: &ServerFacts) -> bool {
     facts.is_intact() && !facts.is_rolled_back() && facts.has_been_used()
+}
+
+fn is_of_present_history(input: &Input, inputs: &[Input]) -> bool {
+    !input.has_started_anew(inputs) && !input.is_copy_of_past_history(inputs)
 }

@@ -7,13 +7,15 @@
 //! term writes differently. The blocks are left to the final check.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::current_state::{CurrentCluster, CurrentServer};
+use crate::raft::Configuration;
 use crate::state::Node;
 use crate::state::entries::has_entry;
 
-/// Returns whether the `restored` servers replace the intact state of every member, and keep all of
-/// its entries except no-ops. The servers must be stopped.
+/// Returns whether the `restored` servers replace the intact state of every member, and keep its
+/// members and all of its entries except no-ops. The servers must be stopped.
 pub(super) fn discards_only_elections(current: &CurrentCluster, restored: &[Node]) -> bool {
     let replaced: Option<Vec<&Node>> = current.servers.iter().map(intact_state).collect();
     let Some(replaced) = replaced else {
@@ -26,12 +28,26 @@ pub(super) fn discards_only_elections(current: &CurrentCluster, restored: &[Node
             members.all(|member| replaced_ids.contains(member.id.as_str()))
         })
     });
+    // A recovery changes the members without an entry.
+    let keeps_members = latest_members(replaced.iter().copied())
+        .zip(latest_members(restored))
+        .is_some_and(|(current, restored)| current.has_same_members(&restored));
     has_every_member
+        && keeps_members
         && restored.len() == replaced.len()
         && current
             .servers
             .iter()
             .all(|server| keeps_data_of(server, restored))
+}
+
+/// Returns the members of the server with the most up-to-date log.
+fn latest_members<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Arc<Configuration>> {
+    let newest = nodes.into_iter().max_by_key(|node| {
+        let (index, term) = node.last();
+        (term, index)
+    })?;
+    Some(newest.members()?.configuration)
 }
 
 /// Returns the state of `server`, unless it is missing, corrupt or empty. A server that has lost its

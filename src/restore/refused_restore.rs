@@ -16,8 +16,8 @@ pub(crate) enum RestoreRemedy<'a> {
     /// Repair the server from the leader that its cluster still has.
     RepairFromLeader,
     /// The backup is of another chain than the current state. No command is suggested, because only
-    /// the operator knows which chain to keep.
-    ChooseChain,
+    /// the operator knows which chain to keep. The mapping keeps the destination's ids and addresses.
+    ChooseChain(Option<&'a Rename>),
     /// The undo brings back later blocks, and is safe if all servers go back together.
     UndoEverywhere,
     /// The destination holds another cluster. Restore with this mapping to its ids and addresses.
@@ -54,7 +54,7 @@ pub(crate) fn choose_restore_remedy(refused: &PreparedRestore) -> RestoreRemedy<
     if plan.is_refused_by(FindingId::RestoreClusterHasLeader) {
         RestoreRemedy::RepairFromLeader
     } else if discards_blocks && is_other_chain {
-        RestoreRemedy::ChooseChain
+        RestoreRemedy::ChooseChain(refused.suggested_rename.as_ref())
     } else if let Some(rename) = &refused.suggested_rename {
         RestoreRemedy::RestoreWithRename(rename)
     } else if refused.reverses_mistake

@@ -2,7 +2,7 @@
 //!
 //! A server may have acknowledged more entries after a copy of its state was made, so a copy never
 //! proves what was committed. The marks of a copy stay in place when a server starts on it. They
-//! therefore expire once a leader has appended an entry, which makes the state the server's own.
+//! therefore expire once the cluster has built on the state, which makes it the server's own.
 //!
 //! The origin depends on where the files really are, not on the path by which they were named, and
 //! not on whether the backup around them is intact. A plain copy has no mark, and passes as live.
@@ -17,7 +17,7 @@ use super::dir::{BACKUP_MARKER_FILES, StateDir};
 use super::node::Node;
 use super::salvage_mark::is_unused_salvage;
 use crate::durable::{Presence, is_internal_name, parse_time_prefix, presence, read_file};
-use crate::raft::{Index, Term};
+use crate::payload::Hash;
 
 /// The prefix of the name of a backup of this tool or of the Go tool.
 pub(crate) const BACKUP_NAME_PREFIX: &str = "raft-backup-";
@@ -152,8 +152,9 @@ fn has_backup_markers(root: &Path) -> bool {
     }
 }
 
-/// Returns whether the log of `node` ends after the entry that the manifest in `root` records for it.
-/// Without a readable record, the state may still be the backup's.
+/// Returns whether `node` has another unsafe head than every server in the manifest in `root`.
+/// Elections do not count, because a trial of the backup holds them too. Without a readable manifest,
+/// the state may still be the backup's.
 fn has_outgrown(root: &Path, node: &Node) -> bool {
     #[derive(Deserialize)]
     struct Manifest {
@@ -161,26 +162,27 @@ fn has_outgrown(root: &Path, node: &Node) -> bool {
     }
     #[derive(Deserialize)]
     struct Server {
-        id: String,
-        info: LogEnd,
+        info: Info,
     }
     #[derive(Deserialize)]
-    struct LogEnd {
-        last_term: Term,
-        last_index: Option<Index>,
+    struct Info {
+        unsafe_head: Option<Block>,
+    }
+    #[derive(Deserialize)]
+    struct Block {
+        hash: Hash,
     }
 
     let bytes = read_file(&root.join(BACKUP_MARKER_FILES[0]), MAX_MARKER_LEN).unwrap_or_default();
-    let (Ok(Manifest { nodes }), Some((index, term))) =
-        (serde_json::from_slice(&bytes), node.log.last)
-    else {
+    let (Ok(Manifest { nodes }), Some(stored)) = (serde_json::from_slice(&bytes), node.head) else {
         return false;
     };
-    // Corruption can raise a term or an index too.
-    node.is_intact()
-        && nodes.iter().any(|Server { id, info }| {
-            *id == node.id && (term, Some(index)) > (info.last_term, info.last_index)
-        })
+    let heads: Vec<Block> = nodes
+        .into_iter()
+        .filter_map(|server| server.info.unsafe_head)
+        .collect();
+    // Corruption can change the head too.
+    node.is_intact() && !heads.is_empty() && heads.iter().all(|head| head.hash != stored.head.hash)
 }
 
 fn may_exist(path: &Path) -> bool {

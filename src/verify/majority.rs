@@ -245,7 +245,7 @@ impl StoredEntries {
 
     fn lacks_in_log(&self, entry: EntryId) -> bool {
         let Some(terms) = &self.terms else {
-            return self.last < entry;
+            return self.last < entry || self.last.1 < entry.1;
         };
         let (term, Index(index)) = entry;
         !terms

@@ -101,3 +101,55 @@ fn modified_backup_counts_as_damage() {
     fs::remove_file(&sums_path).unwrap();
     assert_eq!(count_manifest_damage(&path), 0);
 }
+
+/// Returns the inputs of a backup of three servers with `log` in `term`, and the directory with it.
+fn backup_with_log(log: &[Log<'static>], term: u64) -> (TempDir, Vec<Input>) {
+    let cluster = TestCluster::empty();
+    for id in ABC {
+        cluster.write_server(id, log, term, Some("a"));
+    }
+    let backups = tempfile::tempdir().unwrap();
+    let format = BackupFormat::Directory;
+    let created = backup(cluster.path(), backups.path(), format, Duration::ZERO, &()).unwrap();
+    (backups, read_inputs(&[&created.path]).unwrap().list)
+}
+
+#[test]
+fn backup_of_a_past_history_is_not_the_source_despite_its_higher_term() {
+    let (_backups, mut inputs) =
+        backup_with_log(&[bootstrap(ABC), noop(2, 9), block(3, 9, BLOCK_100)], 9);
+    let block_101 = child_of(BLOCK_100);
+    let members = bootstrap(&["a", "b", "c", "d", "e"]);
+    let log = [
+        members,
+        noop(2, 5),
+        block(3, 5, &block_101),
+        block(4, 5, &child_of(&block_101)),
+    ];
+    let live = TestCluster::empty();
+    for id in ["b", "c"] {
+        live.write_server(id, &log, 5, Some("b"));
+    }
+    inputs.extend(live.inputs(&["b", "c"]));
+
+    let source = SourceServer::find(&inputs).unwrap();
+    let coverage = Coverage::new(&source, &inputs);
+    assert_eq!((coverage.counted.len(), coverage.voter_count), (2, 5));
+    assert!(!coverage.covered);
+}
+
+#[test]
+fn block_on_a_quorum_is_kept_although_a_trial_has_held_later_elections() {
+    let start = [bootstrap(ABC), noop(2, 5), block(3, 5, BLOCK_100)];
+    let (live, trial) = (TestCluster::empty(), TestCluster::empty());
+    for id in ABC {
+        let live_log = [&start[..], &[block(4, 5, &child_of(BLOCK_100))]].concat();
+        live.write_server(id, &live_log, 5, Some("a"));
+        trial.write_server(id, &[&start[..], &[noop(4, 7)]].concat(), 7, Some("a"));
+    }
+    let outcome = default_plan([live.inputs(ABC), trial.inputs(ABC)].concat());
+    assert!(
+        outcome.file.head.number == 101 || !outcome.refused_by.is_empty(),
+        "{outcome:#?}"
+    );
+}

@@ -69,7 +69,7 @@ fn undo_point_that_cannot_be_opened_is_reported_as_not_checked() {
 }
 
 #[test]
-fn unpacked_backup_becomes_live_state_once_a_leader_has_appended_to_it() {
+fn unpacked_backup_becomes_live_state_once_a_block_is_committed_on_it() {
     let cluster = StoppedCluster::new();
     let (_, output) = run_json(&["backup", cluster.state_dir(), &cluster.path("backups")]);
     fs::remove_dir_all(&cluster.state).unwrap();
@@ -82,6 +82,19 @@ fn unpacked_backup_becomes_live_state_once_a_leader_has_appended_to_it() {
     for id in ["a", "b"] {
         let log = cluster.state.join(id).join(LOG_FILE);
         append_log_entry(&log, 6, LEADER_TERM, LogType::Noop, None);
+    }
+    let counted = &run_json(&plan).1["plan"]["coverage"]["counted"];
+    assert_eq!(
+        *counted,
+        json!([]),
+        "a trial of the backup holds elections too"
+    );
+
+    let parent = Envelope::decode(V3_PAYLOAD).unwrap().child().unwrap();
+    let block = parent.child().unwrap().encode();
+    for id in ["a", "b"] {
+        let log = cluster.state.join(id).join(LOG_FILE);
+        append_log_entry(&log, 7, LEADER_TERM, LogType::Command, Some(&block));
     }
     assert_eq!(
         run_json(&plan).1["plan"]["coverage"]["counted"],

@@ -118,6 +118,29 @@ fn all_members_may_go_back_by_an_election_but_not_by_another_entry() {
 }
 
 #[test]
+fn members_of_a_recovery_are_not_discarded_like_an_election() {
+    let fixture = Fixture::new();
+    let state = fixture.state.to_str().unwrap();
+    let plan = fixture.state.with_file_name("plan.json");
+    let plan = plan.to_str().unwrap();
+    let planning = [
+        "recover",
+        "plan",
+        state,
+        "--remove=c",
+        "--allow=RECOVER-001,RECOVER-002",
+        "--output",
+        plan,
+    ];
+    for command in [&planning[..], &["recover", "apply", plan, state]] {
+        let (code, stdout, stderr) = run(command);
+        assert_eq!(code, 0, "{stdout}{stderr}");
+    }
+    let (code, stdout, stderr) = fixture.restore(&["--dry-run"]);
+    assert_eq!(code, 1, "{stdout}{stderr}");
+}
+
+#[test]
 fn peer_that_is_ahead_of_the_backup_is_refused() {
     let fixture = Fixture::new();
     let other = Fixture::new();

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::failure::Message;
 use crate::cli::render::shell::{CLIENTS_NOTE, plan_command};
 use crate::cli::render::text::{shell_quote, shell_quote_path};
+use crate::report::FindingId;
 use crate::restore::{RestartMethod, RestorePlan, RestoreRemedy};
 use crate::text::flag_with_value;
 
@@ -16,12 +17,23 @@ pub(super) fn refusal_hint(
 ) -> Message {
     match remedy {
         RestoreRemedy::RepairFromLeader => other_leader_hint(),
-        RestoreRemedy::ChooseChain => format!(
-            "the backup and the current state are of different chains. To keep the current chain, \
-             choose one of its backups. To discard it on purpose, add --allow {}",
-            plan.refused_by.join(",")
-        )
-        .into(),
+        RestoreRemedy::ChooseChain(rename) => {
+            let flags = match rename {
+                // Without the mapping, the servers would connect to the backup's cluster.
+                Some(rename) => format!(
+                    "{}{} --allow {}",
+                    rename_flag("--rename-server", &rename.servers),
+                    rename_flag("--rename-address", &rename.addresses),
+                    FindingId::RestoreLosesEntries.code()
+                ),
+                None => format!(" --allow {}", plan.refused_by.join(",")),
+            };
+            format!(
+                "the backup and the current state are of different chains. To keep the current \
+                 chain, choose one of its backups. To discard it on purpose, add{flags}"
+            )
+            .into()
+        }
         RestoreRemedy::UndoEverywhere => format!(
             "this undo discards no block that is stored here, but the servers have run since the \
              replacement. If no other host has a later block, stop op-conductor on every host, and \
