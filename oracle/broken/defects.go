@@ -40,6 +40,11 @@ var helpDefects = map[string]func(*release){
 		r.stdout = &help
 		r.afterExit = func() { fmt.Print(strings.ReplaceAll(help.String(), "rpc.enable-proxy", "rpc.proxy")) }
 	},
+	"renames-variable": func(r *release) {
+		var help strings.Builder
+		r.stdout = &help
+		r.afterExit = func() { fmt.Print(strings.ReplaceAll(help.String(), "_PAUSED", "_START_PAUSED")) }
+	},
 }
 
 var defects = map[string]func(*release){

@@ -30,6 +30,9 @@ func main() {
 		log.Fatal("usage: broken DEFECT [op-conductor flags]")
 	}
 	addDefect, isKnown := defects[os.Args[1]]
+	if !isKnown {
+		addDefect, isKnown = historicalDefects[os.Args[1]]
+	}
 	addHelpDefect, changesHelp := helpDefects[os.Args[1]]
 	if changesHelp {
 		addDefect = addHelpDefect

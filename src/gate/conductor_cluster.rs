@@ -473,6 +473,12 @@ impl ConductorCluster {
         Ok(())
     }
 
+    /// Makes every stub report a head of this age, as in [`Sequencer::set_head_age`].
+    pub(super) async fn set_head_age(&self, seconds: i64) -> Result<(), Error> {
+        try_join_all(self.stubs().map(|stub| stub.set_head_age(seconds))).await?;
+        Ok(())
+    }
+
     fn stubs(&self) -> impl Iterator<Item = &Sequencer> {
         self.sequencers
             .values()

@@ -7,31 +7,55 @@ use serde::Serialize;
 /// The default value of each flag, if it has one, by the flag's name with its dashes.
 pub(super) type FlagDefaults = BTreeMap<String, Option<String>>;
 
-/// Parses the list of flags in the output of `--help`.
-///
-/// A flag's line starts with its names, and ends with its default and its environment variables.
-/// Depending on the template, the description is between them or on further lines with a deeper
-/// indentation. (urfave/cli v2 flag.go stringifyFlag; go-ethereum internal/flags FlagString)
-pub(super) fn parse_flag_defaults(help: &[String]) -> FlagDefaults {
-    let lines: Vec<&String> = help
-        .iter()
-        .filter(|line| line.trim_start().starts_with("--"))
-        .collect();
-    let flag_indentation = lines.iter().map(|line| indentation(line)).min();
+/// The flag that each environment variable sets, without its dashes.
+pub(super) type FlagVariables = BTreeMap<String, String>;
 
+/// Parses the flags' defaults in the output of `--help`.
+pub(super) fn parse_flag_defaults(help: &[String]) -> FlagDefaults {
     let mut defaults = FlagDefaults::new();
-    for line in lines {
-        if Some(indentation(line)) != flag_indentation {
-            continue;
-        }
-        let names = line.trim_start().split("  ").next().unwrap_or_default();
-        for name in names.split([' ', ',']) {
-            if name.starts_with("--") {
-                defaults.insert(name.to_owned(), parse_default(line));
-            }
+    for line in flag_lines(help) {
+        for name in flag_names(line) {
+            defaults.insert(name.to_owned(), parse_default(line));
         }
     }
     defaults
+}
+
+/// Parses the flags' environment variables in the output of `--help`.
+pub(super) fn parse_flag_variables(help: &[String]) -> FlagVariables {
+    let mut variables = FlagVariables::new();
+    for line in flag_lines(help) {
+        let Some(flag) = flag_names(line).next() else {
+            continue;
+        };
+        for word in line.split([' ', ',', '(', ')', '[', ']']) {
+            if let Some(variable) = word.strip_prefix('$') {
+                variables.insert(variable.to_owned(), flag.trim_start_matches('-').to_owned());
+            }
+        }
+    }
+    variables
+}
+
+/// Returns the first line of each flag.
+///
+/// That line starts with the flag's names, and ends with its default and its environment variables.
+/// Depending on the template, the description is between them or on further lines with a deeper
+/// indentation. (urfave/cli v2 flag.go stringifyFlag; go-ethereum internal/flags FlagString)
+fn flag_lines(help: &[String]) -> impl Iterator<Item = &String> {
+    let lines = help
+        .iter()
+        .filter(|line| line.trim_start().starts_with("--"));
+    let flag_indentation = lines.clone().map(|line| indentation(line)).min();
+    lines.filter(move |line| Some(indentation(line)) == flag_indentation)
+}
+
+/// Returns the long names in a flag's first line, with their dashes.
+fn flag_names(line: &str) -> impl Iterator<Item = &str> {
+    let names = line.trim_start().split("  ").next().unwrap_or_default();
+    names
+        .split([' ', ','])
+        .filter(|name| name.starts_with("--"))
 }
 
 fn indentation(line: &str) -> usize {
@@ -52,6 +76,7 @@ pub(crate) struct FlagChanges {
     added: Vec<String>,
     removed: Vec<String>,
     changed_defaults: Vec<ChangedDefault>,
+    removed_variables: Vec<String>,
 }
 
 /// A flag that both releases have, but with different defaults.
@@ -84,6 +109,15 @@ impl FlagChanges {
         changes
     }
 
+    /// Adds the environment variables that only the old release reads.
+    pub(super) fn with_variables(self, old: &FlagVariables, new: &FlagVariables) -> FlagChanges {
+        let removed = old.keys().filter(|name| !new.contains_key(*name));
+        FlagChanges {
+            removed_variables: removed.cloned().collect(),
+            ..self
+        }
+    }
+
     /// Returns one note for each kind of change, or a note that nothing has changed.
     pub(super) fn notes(&self) -> Vec<String> {
         let changed_defaults: Vec<String> = self
@@ -94,6 +128,7 @@ impl FlagChanges {
         let mut notes = Vec::new();
         for (label, flags) in [
             ("flags removed", &self.removed),
+            ("variables renamed or removed", &self.removed_variables),
             ("defaults changed", &changed_defaults),
             ("flags added", &self.added),
         ] {
@@ -102,7 +137,7 @@ impl FlagChanges {
             }
         }
         if notes.is_empty() {
-            notes.push("both releases have the same flags and defaults".to_owned());
+            notes.push("both releases have the same flags, variables and defaults".to_owned());
         }
         notes
     }
@@ -154,6 +189,22 @@ mod tests {
                 "defaults changed: --port from 1 to 2, --url from none to \"x\"",
                 "flags added: --new",
             ]
+        );
+    }
+
+    #[test]
+    fn renamed_variable_is_a_change_although_its_flag_stays() {
+        let variables = |help: &str| {
+            let lines: Vec<String> = help.lines().map(str::to_owned).collect();
+            parse_flag_variables(&lines)
+        };
+        let new = variables(&NEW_HELP.replace("$NAME", "$TITLE"));
+        assert_eq!(new["OLD"], "new");
+        assert_eq!(
+            FlagChanges::default()
+                .with_variables(&variables(OLD_HELP), &new)
+                .notes(),
+            ["variables renamed or removed: NAME"]
         );
     }
 

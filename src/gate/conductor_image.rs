@@ -3,25 +3,26 @@
 
 use std::collections::BTreeSet;
 
-use super::conductor_help::{FlagDefaults, parse_flag_defaults};
+use super::conductor_help::{
+    FlagDefaults, FlagVariables, parse_flag_defaults, parse_flag_variables,
+};
 use super::container::{Container, ContainerSpec};
 use super::image::Image;
 use super::network::Network;
 use super::node_spec::{NodeSpec, STORAGE_DIR};
 use super::sequencer_containers::SequencerUrls;
+use super::settings::{Phase, ReleaseSettings};
 use super::target::Target;
 use super::{Cause, Error, RPC_PORT, START_TIMEOUT, owned_arguments, poll_until};
+use crate::payload::{Feature, RELEASES, Release};
 
 /// The path of the rollup configuration in the container, without the leading slash.
 pub(super) const ROLLUP_CONFIG_PATH: &str = "gate/rollup.json";
 /// The smallest rollup configuration that op-conductor accepts.
 const MINIMAL_ROLLUP_CONFIG: &[u8] = include_bytes!("../../oracle/op-conductor/rollup.json");
 
-/// The maximum age of a healthy unsafe head with a stub, whose head is always fresh.
-const STUB_UNSAFE_INTERVAL_SECS: u32 = 10;
-/// The maximum age of a healthy unsafe head with the real stack. Its chain starts before all
-/// programs are running, and a leader that considers itself unhealthy would transfer leadership.
-const REAL_STACK_UNSAFE_INTERVAL_SECS: u32 = 120;
+/// The version that the first releases report, and every build without a version of its own.
+const PLACEHOLDER_VERSION: &str = "v0.0.1";
 
 /// An op-conductor image whose version and supported flags are known.
 #[derive(Debug, Clone)]
@@ -34,10 +35,14 @@ pub struct ConductorImage {
     /// Raft-only node.
     pub(super) flags: BTreeSet<String>,
     pub(super) flag_defaults: FlagDefaults,
+    pub(super) variables: FlagVariables,
+    /// The entry of the release table, if the image is known to contain that release.
+    release: Option<Release>,
     /// The id of the image's own user.
     pub(super) uid: u64,
-    /// The arguments that come from the user's settings.
-    pub(super) user_arguments: Vec<String>,
+    pub(super) settings: ReleaseSettings,
+    /// The purpose of the next start, which decides which of the settings are overridden.
+    phase: Phase,
     /// The content of the file that is passed as `--rollup.config`.
     pub(super) rollup_config: Vec<u8>,
 }
@@ -55,24 +60,35 @@ impl ConductorImage {
                 command_prefix,
                 ..image.clone()
             };
-            let HelpRun { lines, uid } = run_help(&image, network).await?;
+            let HelpRun {
+                lines,
+                uid,
+                has_failed,
+            } = run_help(&image, network).await?;
             let flags: BTreeSet<String> = lines
                 .iter()
                 .flat_map(|line| parse_flag_names(line))
                 .map(str::to_owned)
                 .collect();
             if flags.contains("raft.server.id") {
+                let version = parse_version(&lines);
                 return Ok(ConductorImage {
                     image,
-                    version: parse_version(&lines),
+                    release: version.as_deref().and_then(find_listed_release),
+                    version,
                     flags,
                     flag_defaults: parse_flag_defaults(&lines),
+                    variables: parse_flag_variables(&lines),
                     uid,
-                    user_arguments: Vec::new(),
+                    settings: ReleaseSettings::default(),
+                    phase: Phase::Checks,
                     rollup_config: MINIMAL_ROLLUP_CONFIG.to_vec(),
                 });
             }
-            reason = Cause::NotOpConductor;
+            reason = match lines.into_iter().rfind(|line| !line.trim().is_empty()) {
+                Some(last_line) if has_failed => Cause::HelpFailed { last_line },
+                _ => Cause::NotOpConductor,
+            };
         }
         Err(Error::NoImage {
             image: image.name,
@@ -87,15 +103,20 @@ impl ConductorImage {
         network: &Network,
     ) -> Result<ConductorImage, Error> {
         if target.has_conductor() {
-            return ConductorImage::from_image(image, network).await;
+            let mut program = ConductorImage::from_image(image, network).await?;
+            program.release = target.release().or(program.release);
+            return Ok(program);
         }
         Ok(ConductorImage {
             image,
             version: None,
             flags: BTreeSet::new(),
             flag_defaults: FlagDefaults::new(),
+            variables: FlagVariables::new(),
+            release: None,
             uid: 0,
-            user_arguments: Vec::new(),
+            settings: ReleaseSettings::default(),
+            phase: Phase::Checks,
             rollup_config: Vec::new(),
         })
     }
@@ -103,6 +124,21 @@ impl ConductorImage {
     /// Returns whether the image contains a Raft-only node instead of op-conductor.
     pub(super) fn is_raft_only(&self) -> bool {
         self.flags.is_empty()
+    }
+
+    /// Returns whether the release table says that this release never had `feature`. An unknown
+    /// release counts as the newest.
+    pub(super) fn lacks(&self, feature: Feature) -> bool {
+        self.release
+            .is_some_and(|release| release.lacks.contains(&feature))
+    }
+
+    /// Returns the same program, to be started for `phase`.
+    pub(super) fn in_phase(&self, phase: Phase) -> ConductorImage {
+        ConductorImage {
+            phase,
+            ..self.clone()
+        }
     }
 
     /// Returns the arguments that start `node`.
@@ -120,10 +156,17 @@ impl ConductorImage {
             return node.raft_only_arguments();
         }
         let mut gate_arguments = self.base_arguments(node, urls);
+        let has_stub = urls.op_node == urls.execution_client;
+        let phase = if has_stub {
+            self.phase
+        } else {
+            Phase::RealStack
+        };
+        gate_arguments.extend(self.settings.gate_arguments(phase));
         gate_arguments.extend(owned_arguments(extra_flags));
         gate_arguments.retain(|argument| self.supports(argument));
 
-        let mut arguments = self.user_arguments.clone();
+        let mut arguments = self.settings.arguments.clone();
         arguments.extend(gate_arguments);
         arguments
     }
@@ -138,27 +181,21 @@ impl ConductorImage {
         } else {
             node.address.host
         };
-        let has_stub = urls.op_node == urls.execution_client;
-        let unsafe_interval = if has_stub {
-            STUB_UNSAFE_INTERVAL_SECS
-        } else {
-            REAL_STACK_UNSAFE_INTERVAL_SECS
-        };
         vec![
             format!("--consensus.addr={consensus_host}"),
             format!("--consensus.advertised={}", node.address),
             format!("--consensus.port={}", node.address.port),
             format!("--raft.server.id={}", node.id),
             format!("--raft.storage.dir={STORAGE_DIR}"),
-            "--raft.bootstrap=false".to_owned(),
             format!("--node.rpc={}", urls.op_node),
             format!("--execution.rpc={}", urls.execution_client),
             "--rpc.addr=0.0.0.0".to_owned(),
             format!("--rpc.port={RPC_PORT}"),
             format!("--rollup.config=/{ROLLUP_CONFIG_PATH}"),
-            "--healthcheck.interval=1".to_owned(),
-            format!("--healthcheck.unsafe-interval={unsafe_interval}"),
-            "--healthcheck.min-peer-count=1".to_owned(),
+            format!(
+                "--rollup-boost.next-healthcheck-url={}/healthz.json",
+                urls.execution_client
+            ),
             "--log.level=DEBUG".to_owned(),
             "--log.format=logfmt".to_owned(),
         ]
@@ -168,6 +205,12 @@ impl ConductorImage {
     pub(super) fn supports(&self, argument: &str) -> bool {
         parse_flag_names(argument).any(|name| self.flags.contains(name))
     }
+}
+
+/// Returns the release that the table lists under the version which an image reports.
+fn find_listed_release(version: &str) -> Option<Release> {
+    Release::find(version)
+        .filter(|release| version != PLACEHOLDER_VERSION && RELEASES.contains(release))
 }
 
 /// Returns the arguments that may have to precede op-conductor's flags, most likely first.
@@ -195,6 +238,7 @@ struct HelpRun {
     lines: Vec<String>,
     /// The id of the user that the container ran as.
     uid: u64,
+    has_failed: bool,
 }
 
 /// Runs the image with `--help`.
@@ -207,12 +251,13 @@ async fn run_help(image: &Image, network: &Network) -> Result<HelpRun, Error> {
         data_dir: None,
     };
     let container = Container::start(network, &network.next_name("help"), spec).await?;
-    poll_until(START_TIMEOUT, || container.exit_code()).await?;
+    let exit_code = poll_until(START_TIMEOUT, || container.exit_code()).await?;
     let lines = container.log_lines().await?;
     container.remove().await?;
     Ok(HelpRun {
         lines: lines.into_iter().map(|line| line.text).collect(),
         uid: container.owner.uid,
+        has_failed: exit_code.is_some_and(|code| code != 0),
     })
 }
 
@@ -276,6 +321,14 @@ mod tests {
             ["consensus.addr", "old.name", "rpc.port"]
         );
         assert_eq!(parse_flag_names("-- no flag -x").count(), 0);
+    }
+
+    #[test]
+    fn only_a_listed_version_identifies_a_release() {
+        assert_eq!(find_listed_release("v1.13.7").unwrap().name, "v0.7.3");
+        for version in [PLACEHOLDER_VERSION, "v0.0.0", "v0.2.7", "untagged"] {
+            assert_eq!(find_listed_release(version), None, "{version}");
+        }
     }
 
     #[test]

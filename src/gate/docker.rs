@@ -12,6 +12,7 @@ use testcontainers::bollard::query_parameters::{
 use testcontainers::core::client::docker_client_instance;
 use tokio::time::{Instant, sleep};
 
+use super::docker_endpoint::Endpoint;
 use super::{Error, LABEL, POLL_INTERVAL};
 
 /// The time within which the daemon completes a request, even if the client has cancelled it.
@@ -30,14 +31,12 @@ pub async fn check_docker() -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns a client for the daemon that `DOCKER_HOST` names, or for the local daemon.
+/// Returns a client for the daemon that the `docker` command would use.
 pub(super) async fn connect() -> Result<Docker, Error> {
-    if std::env::var_os("DOCKER_HOST").is_some_and(|host| host.is_empty()) {
-        return Err(Error::NoDocker {
-            cause: "DOCKER_HOST is empty; unset it for the local daemon".into(),
-        });
+    match Endpoint::selected()? {
+        Some(endpoint) => endpoint.connect(),
+        None => docker_client_instance().await.map_err(Error::no_docker),
     }
-    docker_client_instance().await.map_err(Error::no_docker)
 }
 
 /// Returns whether the daemon responded that an object does not exist.

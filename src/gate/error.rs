@@ -115,6 +115,15 @@ pub enum Error {
     /// A check ended with `failure`, but the host had a `fault` that can explain it.
     #[error("{fault}, so this failure may not be the release's: {failure}")]
     HostFault { fault: String, failure: String },
+    /// A container runs, but this process cannot connect to its published port.
+    #[error(
+        "cannot connect to a container's published port ({cause}); if gate runs in a container, \
+         give it the host's network, or reach the daemon over TCP"
+    )]
+    PortUnreachable {
+        /// The error of the connection.
+        cause: String,
+    },
 }
 
 impl From<DockerError> for Error {
@@ -310,6 +319,9 @@ pub enum Cause {
     /// The name of the container's user cannot be resolved.
     #[error("the image's /etc/passwd does not list the user {name}; pass --user with a number")]
     UnknownUser { name: String },
+    /// The image's program failed when it was run with `--help`.
+    #[error("the image is not op-conductor, or cannot be executed on this host: {last_line}")]
+    HelpFailed { last_line: String },
 }
 
 impl Cause {

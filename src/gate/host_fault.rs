@@ -5,17 +5,43 @@
 //! on the release succeeded: the daemon responded throughout the check, and the host can still
 //! store data and start a container.
 
-use super::Error;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+
 use super::container::{Container, ContainerSpec};
 use super::daemon_monitor::DaemonMonitor;
 use super::docker::list_containers;
 use super::image::Image;
 use super::network::Network;
+use super::{Error, POLL_INTERVAL};
 use crate::report::with_sources;
 
 /// The amount of data that the host must be able to store. bbolt grows a file by 16 MiB at a time.
 /// (bbolt internal/common/types.go DefaultAllocSize)
 const PROBE_FILE_LEN: usize = 32 << 20;
+
+/// The time within which a published port of a running program must accept a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Checks that this process can connect to the published port of one of the gate's own programs.
+/// Otherwise, every release would seem not to respond.
+pub(super) async fn check_port_is_reachable(container: &Container) -> Result<(), Error> {
+    let address = container.published_address().await?;
+    let deadline = Instant::now() + CONNECT_TIMEOUT;
+    loop {
+        let cause = match timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(error)) => format!("{address}: {error}"),
+            Err(_) => format!("{address}: timed out"),
+        };
+        if Instant::now() > deadline {
+            return Err(Error::PortUnreachable { cause });
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
 
 /// Describes a fault of the host that can explain why the current check failed, if there is one.
 ///

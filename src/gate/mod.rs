@@ -18,6 +18,7 @@ mod conductor_image;
 mod container;
 mod daemon_monitor;
 mod docker;
+mod docker_endpoint;
 mod error;
 mod exit;
 mod host_fault;

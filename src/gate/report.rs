@@ -1,7 +1,7 @@
 //! The gate's report, which lists the checks and their outcomes for each target.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -100,7 +100,7 @@ pub struct BootedImage {
     pub version: Option<String>,
     /// The image's id, which is a hash of its content.
     pub id: String,
-    /// The image's references in registries, as `REPOSITORY@DIGEST`. A local build has none.
+    /// The image's digests, as `REPOSITORY@DIGEST`. Some engines also list one for a local build.
     pub digests: Vec<String>,
     /// The user that the containers ran as, in Docker's notation. `None` is root.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -219,6 +219,12 @@ pub struct TargetReport {
     /// The user's flags that were passed to a release.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) applied_settings: Vec<String>,
+    /// The flags that replaced settings of the user after the first start.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) overridden_settings: BTreeSet<String>,
+    /// Whether the checks after the first start ran on a state without the old blocks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) compacted: bool,
     /// The entries of `unused_settings`, each with its reason.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ignored_settings: Vec<IgnoredSetting>,
@@ -275,6 +281,8 @@ impl TargetReport {
             warnings: Vec::new(),
             flag_changes: None,
             applied_settings: Vec::new(),
+            overridden_settings: BTreeSet::new(),
+            compacted: false,
             ignored_settings: Vec::new(),
             ignored_lines: Vec::new(),
             observed_seconds: None,
@@ -320,6 +328,11 @@ impl TargetReport {
             .filter(|check| check.outcome == Status::Skipped)
     }
 
+    /// Returns whether the job has a warning, or a check that could not run on this cluster.
+    pub(crate) fn has_warnings(&self) -> bool {
+        !self.warnings.is_empty() || self.untested_checks().next().is_some()
+    }
+
     /// Returns notes that help to interpret the checks.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
@@ -329,6 +342,13 @@ impl TargetReport {
                 "from the chain check on, the state was moved to block {number} {hash} of a test \
                  chain"
             ));
+        }
+        if self.compacted {
+            notes.push(
+                "every release opened the state as it is; because of its size, the checks after \
+                 next-block ran on a copy with only the last block"
+                    .to_owned(),
+            );
         }
         notes.extend(self.built_with.clone());
         notes.extend(self.known_limit.map(str::to_owned));
@@ -379,6 +399,17 @@ impl TargetReport {
             notes.push(format!(
                 "settings applied: {}",
                 self.applied_settings.join(" ")
+            ));
+        }
+        if !self.overridden_settings.is_empty() {
+            let flags: Vec<&str> = self
+                .overridden_settings
+                .iter()
+                .map(String::as_str)
+                .collect();
+            notes.push(format!(
+                "settings overridden after the first start: {}",
+                flags.join(" ")
             ));
         }
         let mut ignored_by_reason: BTreeMap<_, Vec<&str>> = BTreeMap::new();

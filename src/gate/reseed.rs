@@ -39,7 +39,7 @@ impl StateCopy {
         let result = if self.has_been_used {
             self.recover_with_head(leader, head)
         } else {
-            self.regenerate_with_head(leader, head)
+            self.regenerate_with_head(leader, &head.bytes)
         };
         let reseeded = result.map_err(|cause| Error::reseed_failed(cause.into()))?;
 
@@ -52,10 +52,14 @@ impl StateCopy {
         })
     }
 
-    /// Generates the state of the same members again, with `head` as the unsafe head.
-    fn regenerate_with_head(&self, leader: &str, head: &UnsafeHead) -> anyhow::Result<StateCopy> {
+    /// Generates the state of the same members again, with the envelope `head` as the unsafe head.
+    pub(super) fn regenerate_with_head(
+        &self,
+        leader: &str,
+        head: &[u8],
+    ) -> anyhow::Result<StateCopy> {
         let spec = ClusterSpec::from_members(&self.members, leader, Term(1))?;
-        StateCopy::from_plan(&Plan::new(&spec).with_payload(&head.bytes))
+        StateCopy::from_plan(&Plan::new(&spec).with_payload(head))
     }
 
     /// Recovers the state with `head` as the unsafe head. The plan's safety checks are ignored,

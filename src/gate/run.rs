@@ -15,17 +15,19 @@ use super::conductor_image::ConductorImage;
 use super::container::Storage;
 use super::daemon_monitor::DaemonMonitor;
 use super::docker::check_docker;
-use super::host_fault::find_host_fault;
+use super::host_fault::{check_port_is_reachable, find_host_fault};
 use super::image::{Image, ensure_buildable};
 use super::labels::Retention;
 use super::network::Network;
 use super::node_spec::NodeSpec;
 use super::options::{GateOptions, Stack};
+use super::raft_containers::Cluster;
 use super::report::{BootedImage, Check, Fault, Status, TargetReport};
 use super::sequencer_containers::{ChainHead, Sequencer};
-use super::settings::{Selection, Settings};
+use super::settings::{Interface, Phase, Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
+use super::temp_dirs::create_temp_dir;
 use super::timeline::longest_uptime;
 use super::{Error, OnProgress};
 use crate::report::with_sources;
@@ -166,6 +168,10 @@ impl Runner<'_> {
         self.apply_settings(&mut programs);
 
         let stubs = self.start_stubs(&network).await?;
+        match stubs.first() {
+            Some(stub) => check_port_is_reachable(&stub.op_node).await?,
+            None => probe_raft_node(&programs[0].image).await?,
+        }
         self.run_cluster(self.state, &programs, network, stubs, monitor)
             .await?;
         if self.is_finished() {
@@ -256,8 +262,10 @@ impl Runner<'_> {
         if let [old, new] = programs
             && !old.is_raft_only()
         {
-            self.report.flag_changes =
-                Some(FlagChanges::between(&old.flag_defaults, &new.flag_defaults));
+            self.report.flag_changes = Some(
+                FlagChanges::between(&old.flag_defaults, &new.flag_defaults)
+                    .with_variables(&old.variables, &new.variables),
+            );
             if self.settings.deployment.user.is_none() && old.uid != new.uid {
                 self.report.warnings.push(describe_user_change(old, new));
             }
@@ -267,12 +275,15 @@ impl Runner<'_> {
 
     /// Describes the first flag of the settings file that one of the releases would exit on.
     fn find_unsupported_flag(&self, programs: &[ConductorImage]) -> Option<String> {
+        let interfaces: Vec<_> = programs.iter().map(interface).collect();
         programs
             .iter()
             .zip(self.job.targets())
             .filter(|(program, _)| !program.is_raft_only())
             .find_map(|(program, target)| {
-                let flag = self.settings.find_unsupported_flag(&program.flags)?;
+                let flag = self
+                    .settings
+                    .find_unsupported_flag(interface(program), &interfaces)?;
                 Some(format!("{target} has no flag {flag} and would exit on it"))
             })
     }
@@ -280,11 +291,21 @@ impl Runner<'_> {
     /// Gives each program the user's settings that it supports, and records the selection in the
     /// report.
     fn apply_settings(&mut self, programs: &mut [ConductorImage]) {
-        let supported_flags: Vec<_> = programs.iter().map(|program| &program.flags).collect();
-        let selection = self.settings.select(&supported_flags);
+        let interfaces: Vec<_> = programs.iter().map(interface).collect();
+        let selection = self.settings.select(&interfaces);
         self.record_settings(&selection);
-        for (program, arguments) in programs.iter_mut().zip(selection.arguments) {
-            program.user_arguments = arguments;
+        self.report.warnings.extend(selection.warnings);
+
+        let last_phase = match self.options.stack {
+            Stack::Stub => Phase::Checks,
+            Stack::Real => Phase::RealStack,
+        };
+        for (program, settings) in programs.iter_mut().zip(selection.releases) {
+            self.report
+                .overridden_settings
+                .extend(settings.overridden(last_phase));
+            program.image.variables.clone_from(&settings.variables);
+            program.settings = settings;
             if let Some(rollup) = &self.settings.rollup {
                 program.rollup_config.clone_from(rollup);
             }
@@ -341,7 +362,7 @@ impl Runner<'_> {
         cluster
             .sequencers
             .extend(state.nodes.iter().cloned().zip(sequencers));
-        start_servers(&mut cluster, state, old_program).await?;
+        start_servers(&mut cluster, state, &old_program.in_phase(Phase::Boot)).await?;
 
         self.check_start = Instant::now();
         let mut context = CheckContext::new(
@@ -360,8 +381,10 @@ impl Runner<'_> {
             cluster,
             isolated_logs,
             warnings,
+            has_compacted_state,
             ..
         } = context;
+        self.report.compacted |= has_compacted_state;
         self.report.warnings.extend(warnings);
         self.record_timeline(&cluster, new_program).await;
         if result.is_err() || self.has_failed() {
@@ -516,6 +539,22 @@ async fn start_servers(
     cluster
         .start_nodes(program, &nodes, state.required_flags())
         .await
+}
+
+fn interface(program: &ConductorImage) -> Interface<'_> {
+    Interface {
+        flags: &program.flags,
+        variables: &program.variables,
+    }
+}
+
+/// Checks that the port of a Raft-only node without state can be reached.
+async fn probe_raft_node(image: &Image) -> Result<(), Error> {
+    let empty_dir = create_temp_dir()?;
+    let mut cluster = Cluster::new(Network::create().await?);
+    cluster.start(image, "probe", empty_dir.path(), &[]).await?;
+    check_port_is_reachable(cluster.container("probe")?).await?;
+    cluster.tear_down().await
 }
 
 /// Returns the warning for an upgrade between images that run as different users. No check can

@@ -37,17 +37,19 @@ impl ChainHead {
     }
 }
 
-/// A failure of op-node that the stub can simulate.
+/// A failure that the stub can simulate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub(super) enum StubFault {
     None,
     /// The sequencer stops, and no request gets a response.
     Crashed,
-    /// The unsafe head is too old.
-    Stalled,
     /// op-node has no peers.
     Isolated,
+    /// The execution client has no peers.
+    ClientIsolated,
+    /// rollup-boost has lost its builder, and only its fallback builds blocks.
+    BuilderDown,
 }
 
 /// An RPC call that op-conductor made to its op-node.
@@ -201,6 +203,15 @@ impl Sequencer {
     pub(super) async fn set_fault(&self, fault: StubFault) -> Result<(), Error> {
         self.op_node
             .control("stub_setFault", &json!([fault]))
+            .await?;
+        Ok(())
+    }
+
+    /// Makes a stub report a head that is this many seconds behind the clock, or ahead of it if the
+    /// number is negative.
+    pub(super) async fn set_head_age(&self, seconds: i64) -> Result<(), Error> {
+        self.op_node
+            .control("stub_setHeadAge", &json!([seconds]))
             .await?;
         Ok(())
     }

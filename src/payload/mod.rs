@@ -43,6 +43,8 @@ pub use head::{Head, NotAPayload, Version};
 pub use hex::Bytes;
 pub use hex::Hash;
 pub(crate) use hex::Hex;
+#[cfg(feature = "gate")]
+pub(crate) use release::Feature;
 pub use release::{RELEASES, Release, TestStatus, UnknownRelease};
 pub(crate) use uint::Uint;
 

@@ -79,7 +79,7 @@ fn script_verifies_and_boots_the_state_and_writes_reports() {
     let summary = job.read_file("summary.md");
     assert!(
         summary.starts_with("## verify: OK\n")
-            && summary.contains("## gate: raft:1.7.3 accepts raft-state\n"),
+            && summary.contains("## gate: OK: raft:1.7.3 accepts raft-state\n"),
         "{summary}"
     );
     assert_eq!(

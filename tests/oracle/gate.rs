@@ -789,14 +789,10 @@ fn unknown_rollup_field_or_flag_fails_the_release_and_rpc_urls_are_ignored() {
     );
 
     // An unknown flag is named in the verdict.
-    fs::write(
-        &settings_path,
-        "--raft.trailing-logs=9 --flag.of.next-year=1",
-    )
-    .unwrap();
+    fs::write(&settings_path, "--raft.trailing-logs=9 --raft.next-year=1").unwrap();
     let report = parse_report(&run_gate(&[&["--target", "v0.9.4"][..], &flags].concat()));
     assert!(
-        verdict(&report).contains("has no flag --flag.of.next-year"),
+        verdict(&report).contains("has no flag --raft.next-year"),
         "{report:#}"
     );
 }

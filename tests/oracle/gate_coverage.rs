@@ -30,13 +30,13 @@ pub(crate) struct Workspace {
 impl Workspace {
     /// Generates the servers `ids` with an unsafe head.
     pub(crate) fn new(ids: &[&str]) -> Workspace {
-        Workspace::generate(
-            ids,
-            &[
-                "--unsafe-head",
-                &format!("{ROOT}/tests/vectors/payload/v3.ssz"),
-            ],
-        )
+        Workspace::with_head(ids, "v3")
+    }
+
+    /// Generates the servers `ids` with a payload vector as the unsafe head.
+    pub(crate) fn with_head(ids: &[&str], vector: &str) -> Workspace {
+        let path = format!("{ROOT}/tests/vectors/payload/{vector}.ssz");
+        Workspace::generate(ids, &["--unsafe-head", &path])
     }
 
     /// Generates the servers `ids` with additional `flags`. The first server is the initial leader.
@@ -266,6 +266,110 @@ fn settings_in_yaml_reach_the_release_and_every_line_is_accounted_for() {
             .code(),
         Some(2)
     );
+}
+
+#[test]
+fn health_settings_and_the_bootstrap_flag_of_a_deployment_are_tested() {
+    let workspace = Workspace::new(&["a", "b", "c"]);
+    let variables = [
+        "HEALTHCHECK_INTERVAL=600",
+        "HEALTHCHECK_UNSAFE_INTERVAL=60",
+        "HEALTHCHECK_EXECUTION_P2P_ENABLED=true",
+        "HEALTHCHECK_EXECUTION_P2P_MIN_PEER_COUNT=8",
+        "ROLLUP_BOOST_ENABLED=true",
+        "RAFT_BOOTSTRAP=true",
+    ];
+    let text = variables.map(|variable| format!("OP_CONDUCTOR_{variable}\n"));
+    fs::write(workspace.path("settings"), text.concat()).unwrap();
+    let flags = [
+        "--conductor-settings=settings",
+        "--checks=unhealthy,restart",
+    ];
+    let report = workspace.run_gate_json(&flags, 0);
+
+    let target = &report["targets"][0];
+    assert_eq!(
+        target["applied_settings"].as_array().unwrap().len(),
+        variables.len()
+    );
+    assert_eq!(
+        target["overridden_settings"],
+        json!(["--healthcheck.interval=1"])
+    );
+    assert!(
+        target["checks"]
+            .to_string()
+            .contains("the builder went down"),
+        "{report:#}"
+    );
+    assert!(
+        target["warnings"][0]
+            .as_str()
+            .unwrap()
+            .contains("starts paused"),
+        "{report:#}"
+    );
+}
+
+#[test]
+fn large_state_is_compacted_after_the_release_has_committed_on_it() {
+    let workspace = Workspace::new(&["a", "b"]);
+    // bolt ignores the space after the last page.
+    let log = workspace.path("raft-state/a/raft-log.db");
+    let file = fs::OpenOptions::new().write(true).open(log).unwrap();
+    file.set_len(64 << 20).unwrap();
+
+    let report = workspace.run_gate_json(&["--checks=follower"], 0);
+    assert_eq!(report["targets"][0]["compacted"], true, "{report:#}");
+    assert!(checks_with_outcome(&report, "passed").contains(&"follower"));
+}
+
+#[test]
+fn renamed_variable_is_a_warning_that_can_fail_the_run() {
+    let release = BrokenRelease::build("renames-variable");
+    let workspace = Workspace::new(&["a"]);
+    fs::write(workspace.path("settings"), "OP_CONDUCTOR_PAUSED=false").unwrap();
+    let output = workspace.run_gate(&[
+        &format!("--target={}", release.image),
+        "--conductor-settings=settings",
+        "--checks=none",
+        "--fail-on=warning",
+        "--format=markdown",
+    ]);
+    let summary = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{summary}");
+    let parts = [
+        "gate: FAILED",
+        "| passed | state-left",
+        "**Warning:** line 1",
+        "- Date: ",
+        "- State: ",
+    ];
+    let positions = parts.map(|part| summary.find(part).expect(&summary));
+    assert!(positions.is_sorted(), "{summary}");
+}
+
+#[test]
+fn files_without_usable_content_are_refused_before_the_run() {
+    let workspace = Workspace::new(&["a"]);
+    for (flag, content, cause) in [
+        ("--conductor-settings", "\n", "the file is empty"),
+        ("--rollup-config", "", "the file is empty"),
+        ("--rollup-config", "chain_id = 901", "found no JSON"),
+        (
+            "--rollup-config",
+            r#"{"result":{"genesis":{}}}"#,
+            "jq .result",
+        ),
+    ] {
+        fs::write(workspace.path("file"), content).unwrap();
+        let output = workspace.run_gate(&[flag, "file"]);
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains(cause),
+            "{output:?}"
+        );
+    }
 }
 
 #[test]

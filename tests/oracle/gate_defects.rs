@@ -23,7 +23,7 @@ enum Role {
 /// A broken release, and the check that must reject it.
 #[derive(Debug, Clone, Copy)]
 struct Defect {
-    /// The name in oracle/broken/defects.go.
+    /// The name in oracle/broken.
     name: &'static str,
     role: Role,
     check: &'static str,
@@ -31,6 +31,8 @@ struct Defect {
     reason: &'static str,
     /// The flags that enable the check, or that omit an earlier check with the same result.
     flags: &'static [&'static str],
+    /// The name of the payload vector that is the state's unsafe head.
+    head: &'static str,
 }
 
 const fn defect(
@@ -45,6 +47,7 @@ const fn defect(
         check,
         reason,
         flags: &[],
+        head: "v3",
     }
 }
 
@@ -104,6 +107,17 @@ const DEFECTS: &[Defect] = &[
     defect("never-snapshots", New, "new-snapshot", "took no snapshot").with(&["--checks=snapshot", "--no-rollback"]),
     defect("starts-only-once", Old, "rollback-1", "has been used").with(&["--checks=none"]),
     defect("forgets-vote", Old, "rollback-log", "was lost").with(&["--checks=own-log"]),
+    // The bugs from op-conductor's history, in oracle/broken/history.go.
+    defect("ignores-raft-timeout-flags", Target, "boot", "HeartbeatTimeout"),
+    defect("future-head-is-unhealthy", Target, "health", "ahead of the clock"),
+    defect("lacks-isthmus", Target, "sequencing", "no sequencer started").on_head("v4"),
+    defect("lacks-batcher-proxy", Target, "proxy", "miner_setMaxDASize"),
+    defect("lacks-proposer-proxy", Target, "proxy", "optimism_outputAtBlock"),
+    defect("leads-without-builder", Target, "unhealthy", "did not hand over").with(&["--conductor-flag=--rollup-boost.enabled=true"]),
+    defect("ignores-active-sequencer-at-start", Target, "failover", "has not stopped its sequencer"),
+    defect("never-restarts-halted-chain", Target, "restart", "on a halted chain"),
+    defect("bootstraps-only-once", Target, "restart", "only works on new clusters").with(&["--conductor-flag=--raft.bootstrap=true"]),
+    defect("never-restarts-one-block-behind", Target, "crash", "on a halted chain"),
 ];
 
 /// The defects that every extended run tests, each with only its own check. None of them has to
@@ -124,6 +138,10 @@ impl Defect {
         Defect { flags, ..self }
     }
 
+    const fn on_head(self, head: &'static str) -> Defect {
+        Defect { head, ..self }
+    }
+
     /// Runs `gate` with the additional `flags`, and asserts that the defect's check fails.
     fn assert_detected(&self, flags: &[&str]) {
         let release = BrokenRelease::build(self.name);
@@ -133,7 +151,7 @@ impl Defect {
             New => format!("--upgrade=v0.9.4..{}", release.image),
         };
         let args = [&[job.as_str()], self.flags, flags].concat();
-        let report = Workspace::new(&["a", "b", "c"]).run_gate_json(&args, 1);
+        let report = Workspace::with_head(&["a", "b", "c"], self.head).run_gate_json(&args, 1);
         let verdict = verdict(&report);
         assert_eq!(
             checks_with_outcome(&report, "failed"),

@@ -13,6 +13,15 @@ use crate::host::{UserAccount, find_group_id};
 use crate::text::trim_pasted;
 use crate::verify::User;
 
+/// The value of `--fail-on`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum FailOn {
+    /// Fail only on errors
+    Error,
+    /// Fail on errors and warnings
+    Warning,
+}
+
 /// A longer duration is a typing error, and could overflow the clock when a deadline is computed.
 const MAX_DURATION: Duration = Duration::from_hours(24);
 

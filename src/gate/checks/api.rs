@@ -1,15 +1,10 @@
-//! The checks of op-conductor's API that op-node, op-batcher and operators rely on: `follower`,
-//! `proxy` and `pause`.
+//! The checks of op-conductor's own API that op-node and operators rely on: `follower` and `pause`.
 
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
 use super::block::BlockSize;
 use super::refusal::refusal_message;
-use super::{CheckContext, CheckResult, Direction, SETTLE_TIME, fail, repeat, skip};
-use crate::report::with_sources;
-
-const PROXY_FLAG: &str = "rpc.enable-proxy";
+use super::{CheckContext, CheckResult, fail, repeat, skip};
 
 impl CheckContext<'_> {
     /// Checks that every follower refuses to commit a block. This refusal keeps a deposed sequencer
@@ -36,50 +31,6 @@ impl CheckContext<'_> {
             }
         }
         self.expect_recovery("every follower refused a block").await
-    }
-
-    /// Checks that only the leader forwards the requests of op-batcher and op-proposer, which find
-    /// the active sequencer in this way.
-    pub(super) async fn check_proxy(&mut self) -> CheckResult {
-        self.require_flag(Direction::Upgrade, &format!("--{PROXY_FLAG}"))?;
-        if is_switched_off(&self.new_program.user_arguments, PROXY_FLAG) {
-            return skip(format!("--{PROXY_FLAG} is false"));
-        }
-        // An election between two requests looks like a fault, so only a lasting one counts.
-        let deadline = Instant::now() + self.options.timeout;
-        loop {
-            let leader = self.wait_for_leader().await?;
-            match self.find_proxy_fault(&leader).await {
-                None => return Ok("only the leader forwards requests".to_owned()),
-                Some(fault) if Instant::now() > deadline => return fail(fault),
-                Some(_) => sleep(SETTLE_TIME).await,
-            }
-        }
-    }
-
-    /// Describes the first server that handles a proxied request wrongly, if there is one.
-    async fn find_proxy_fault(&self, leader: &str) -> Option<String> {
-        let last_hash = json!(self.last_block()?.hash.to_string());
-        let requests = [
-            ("optimism_syncStatus", json!([]), "/unsafe_l2/hash"),
-            ("eth_getBlockByNumber", json!(["latest", false]), "/hash"),
-        ];
-        for id in &self.state.nodes {
-            for (method, params, hash_pointer) in &requests {
-                let response = self.cluster.call(id, method, params).await;
-                let fault = match response {
-                    Ok(_) if id != leader => format!("the follower {id} served {method}"),
-                    Ok(result) if result.pointer(hash_pointer) != Some(&last_hash) => {
-                        format!("the leader {id} did not return the last block for {method}")
-                    }
-                    Ok(_) => continue,
-                    Err(error) if id != leader && refusal_message(&error).is_some() => continue,
-                    Err(error) => with_sources(&error),
-                };
-                return Some(fault);
-            }
-        }
-        None
     }
 
     /// Checks that a paused op-conductor leads without starting its sequencer, and starts it when
@@ -119,14 +70,4 @@ impl CheckContext<'_> {
             Err(error) => Err(self.call_error(error).await),
         }
     }
-}
-
-/// Returns whether the last occurrence of the boolean `flag` in `arguments` sets it to false.
-/// (Go strconv.ParseBool)
-fn is_switched_off(arguments: &[String], flag: &str) -> bool {
-    arguments
-        .iter()
-        .rev()
-        .find_map(|argument| argument.trim_start_matches('-').strip_prefix(flag))
-        .is_some_and(|value| ["=0", "=f", "=false"].contains(&value.to_lowercase().as_str()))
 }

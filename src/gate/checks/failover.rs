@@ -2,22 +2,27 @@
 //! `quorum`.
 
 use futures_util::future::{join_all, try_join_all};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::block::BlockSize;
 use super::refusal::{NOT_LEADER_ERROR, refusal_message};
-use super::{CheckContext, CheckResult, MAX_ATTEMPTS, fail, repeat, skip};
+use super::{CheckContext, CheckResult, MAX_ATTEMPTS, SETTLE_TIME, fail, repeat, skip};
 use crate::gate::sequencer_containers::StubFault;
 use crate::gate::timeline::TimelineEventKind;
+use crate::payload::Feature;
 use crate::report::with_sources;
 
-/// The failures of op-node that op-conductor's health check must detect, each with its description.
+/// A failure that op-conductor's health check must detect.
 /// (op-conductor/health/monitor.go healthCheck)
-const OP_NODE_FAULTS: [(StubFault, &str); 3] = [
-    (StubFault::Crashed, "crashed"),
-    (StubFault::Stalled, "stalled"),
-    (StubFault::Isolated, "lost its peers"),
-];
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Failure {
+    /// The unsafe head is too old.
+    Stall,
+    Stub(StubFault),
+}
+
+/// The flags that enable the health check of rollup-boost.
+const BUILDER_FLAGS: [&str; 2] = ["rollup-boost.enabled", "rollup-boost.next-enabled"];
 
 /// The cluster's reaction to a fault of the leader's op-node.
 #[derive(PartialEq, Eq)]
@@ -115,32 +120,73 @@ impl CheckContext<'_> {
         Ok(detail)
     }
 
-    /// Makes the leader's op-node fail in each way, while its op-conductor keeps running.
+    /// Makes the leader's sequencer fail in each way that the settings let op-conductor detect, while
+    /// op-conductor keeps running.
     pub(super) async fn check_unhealthy(&mut self) -> CheckResult {
         self.require_sequencer()?;
         let leader = self.wait_for_leader().await?;
         self.other_voter(&leader)?;
-        for (fault, description) in OP_NODE_FAULTS {
+        let mut descriptions = Vec::new();
+        for (failure, program, effect) in self.detectable_failures() {
             self.wait_until_healthy().await?;
             let leader = self.wait_for_leader().await?;
-            let event = format!("the op-node of {leader} {description}");
-            let outcome = self.inject_fault(&leader, fault).await;
+            let event = format!("the {program} of {leader} {effect}");
+            let outcome = self.inject_fault(&leader, failure).await;
             let outcome = outcome.map_err(|error| error.after(&event))?;
             self.expect_recovery(&format!("{event} and recovered"))
                 .await?;
             if outcome == FaultOutcome::ElectedAgain {
                 return repeat(format!("{event}, but {leader} was elected again"));
             }
+            descriptions.push(format!("the {program} {effect}"));
         }
-        Ok("another server took over when op-node crashed, stalled or lost its peers".to_owned())
+        Ok(format!(
+            "another server took over when {}",
+            descriptions.join(", ")
+        ))
     }
 
-    /// Injects `fault` into the stub of `leader` until another server sequences, and waits until
+    /// Returns the failures to test, each with the program that fails and what happens to it.
+    fn detectable_failures(&self) -> Vec<(Failure, &'static str, &'static str)> {
+        let settings = &self.new_program.settings;
+        let mut failures = vec![
+            (Failure::Stub(StubFault::Crashed), "op-node", "crashed"),
+            (Failure::Stall, "op-node", "stalled"),
+            (
+                Failure::Stub(StubFault::Isolated),
+                "op-node",
+                "lost its peers",
+            ),
+        ];
+        if settings.is_enabled("healthcheck.execution-p2p-enabled") {
+            failures.push((
+                Failure::Stub(StubFault::ClientIsolated),
+                "execution client",
+                "lost its peers",
+            ));
+        }
+        if BUILDER_FLAGS.iter().any(|flag| settings.is_enabled(flag)) {
+            failures.push((
+                Failure::Stub(StubFault::BuilderDown),
+                "builder",
+                "went down",
+            ));
+        }
+        failures
+    }
+
+    /// Injects `failure` into the stub of `leader` until another server sequences, and waits until
     /// `leader` is healthy again.
-    async fn inject_fault(&self, leader: &str, fault: StubFault) -> CheckResult<FaultOutcome> {
+    async fn inject_fault(&self, leader: &str, failure: Failure) -> CheckResult<FaultOutcome> {
         let stub = self.cluster.sequencer(leader)?;
         let election_count = self.cluster.won_elections().await?.len();
-        stub.set_fault(fault).await?;
+        match failure {
+            Failure::Stall => {
+                stub.set_head_age(self.new_program.settings.unhealthy_head_age())
+                    .await?;
+            }
+            Failure::Stub(fault) => stub.set_fault(fault).await?,
+        }
         self.require(&format!("{leader} did not report unhealthy"), || async {
             let is_healthy = self.cluster.is_healthy(leader).await.unwrap_or(true);
             Ok((!is_healthy).then_some(()))
@@ -163,9 +209,47 @@ impl CheckContext<'_> {
             }
             FaultOutcome::ElectedAgain
         };
+        if failure == Failure::Stub(StubFault::BuilderDown)
+            && !self.new_program.lacks(Feature::BuilderHandover)
+        {
+            self.expect_handover_after_election(leader).await?;
+        }
         stub.set_fault(StubFault::None).await?;
+        stub.set_head_age(0).await?;
         self.wait_until_healthy().await?;
         Ok(outcome)
+    }
+
+    /// Checks that server `id` hands over if it is elected while its builder is down. With any other
+    /// failure, it assumes that the whole chain is halted, and keeps sequencing.
+    async fn expect_handover_after_election(&self, id: &str) -> CheckResult<()> {
+        // The server must first have handled its loss of leadership.
+        sleep(SETTLE_TIME).await;
+        let election_count = self.cluster.won_elections().await?.len();
+        self.require("it could not be elected again", || async {
+            // The server may lead too briefly to be seen by polling.
+            let elections = self.cluster.won_elections().await?;
+            if elections
+                .iter()
+                .skip(election_count)
+                .any(|election| election.node == id)
+            {
+                return Ok(Some(()));
+            }
+            if let Some(leader) = self.raft_leader().await? {
+                // A transfer that fails is requested again.
+                let target = self.state.members.server(id);
+                _ = self.cluster.transfer_leadership(&leader, target).await;
+            }
+            Ok(None)
+        })
+        .await?;
+        self.require(
+            "it was elected again without a builder, and did not hand over",
+            || async { Ok(self.working_leader().await?.filter(|leader| leader != id)) },
+        )
+        .await?;
+        Ok(())
     }
 
     /// Kills the leader right after a commit, and starts it again after the failover.

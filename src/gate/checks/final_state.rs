@@ -1,5 +1,7 @@
 //! The `state-left` check, and the inspection of the servers' files that upgrade steps also use.
 
+use std::path::Path;
+
 use futures_util::future::try_join_all;
 use tempfile::TempDir;
 
@@ -20,10 +22,14 @@ impl CheckContext<'_> {
     /// Checks that `verify` finds no error for any release of the job, and that every server has
     /// the last block. The servers may be running.
     pub(super) async fn verify_cluster_state(&self) -> CheckResult {
-        let directory = self.copy_cluster_state().await?;
+        self.verify_directory(self.copy_cluster_state().await?.path())
+    }
+
+    /// Like [`Self::verify_cluster_state`], but checks a copy of the servers' directories.
+    pub(super) fn verify_directory(&self, directory: &Path) -> CheckResult {
         let mut detail = String::new();
         for target in self.job.targets() {
-            detail = match verify::verify(directory.path(), target.release(), &()) {
+            detail = match verify::verify(directory, target.release(), &()) {
                 Ok(report) => self.evaluate_report(&report)?,
                 Err(error) => return fail(with_sources(&error)),
             };

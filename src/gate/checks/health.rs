@@ -7,12 +7,16 @@ use tokio::time::{Instant, sleep};
 use super::block::BlockSize;
 use super::{CheckContext, CheckResult, SETTLE_TIME, ensure_running, fail, skip};
 
+/// The age of a head that is one block ahead of the clock, as it is while a sequencer seals the
+/// block early. (optimism #10325)
+const FUTURE_HEAD_AGE_SECS: i64 = -2;
+
 /// Time between two blocks of the soak test.
 const SOAK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl CheckContext<'_> {
-    /// Waits until every server reports that its sequencer is healthy. Every RPC server must
-    /// already be up.
+    /// Waits until every server reports that its sequencer is healthy, while the stubs' heads are
+    /// ahead of the clock. Every RPC server must already be up.
     pub(super) async fn check_health(&self) -> CheckResult {
         if !self.can_be_healthy() {
             return skip("a single op-node has no peers, so it cannot be healthy");
@@ -20,8 +24,20 @@ impl CheckContext<'_> {
         // Every release reports `true` until its first health check has run, one interval after the
         // RPC server starts. (op-conductor/conductor/service.go NewOpConductor,
         // health/monitor.go loop)
+        self.cluster.set_head_age(FUTURE_HEAD_AGE_SECS).await?;
         sleep(SETTLE_TIME).await;
-        self.wait_until_healthy().await?;
+        let result = self.wait_until_healthy().await;
+        self.cluster.set_head_age(0).await?;
+        if let Err(error) = result {
+            sleep(SETTLE_TIME).await;
+            let id = self.state.nodes.first().map_or("", String::as_str);
+            let has_recovered = self.cluster.is_healthy(id).await.unwrap_or(false);
+            return Err(if has_recovered {
+                error.after("the unsafe head was one block ahead of the clock")
+            } else {
+                error
+            });
+        }
         Ok("all servers report healthy".to_owned())
     }
 

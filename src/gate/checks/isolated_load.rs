@@ -127,7 +127,7 @@ impl CheckContext<'_> {
     }
 
     /// Starts the release of `direction` on the saved states, in a network of its own.
-    async fn check_isolated_load(
+    pub(super) async fn check_isolated_load(
         &mut self,
         direction: Direction,
         servers: &[SavedState],

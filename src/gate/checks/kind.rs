@@ -115,6 +115,14 @@ impl CheckKind {
         }
     }
 
+    /// Returns whether the check observes the first start, with all of the user's settings.
+    pub(super) fn observes_boot(self) -> bool {
+        matches!(
+            self,
+            CheckKind::State | CheckKind::Boot | CheckKind::FirstLeader | CheckKind::Members
+        )
+    }
+
     /// Returns whether the check runs op-conductor with the gate's snapshot settings.
     pub(crate) fn overrides_snapshot_settings(self) -> bool {
         matches!(

@@ -1,11 +1,15 @@
-//! Starts servers with the release and the Raft settings that a check needs.
+//! Starts servers with the release and the settings that a check needs.
 
 use std::path::Path;
 
+use tokio::time::Instant;
+
 use super::{CheckContext, CheckResult, Direction};
+use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::conductor_image::ConductorImage;
 use crate::gate::container::Storage;
 use crate::gate::node_spec::NodeSpec;
+use crate::gate::settings::Phase;
 use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, Job, Target};
 
@@ -16,13 +20,37 @@ pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] = [
     "--raft.trailing-logs=4",
 ];
 
-/// The Raft settings with which servers run.
+/// The settings with which servers run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum RaftSettings {
-    /// The user's settings, and the release's defaults.
-    User,
-    /// The user's settings, overridden by [`SNAPSHOT_FLAGS`].
+pub(super) enum Profile {
+    /// The user's settings, including those that would keep a check from working.
+    Boot,
+    /// The user's settings, with the overrides that all checks share.
+    Checks,
+    /// Like `Checks`, with the user's bootstrap flag.
+    Bootstrap,
+    /// Like `Checks`, with [`SNAPSHOT_FLAGS`].
     FrequentSnapshots,
+}
+
+impl Profile {
+    /// Returns the profile of a cluster that `program` has just booted.
+    pub(super) fn at_boot(program: &ConductorImage, cluster: &ConductorCluster) -> Profile {
+        let is_same = program.settings.overridden(Phase::Checks).is_empty();
+        if is_same || cluster.has_real_stack() {
+            Profile::Checks
+        } else {
+            Profile::Boot
+        }
+    }
+
+    fn phase(self) -> Phase {
+        match self {
+            Profile::Boot => Phase::Boot,
+            Profile::Checks | Profile::FrequentSnapshots => Phase::Checks,
+            Profile::Bootstrap => Phase::Bootstrap,
+        }
+    }
 }
 
 impl<'a> CheckContext<'a> {
@@ -54,7 +82,7 @@ impl<'a> CheckContext<'a> {
     /// Starts each server at its address, with its release, on a copy of its directory in `root`.
     pub(super) async fn start_servers(&mut self, ids: &[String], root: &Path) -> Result<(), Error> {
         let mut flags = self.state.required_flags().to_vec();
-        if self.raft_settings == RaftSettings::FrequentSnapshots {
+        if self.profile == Profile::FrequentSnapshots {
             flags.extend(SNAPSHOT_FLAGS);
         }
         // A real op-node needs its op-conductor at the same IP address, which requires the order
@@ -74,30 +102,45 @@ impl<'a> CheckContext<'a> {
                 });
             }
             let program = self.program(self.release_of(&batch[0]));
-            self.cluster.start_nodes(program, &nodes, &flags).await?;
+            let program = program.in_phase(self.profile.phase());
+            self.cluster.start_nodes(&program, &nodes, &flags).await?;
         }
         Ok(())
     }
 
-    /// Restarts all servers and stubs with `settings`, unless the servers already use them.
-    pub(super) async fn use_raft_settings(&mut self, settings: RaftSettings) -> CheckResult<()> {
-        if self.raft_settings == settings {
+    /// Restarts all servers and stubs with `profile`, unless the servers already use it.
+    pub(super) async fn use_profile(&mut self, profile: Profile) -> CheckResult<()> {
+        if self.profile == profile {
             return Ok(());
         }
+        let event = match (self.profile, profile) {
+            (_, Profile::FrequentSnapshots) => "all servers restarted with frequent snapshots",
+            (Profile::FrequentSnapshots, _) => "all servers restarted on their snapshots",
+            _ => "all servers restarted",
+        };
+        self.restart_with(profile).await?;
+        if self.last_block().is_some() {
+            self.expect_recovery(event).await?;
+        } else {
+            // The checks of the first start have yet to observe the state's own unsafe head.
+            self.check_members()
+                .await
+                .map_err(|error| error.after(event))?;
+            self.elected_at = Instant::now();
+        }
+        Ok(())
+    }
+
+    /// Restarts all servers and stubs with `profile`.
+    pub(super) async fn restart_with(&mut self, profile: Profile) -> CheckResult<()> {
         self.stop_cluster().await?;
         // The next start of a sequencer shows which unsafe head its op-conductor has loaded.
         self.cluster.restart_stubs().await?;
-        self.raft_settings = settings;
+        self.profile = profile;
         let root = create_temp_dir()?;
         let ids = self.cluster.restart_order();
         self.cluster.remove_all_stopped(root.path()).await?;
-        self.start_servers(&ids, root.path()).await?;
-        self.expect_recovery(match settings {
-            RaftSettings::User => "all servers restarted on their snapshots",
-            RaftSettings::FrequentSnapshots => "all servers restarted with frequent snapshots",
-        })
-        .await?;
-        Ok(())
+        Ok(self.start_servers(&ids, root.path()).await?)
     }
 
     /// Stops a server with SIGTERM, after it has transferred leadership if it can. Returns a note

@@ -2,7 +2,7 @@
 //! and `mixed-sync`.
 
 use super::block::BlockSize;
-use super::launch::RaftSettings;
+use super::launch::Profile;
 use super::{CheckContext, CheckResult, Direction, skip};
 
 /// The voters of a cluster in which one voter runs another release than the rest.
@@ -80,7 +80,7 @@ impl CheckContext<'_> {
         self.send_snapshot(&minority, &majority, BlockSize::Small)
             .await?;
         // A release that cannot start on these snapshots fails here, and not in the next step.
-        self.use_raft_settings(RaftSettings::User).await?;
+        self.use_profile(Profile::Checks).await?;
         Ok(format!(
             "{} and {} each sent a snapshot to the other",
             self.describe_server(&minority),

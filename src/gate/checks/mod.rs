@@ -2,6 +2,7 @@
 
 mod api;
 mod block;
+mod compaction;
 mod convergence;
 mod failover;
 mod final_state;
@@ -11,6 +12,7 @@ mod kind;
 mod launch;
 mod membership;
 mod mixed;
+mod proxy;
 mod refusal;
 mod restart;
 mod snapshot;
@@ -29,7 +31,7 @@ pub(super) use state::check_state;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use self::launch::RaftSettings;
+use self::launch::Profile;
 use self::refusal::refusal_message;
 use super::boot_or_upgrade::Job;
 use super::conductor_cluster::ConductorCluster;
@@ -140,12 +142,14 @@ pub(super) struct CheckContext<'a> {
     withheld_block: Option<Envelope>,
     /// The ids of the servers that run `new_program`.
     upgraded: BTreeSet<String>,
-    /// The Raft settings with which the servers run.
-    raft_settings: RaftSettings,
+    /// The settings with which the servers run.
+    profile: Profile,
     /// The states that the servers left when the current round replaced them.
     replaced: Vec<SavedState>,
     /// The observations that deserve attention, but do not fail a check.
     pub warnings: Vec<String>,
+    /// Whether a large state has been replaced by one with only the last block.
+    pub has_compacted_state: bool,
     /// The logs of the isolated servers of a failed `own-log` or `vote` check.
     pub isolated_logs: String,
 }
@@ -166,13 +170,14 @@ impl<'a> CheckContext<'a> {
             old_program,
             new_program,
             options,
+            profile: Profile::at_boot(old_program, &cluster),
             cluster,
             first_leader: None,
             elected_at: Instant::now(),
             last_committed_envelope: None,
             withheld_block: None,
             upgraded: BTreeSet::new(),
-            raft_settings: RaftSettings::User,
+            has_compacted_state: false,
             replaced: Vec::new(),
             warnings: Vec::new(),
             isolated_logs: String::new(),
@@ -236,11 +241,17 @@ impl<'a> CheckContext<'a> {
         }
     }
 
-    /// Gives the servers the releases and the Raft settings that `check` is meant to test.
+    /// Gives the servers the state, the releases and the settings that `check` is meant to test.
     async fn prepare_cluster(&mut self, check: CheckKind) -> CheckResult<()> {
+        if check.observes_boot() {
+            return Ok(());
+        }
         let is_only_reading = matches!(check, CheckKind::OwnLog(_) | CheckKind::StateLeft);
+        if !is_only_reading {
+            self.compact_large_state().await?;
+        }
         if !check.overrides_snapshot_settings() && !is_only_reading {
-            self.use_raft_settings(RaftSettings::User).await?;
+            self.use_profile(Profile::Checks).await?;
         }
 
         // With `--stack real`, the `upgrade-N` checks run on the second cluster, so the first one

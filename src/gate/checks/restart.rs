@@ -3,6 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::launch::Profile;
 use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, ensure_running, fail};
 use crate::backup::{self, BackupFormat};
 use crate::gate::exit::Shutdown;
@@ -13,31 +17,112 @@ use crate::restore;
 
 impl CheckContext<'_> {
     /// Stops and starts all servers. They must shut down cleanly, elect a leader and resume
-    /// sequencing.
+    /// sequencing on the stored head.
     pub(super) async fn check_restart(&mut self) -> CheckResult {
+        let bootstrap_note = self.restart_with_bootstrap_flag().await?;
         let shutdown_note = self.stop_cluster().await?;
-        self.cluster.start_all().await?;
-        Ok(self.expect_recovery("all servers restarted").await? + &shutdown_note)
+        let detail = self.start_on_halted_chain("all servers restarted").await?;
+        Ok(detail + &shutdown_note + bootstrap_note)
     }
 
-    /// Kills all servers and their sequencers right after a commit, and starts them again.
+    /// Kills all servers and their sequencers right after a commit, and starts them again. Every
+    /// op-node then has the parent of the stored head.
     pub(super) async fn check_crash(&mut self) -> CheckResult {
         self.commit_unpublished_block().await?;
         self.cluster.kill_all().await?;
-        self.cluster.restart_stubs().await?;
-        self.cluster.start_all().await?;
-        self.expect_recovery("all servers were killed and started again")
+        self.start_on_halted_chain("all servers were killed and started again")
             .await
+    }
+
+    /// Starts the stopped servers after the chain has been halted for longer than the unsafe
+    /// interval. No server is healthy then, and one must sequence anyway. (optimism #9248, #10707)
+    async fn start_on_halted_chain(&mut self, event: &str) -> CheckResult {
+        self.cluster.restart_stubs().await?;
+        // A single voter that is elected before its first health check stops its sequencer, and
+        // then waits for another voter to take over. (op-conductor/conductor/service.go action)
+        let can_halt = self.expects_sequencer()
+            && !self.cluster.has_real_stack()
+            && self.state.present_voter_count() > 1;
+        if !can_halt {
+            self.cluster.start_all().await?;
+            return self.expect_recovery(event).await;
+        }
+
+        let event = format!("{event} on a halted chain");
+        let head_age = self.new_program.settings.unhealthy_head_age();
+        self.cluster.set_head_age(head_age).await?;
+        self.cluster.start_all().await?;
+        self.wait_for_lasting_sequencer()
+            .await
+            .map_err(|error| error.after(&event))?;
+        self.cluster.set_head_age(0).await?;
+        self.expect_recovery(&event).await
+    }
+
+    /// Waits until a leader keeps its sequencer active for longer than a health check takes.
+    async fn wait_for_lasting_sequencer(&self) -> CheckResult<()> {
+        let election_count = self.cluster.won_elections().await?.len();
+        let lasting = self.poll(|| async {
+            let Some(leader) = self.working_leader().await? else {
+                return Ok(None);
+            };
+            let start_count = self.cluster.sequencer_starts().await?.len();
+            sleep(SETTLE_TIME).await;
+            let has_lasted = self.working_leader().await? == Some(leader)
+                && self.cluster.sequencer_starts().await?.len() == start_count;
+            Ok(has_lasted.then_some(()))
+        });
+        if lasting.await?.is_some() {
+            return Ok(());
+        }
+        match self
+            .cluster
+            .won_elections()
+            .await?
+            .len()
+            .saturating_sub(election_count)
+        {
+            0 | 1 => self.fail_with_leadership().await,
+            count => fail(format!(
+                "no server kept sequencing, and leadership moved {count} times in {} s",
+                self.timeout_secs()
+            )),
+        }
+    }
+
+    /// Restarts the servers once with the bootstrap flag, if the user's settings have it. Returns a
+    /// note on that restart, or an empty string.
+    async fn restart_with_bootstrap_flag(&mut self) -> CheckResult<&'static str> {
+        if !self.new_program.settings.bootstraps() || self.cluster.has_real_stack() {
+            return Ok("");
+        }
+        self.restart_with(Profile::Bootstrap).await?;
+        self.check_members()
+            .await
+            .map_err(|error| error.after("all servers restarted with --raft.bootstrap"))?;
+        let id = self.state.nodes.first().map_or("", String::as_str);
+        let paused = self.cluster.call(id, "conductor_paused", &json!([])).await;
+        if self.expects_sequencer() && paused.is_ok_and(|paused| paused == true) {
+            self.warnings.push(
+                "with --raft.bootstrap, the release starts paused and does not sequence until it \
+                 is resumed; remove the setting once the cluster exists"
+                    .to_owned(),
+            );
+        }
+        self.use_profile(Profile::Checks).await?;
+        Ok("; they also start with --raft.bootstrap")
     }
 
     /// Stops all servers with SIGTERM, and returns a note on those that had to be killed, or an
     /// empty string.
     pub(super) async fn stop_cluster(&self) -> CheckResult {
         // Give the last block time to reach every log. If it does not, a later check reports that.
-        poll_until(SETTLE_TIME, || async {
-            Ok::<_, Error>(self.verify_cluster_state().await.ok())
-        })
-        .await?;
+        if self.last_block().is_some() {
+            poll_until(SETTLE_TIME, || async {
+                Ok::<_, Error>(self.verify_cluster_state().await.ok())
+            })
+            .await?;
+        }
         ensure_running(&self.cluster).await?;
         self.cluster.stop_all().await?;
         let mut notes = String::new();

@@ -1,10 +1,10 @@
 //! The checks of snapshots: `snapshot`, `catch-up` and `own-snapshot`. They run the servers with
-//! [`RaftSettings::FrequentSnapshots`].
+//! [`Profile::FrequentSnapshots`].
 
 use futures_util::future::try_join_all;
 
 use super::block::BlockSize;
-use super::launch::{RaftSettings, SNAPSHOT_FLAGS};
+use super::launch::{Profile, SNAPSHOT_FLAGS};
 use super::{CheckContext, CheckResult, Job, skip};
 use crate::state::Node;
 
@@ -21,7 +21,7 @@ impl CheckContext<'_> {
         // If the old release cannot start on its snapshot, that is not a fault of the first upgrade
         // step.
         if matches!(self.job, Job::Upgrade(_)) && self.upgraded.is_empty() {
-            self.use_raft_settings(RaftSettings::User).await?;
+            self.use_profile(Profile::Checks).await?;
         }
         Ok("all servers took a new snapshot".to_owned())
     }
@@ -67,8 +67,7 @@ impl CheckContext<'_> {
                 self.require_flag(self.release_of(id), flag)?;
             }
         }
-        self.use_raft_settings(RaftSettings::FrequentSnapshots)
-            .await
+        self.use_profile(Profile::FrequentSnapshots).await
     }
 
     /// Waits until the newest snapshot of every running server contains the last block.

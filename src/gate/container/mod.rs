@@ -23,11 +23,12 @@ use testcontainers::bollard::query_parameters::{
 
 use self::logs::parse_log_lines;
 pub(super) use self::logs::{LogLine, OutputStream, format_log_section};
+use self::spec::rpc_port_key;
 pub(super) use self::spec::{ContainerSpec, DataDir, Storage};
-use self::spec::{daemon_host, rpc_port_key};
 use super::Error;
 use super::archive::{FileOwner, InMemoryFiles, unpack};
 use super::docker::remove_container;
+use super::docker_endpoint::daemon_host;
 use super::image::Image;
 use super::network::Network;
 use super::timeline::parse_raft_state_change;

@@ -10,10 +10,9 @@ use testcontainers::bollard::models::{
 
 use crate::durable::IoError;
 use crate::gate::archive::InMemoryFiles;
+use crate::gate::docker_endpoint::{LOOPBACK, daemon_host};
 use crate::gate::image::Image;
 use crate::gate::{Error, LABEL, RPC_PORT};
-
-const LOOPBACK: &str = "127.0.0.1";
 
 /// The description of a container to start.
 #[derive(Debug)]
@@ -74,6 +73,7 @@ impl ContainerSpec<'_> {
 
         let mut request = ContainerCreateBody {
             user: Some(user),
+            env: Some(self.image.variables.clone()),
             image: Some(self.image.id.clone()),
             cmd: Some(
                 self.image
@@ -157,15 +157,4 @@ fn network_alias_config(network_name: &str, host: &str) -> NetworkingConfig {
 /// Returns the RPC port in the form that Docker uses as a key in port maps.
 pub(super) fn rpc_port_key() -> String {
     format!("{RPC_PORT}/tcp")
-}
-
-/// Returns the host at which this process reaches the daemon's published ports.
-pub(super) fn daemon_host() -> String {
-    let docker_host = std::env::var("DOCKER_HOST").unwrap_or_default();
-    if let Some(address) = docker_host.strip_prefix("tcp://")
-        && let Some((host, _port)) = address.rsplit_once(':')
-    {
-        return host.to_owned();
-    }
-    LOOPBACK.to_owned()
 }

@@ -24,7 +24,7 @@ pub struct Image {
     pub name: String,
     /// The image's id. Containers are created from it, because the tag can move during a run.
     pub(super) id: String,
-    /// The image's references in registries, as `REPOSITORY@DIGEST`. A local build has none.
+    /// The image's digests, as `REPOSITORY@DIGEST`. Some engines also list one for a local build.
     pub(super) digests: Vec<String>,
     pub(super) has_entrypoint: bool,
     /// The arguments between the entry point and the gate's own. Initially, this is the image's
@@ -34,6 +34,8 @@ pub struct Image {
     pub(super) user: User,
     /// Whether the image's containers have a read-only root file system.
     pub(super) is_read_only: bool,
+    /// The environment variables that the containers get in addition, each as `NAME=value`.
+    pub(super) variables: Vec<String>,
 }
 
 /// The settings with which a deployment runs its containers.
@@ -205,5 +207,6 @@ async fn inspect(docker: &Docker, name: &str) -> Result<Image, Error> {
         command_prefix: config.cmd.unwrap_or_default(),
         user: User(config.user.unwrap_or_default()),
         is_read_only: false,
+        variables: Vec::new(),
     })
 }

@@ -1,6 +1,7 @@
 //! The user's own op-conductor settings, and which of them the gate passes to a release.
 
 mod parse;
+mod release_settings;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,28 +11,33 @@ use serde::Serialize;
 
 pub(crate) use self::parse::SettingsError;
 use self::parse::{Setting, VARIABLE_PREFIX, Value};
+use self::release_settings::parse_number;
+pub(super) use self::release_settings::{Phase, ReleaseSettings};
+use super::RPC_PORT;
+use super::conductor_help::FlagVariables;
 
-/// Flags that the gate sets itself, because they describe the test network or would create a new
-/// cluster.
-const RESERVED_FLAGS: [&str; 17] = [
+/// Flags that the gate sets itself, because they describe the test network or the log that it reads.
+const RESERVED_FLAGS: [&str; 13] = [
     "consensus.addr",
     "consensus.advertised",
     "consensus.port",
     "execution.rpc",
-    "healthcheck.interval",
-    "healthcheck.min-peer-count",
-    "healthcheck.unsafe-interval",
+    "log.color",
     "log.format",
     "log.level",
     "node.rpc",
-    "paused",
-    "raft.bootstrap",
     "raft.server.id",
     "raft.storage.dir",
     "rollup.config",
     "rpc.addr",
     "rpc.port",
 ];
+
+/// The setting whose value is a word, and yet no name of a host, a file or a chain.
+const ENUMERATED_SETTING: &str = "HEALTHCHECK_EXECUTION_P2P_CHECK_API";
+
+/// The beginnings of flags that no other program of a sequencer has.
+const OWN_FLAG_PREFIXES: [&str; 3] = ["--raft.", "--healthcheck.", "--consensus."];
 
 /// Endings of the Raft settings that take a duration or a number. (op-conductor/flags/flags.go)
 const NUMERIC_SUFFIXES: [&str; 4] = ["_TIMEOUT", "_INTERVAL", "_THRESHOLD", "_LOGS"];
@@ -42,6 +48,8 @@ pub(crate) struct Settings {
     /// The content of the rollup configuration file.
     pub rollup: Option<Vec<u8>>,
     pub deployment: super::Deployment,
+    /// Whether the user gave a settings file.
+    has_file: bool,
     from_file: Vec<Setting>,
     other_lines: Vec<usize>,
     verbatim: Vec<VerbatimFlag>,
@@ -91,7 +99,8 @@ impl FromStr for VerbatimFlag {
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum IgnoreReason {
     SetByGate,
-    NotRaftTuning,
+    #[serde(rename = "not-raft-tuning")]
+    PossibleAddress,
     NoValue,
     Overridden,
     Unsupported,
@@ -101,12 +110,10 @@ impl fmt::Display for IgnoreReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             IgnoreReason::SetByGate => "gate uses its own value",
-            IgnoreReason::NotRaftTuning => {
-                "not a Raft tuning setting; use --conductor-flag to pass one"
-            }
+            IgnoreReason::PossibleAddress => "may be an address, a path or an identity",
             IgnoreReason::NoValue => "the file does not contain the value",
             IgnoreReason::Overridden => "another setting takes precedence",
-            IgnoreReason::Unsupported => "a tested release has no such flag",
+            IgnoreReason::Unsupported => "a tested release does not read it",
         })
     }
 }
@@ -118,15 +125,34 @@ pub(crate) struct IgnoredSetting {
     pub reason: IgnoreReason,
 }
 
+/// The flags and environment variables that a release reads. Raft alone has none.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Interface<'a> {
+    /// The names of the flags, without dashes.
+    pub flags: &'a BTreeSet<String>,
+    pub variables: &'a FlagVariables,
+}
+
+impl Interface<'_> {
+    /// Returns the flag that `setting` sets in this release.
+    fn flag_of(&self, setting: &Setting) -> Option<&String> {
+        match setting.name.strip_prefix("--") {
+            Some(flag) => self.flags.get(flag),
+            None => self.variables.get(&setting.name),
+        }
+    }
+}
+
 /// The settings that one job applies and ignores.
 #[derive(Debug, Default)]
 pub(super) struct Selection {
-    /// The arguments for each release of the job.
-    pub arguments: Vec<Vec<String>>,
-    /// The flags that at least one release receives. Verbatim flags are listed without their
+    /// The settings for each release of the job.
+    pub releases: Vec<ReleaseSettings>,
+    /// The flags that are set for at least one release. Verbatim flags are listed without their
     /// values, which may be secrets.
     pub applied: Vec<String>,
     pub ignored: Vec<IgnoredSetting>,
+    pub warnings: Vec<String>,
 }
 
 impl Settings {
@@ -150,6 +176,7 @@ impl Settings {
         Ok(Settings {
             rollup,
             deployment: super::Deployment::default(),
+            has_file: !text.is_empty(),
             from_file: file.settings,
             other_lines: file.other_lines,
             verbatim,
@@ -161,22 +188,28 @@ impl Settings {
         &self.other_lines
     }
 
-    /// Decides which settings each release receives.
-    ///
-    /// `releases` holds the flags that each release supports, in the order of the upgrade; the set
-    /// is empty for Raft alone.
-    pub(super) fn select(&self, releases: &[&BTreeSet<String>]) -> Selection {
+    /// Decides which settings each of the `releases` receives. They are in the order of the upgrade.
+    pub(super) fn select(&self, releases: &[Interface<'_>]) -> Selection {
         let mut selection = Selection {
-            arguments: vec![Vec::new(); releases.len()],
+            releases: vec![ReleaseSettings::default(); releases.len()],
             ..Selection::default()
         };
         self.select_from_file(&mut selection, releases);
         self.select_verbatim(&mut selection, releases);
+        if self.has_file && self.from_file.is_empty() {
+            let warning = "the settings file contains no flag and no variable of op-conductor";
+            selection.warnings.push(warning.to_owned());
+        }
+        for setting in &self.from_file {
+            selection
+                .warnings
+                .extend(self.find_warning(setting, releases));
+        }
         selection
     }
 
     /// Adds each setting of the file to `selection`, as applied or ignored.
-    fn select_from_file(&self, selection: &mut Selection, releases: &[&BTreeSet<String>]) {
+    fn select_from_file(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
         for (index, setting) in self.from_file.iter().enumerate() {
             let value = match self.value_to_apply(index) {
                 Ok(value) => value,
@@ -185,11 +218,19 @@ impl Settings {
                     continue;
                 }
             };
-            for (release, flags) in releases.iter().enumerate() {
-                match find_flag(flags, &setting.name) {
+            let assignment = format!("{}={value}", setting.name);
+            for (release, interface) in releases.iter().enumerate() {
+                let flag = interface.flag_of(setting);
+                // A variable is passed even if the help omits it, as it would be in the deployment.
+                let settings = &mut selection.releases[release];
+                if !is_flag(setting) {
+                    settings.variables.push(assignment.clone());
+                } else if flag.is_some() {
+                    settings.arguments.push(assignment.clone());
+                }
+                match flag {
                     Some(flag) => {
-                        let argument = format!("--{flag}={value}");
-                        selection.apply(release, &argument, &argument);
+                        selection.apply(release, flag, value, format!("--{flag}={value}"));
                     }
                     None => selection.ignore(&setting.name, IgnoreReason::Unsupported),
                 }
@@ -198,16 +239,25 @@ impl Settings {
     }
 
     /// Adds each verbatim flag to `selection`, as applied or ignored.
-    fn select_verbatim(&self, selection: &mut Selection, releases: &[&BTreeSet<String>]) {
+    fn select_verbatim(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
         for flag in &self.verbatim {
             let label = format!("--{}", flag.name);
+            let value = flag
+                .argument
+                .split_once('=')
+                .map_or("true", |(_, value)| value);
             // A flag that no release lists in its help may be hidden, so the newest release
             // receives it.
-            let is_unlisted = releases.iter().all(|flags| !flags.contains(&flag.name));
-            for (release, flags) in releases.iter().enumerate() {
+            let is_unlisted = releases
+                .iter()
+                .all(|release| !release.flags.contains(&flag.name));
+            for (release, Interface { flags, .. }) in releases.iter().enumerate() {
                 let is_newest_conductor = release + 1 == releases.len() && !flags.is_empty();
                 if flags.contains(&flag.name) || (is_unlisted && is_newest_conductor) {
-                    selection.apply(release, &flag.argument, &label);
+                    selection.releases[release]
+                        .arguments
+                        .push(flag.argument.clone());
+                    selection.apply(release, &flag.name, value, label.clone());
                 } else {
                     selection.ignore(&label, IgnoreReason::Unsupported);
                 }
@@ -215,42 +265,86 @@ impl Settings {
         }
     }
 
-    /// Returns the first flag of the file that a release with these flags would exit on.
-    ///
-    /// op-conductor only logs an unknown environment variable.
-    pub(super) fn find_unsupported_flag(&self, flags: &BTreeSet<String>) -> Option<&str> {
-        self.from_file
+    /// Returns the first flag of the file that is certainly op-conductor's, and that `release`, one
+    /// of the job's `releases`, would exit on.
+    pub(super) fn find_unsupported_flag(
+        &self,
+        release: Interface<'_>,
+        releases: &[Interface<'_>],
+    ) -> Option<&str> {
+        let unsupported = self.from_file.iter().find(|setting| {
+            is_flag(setting)
+                && release.flag_of(setting).is_none()
+                && is_conductor_flag(setting, releases)
+                && !self.is_verbatim(&setting.name)
+        });
+        unsupported.map(|setting| setting.name.as_str())
+    }
+
+    /// Describes a flag that may belong to another program, or a variable that the newest release
+    /// would silently ignore although it is meant for it.
+    fn find_warning(&self, setting: &Setting, releases: &[Interface<'_>]) -> Option<String> {
+        let Setting { name, line, .. } = setting;
+        let newest = releases
+            .last()
+            .filter(|release| !release.flags.is_empty())?;
+        if newest.flag_of(setting).is_some() || self.is_verbatim(name) {
+            return None;
+        }
+        if is_flag(setting) {
+            return (!is_conductor_flag(setting, releases)).then(|| {
+                format!(
+                    "line {line} of the settings: the release has no flag {name}, and would exit \
+                     on it unless it belongs to another program"
+                )
+            });
+        }
+        let was_read = releases
             .iter()
-            .map(|setting| setting.name.as_str())
-            .find(|name| {
-                name.strip_prefix("--")
-                    .is_some_and(|flag| !flags.contains(flag) && !self.is_verbatim(name))
-            })
+            .any(|release| release.flag_of(setting).is_some());
+        let has_flag = newest
+            .flags
+            .iter()
+            .any(|flag| canonical_name(flag) == canonical_name(name));
+        (was_read || has_flag).then(|| {
+            format!(
+                "line {line} of the settings: the release does not read {name}, which was renamed \
+                 or removed, so the setting would have no effect"
+            )
+        })
     }
 
     /// Returns the value of the file's setting at `index`, or the reason why no release receives
     /// the setting.
     fn value_to_apply(&self, index: usize) -> Result<&str, IgnoreReason> {
         let setting = &self.from_file[index];
-        let name = canonical_name(&setting.name);
-        if RESERVED_FLAGS
-            .iter()
-            .any(|flag| canonical_name(flag) == name)
-        {
+        if self.conflicts_with_gate(setting) {
             return Err(IgnoreReason::SetByGate);
         }
         if self.is_verbatim(&setting.name) || self.is_overridden(index) {
             return Err(IgnoreReason::Overridden);
         }
-        if !name.starts_with("RAFT_") {
-            return Err(IgnoreReason::NotRaftTuning);
-        }
+        let is_enumerated = canonical_name(&setting.name) == ENUMERATED_SETTING;
         match &setting.value {
-            Value::Literal(value) if is_plain_value(value) => Ok(value),
+            Value::Literal(value) if value.is_empty() => Err(IgnoreReason::NoValue),
+            Value::Literal(value) if is_plain_value(value) || is_enumerated => Ok(value),
             // Any other value could be the address of a production host.
-            Value::Literal(value) if !value.is_empty() => Err(IgnoreReason::NotRaftTuning),
-            Value::Literal(_) | Value::External => Err(IgnoreReason::NoValue),
+            Value::Literal(_) => Err(IgnoreReason::PossibleAddress),
+            Value::External => Err(IgnoreReason::NoValue),
         }
+    }
+
+    /// Returns whether the gate sets `setting` itself, or something that it would collide with.
+    fn conflicts_with_gate(&self, setting: &Setting) -> bool {
+        let name = canonical_name(&setting.name);
+        let is_reserved = RESERVED_FLAGS
+            .iter()
+            .any(|flag| canonical_name(flag) == name);
+        let takes_rpc_port =
+            name.ends_with("_PORT") && setting.value == Value::Literal(RPC_PORT.to_string());
+        // A fork's time is invalid without the earlier forks, which only the user's configuration has.
+        let needs_rollup_config = name.starts_with("OVERRIDE_") && self.rollup.is_none();
+        is_reserved || takes_rpc_port || needs_rollup_config
     }
 
     /// Returns whether another setting of the file wins: a flag over a variable, and otherwise the
@@ -280,11 +374,13 @@ impl Settings {
 }
 
 impl Selection {
-    /// Adds an argument for the release at this index, and lists `label` as applied.
-    fn apply(&mut self, release: usize, argument: &str, label: &str) {
-        self.arguments[release].push(argument.to_owned());
-        if !self.applied.iter().any(|applied| applied == label) {
-            self.applied.push(label.to_owned());
+    /// Records that `flag` has this value in the release at this index, and lists `label` as applied.
+    fn apply(&mut self, release: usize, flag: &str, value: &str, label: String) {
+        self.releases[release]
+            .values
+            .insert(flag.to_owned(), value.to_owned());
+        if !self.applied.contains(&label) {
+            self.applied.push(label);
         }
     }
 
@@ -304,11 +400,14 @@ fn is_flag(setting: &Setting) -> bool {
     setting.name.starts_with('-')
 }
 
-/// Returns the release's flag that corresponds to a flag or an environment variable.
-fn find_flag<'a>(flags: &'a BTreeSet<String>, name: &str) -> Option<&'a String> {
-    flags
+/// Returns whether a flag of the file is certainly meant for op-conductor.
+fn is_conductor_flag(setting: &Setting, releases: &[Interface<'_>]) -> bool {
+    OWN_FLAG_PREFIXES
         .iter()
-        .find(|flag| canonical_name(flag) == canonical_name(name))
+        .any(|prefix| setting.name.starts_with(prefix))
+        || releases
+            .iter()
+            .any(|release| release.flag_of(setting).is_some())
 }
 
 /// Returns the name that a flag and its environment variable have in common, such as
@@ -341,11 +440,7 @@ fn is_plain_value(value: &str) -> bool {
         value,
         "t" | "T" | "true" | "True" | "TRUE" | "f" | "F" | "false" | "False" | "FALSE"
     );
-    let is_number = match value.strip_prefix("0x") {
-        Some(digits) => u64::from_str_radix(digits, 16).is_ok(),
-        None => value.replace('_', "").parse::<u64>().is_ok(),
-    };
-    is_boolean || is_number || is_go_duration(value)
+    is_boolean || parse_number(value).is_some() || is_go_duration(value)
 }
 
 /// Returns whether `text` is a sequence of decimal numbers with units, such as `1.5s` or `1m30s`.
@@ -377,141 +472,4 @@ fn strip_number_and_unit(text: &str) -> Option<&str> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn flags(names: &[&str]) -> BTreeSet<String> {
-        names.iter().map(ToString::to_string).collect()
-    }
-
-    fn ignored(selection: &Selection) -> Vec<(&str, IgnoreReason)> {
-        selection
-            .ignored
-            .iter()
-            .map(|setting| (setting.name.as_str(), setting.reason))
-            .collect()
-    }
-
-    #[test]
-    fn addresses_and_paths_are_never_applied() {
-        let text = "\
-            # a comment with --raft.trailing-logs=1\n\
-            export OP_CONDUCTOR_RAFT_SNAPSHOT_INTERVAL=\"30s\"\nOP_CONDUCTOR_NODE_RPC=http://10.0.0.1:8545\n\
-            --raft.trailing-logs 7 --raft.bootstrap --raft.server.id=1 --rpc.port=1 --raft.peer=host\n\
-            OP_CONDUCTOR_NEW=1 --future.flag\nOTHER=2";
-        let settings = Settings::new(None, text, Vec::new()).unwrap();
-        let release = flags(&[
-            "raft.snapshot-interval",
-            "raft.trailing-logs",
-            "raft.bootstrap",
-            "raft.server.id",
-            "raft.peer",
-            "rpc.port",
-            "node.rpc",
-        ]);
-        let selection = settings.select(&[&release]);
-        assert_eq!(
-            selection.arguments,
-            [["--raft.snapshot-interval=30s", "--raft.trailing-logs=7"]]
-        );
-        assert_eq!(
-            ignored(&selection),
-            [
-                ("OP_CONDUCTOR_NODE_RPC", IgnoreReason::SetByGate),
-                ("--raft.bootstrap", IgnoreReason::SetByGate),
-                ("--raft.server.id", IgnoreReason::SetByGate),
-                ("--rpc.port", IgnoreReason::SetByGate),
-                ("--raft.peer", IgnoreReason::NotRaftTuning),
-                ("OP_CONDUCTOR_NEW", IgnoreReason::NotRaftTuning),
-                ("--future.flag", IgnoreReason::NotRaftTuning),
-            ]
-        );
-        assert_eq!(settings.other_lines(), [6]);
-        assert_eq!(
-            settings.find_unsupported_flag(&release),
-            Some("--future.flag")
-        );
-    }
-
-    #[test]
-    fn every_go_duration_is_applied_and_an_invalid_one_is_an_error() {
-        let release = flags(&["raft.lease-timeout"]);
-        for value in [
-            "1.5s",
-            "0.25s",
-            ".5s",
-            "1m30.5s",
-            "+1h",
-            "-5ms",
-            "250000\u{b5}s",
-            "0",
-        ] {
-            let flag = format!("--raft.lease-timeout={value}");
-            assert_eq!(
-                Settings::new(None, &flag, Vec::new())
-                    .unwrap()
-                    .select(&[&release])
-                    .applied,
-                [flag]
-            );
-        }
-        for value in ["host", "1e9", "5sec", "1..5s", "s", "10,240", ""] {
-            let result = Settings::new(None, &format!("--raft.lease-timeout={value}"), Vec::new());
-            assert!(
-                matches!(result, Err(SettingsError::InvalidValue { line: 1, .. })),
-                "{value}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_setting_that_has_no_effect_is_listed_as_ignored() {
-        let text = "--raft.trailing-logs=1\nOP_CONDUCTOR_RAFT_TRAILING_LOGS=2\nOP_CONDUCTOR_RAFT_LEASE_TIMEOUT=1s\n\
-                    OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT=$TIMEOUT\nOP_CONDUCTOR_RAFT_BOOTSTRAP=true";
-        let settings = Settings::new(None, text, Vec::new()).unwrap();
-        let selection = settings.select(&[&flags(&["raft.trailing-logs"])]);
-        assert_eq!(selection.applied, ["--raft.trailing-logs=1"]);
-        assert_eq!(
-            ignored(&selection),
-            [
-                ("OP_CONDUCTOR_RAFT_TRAILING_LOGS", IgnoreReason::Overridden),
-                ("OP_CONDUCTOR_RAFT_LEASE_TIMEOUT", IgnoreReason::Unsupported),
-                ("OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT", IgnoreReason::NoValue),
-                ("OP_CONDUCTOR_RAFT_BOOTSTRAP", IgnoreReason::SetByGate),
-            ]
-        );
-    }
-
-    #[test]
-    fn a_new_verbatim_flag_goes_only_to_the_new_release() {
-        let verbatim = vec![
-            "--cluster.name=prod".parse().unwrap(),
-            "--hidden".parse().unwrap(),
-        ];
-        let settings = Settings::new(None, "--cluster.name=prod", verbatim).unwrap();
-        let old = flags(&["raft.server.id"]);
-        let selection = settings.select(&[&old, &flags(&["cluster.name"])]);
-        assert_eq!(
-            selection.arguments,
-            [vec![], vec!["--cluster.name=prod", "--hidden"]]
-        );
-        assert_eq!(selection.applied, ["--cluster.name", "--hidden"]);
-        assert_eq!(settings.find_unsupported_flag(&old), None);
-    }
-
-    #[test]
-    fn a_verbatim_flag_cannot_replace_one_of_the_gate() {
-        let reserved = "-raft.bootstrap=true".parse::<VerbatimFlag>();
-        assert_eq!(
-            reserved,
-            Err(ParseFlagError::Reserved("raft.bootstrap".to_owned()))
-        );
-        for text in ["name=value", "--name value", "--"] {
-            assert_eq!(
-                text.parse::<VerbatimFlag>(),
-                Err(ParseFlagError::Syntax),
-                "{text}"
-            );
-        }
-    }
-}
+mod tests;

@@ -9,8 +9,10 @@ use std::ops::Range;
 
 /// Prefix of op-conductor's environment variables.
 pub(super) const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_";
-/// Prefix of this program's own environment variables, which can appear in the same manifest.
-const OWN_VARIABLE_PREFIX: &str = "OP_CONDUCTOR_INIT_";
+/// The programs whose names start with `op-conductor-`. Their variables start like op-conductor's.
+const RELATED_PROGRAMS: [&str; 3] = ["init", "mon", "ops"];
+/// The keys that show that a YAML or JSON map describes a container.
+const CONTAINER_KEYS: [&str; 4] = ["image", "build", "extends", "<<"];
 /// The flags of op-conductor whose names contain no dot. (op-conductor/flags/flags.go)
 const UNDOTTED_FLAGS: [&str; 2] = ["paused", "network"];
 /// Keys of a systemd unit whose commands are not op-conductor.
@@ -134,7 +136,7 @@ impl<'a> Parser<'a> {
                 // The key of a ConfigMap or a Secret is often named after the variable.
                 "key:" => _ = self.next_on_line(line),
                 word if is_variable(word) => self.read_variable(word, line)?,
-                word if self.is_flag(word, line) => self.read_flag(word, line),
+                word if is_flag(word) => self.read_flag(word, line),
                 word if is_malformed_setting(word) => return Err(SettingsError::Syntax { line }),
                 _ => {}
             }
@@ -184,25 +186,6 @@ impl<'a> Parser<'a> {
         };
         self.add(name.to_owned(), value, line);
         Ok(())
-    }
-
-    /// Returns whether `word` is a flag of op-conductor.
-    ///
-    /// Go accepts one dash as well as two, but in `set -eu` or `sh -c` one dash marks another
-    /// program's option.
-    fn is_flag(&self, word: &str, line: usize) -> bool {
-        let name = word.trim_start_matches('-');
-        if name == word || !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
-            return false;
-        }
-        let follows_flag = self
-            .settings
-            .last()
-            .is_some_and(|last| last.line == line && last.name.starts_with('-'));
-        word.starts_with("--")
-            || name.contains(['.', '='])
-            || UNDOTTED_FLAGS.contains(&name)
-            || follows_flag
     }
 
     /// Reads `--name=value`, `--name value` or a boolean `--name`.
@@ -266,14 +249,29 @@ fn parse_value(text: &str) -> Value {
 
 /// Returns whether `word` starts with the name of an environment variable of op-conductor.
 fn is_variable(word: &str) -> bool {
-    word.starts_with(VARIABLE_PREFIX) && !word.starts_with(OWN_VARIABLE_PREFIX)
+    word.strip_prefix(VARIABLE_PREFIX).is_some_and(|rest| {
+        let first_part = rest.split('_').next().unwrap_or(rest);
+        !RELATED_PROGRAMS.contains(&first_part.to_lowercase().as_str())
+    })
+}
+
+/// Returns whether `word` can be a flag of op-conductor. The options of programs such as `docker`,
+/// `curl` and `test` have no dot in their names.
+fn is_flag(word: &str) -> bool {
+    let flag = word.trim_start_matches('-');
+    let name = flag.split('=').next().unwrap_or(flag);
+    flag != word
+        && name.starts_with(|c: char| c.is_ascii_alphabetic())
+        && (name.contains('.') || UNDOTTED_FLAGS.contains(&name))
 }
 
 /// Returns whether `word` names a setting in a form that this parser does not support.
 fn is_malformed_setting(word: &str) -> bool {
     let is_flag_without_dashes =
         word.starts_with("raft.") && (word.contains('=') || word.ends_with(':'));
-    let contains_variable = word.contains(VARIABLE_PREFIX) && !word.contains(OWN_VARIABLE_PREFIX);
+    let contains_variable = word
+        .find(VARIABLE_PREFIX)
+        .is_some_and(|start| is_variable(&word[start..]));
     is_flag_without_dashes || (contains_variable && !word.contains('$'))
 }
 
@@ -345,7 +343,7 @@ fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
                 .any(|key| line.trim_start().starts_with(key))
         {
             skipped.insert(index);
-        } else if index >= container_end && line[key_column(line)..].starts_with("image:") {
+        } else if index >= container_end && CONTAINER_KEYS.contains(&key(line)) {
             let container = enclosing_map(lines, index);
             container_end = container.end;
             if !lines[container.clone()]
@@ -359,14 +357,33 @@ fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
     skipped
 }
 
-/// Returns whether a line names op-conductor's image, or sets one of its environment variables or
-/// Raft flags.
+/// Returns whether a line names op-conductor's image or program, or sets one of its environment
+/// variables or Raft flags.
 fn configures_conductor(line: &str) -> bool {
-    let is_conductor_image =
-        line.contains("image:") && line.contains("conductor") && !line.contains("conductor-init");
-    is_conductor_image
-        || line.contains("-raft.")
-        || split_words(line).iter().any(|word| is_variable(word))
+    let words = split_words(line);
+    let names_program = ["image", "command", "entrypoint"].contains(&key(line))
+        && words.iter().any(|word| is_conductor_program(word));
+    names_program || line.contains("-raft.") || words.iter().any(|word| is_variable(word))
+}
+
+/// Returns whether `word` is the name of an image or a file that contains op-conductor.
+fn is_conductor_program(word: &str) -> bool {
+    let last_segment = word.rsplit('/').next().unwrap_or(word);
+    let name = last_segment
+        .split([':', '@'])
+        .next()
+        .unwrap_or(last_segment);
+    let is_related = name
+        .rsplit_once('-')
+        .is_some_and(|(_, suffix)| RELATED_PROGRAMS.contains(&suffix));
+    name.contains("conductor") && !is_related && !word.starts_with('-') && !word.contains("://")
+}
+
+/// Returns the key of a line of YAML or JSON, or an empty string if it has none.
+fn key(line: &str) -> &str {
+    line[key_column(line)..]
+        .split_once(':')
+        .map_or("", |(key, _)| key.trim_matches('"'))
 }
 
 /// Returns the lines of the YAML map that contains the key in line `index`.
@@ -507,6 +524,38 @@ mod tests {
                    [--raft.trailing-logs=1]";
         assert_eq!(settings(pod), ["--raft.trailing-logs=1"]);
         assert_eq!(parse(pod).unwrap().other_lines, [1, 2, 3, 4, 5]);
+    }
+
+    #[test]
+    fn flags_of_other_services_and_commands_are_not_settings() {
+        const CONDUCTOR: &str =
+            "  conductor:\n    build: .\n    command: [op-conductor, --paused]\n";
+        let mut files = Vec::new();
+        for key in [
+            "build: .",
+            "extends: {service: node}",
+            "<<: *node",
+            "image: op-conductor-mon:v1",
+        ] {
+            let flags = "[--sequencer.stopped, --conductor.rpc, http://conductor:8547]";
+            files.push(format!(
+                "services:\n  other:\n    {key}\n    command: {flags}\n{CONDUCTOR}"
+            ));
+        }
+        let pod = serde_json::json!({"containers": [
+            {"image": "op-node:v1", "args": ["--sequencer.stopped"]},
+            {"image": "op-conductor:v1", "args": ["--paused"]},
+        ]});
+        files.extend([
+            format!("{pod:#}"),
+            format!("{CONDUCTOR}    healthcheck:\n      test: [CMD, wget, --spider, localhost]"),
+            "ExecStart=/bin/docker run --rm --name ha op-conductor:v1 --paused".to_owned(),
+            "#!/bin/sh\nuntil curl --silent node; do :; done\nexec op-conductor --paused"
+                .to_owned(),
+        ]);
+        for file in files {
+            assert_eq!(settings(&file), ["--paused=true"], "{file}");
+        }
     }
 
     #[test]

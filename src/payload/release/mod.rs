@@ -39,6 +39,17 @@ pub struct Release {
     pub tried: TestStatus,
     /// Known bugs that affect the state of a cluster.
     pub faults: &'static [&'static str],
+    /// The features of later releases that this one never had.
+    pub(crate) lacks: &'static [Feature],
+}
+
+/// A feature that op-conductor gained after its first release.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Feature {
+    /// The proxy forwards `miner_setMaxDASize`. (optimism #12869)
+    MinerProxy,
+    /// A server that is elected while its builder is down hands over. (optimism #17158)
+    BuilderHandover,
 }
 
 /// Describes whether a release was tested, or from which other release its behavior is inferred.

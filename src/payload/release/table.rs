@@ -1,6 +1,6 @@
 //! The table of known op-conductor releases.
 
-use super::{Release, TestStatus};
+use super::{Feature, Release, TestStatus};
 use crate::payload::Version;
 
 const V3: &[Version] = &[Version::V3];
@@ -21,10 +21,12 @@ pub const RELEASES: [Release; 10] = [
         raft: "1.7.1",
         reads: V3,
         faults: &[V3_ONLY_FAULT, EMPTY_SNAPSHOT_FAULT],
+        lacks: &[Feature::MinerProxy, Feature::BuilderHandover],
         ..release_with_defaults("v0.1.0-rc.1", "2024-10", built("v1.9.3", None))
     },
     Release {
         also: &["v1.11.0", "v1.11.2"],
+        lacks: &[Feature::BuilderHandover],
         raft: "1.7.2",
         ..release_with_defaults(
             "v1.12.2",
@@ -34,6 +36,7 @@ pub const RELEASES: [Release; 10] = [
     },
     Release {
         also: &["v0.7.0", "v0.7.1"],
+        lacks: &[Feature::BuilderHandover],
         raft: "1.7.2",
         ..release_with_defaults(
             "v0.5.1-rc.3",
@@ -102,6 +105,7 @@ const fn release_with_defaults(
         reads: V3_V4,
         tried,
         faults,
+        lacks: &[],
     }
 }
 

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"encoding/json"
+	"net/http"
+
 	"github.com/ethereum/go-ethereum/common"
+	"github.com/ethereum/go-ethereum/common/hexutil"
 
 	"github.com/ethereum-optimism/optimism/op-service/eth"
 )
@@ -13,21 +17,64 @@ type (
 	optimismAPI struct{ s *sequencer }
 	ethAPI      struct{ s *sequencer }
 	p2pAPI      struct{ s *sequencer }
+	netAPI      struct{ s *sequencer }
+	minerAPI    struct{}
 )
 
 // stubAPI implements the namespace through which a test injects faults.
 type stubAPI struct{ s *sequencer }
 
-func (a stubAPI) SetFault(f fault) error { return a.s.setFault(f) }
+// chainID is the id in the minimal rollup configuration, ../../rollup.json.
+const chainID = 901
+
+func (a stubAPI) SetFault(f fault) error   { return a.s.setFault(f) }
+func (a stubAPI) SetHeadAge(seconds int64) { a.s.setHeadAge(seconds) }
 
 func (a adminAPI) ConductorEnabled() bool                          { return true }
 func (a adminAPI) SequencerActive() bool                           { return a.s.isActive() }
 func (a adminAPI) StartSequencer(hash common.Hash) error           { return a.s.startSequencer(hash) }
 func (a adminAPI) StopSequencer() (common.Hash, error)             { return a.s.stopSequencer() }
 func (o optimismAPI) SyncStatus() eth.SyncStatus                   { return o.s.syncStatus() }
-func (p p2pAPI) PeerStats() jsonObject                             { return jsonObject{"connected": p.s.peerCount()} }
+func (p p2pAPI) PeerStats() jsonObject                             { return jsonObject{"connected": p.s.peerCount(isolated)} }
 func (e ethAPI) GetBlockByNumber(string, bool) (jsonObject, error) { return e.s.latestBlock() }
 
 func (a adminAPI) PostUnsafePayload(envelope *eth.ExecutionPayloadEnvelope) error {
 	return a.s.postUnsafePayload(envelope)
+}
+
+// Peers returns one empty entry for each peer of the execution client.
+func (a adminAPI) Peers() []struct{} { return make([]struct{}, a.s.peerCount(clientIsolated)) }
+
+func (n netAPI) PeerCount() hexutil.Uint64 { return hexutil.Uint64(n.s.peerCount(clientIsolated)) }
+
+func (minerAPI) SetMaxDASize(_, _ hexutil.Big) bool { return true }
+
+// OutputAtBlock returns the head under the requested number, like the growing chain of SyncStatus.
+func (o optimismAPI) OutputAtBlock(number hexutil.Uint64) eth.OutputResponse {
+	status := o.s.syncStatus()
+	block := status.UnsafeL2
+	block.Number = uint64(number)
+	return eth.OutputResponse{BlockRef: block, Status: &status}
+}
+
+func (o optimismAPI) RollupConfig() jsonObject {
+	return jsonObject{"l2_chain_id": chainID, "block_time": int(o.s.blockTime.Seconds())}
+}
+
+// serveBuilderHealth implements rollup-boost's health check, which reports through the HTTP status.
+// (op-conductor/client RollupBoostClient)
+func (s *sequencer) serveBuilderHealth(w http.ResponseWriter, _ *http.Request) {
+	if s.hasFault(builderDown) {
+		w.WriteHeader(http.StatusPartialContent)
+	}
+}
+
+// serveBuilderHealthAsJSON implements the newer form of that check.
+// (op-conductor/client RollupBoostNextClient)
+func (s *sequencer) serveBuilderHealthAsJSON(w http.ResponseWriter, _ *http.Request) {
+	health := "Healthy"
+	if s.hasFault(builderDown) {
+		health = "PartialContent"
+	}
+	_ = json.NewEncoder(w).Encode(jsonObject{"rollup_boost_health": health})
 }

@@ -1,7 +1,8 @@
 // Command stub simulates the op-node and the execution client of one sequencer on a single port,
 // and records the calls that op-conductor makes. POST / accepts single and batched JSON-RPC
 // requests, and GET /events returns the recorded calls. POST /control accepts the same requests,
-// also while stub_setFault simulates a crash.
+// also while stub_setFault simulates a crash. GET /healthz and GET /healthz.json are the health
+// checks of rollup-boost.
 package main
 
 import (
@@ -87,11 +88,12 @@ func readEnvelope(file string) (*eth.ExecutionPayloadEnvelope, error) {
 	return nil, errs
 }
 
-// handler returns the routes for JSON-RPC and for the event log.
+// handler returns the routes for JSON-RPC, the health checks and the event log.
 func (s *sequencer) handler() (http.Handler, error) {
 	server := rpc.NewServer()
 	apis := map[string]any{
 		"admin": adminAPI{s}, "optimism": optimismAPI{s}, "opp2p": p2pAPI{s}, "eth": ethAPI{s}, "stub": stubAPI{s},
+		"net": netAPI{s}, "miner": minerAPI{},
 	}
 	for namespace, api := range apis {
 		if err := server.RegisterName(namespace, api); err != nil {
@@ -107,6 +109,8 @@ func (s *sequencer) handler() (http.Handler, error) {
 		server.ServeHTTP(w, r)
 	})
 	mux.Handle("POST /control", server)
+	mux.HandleFunc("GET /healthz", s.serveBuilderHealth)
+	mux.HandleFunc("GET /healthz.json", s.serveBuilderHealthAsJSON)
 	mux.HandleFunc("GET /events", s.events.serve)
 	return mux, nil
 }

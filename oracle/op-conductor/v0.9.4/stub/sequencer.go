@@ -28,14 +28,16 @@ const (
 	noFault fault = "none"
 	// crashed stops the sequencer, and closes every connection without a response.
 	crashed fault = "crashed"
-	// stalled reports an unsafe head that is stalledHeadAge old.
-	stalled fault = "stalled"
-	// isolated reports no peers.
+	// isolated reports no peers of op-node.
 	isolated fault = "isolated"
+	// clientIsolated reports no peers of the execution client.
+	clientIsolated fault = "client-isolated"
+	// builderDown makes rollup-boost report that only its fallback builds blocks.
+	builderDown fault = "builder-down"
 )
 
-// stalledHeadAge exceeds the --healthcheck.unsafe-interval that the gate passes.
-const stalledHeadAge = 30 * time.Second
+// healthyPeerCount exceeds the minimum that any deployment requires.
+const healthyPeerCount = 200
 
 // sequencer is the shared state of the simulated op-node and execution client.
 type sequencer struct {
@@ -47,6 +49,9 @@ type sequencer struct {
 	blockTime time.Duration
 	start     time.Time
 	events    *eventLog
+	// headAge is the number of seconds by which the reported head is behind the clock. It may be
+	// negative.
+	headAge int64
 }
 
 // newSequencer returns a stopped sequencer. The mode, which is the value of --head, selects its
@@ -82,11 +87,11 @@ func (s *sequencer) setFault(f fault) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch f {
-	case noFault, stalled, isolated:
+	case noFault, isolated, clientIsolated, builderDown:
 	case crashed:
 		s.active = false
 	default:
-		return fmt.Errorf("expected the fault none, crashed, stalled or isolated, found %q", f)
+		return fmt.Errorf("unknown fault %q", f)
 	}
 	s.fault = f
 	s.events.record("fault:"+string(f), nil)
@@ -99,11 +104,20 @@ func (s *sequencer) hasFault(f fault) bool {
 	return s.fault == f
 }
 
-func (s *sequencer) peerCount() int {
-	if s.hasFault(isolated) {
+// setHeadAge implements stub_setHeadAge.
+func (s *sequencer) setHeadAge(seconds int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.headAge = seconds
+	s.events.record("head-age", jsonObject{"seconds": seconds})
+}
+
+// peerCount returns the number of peers of the program that the fault isolation cuts off.
+func (s *sequencer) peerCount(isolation fault) int {
+	if s.hasFault(isolation) {
 		return 0
 	}
-	return 5
+	return healthyPeerCount
 }
 
 // startSequencer implements admin_startSequencer, which succeeds only for the hash of the head.
@@ -165,10 +179,7 @@ func (s *sequencer) syncStatus() eth.SyncStatus {
 	}
 	if !s.isHalted {
 		l2.Number += uint64(time.Since(s.start) / s.blockTime)
-		l2.Time = uint64(time.Now().Unix())
-	}
-	if s.fault == stalled {
-		l2.Time = uint64(time.Now().Add(-stalledHeadAge).Unix())
+		l2.Time = uint64(max(time.Now().Unix()-s.headAge, 0))
 	}
 	l1 := eth.L1BlockRef{Hash: common.Hash{1}, Number: 1, Time: l2.Time}
 	l2.L1Origin = l1.ID()

@@ -3,9 +3,8 @@
 use std::fmt::Write;
 
 use super::outcome::GateOutcome;
-use super::text::describe_warning;
-use crate::cli::render::github::{escape_markdown, render_annotations, table};
-use crate::gate::{Status, TargetReport};
+use crate::cli::render::github::render_annotations;
+use crate::gate::Status;
 use crate::report::Severity;
 use crate::text::one_line;
 
@@ -75,57 +74,10 @@ pub(super) fn outputs(outcome: &GateOutcome<'_>) -> [(&'static str, String); 2] 
     let failed = outcome
         .reports
         .iter()
-        .filter(|report| report.outcome != Status::Passed);
+        .filter(|report| outcome.is_rejected(report));
     let failed: Vec<&str> = failed.map(|report| report.target.as_str()).collect();
     [
         ("verdict", outcome.verdict_sentence()),
         ("failed", failed.join(",")),
     ]
-}
-
-/// Returns the job summary, in Markdown.
-pub(super) fn summary(outcome: &GateOutcome<'_>) -> String {
-    let mut text = format!(
-        "## gate: {}\n",
-        escape_markdown(&outcome.verdict_sentence())
-    );
-    for warning in &outcome.copy.warnings {
-        _ = writeln!(text, "\n{}", escape_markdown(&describe_warning(warning)));
-    }
-    text.extend(outcome.reports.iter().map(target_summary));
-    if !outcome.suggested_commands.is_empty() {
-        text += "\nTo test a release that cannot be built from source, use its image:\n\n";
-        for command in outcome.suggested_commands {
-            _ = writeln!(text, "    {command}");
-        }
-    }
-    text
-}
-
-/// Renders the notes and the table of checks of one target, in Markdown.
-fn target_summary(report: &TargetReport) -> String {
-    let target = escape_markdown(&report.target);
-    let mut text = format!(
-        "\n### {target}: {} ({:.1} s)\n\n",
-        report.outcome.as_str(),
-        report.seconds
-    );
-    for image in &report.images {
-        _ = write!(text, "Image: {}\n\n", escape_markdown(&image.describe()));
-    }
-    for warning in &report.warnings {
-        _ = write!(text, "Warning: {}\n\n", escape_markdown(warning));
-    }
-    for note in report.notes() {
-        _ = write!(text, "Note: {}\n\n", escape_markdown(&note));
-    }
-    let rows = report.checks.iter().map(|check| {
-        [
-            check.outcome.as_str().to_owned(),
-            check.name.to_string(),
-            format!("{:.1}", check.seconds),
-            check.detail.clone(),
-        ]
-    });
-    text + &table(["Outcome", "Check", "Seconds", "Detail"], rows)
 }

@@ -4,8 +4,10 @@ mod clean;
 mod cluster_options;
 mod github;
 mod html;
+mod markdown;
 mod outcome;
 mod progress;
+mod settings_files;
 mod signals;
 mod state_source;
 mod target_names;
@@ -18,8 +20,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::anyhow;
-use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, ValueEnum};
 use futures_util::{StreamExt, stream};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
@@ -32,13 +34,12 @@ use self::signals::{Interrupt, LEFTOVER_HINT, Signals};
 use self::state_source::TestedState;
 use self::target_names::Spelled;
 use crate::cli::args::unsafe_head::HeadOptions;
-use crate::cli::args::values;
+use crate::cli::args::values::{self, FailOn};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::github::{CiFormat, CiFormatOption, add_output, add_summary};
+use crate::cli::render::github::{add_output, add_summary};
 use crate::cli::render::output::{error_if_quiet, print, print_json, print_workflow_commands};
 use crate::cli::render::output_file::{check_distinct_reports, try_write_report, warn_not_written};
 use crate::cli::render::text::{pluralize, shell_quote_path};
-use crate::durable::read_input;
 use crate::gate::{
     self, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer, Settings, Stack,
     StateCopy, Status, Target, TargetReport, Upgrade, VerbatimFlag,
@@ -47,8 +48,6 @@ use crate::payload::{RELEASES, Release};
 use crate::report::junit;
 use crate::text::one_line;
 
-/// The maximum size of a settings file or a rollup configuration.
-const MAX_SETTINGS_LEN: u64 = 16 << 20;
 /// The stack size of the thread that runs the jobs. It is the usual size for a main thread.
 const JOB_STACK_LEN: usize = 8 << 20;
 /// The time within which Docker must confirm the clean-up after an interrupt.
@@ -82,7 +81,7 @@ use, with Go or Docker. --clean removes them.
 
 Exit status:
   0    every target passed; the result names any check that was skipped
-  1    a check failed, or the state has errors
+  1    a check failed, the state has errors, or --fail-on warning applies
   2    not tested: no Docker, no image, a fault of the host, a locked state, an
        undecodable unsafe head, invalid usage, or an I/O error
   130  interrupted by Ctrl-C; a second signal skips the clean-up
@@ -141,7 +140,7 @@ pub(crate) struct Options {
     rollup_config: Option<PathBuf>,
 
     /// File with your op-conductor's flags or environment: a command line, an env file, a systemd
-    /// unit or YAML. Raft tuning settings are applied, and the release must support every flag
+    /// unit or YAML. Every setting without an address, a path or an identity is applied
     #[arg(long, value_name = "FILE")]
     conductor_settings: Option<PathBuf>,
 
@@ -174,8 +173,14 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 
-    #[command(flatten)]
-    format: CiFormatOption,
+    /// Output format
+    #[arg(long, value_name = "FORMAT", value_enum, default_value = "text")]
+    format: Format,
+
+    /// With warning, also exit with status 1 if a target has a warning or a skipped check. For
+    /// warnings about the state, use the same flag of verify
+    #[arg(long, value_name = "SEVERITY", value_enum, default_value = "error")]
+    fail_on: FailOn,
 
     /// Timeout for each expected event
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = values::parse_duration)]
@@ -198,6 +203,18 @@ pub(crate) struct Options {
 
     #[command(flatten)]
     head: HeadOptions,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Format {
+    /// Human-readable text
+    Text,
+    /// JSON, for scripts
+    Json,
+    /// Annotations and a job summary for GitHub Actions
+    Github,
+    /// The job summary, to paste into a pull request
+    Markdown,
 }
 
 /// Makes an unsafe head flag conflict with `--state-dir`, because it applies only to state that
@@ -251,7 +268,7 @@ impl Options {
         // Signals are handled from here on, so that an interrupt leaves no container or temporary
         // file behind.
         let signals = Signals::listen()?;
-        let progress = ProgressPrinter::new(self.format.get());
+        let progress = ProgressPrinter::new(self.format);
         let result = self
             .prepare_run()
             .and_then(|run| self.test_and_report(&run, runtime, &signals, &progress));
@@ -345,6 +362,7 @@ impl Options {
             reports: &reports,
             suggested_commands: &suggested_commands,
             interrupt,
+            fail_on: self.fail_on,
         };
         let printed = self.print_outcome(&outcome, progress);
         // The reports are written even if standard output is closed.
@@ -374,12 +392,19 @@ impl Options {
 
     /// Reads the op-conductor settings and the rollup configuration that the flags name.
     fn read_settings(&self) -> Result<Settings, Failure> {
-        let text = read_flag_file("--conductor-settings", self.conductor_settings.as_deref())?
-            .unwrap_or_default();
-        let rollup = read_flag_file("--rollup-config", self.rollup_config.as_deref())?;
+        let text = self
+            .conductor_settings
+            .as_deref()
+            .map(settings_files::read_settings)
+            .transpose()?;
+        let rollup = self
+            .rollup_config
+            .as_deref()
+            .map(settings_files::read_rollup_config)
+            .transpose()?;
         let mut settings = Settings::new(
             rollup,
-            &String::from_utf8_lossy(&text),
+            &text.unwrap_or_default(),
             self.conductor_flag.clone(),
         )
         .map_err(|error| Failure::new(error).context("--conductor-settings"))?;
@@ -545,17 +570,18 @@ impl Options {
         outcome: &GateOutcome<'_>,
         progress: &ProgressPrinter,
     ) -> Result<(), Failure> {
-        match self.format.get() {
-            CiFormat::Text if progress.is_interactive() => {
+        match self.format {
+            Format::Text if progress.is_interactive() => {
                 print(&text::render_after_progress(outcome))
             }
-            CiFormat::Text => print(&text::render(outcome)),
-            CiFormat::Json => print_json(&outcome.json_output(self.state_dir())),
-            CiFormat::Github => {
+            Format::Text => print(&text::render(outcome)),
+            Format::Json => print_json(&outcome.json_output(self.state_dir())),
+            Format::Github => {
                 print_workflow_commands(&github::annotations(outcome))?;
                 add_output(&github::outputs(outcome))?;
-                add_summary(&github::summary(outcome))
+                add_summary(&markdown::render(outcome))
             }
+            Format::Markdown => print(&markdown::render(outcome)),
         }
     }
 
@@ -613,13 +639,6 @@ fn start_runtime() -> Result<Runtime, Failure> {
             .hint("raise the process limit (ulimit -u, or the container's pids limit)")
     })?;
     Runtime::new().map_err(Failure::new)
-}
-
-/// Reads the file that `flag` names, if the flag was given.
-fn read_flag_file(flag: &'static str, path: Option<&Path>) -> Result<Option<Vec<u8>>, Failure> {
-    path.map(|path| read_input(path, MAX_SETTINGS_LEN))
-        .transpose()
-        .map_err(|error| Failure::new(error).context(flag))
 }
 
 #[cfg(test)]

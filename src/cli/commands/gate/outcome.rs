@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::signals::Interrupt;
 use super::state_source::TestedState;
+use crate::cli::args::values::FailOn;
 use crate::cli::failure::Verdict;
 use crate::cli::render::json::gate::GateOutput;
 use crate::cli::render::text::ResultWord;
@@ -22,6 +23,7 @@ pub(super) struct GateOutcome<'a> {
     pub(super) suggested_commands: &'a [String],
     /// The signal that ended the run early.
     pub(super) interrupt: Option<Interrupt>,
+    pub(super) fail_on: FailOn,
 }
 
 /// How much of a failure's cause a verdict contains.
@@ -35,17 +37,10 @@ impl GateOutcome<'_> {
     /// Returns the result word and a short verdict. The line is not wrapped, because it is also the
     /// title of the HTML report.
     pub(super) fn headline(&self) -> String {
-        let has_untested_checks = self
-            .reports
-            .iter()
-            .any(|report| report.untested_checks().next().is_some());
-        let has_warnings = !self.copy.warnings.is_empty()
-            || self
-                .reports
-                .iter()
-                .any(|report| !report.warnings.is_empty());
+        let has_warnings =
+            !self.copy.warnings.is_empty() || self.reports.iter().any(TargetReport::has_warnings);
         let result_word = match self.status() {
-            Status::Passed if has_warnings || has_untested_checks => ResultWord::Warning,
+            Status::Passed if has_warnings => ResultWord::Warning,
             Status::Passed => ResultWord::Ok,
             Status::Failed => ResultWord::Failed,
             Status::Skipped | Status::Unknown => ResultWord::Incomplete,
@@ -64,7 +59,23 @@ impl GateOutcome<'_> {
 
     /// Returns the status of the entire run.
     pub(super) fn status(&self) -> Status {
-        overall_status(self.reports)
+        if self.fails_only_on_warnings() {
+            Status::Failed
+        } else {
+            overall_status(self.reports)
+        }
+    }
+
+    /// Returns whether a target keeps the run from passing.
+    pub(super) fn is_rejected(&self, report: &TargetReport) -> bool {
+        report.outcome != Status::Passed
+            || (self.fail_on == FailOn::Warning && report.has_warnings())
+    }
+
+    /// Returns whether every target passed, and `--fail-on warning` rejects one.
+    fn fails_only_on_warnings(&self) -> bool {
+        overall_status(self.reports) == Status::Passed
+            && self.reports.iter().any(|report| self.is_rejected(report))
     }
 
     /// Returns the verdict that determines the exit status.
@@ -94,7 +105,11 @@ impl GateOutcome<'_> {
             .iter()
             .map(|(report, names)| self.describe_result(report, names, detail))
             .collect();
-        clauses.join("; ")
+        let mut sentence = clauses.join("; ");
+        if self.fails_only_on_warnings() {
+            sentence += ", but with warnings (--fail-on warning)";
+        }
+        sentence
     }
 
     /// Describes the result that the targets `names` have in common.

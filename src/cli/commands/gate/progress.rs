@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
+use super::Format;
 use super::text::check_row;
-use crate::cli::render::github::CiFormat;
 use crate::cli::render::output::{notice, print};
 use crate::gate::Check;
 use crate::text::one_line;
@@ -20,12 +20,12 @@ pub(super) struct ProgressPrinter {
 
 impl ProgressPrinter {
     /// Starts the clock, and a spinner if text output goes to a terminal.
-    pub(super) fn new(format: CiFormat) -> ProgressPrinter {
+    pub(super) fn new(format: Format) -> ProgressPrinter {
         let mut progress = ProgressPrinter {
             start: Instant::now(),
             spinner: None,
         };
-        if format == CiFormat::Text && stdout().is_terminal() && stderr().is_terminal() {
+        if format == Format::Text && stdout().is_terminal() && stderr().is_terminal() {
             let style = ProgressStyle::with_template("  {spinner} {wide_msg} {elapsed_precise}")
                 .unwrap_or_else(|_| ProgressStyle::default_spinner());
             let spinner = ProgressBar::new_spinner().with_style(style);

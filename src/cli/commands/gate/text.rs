@@ -43,8 +43,8 @@ pub(super) fn render_after_progress(outcome: &GateOutcome<'_>) -> String {
     text + &follow_up_text(outcome)
 }
 
-/// Describes the state under test, with `verify`'s warnings.
-pub(super) fn describe_state(copy: &StateCopy) -> String {
+/// Describes the servers and the unsafe head of the state under test.
+pub(super) fn summarize_state(copy: &StateCopy) -> String {
     let members = &copy.members;
     let head = match (&copy.head, &copy.head_error) {
         (Some((head, _)), _) => format!("unsafe head {}", head.number),
@@ -53,7 +53,12 @@ pub(super) fn describe_state(copy: &StateCopy) -> String {
     };
     let servers = pluralize(members.servers.len() as u64, "server", "servers");
     let voters = pluralize(members.voters().count() as u64, "voter", "voters");
-    let mut text = format!("State: {servers} ({voters}), {head}\n");
+    format!("{servers} ({voters}), {head}")
+}
+
+/// Describes the state under test, with `verify`'s warnings.
+pub(super) fn describe_state(copy: &StateCopy) -> String {
+    let mut text = format!("State: {}\n", summarize_state(copy));
 
     if !copy.moved.is_empty() {
         text += "Addresses replaced in the test copy:\n";

@@ -9,6 +9,7 @@ use crate::cli::args::expected::ExpectedCluster;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::unsafe_head::ClientListOptions;
 use crate::cli::args::values;
+use crate::cli::args::values::FailOn;
 use crate::cli::commands::explain::parse_error_code;
 use crate::cli::commands::running_cluster::{self, RunningClusterCheck};
 use crate::cli::failure::Failure;
@@ -70,14 +71,6 @@ pub(crate) struct CheckOptions {
     /// and the next steps
     #[arg(long, value_name = "FILE", value_parser = values::report_path_in_existing_dir())]
     pub(super) html: Option<PathBuf>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum FailOn {
-    /// Fail only on errors
-    Error,
-    /// Fail on errors and warnings
-    Warning,
 }
 
 impl CheckOptions {

@@ -1,0 +1,57 @@
+//! Reads the files of `--conductor-settings` and `--rollup-config`, and refuses those on which no
+//! release could be tested.
+
+use std::path::Path;
+
+use anyhow::anyhow;
+use serde_json::Value;
+
+use crate::cli::failure::Failure;
+use crate::durable::read_input;
+use crate::text::decode_text;
+
+/// The maximum size of either file.
+const MAX_FILE_LEN: u64 = 16 << 20;
+
+const ROLLUP_CONFIG_HINT: &str =
+    "pass the chain's rollup.json, or the result of op-node's optimism_rollupConfig";
+
+/// Returns the text of a settings file.
+pub(super) fn read_settings(path: &Path) -> Result<String, Failure> {
+    read_text(path).map_err(|error| Failure::new(error).context("--conductor-settings"))
+}
+
+/// Returns the content of a rollup configuration, in the encoding that op-conductor reads.
+pub(super) fn read_rollup_config(path: &Path) -> Result<Vec<u8>, Failure> {
+    let text = read_text(path).map_err(|error| Failure::new(error).context("--rollup-config"))?;
+    let (problem, hint) = match serde_json::from_str::<Value>(&text) {
+        Ok(config) if config["genesis"].is_object() => return Ok(text.into_bytes()),
+        Ok(response) if response["result"]["genesis"].is_object() => (
+            "found a JSON-RPC response".to_owned(),
+            "extract the configuration with `jq .result`",
+        ),
+        Ok(_) => (
+            "found JSON without the key genesis".to_owned(),
+            ROLLUP_CONFIG_HINT,
+        ),
+        Err(error) => (format!("found no JSON: {error}"), ROLLUP_CONFIG_HINT),
+    };
+    let error = anyhow!(
+        "{}: expected a rollup configuration, {problem}",
+        path.display()
+    );
+    Err(Failure::new(error).context("--rollup-config").hint(hint))
+}
+
+/// Reads a text file that must not be empty. A failed `<(helm template ...)` leaves an empty one.
+fn read_text(path: &Path) -> anyhow::Result<String> {
+    let bytes = read_input(path, MAX_FILE_LEN)?;
+    let text = decode_text(&bytes).map_err(|error| anyhow!("{}: {error}", path.display()))?;
+    if text.trim().is_empty() {
+        return Err(anyhow!(
+            "{}: the file is empty; check the command that wrote it",
+            path.display()
+        ));
+    }
+    Ok(text.into_owned())
+}

@@ -1,0 +1,74 @@
+//! Replaces a large state with a small one, once every release has opened it.
+//!
+//! The checks read the servers' files after every event, which takes many seconds for the log of a
+//! production cluster. A snapshot would not help, because a bolt file never shrinks.
+
+use super::{CheckContext, CheckResult, Direction, Job, SavedState};
+use crate::durable::IoError;
+use crate::gate::temp_dirs::create_temp_dir;
+use crate::raft::LOG_FILE;
+
+/// The size of a server's log file from which the state is replaced.
+const LARGE_LOG_LEN: u64 = 64 << 20;
+
+impl CheckContext<'_> {
+    /// Restarts the servers on a new state with the same members and the last block, if the state is
+    /// large and the first block has been committed on it.
+    pub(super) async fn compact_large_state(&mut self) -> CheckResult<()> {
+        let Some(envelope) = &self.last_committed_envelope else {
+            return Ok(());
+        };
+        if self.has_compacted_state || self.cluster.has_real_stack() || !self.has_large_state() {
+            return Ok(());
+        }
+        // `generate` refuses some members that Raft accepts. Their checks are then only slower.
+        let leader = &self.state.candidates.first().cloned().unwrap_or_default();
+        let Ok(compacted) = self.state.regenerate_with_head(leader, envelope) else {
+            return Ok(());
+        };
+
+        self.check_large_state()
+            .await
+            .map_err(|error| error.after("a block was committed on the original state"))?;
+        self.has_compacted_state = true;
+        self.cluster.restart_stubs().await?;
+        self.start_servers(&self.state.nodes, compacted.root.path())
+            .await?;
+        self.expect_recovery("all servers restarted on a compacted state")
+            .await?;
+        Ok(())
+    }
+
+    fn has_large_state(&self) -> bool {
+        self.state.nodes.iter().any(|id| {
+            let log = self.state.directory(id).join(LOG_FILE);
+            log.metadata()
+                .is_ok_and(|metadata| metadata.len() >= LARGE_LOG_LEN)
+        })
+    }
+
+    /// Removes the servers, and checks the state that they leave. In an upgrade, the new release must
+    /// also load it.
+    async fn check_large_state(&mut self) -> CheckResult<()> {
+        self.stop_cluster().await?;
+        let root = create_temp_dir()?;
+        self.cluster.remove_all_stopped(root.path()).await?;
+        self.verify_directory(root.path())?;
+        if !matches!(self.job, Job::Upgrade(_)) {
+            return Ok(());
+        }
+
+        let mut servers = Vec::new();
+        for id in &self.state.nodes {
+            let server = SavedState {
+                id: id.clone(),
+                state_root: create_temp_dir()?,
+            };
+            let source = root.path().join(id);
+            std::fs::rename(&source, server.state_dir())
+                .map_err(IoError::context("moving", &source))?;
+            servers.push(server);
+        }
+        self.check_isolated_load(Direction::Upgrade, &servers).await
+    }
+}

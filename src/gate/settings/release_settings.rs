@@ -1,0 +1,175 @@
+//! The user's settings that one release receives, and the values that the gate adds or overrides.
+
+use std::collections::BTreeMap;
+
+const BOOTSTRAP: &str = "raft.bootstrap";
+const UNSAFE_INTERVAL: &str = "healthcheck.unsafe-interval";
+
+/// A flag's name without dashes, and its value.
+type FlagValue = (&'static str, &'static str);
+
+/// The values of op-conductor's required flags if the user sets none.
+const DEFAULTS: [FlagValue; 4] = [
+    (BOOTSTRAP, "false"),
+    ("healthcheck.interval", "1"),
+    (UNSAFE_INTERVAL, "10"),
+    ("healthcheck.min-peer-count", "1"),
+];
+
+/// The values without which a check would be too slow or impossible.
+const CHECK_OVERRIDES: [FlagValue; 4] = [
+    ("healthcheck.interval", "1"),
+    (
+        "healthcheck.rollup-boost-partial-healthiness-tolerance-interval-seconds",
+        "0",
+    ),
+    (
+        "healthcheck.rollup-boost-partial-healthiness-tolerance-limit",
+        "0",
+    ),
+    ("paused", "false"),
+];
+
+/// The values that the test chain requires. It has few peers, no batcher and no rollup-boost, and
+/// it starts before all programs are running.
+const REAL_STACK_OVERRIDES: [FlagValue; 6] = [
+    (UNSAFE_INTERVAL, "120"),
+    ("healthcheck.min-peer-count", "1"),
+    ("healthcheck.safe-enabled", "false"),
+    ("healthcheck.execution-p2p-enabled", "false"),
+    ("rollup-boost.enabled", "false"),
+    ("rollup-boost.next-enabled", "false"),
+];
+
+/// The purpose of a start of op-conductor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::gate) enum Phase {
+    /// The first start, with all settings but the bootstrap flag.
+    Boot,
+    Checks,
+    /// A restart that keeps the user's bootstrap flag.
+    Bootstrap,
+    RealStack,
+}
+
+impl Phase {
+    /// Returns the values that replace the user's.
+    fn overrides(self) -> Vec<FlagValue> {
+        let no_bootstrap: &[FlagValue] = &[(BOOTSTRAP, "false")];
+        match self {
+            Phase::Boot => no_bootstrap.to_vec(),
+            Phase::Checks => [no_bootstrap, &CHECK_OVERRIDES].concat(),
+            Phase::Bootstrap => CHECK_OVERRIDES.to_vec(),
+            Phase::RealStack => [no_bootstrap, &CHECK_OVERRIDES, &REAL_STACK_OVERRIDES].concat(),
+        }
+    }
+}
+
+/// The user's settings for one release.
+#[derive(Debug, Clone, Default)]
+pub(in crate::gate) struct ReleaseSettings {
+    pub arguments: Vec<String>,
+    /// The environment variables, each as `NAME=value`.
+    pub variables: Vec<String>,
+    /// The value that either of them gives to each flag, by the flag's name without dashes.
+    pub(super) values: BTreeMap<String, String>,
+}
+
+impl ReleaseSettings {
+    /// Returns the value of a boolean flag, if the user sets it. (Go strconv.ParseBool)
+    pub(in crate::gate) fn boolean(&self, flag: &str) -> Option<bool> {
+        let value = self.values.get(flag)?.to_lowercase();
+        Some(["1", "t", "true"].contains(&value.as_str()))
+    }
+
+    pub(in crate::gate) fn is_enabled(&self, flag: &str) -> bool {
+        self.boolean(flag) == Some(true)
+    }
+
+    pub(in crate::gate) fn bootstraps(&self) -> bool {
+        self.is_enabled(BOOTSTRAP)
+    }
+
+    /// Returns an age in seconds at which the stub's head is clearly too old to be healthy.
+    pub(in crate::gate) fn unhealthy_head_age(&self) -> i64 {
+        const DEFAULT_AGE: i64 = 30;
+        let interval = self
+            .values
+            .get(UNSAFE_INTERVAL)
+            .and_then(|value| parse_number(value));
+        interval.map_or(DEFAULT_AGE, |seconds| {
+            DEFAULT_AGE.saturating_add_unsigned(seconds)
+        })
+    }
+
+    /// Returns the gate's arguments that must follow the user's in `phase`.
+    pub(in crate::gate) fn gate_arguments(&self, phase: Phase) -> Vec<String> {
+        let mut values: BTreeMap<&str, &str> = DEFAULTS.into();
+        values.retain(|flag, _| !self.values.contains_key(*flag));
+        for (flag, value) in phase.overrides() {
+            if values.contains_key(flag) || self.values.contains_key(flag) {
+                values.insert(flag, value);
+            }
+        }
+        values
+            .into_iter()
+            .map(|(flag, value)| format!("--{flag}={value}"))
+            .collect()
+    }
+
+    /// Returns the arguments that change one of the user's settings in `phase`. The bootstrap flag
+    /// is left out, because `restart` tests it.
+    pub(in crate::gate) fn overridden(&self, phase: Phase) -> Vec<String> {
+        let is_changed = |(flag, value): &FlagValue| {
+            *flag != BOOTSTRAP && self.values.get(*flag).is_some_and(|own| own != value)
+        };
+        let changed = phase.overrides().into_iter().filter(is_changed);
+        changed
+            .map(|(flag, value)| format!("--{flag}={value}"))
+            .collect()
+    }
+}
+
+/// Parses a decimal or hexadecimal number, as Go's flags accept it.
+pub(super) fn parse_number(value: &str) -> Option<u64> {
+    match value.strip_prefix("0x") {
+        Some(digits) => u64::from_str_radix(digits, 16).ok(),
+        None => value.replace('_', "").parse().ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn boot_uses_the_settings_that_later_checks_override() {
+        let values = [
+            ("healthcheck.interval", "60"),
+            (UNSAFE_INTERVAL, "600"),
+            (BOOTSTRAP, "true"),
+        ];
+        let settings = ReleaseSettings {
+            values: values
+                .map(|(flag, value)| (flag.to_owned(), value.to_owned()))
+                .into(),
+            ..ReleaseSettings::default()
+        };
+        let arguments = |phase| settings.gate_arguments(phase).join(" ");
+        assert_eq!(
+            arguments(Phase::Boot),
+            "--healthcheck.min-peer-count=1 --raft.bootstrap=false"
+        );
+        assert_eq!(
+            arguments(Phase::Bootstrap),
+            "--healthcheck.interval=1 --healthcheck.min-peer-count=1"
+        );
+        assert!(arguments(Phase::Checks).contains("--raft.bootstrap=false"));
+        assert!(arguments(Phase::RealStack).contains("unsafe-interval=120"));
+        assert_eq!(
+            settings.overridden(Phase::Checks),
+            ["--healthcheck.interval=1"]
+        );
+        assert!(settings.unhealthy_head_age() > 600);
+    }
+}

@@ -1,0 +1,202 @@
+use super::*;
+
+/// The `--help` of a release.
+struct Help {
+    flags: BTreeSet<String>,
+    variables: FlagVariables,
+}
+
+impl Help {
+    /// Describes a release that reads the usual variable for each of its flags.
+    fn new(flags: &[&str]) -> Help {
+        let variable = |flag: &str| format!("{VARIABLE_PREFIX}{}", canonical_name(flag));
+        Help {
+            flags: flags.iter().map(ToString::to_string).collect(),
+            variables: flags
+                .iter()
+                .map(|flag| (variable(flag), flag.to_string()))
+                .collect(),
+        }
+    }
+
+    fn interface(&self) -> Interface<'_> {
+        Interface {
+            flags: &self.flags,
+            variables: &self.variables,
+        }
+    }
+}
+
+fn parse_settings(text: &str) -> Settings {
+    Settings::new(None, text, Vec::new()).unwrap()
+}
+
+fn ignored(selection: &Selection) -> Vec<(&str, IgnoreReason)> {
+    selection
+        .ignored
+        .iter()
+        .map(|setting| (setting.name.as_str(), setting.reason))
+        .collect()
+}
+
+#[test]
+fn everything_but_addresses_paths_and_identities_is_applied_in_its_own_form() {
+    let settings = parse_settings(
+        "# a comment with --raft.trailing-logs=1\n\
+         export OP_CONDUCTOR_HEALTHCHECK_INTERVAL=\"30\"\nOP_CONDUCTOR_NODE_RPC=http://10.0.0.1:8545\n\
+         --raft.trailing-logs 7 --raft.bootstrap --raft.server.id=1 --rpc.port=1 --raft.peer=host\n\
+         --metrics.port=8545 --override.holocene=1 --healthcheck.execution-p2p-check-api=admin\nOTHER=2",
+    );
+    let release = Help::new(&[
+        "healthcheck.interval",
+        "healthcheck.execution-p2p-check-api",
+        "raft.trailing-logs",
+        "raft.bootstrap",
+    ]);
+    let selection = settings.select(&[release.interface()]);
+    let received = &selection.releases[0];
+    assert_eq!(received.variables, ["OP_CONDUCTOR_HEALTHCHECK_INTERVAL=30"]);
+    assert_eq!(
+        received.arguments,
+        [
+            "--raft.trailing-logs=7",
+            "--raft.bootstrap=true",
+            "--healthcheck.execution-p2p-check-api=admin"
+        ]
+    );
+    assert!(received.bootstraps());
+    assert_eq!(
+        ignored(&selection),
+        [
+            ("OP_CONDUCTOR_NODE_RPC", IgnoreReason::SetByGate),
+            ("--raft.server.id", IgnoreReason::SetByGate),
+            ("--rpc.port", IgnoreReason::SetByGate),
+            ("--raft.peer", IgnoreReason::PossibleAddress),
+            ("--metrics.port", IgnoreReason::SetByGate),
+            ("--override.holocene", IgnoreReason::SetByGate),
+        ]
+    );
+    assert_eq!(settings.other_lines(), [6]);
+}
+
+#[test]
+fn unknown_flag_is_a_failure_only_if_it_is_certainly_meant_for_op_conductor() {
+    let (old, new) = (Help::new(&["rpc.old", "paused"]), Help::new(&["paused"]));
+    let releases = [old.interface(), new.interface()];
+    for flag in ["--rpc.old", "--raft.next-year"] {
+        let settings = parse_settings(flag);
+        assert_eq!(
+            settings.find_unsupported_flag(new.interface(), &releases),
+            Some(flag)
+        );
+    }
+
+    let settings = parse_settings("--paused\n--sequencer.stopped");
+    assert_eq!(
+        settings.find_unsupported_flag(new.interface(), &releases),
+        None
+    );
+    let warnings = settings.select(&releases).warnings;
+    assert!(
+        matches!(&warnings[..], [warning] if warning.starts_with("line 2")),
+        "{warnings:?}"
+    );
+}
+
+#[test]
+fn renamed_variable_is_a_warning_and_does_not_set_its_flag() {
+    let mut renamed = Help::new(&["paused"]);
+    renamed.variables = [("OP_CONDUCTOR_START_PAUSED".to_owned(), "paused".to_owned())].into();
+    let selection = parse_settings("OP_CONDUCTOR_PAUSED=true\nOP_CONDUCTOR_SERVICE_PORT=1")
+        .select(&[renamed.interface()]);
+    assert_eq!(selection.releases[0].boolean("paused"), None);
+    let warnings = selection.warnings;
+    assert!(
+        matches!(&warnings[..], [warning] if warning.contains("OP_CONDUCTOR_PAUSED")),
+        "{warnings:?}"
+    );
+}
+
+#[test]
+fn every_go_duration_is_applied_and_an_invalid_one_is_an_error() {
+    let release = Help::new(&["raft.lease-timeout"]);
+    for value in [
+        "1.5s",
+        "0.25s",
+        ".5s",
+        "1m30.5s",
+        "+1h",
+        "-5ms",
+        "250000\u{b5}s",
+        "0",
+    ] {
+        let flag = format!("--raft.lease-timeout={value}");
+        assert_eq!(
+            parse_settings(&flag).select(&[release.interface()]).applied,
+            [flag]
+        );
+    }
+    for value in ["host", "1e9", "5sec", "1..5s", "s", "10,240", ""] {
+        let result = Settings::new(None, &format!("--raft.lease-timeout={value}"), Vec::new());
+        assert!(
+            matches!(result, Err(SettingsError::InvalidValue { line: 1, .. })),
+            "{value}"
+        );
+    }
+}
+
+#[test]
+fn a_setting_that_has_no_effect_is_listed_as_ignored() {
+    let settings = parse_settings(
+        "--raft.trailing-logs=1\nOP_CONDUCTOR_RAFT_TRAILING_LOGS=2\nOP_CONDUCTOR_RAFT_LEASE_TIMEOUT=1s\n\
+         OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT=$TIMEOUT",
+    );
+    let selection = settings.select(&[Help::new(&["raft.trailing-logs"]).interface()]);
+    assert_eq!(selection.applied, ["--raft.trailing-logs=1"]);
+    assert_eq!(
+        ignored(&selection),
+        [
+            ("OP_CONDUCTOR_RAFT_TRAILING_LOGS", IgnoreReason::Overridden),
+            ("OP_CONDUCTOR_RAFT_LEASE_TIMEOUT", IgnoreReason::Unsupported),
+            ("OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT", IgnoreReason::NoValue),
+        ]
+    );
+}
+
+#[test]
+fn a_new_verbatim_flag_goes_only_to_the_new_release() {
+    let verbatim = vec![
+        "--cluster.name=prod".parse().unwrap(),
+        "--hidden".parse().unwrap(),
+    ];
+    let settings = Settings::new(None, "--cluster.name=prod", verbatim).unwrap();
+    let (old, new) = (Help::new(&["raft.server.id"]), Help::new(&["cluster.name"]));
+    let releases = [old.interface(), new.interface()];
+    let selection = settings.select(&releases);
+    assert_eq!(selection.releases[0].arguments, [""; 0]);
+    assert_eq!(
+        selection.releases[1].arguments,
+        ["--cluster.name=prod", "--hidden"]
+    );
+    assert_eq!(selection.applied, ["--cluster.name", "--hidden"]);
+    assert_eq!(
+        settings.find_unsupported_flag(old.interface(), &releases),
+        None
+    );
+}
+
+#[test]
+fn a_verbatim_flag_cannot_replace_one_of_the_gate() {
+    let reserved = "-rpc.port=1".parse::<VerbatimFlag>();
+    assert_eq!(
+        reserved,
+        Err(ParseFlagError::Reserved("rpc.port".to_owned()))
+    );
+    for text in ["name=value", "--name value", "--"] {
+        assert_eq!(
+            text.parse::<VerbatimFlag>(),
+            Err(ParseFlagError::Syntax),
+            "{text}"
+        );
+    }
+}
