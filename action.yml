@@ -19,6 +19,9 @@ inputs:
   newest:
     description: Set to true to test the container image of the latest op-conductor release.
     default: ""
+  deployed:
+    description: The release or image that you run. With newest, the action tests the rolling upgrade from it to the latest release.
+    default: ""
   upgrades:
     description: Comma-separated rolling upgrades to test, such as v0.9.3..v0.9.4.
     default: ""
@@ -27,6 +30,12 @@ inputs:
     default: ""
   stack:
     description: Set to real to run op-conductor with a real op-node and op-geth, or to stub to simulate them.
+    default: ""
+  conductor-settings:
+    description: File with the flags or environment variables of your op-conductor.
+    default: ""
+  rollup-config:
+    description: The rollup configuration of your chain.
     default: ""
   timeout:
     description: How long to wait for each expected event, such as 60s.
@@ -44,7 +53,7 @@ inputs:
     description: Comma-separated ids of the findings that the verify command ignores.
     default: ""
   fail-on:
-    description: Lowest severity of a finding that fails the job, either error or warning.
+    description: Lowest severity that fails the job, either error or warning. It applies to verify and to gate.
     default: ""
   version:
     description: Release of op-conductor-init to use. Defaults to the version of this action, which is built from source if it has no published release.
@@ -72,7 +81,7 @@ runs:
         VERSION: ${{ inputs.version }}
         # The runner clears GITHUB_ACTION_REPOSITORY in the steps of a composite action.
         REPOSITORY: ${{ github.action_repository }}
-        WHAT: ${{ inputs.targets }} ${{ inputs.upgrades }} ${{ inputs.stack }}
+        WHAT: ${{ inputs.targets }} ${{ inputs.upgrades }} ${{ inputs.deployed }} ${{ inputs.stack }}
         CONFIG: ${{ inputs.config || 'gate.toml' }}
       run: |
         place=$RUNNER_TEMP/op-conductor-init
@@ -114,11 +123,15 @@ runs:
         TARGETS: ${{ inputs.targets }}
         UPGRADES: ${{ inputs.upgrades }}
         NEWEST: ${{ inputs.newest }}
+        DEPLOYED: ${{ inputs.deployed }}
+        FAIL_ON: ${{ inputs.fail-on }}
         REPORTS: ${{ inputs.reports }}
         FORMAT: github
         OP_CONDUCTOR_INIT_GATE_IMAGE: ${{ inputs.images }}
         OP_CONDUCTOR_INIT_GATE_NO_ROLLBACK: ${{ inputs.no-rollback }}
         OP_CONDUCTOR_INIT_GATE_STACK: ${{ inputs.stack }}
+        OP_CONDUCTOR_INIT_GATE_CONDUCTOR_SETTINGS: ${{ inputs.conductor-settings }}
+        OP_CONDUCTOR_INIT_GATE_ROLLUP_CONFIG: ${{ inputs.rollup-config }}
         OP_CONDUCTOR_INIT_GATE_TIMEOUT: ${{ inputs.timeout }}
         OP_CONDUCTOR_INIT_GATE_PARALLEL: ${{ inputs.parallel }}
     - name: Verify

@@ -16,6 +16,7 @@ mkdir -p "$place/.github/workflows"
 cp action.yml "$place"
 cp .github/workflows/*.yml "$place/.github/workflows"
 sed 's#OWNER/op-conductor-init@REF#./#' docs/ci/github-workflow.yml >"$place/.github/workflows/state.yml"
+sed 's#OWNER/op-conductor-init@REF#./#' docs/ci/github-image-change.yml >"$place/.github/workflows/image.yml"
 cd "$place"
 git init --quiet --initial-branch main
 actionlint

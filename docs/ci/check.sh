@@ -6,7 +6,8 @@
 #   TARGETS     releases, raft:<version>, or both, with commas; without it, the newest release that can be built
 #   UPGRADES    FROM..TO, with commas
 #   NEWEST      true: boots the image of op-conductor's newest release
-#   FAIL_ON     error (default) or warning: from which finding of verify on the job fails
+#   DEPLOYED    a release or an image: with NEWEST, tests the rolling upgrade from it to the newest release instead
+#   FAIL_ON     error (default) or warning: from which severity on verify and gate fail the job
 #   CONFIG      file with these and all other flags; default: gate.toml, when there is one
 #   FORMAT      text (default), json or github
 #   REPORTS     directory for verify.xml, verify.html, gate.xml and gate.html; default: reports
@@ -47,7 +48,11 @@ if [ "${NEWEST:-}" = true ] && [ "$step" != verify ]; then
     for image in "$images/op-conductor:$newest" "$images/nexus/op-conductor:$newest"; do
         ! docker manifest inspect "$image" >/dev/null 2>&1 || break
     done
-    export OP_CONDUCTOR_INIT_GATE_IMAGE="$image"
+    if [ -n "${DEPLOYED:-}" ]; then
+        UPGRADES=${UPGRADES:+$UPGRADES,}$DEPLOYED..$image
+    else
+        export OP_CONDUCTOR_INIT_GATE_IMAGE="${OP_CONDUCTOR_INIT_GATE_IMAGE:+$OP_CONDUCTOR_INIT_GATE_IMAGE,}$image"
+    fi
 fi
 
 accepted=0
@@ -56,7 +61,8 @@ if [ "$step" != verify ]; then
     sample=
     [ "${SAMPLE:-}" != true ] || sample=--sample
     op-conductor-init gate $sample ${state:+--state-dir "$state"} ${TARGETS:+--target "$TARGETS"} \
-        ${UPGRADES:+--upgrade "$UPGRADES"} ${reports:+--junit "$reports/gate.xml" --html "$reports/gate.html"} || accepted=$?
+        ${UPGRADES:+--upgrade "$UPGRADES"} ${FAIL_ON:+--fail-on "$FAIL_ON"} \
+        ${reports:+--junit "$reports/gate.xml" --html "$reports/gate.html"} || accepted=$?
 fi
 
 [ "$verified" -eq 0 ] || exit "$verified"

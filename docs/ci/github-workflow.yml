@@ -21,7 +21,7 @@ jobs:
           state-dir: raft-state
           targets: v0.9.3,v0.9.4
           upgrades: v0.9.3..v0.9.4
-  # This nightly job tests your state with the latest op-conductor release.
+  # This nightly job tests the upgrade from the release that you run to the latest one.
   newest:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-latest
@@ -30,4 +30,5 @@ jobs:
       - uses: OWNER/op-conductor-init@REF
         with:
           state-dir: raft-state
+          deployed: v0.9.4
           newest: "true"
