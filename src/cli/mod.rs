@@ -51,7 +51,7 @@ use crate::status::observe::run_state_probe;
 const AFTER_HELP: &str = "\
 Environment variables:
   Most flags can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. The man
-  pages and docs/reference/cli.md list all names. OP_CONDUCTOR_INIT_CONFIG
+  pages and `explain reference/cli` list all names. OP_CONDUCTOR_INIT_CONFIG
   names TOML files with default values. A flag overrides a variable, which
   overrides a file.
 

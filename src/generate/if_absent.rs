@@ -275,11 +275,9 @@ fn check_intact(node: &Node) -> Result<(), Error> {
             node.path.display()
         ),
         &errors,
-        "if the cluster has a leader, remove and re-add this server in this order: stop it so that \
-         it does not restart, call conductor_removeServer on the leader, move this directory \
-         aside, start op-conductor with an empty directory, and call conductor_addServerAsVoter. \
-         If the cluster has no leader, change nothing and see `recover --help`. Run `verify` for \
-         the commands",
+        "stop op-conductor so that it does not restart, do not delete any file, and run `verify` \
+         on this directory. It prints the repair: `salvage` if that loses no data, and otherwise \
+         the steps that replace the server or recover the cluster",
     ))
 }
 

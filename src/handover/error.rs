@@ -151,8 +151,8 @@ impl Cause {
                 };
                 return format!(
                     "{SHUT_DOWN_HINT}. Then check that the other nodes of the chain follow the old \
-                     sequencer. If one has an abandoned block, follow \"Resolve a fork\" in \
-                     docs/runbooks/chain-halted.md. A --witness that has the blocks prevents that. \
+                     sequencer. If one has an abandoned block, follow the steps of \
+                     `explain \"Resolve a fork\"`. A --witness that has the blocks prevents that. \
                      If none has an abandoned block, {fix}"
                 );
             }

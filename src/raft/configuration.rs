@@ -9,7 +9,10 @@ use serde::{Deserialize, Serialize};
 
 /// Whether a server's vote counts. (hashicorp/raft configuration.go ServerSuffrage)
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(
+    rename_all = "lowercase",
+    expecting = "unknown suffrage, expected voter, nonvoter, staging or a number"
+)]
 pub enum Suffrage {
     /// The server counts towards the quorum for elections and commits.
     Voter,

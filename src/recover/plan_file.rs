@@ -186,7 +186,7 @@ impl PlanFile {
         serde_json::from_str(&text).map_err(FormatError::from_json_error)
     }
 
-    /// Returns whether `bytes` identify themselves as a plan, even if they are truncated.
+    /// Returns whether `bytes` identify themselves as a plan, even if they are truncated or malformed.
     pub fn is_plan(bytes: &[u8]) -> bool {
         #[derive(Deserialize)]
         struct Header {
@@ -194,9 +194,10 @@ impl PlanFile {
         }
         match serde_json::from_slice::<Header>(bytes) {
             Ok(header) => header.format == PlanFile::FORMAT,
-            // A truncated file cannot be parsed, so it is searched for the format name.
+            // Such a file cannot be parsed, so it is searched for the format name.
             Err(error) => {
-                error.is_eof() && String::from_utf8_lossy(bytes).contains(PlanFile::FORMAT)
+                (error.is_eof() || error.is_syntax())
+                    && String::from_utf8_lossy(bytes).contains(PlanFile::FORMAT)
             }
         }
     }

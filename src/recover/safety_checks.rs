@@ -142,13 +142,11 @@ fn check_quorum(
     let hint = if source.facts().history == History::Generated {
         "none of this state has been used. To create a new cluster, run `generate` instead"
     } else if clients.iter().any(|client| client.latest.is_ok()) {
-        "add the current state of these servers to this command, as directories or with `recover \
-         collect`. If that state is lost, and no other client has later blocks than those above, \
-         allow this check"
+        "add their current state to this command. If that state is lost, confirm that no other \
+         node has a later block, and allow this check"
     } else {
-        "add the current state of these servers to this command, as directories or with `recover \
-         collect`. If that state is lost, pass --execution-rpc ID=URL for every server, so that \
-         the plan keeps the blocks of their execution clients"
+        "add their current state to this command. If that state is lost, keep the blocks of the \
+         execution clients with --execution-rpc ID=URL,..."
     };
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
@@ -228,14 +226,16 @@ fn check_split_brain(
     if lost.is_empty() || kept_addresses.is_empty() {
         return None;
     }
-    let message = format!(
-        "the original state of {} is not among the inputs. If it still exists, it can form a \
-         second cluster, or overwrite the recovered log at {}",
-        lost.join(", "),
-        kept_addresses.join(", ")
+    let mut message = format!(
+        "if the original state of {} starts again, it can form a second cluster, or overwrite the \
+         recovered log",
+        lost.join(", ")
     );
-    let hint = "wipe or isolate that state, but keep the inputs of this plan, or give every member \
-                a new address that the lost servers cannot reach";
+    if kept_addresses.len() < old_members.servers.len() {
+        message += &format!(" at {}", kept_addresses.join(", "));
+    }
+    let hint = "confirm that this state is gone or cannot start, and allow this check. Otherwise, \
+                give every member a new address";
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 

@@ -4,7 +4,7 @@ use super::BlockRange;
 use crate::status::next_step::NO_OTHER_SEQUENCER;
 use crate::status::observation::NoResponse;
 
-const MANUAL_START: &str = "\"Start the sequencer manually\" in docs/runbooks/chain-halted.md";
+const MANUAL_START: &str = "the steps of `explain \"Start the sequencer manually\"`";
 const RUN_STATUS: &str = "run `status --members config.toml`, and follow its next step";
 const REPLAY_BY_HAND: &str =
     "if the blocks are wanted and no other sequencer is active, run `replay` without --watch";
@@ -132,8 +132,8 @@ impl Obstacle {
             ),
             Obstacle::CorruptBlock { .. } => "replay from the state of another server",
             Obstacle::NotImported { .. } => {
-                "read the log of op-node. If it calls the block invalid, follow \"Discard invalid \
-                 blocks\" in docs/runbooks/chain-halted.md. If op-node is still starting or the \
+                "read the log of op-node. If it calls the block invalid, follow the steps of \
+                 `explain \"Discard invalid blocks\"`. If op-node is still starting or the \
                  client is slow, run `replay` again with a longer --timeout"
             }
             Obstacle::ClientDown(_) => "start the execution client, or correct --execution-rpc",

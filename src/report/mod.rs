@@ -9,8 +9,11 @@ pub mod explain;
 mod finding;
 mod finding_id;
 pub(crate) mod junit;
+pub(crate) mod log_scan;
+pub(crate) mod manual;
 #[doc(hidden)]
 pub mod progress;
+pub(crate) mod status_terms;
 #[doc(hidden)]
 pub mod symptoms;
 

@@ -3,26 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
+use aho_corasick::{AhoCorasick, AhoCorasickKind, Match};
 use serde::Serialize;
 
 use super::explain::{MIN_FRAGMENT_LEN, collapse_whitespace, contains_at_word_start};
+use super::manual::{self, Section};
 
 const DOCUMENT: &str = include_str!("../../docs/runbooks/log-messages.md");
-const STATUS_RUNBOOK: &str = include_str!("../../docs/runbooks/chain-halted.md");
-const OPERATIONS_GUIDE: &str = include_str!("../../docs/guides/operations.md");
-/// The documents whose sections are printed after a fix that links to them.
-const PROCEDURE_DOCUMENTS: [ProcedureDocument; 2] = [
-    ProcedureDocument {
-        link_start: "chain-halted.md#",
-        path: "docs/runbooks/chain-halted.md",
-        text: STATUS_RUNBOOK,
-    },
-    ProcedureDocument {
-        link_start: "../guides/operations.md#",
-        path: "docs/guides/operations.md",
-        text: OPERATIONS_GUIDE,
-    },
-];
+/// The name of [`DOCUMENT`] in the manual. The links of every symptom are relative to it.
+pub(crate) const DOCUMENT_NAME: &str = "runbooks/log-messages";
+const OPERATIONS_GUIDE: &str = "guides/operations";
+/// The documents whose sections are procedures that can be followed on their own.
+const PROCEDURE_DOCUMENTS: [&str; 2] = ["runbooks/chain-halted", OPERATIONS_GUIDE];
 /// Words that a keyword search ignores.
 const STOP_WORDS: [&str; 17] = [
     "a", "an", "the", "is", "are", "was", "has", "my", "our", "all", "how", "do", "does", "i",
@@ -43,52 +35,109 @@ pub struct Symptom {
 }
 
 impl Symptom {
+    /// Returns the first phrase.
+    pub(crate) fn title(&self) -> &'static str {
+        self.phrases.first().copied().unwrap_or_default()
+    }
+
     /// Returns the procedures that the fix links to.
-    pub(crate) fn procedures(&self) -> impl Iterator<Item = Procedure> {
+    pub(crate) fn procedures(&self) -> impl Iterator<Item = Section> {
         self.cure
             .split("](")
             .skip(1)
-            .filter_map(|link| find_procedure(link.split(')').next()?))
+            .filter_map(|link| link.split(')').next())
+            .filter(|target| target.contains('#'))
+            .filter_map(|target| manual::find(&manual::resolve_link(target, DOCUMENT_NAME)))
+            .filter(|section| PROCEDURE_DOCUMENTS.contains(&section.document))
     }
 }
 
-struct ProcedureDocument {
-    /// The start of a link from docs/runbooks/ to one of the document's sections.
-    link_start: &'static str,
-    path: &'static str,
-    text: &'static str,
-}
-
-/// A section of a runbook or a guide.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Procedure {
-    /// The path of the document, to which the links in the section are relative.
-    pub document: &'static str,
-    /// The section, starting with its title.
-    pub markdown: &'static str,
-}
-
-/// Returns the procedure that a link from docs/runbooks/ points to.
-fn find_procedure(link: &str) -> Option<Procedure> {
-    PROCEDURE_DOCUMENTS.iter().find_map(|document| {
-        let anchor = link.strip_prefix(document.link_start)?;
-        let markdown = document.text.split("\n## ").skip(1).find(|section| {
-            let title = section.lines().next().unwrap_or_default();
-            title.to_lowercase().replace(' ', "-") == anchor
-        })?;
-        Some(Procedure {
-            document: document.path,
-            markdown,
-        })
-    })
+/// Returns the procedure whose title equals `query`, ignoring word order and inflection.
+pub(crate) fn find_procedure(query: &str) -> Option<Section> {
+    let query = search_terms(query);
+    // Titles of one word, such as "Steps", name no task.
+    if query.len() < 2 {
+        return None;
+    }
+    PROCEDURE_DOCUMENTS
+        .into_iter()
+        .filter_map(manual::document)
+        .flat_map(manual::Document::sections)
+        .filter(|section| section.markdown.starts_with("## "))
+        .find(|section| search_terms(section.title) == query)
 }
 
 /// Returns the definition of the shell function `rpc`, which the fixes use.
 pub(crate) fn rpc_function() -> &'static str {
-    OPERATIONS_GUIDE
-        .lines()
-        .find(|line| line.starts_with("rpc() "))
+    manual::document(OPERATIONS_GUIDE)
+        .and_then(|guide| {
+            guide
+                .markdown
+                .lines()
+                .find(|line| line.starts_with("rpc() "))
+        })
         .unwrap_or_default()
+}
+
+/// What the presence of a phrase in a line shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Evidence {
+    /// The phrase names a cause.
+    Specific,
+    /// The phrase wraps other errors, or occurs with many causes.
+    General,
+    /// A healthy cluster logs this phrase too.
+    Normal,
+}
+
+/// A phrase to search log lines for.
+struct Pattern {
+    phrase: &'static str,
+    evidence: Evidence,
+    symptom: &'static Symptom,
+}
+
+/// The patterns of all symptoms, and the search that finds them in one pass over a line.
+static PATTERNS: LazyLock<(Vec<Pattern>, AhoCorasick)> = LazyLock::new(|| {
+    let mut patterns = Vec::new();
+    let entries = sections().filter(|section| parse_symptom(section).is_some());
+    for (section, symptom) in entries.zip(all()) {
+        let general = labeled_phrases(section, "General:");
+        for &phrase in &symptom.phrases {
+            let evidence = if general.contains(&phrase) {
+                Evidence::General
+            } else {
+                Evidence::Specific
+            };
+            patterns.push(Pattern {
+                phrase,
+                evidence,
+                symptom,
+            });
+        }
+        for phrase in labeled_phrases(section, "Normal:") {
+            patterns.push(Pattern {
+                phrase,
+                evidence: Evidence::Normal,
+                symptom,
+            });
+        }
+    }
+    let search = AhoCorasick::builder()
+        .ascii_case_insensitive(true)
+        .kind(Some(AhoCorasickKind::DFA))
+        .build(patterns.iter().map(|pattern| pattern.phrase))
+        .expect("a few hundred short patterns are within the limits");
+    (patterns, search)
+});
+
+/// The cause of one log line.
+pub(crate) struct Cause {
+    pub symptom: &'static Symptom,
+    /// The phrase that identifies the cause.
+    pub phrase: &'static str,
+    /// Whether a healthy cluster logs this line too.
+    pub is_normal: bool,
 }
 
 /// An entry that can be found by keyword. Keywords are too general to be matched against log lines.
@@ -106,79 +155,79 @@ static KEYWORD_ENTRIES: LazyLock<Vec<KeywordEntry>> = LazyLock::new(|| {
     symptoms.chain(topics).collect()
 });
 
-/// The rows of the runbook's tables of the problems that `status` reports.
-static STATUS_PROBLEMS: LazyLock<Vec<Symptom>> = LazyLock::new(|| {
-    STATUS_RUNBOOK
-        .lines()
-        .skip_while(|line| *line != "## Problems")
-        .filter_map(parse_problem_row)
-        .collect()
-});
-
-fn parse_problem_row(row: &'static str) -> Option<Symptom> {
-    let (id, rest) = row.strip_prefix("| `")?.split_once("` | ")?;
-    let (meaning, fix) = rest.strip_suffix(" |")?.split_once(" | ")?;
-    Some(Symptom {
-        phrases: vec![id],
-        meaning: meaning.to_owned(),
-        look: "run `op-conductor-init status --verbose`.".to_owned(),
-        cure: fix.replace("](#", "](chain-halted.md#"),
-    })
-}
-
-/// Returns the entry for a problem id of `status`, such as `raft_bypassed`.
-pub(crate) fn find_status_problem(id: &str) -> Option<&'static Symptom> {
-    STATUS_PROBLEMS.iter().find(|problem| {
-        problem
-            .phrases
-            .iter()
-            .any(|phrase| phrase.eq_ignore_ascii_case(id))
-    })
-}
-
 /// Returns all symptoms, in document order.
 pub fn all() -> &'static [Symptom] {
     &ALL
 }
 
-/// Returns the symptoms that have a phrase in `line`. If there are none, returns those with a
-/// phrase that contains `line`.
-pub fn in_line(line: &str) -> Vec<&'static Symptom> {
-    let found = with_phrase_in(line);
+/// Returns the symptom for the cause of each line of `text`. If there is none, returns the symptoms
+/// with a phrase that contains `text`.
+pub fn in_line(text: &str) -> Vec<&'static Symptom> {
+    let found = with_phrase_in(text);
     if found.is_empty() {
-        with_fragment(line)
+        with_fragment(text)
     } else {
         found
     }
 }
 
-/// Returns the symptoms that have a whole phrase in `line`.
+/// Returns the symptom for the cause of each line of `text`, once each.
+pub(crate) fn with_phrase_in(text: &str) -> Vec<&'static Symptom> {
+    let mut found = Vec::new();
+    for line in text.lines() {
+        if let Some(cause) = find_cause(&collapse_whitespace(line))
+            && !found.contains(&cause.symptom)
+        {
+            found.push(cause.symptom);
+        }
+    }
+    // A terminal may have wrapped a pasted message in the middle of its phrase.
+    if found.is_empty() {
+        found.extend(find_cause(&collapse_whitespace(text)).map(|cause| cause.symptom));
+    }
+    found
+}
+
+/// Returns the cause of a log line.
 ///
-/// A phrase does not count if it is part of a longer phrase that also matches. For example, "safe
-/// head is not progressing" is part of "unsafe head is not progressing", which has a different
-/// cause.
-pub(crate) fn with_phrase_in(line: &str) -> Vec<&'static Symptom> {
-    let line = collapse_whitespace(line).to_lowercase();
-    let mut matches = Vec::new();
-    for symptom in all() {
-        for phrase in &symptom.phrases {
-            let phrase = phrase.to_lowercase();
-            if line.contains(&phrase) {
-                matches.push((phrase, symptom));
-            }
+/// Go appends the cause to the error that wraps it, so the phrase that ends last is chosen. Of two
+/// that end together, the longer one is, because "unsafe head is not progressing" has another cause
+/// than "safe head is not progressing". A general phrase is chosen only if there is no specific one.
+pub(crate) fn find_cause(line: &str) -> Option<Cause> {
+    let (patterns, search) = &*PATTERNS;
+    let mut best = None;
+    let mut normal: Vec<&Pattern> = Vec::new();
+    for found in search.find_overlapping_iter(line) {
+        let pattern = &patterns[found.pattern()];
+        if pattern.evidence == Evidence::Normal {
+            normal.push(pattern);
+        } else {
+            best = best.max(Some(rank(found, pattern)));
         }
     }
 
-    let mut found = Vec::new();
-    for (phrase, symptom) in &matches {
-        let is_part_of_longer = matches
-            .iter()
-            .any(|(other, _)| other != phrase && other.contains(phrase));
-        if !is_part_of_longer && !found.contains(symptom) {
-            found.push(*symptom);
-        }
-    }
-    found
+    let (.., position) = best?;
+    let cause = &patterns[position];
+    // A normal message that ends with another cause, such as an I/O error, is not normal.
+    let is_normal = normal
+        .iter()
+        .any(|pattern| std::ptr::eq(pattern.symptom, cause.symptom));
+    Some(Cause {
+        symptom: cause.symptom,
+        phrase: cause.phrase,
+        is_normal,
+    })
+}
+
+/// Returns the key by which [`find_cause`] compares phrases. It ends with the pattern's position.
+fn rank(found: Match, pattern: &Pattern) -> (bool, usize, usize, usize) {
+    let is_specific = pattern.evidence == Evidence::Specific;
+    (
+        is_specific,
+        found.end(),
+        found.len(),
+        found.pattern().as_usize(),
+    )
 }
 
 /// Returns the symptoms with a phrase that contains `fragment` at the start of a word.
@@ -253,6 +302,9 @@ fn search_terms(text: &str) -> BTreeSet<String> {
 
 /// Removes a common English suffix, so that "pause", "paused" and "pausing" compare equal.
 fn stem(word: &str) -> &str {
+    if word.ends_with("ss") {
+        return word;
+    }
     ["ing", "ed", "es", "e", "s"]
         .iter()
         .filter_map(|suffix| word.strip_suffix(suffix))
@@ -293,9 +345,7 @@ fn sections() -> impl Iterator<Item = &'static str> {
 /// `Fix:`.
 fn parse_symptom(section: &'static str) -> Option<Symptom> {
     let mut phrases = vec![section.lines().next()?];
-    phrases.extend(code_spans(
-        labeled_paragraph(section, "Also:").unwrap_or_default(),
-    ));
+    phrases.extend(labeled_phrases(section, "Also:"));
     Some(Symptom {
         phrases,
         meaning: unwrap_lines(labeled_paragraph(section, "Meaning:")?),
@@ -337,6 +387,11 @@ fn labeled_paragraph(section: &'static str, label: &str) -> Option<&'static str>
         .find_map(|paragraph| paragraph.trim().strip_prefix(label))
 }
 
+/// Returns the code spans of the paragraph with this label.
+fn labeled_phrases(section: &'static str, label: &str) -> Vec<&'static str> {
+    code_spans(labeled_paragraph(section, label).unwrap_or_default())
+}
+
 fn code_spans(text: &'static str) -> Vec<&'static str> {
     text.split('`').skip(1).step_by(2).collect()
 }
@@ -362,22 +417,16 @@ mod tests {
     }
 
     #[test]
-    fn every_section_parses_and_its_links_resolve() {
+    fn every_section_parses() {
         let entry_count = sections()
             .filter(|section| !section.starts_with("Other topics"))
             .count();
         assert_eq!(all().len(), entry_count, "an entry cannot be parsed");
-        for symptom in all().iter().chain(STATUS_PROBLEMS.iter()) {
-            let link_count: usize = PROCEDURE_DOCUMENTS
-                .iter()
-                .map(|document| symptom.cure.matches(document.link_start).count())
-                .sum();
-            assert_eq!(
-                symptom.procedures().count(),
-                link_count,
-                "a link is broken: {}",
-                symptom.cure
-            );
+        for section in sections() {
+            for phrase in labeled_phrases(section, "General:") {
+                let symptom = parse_symptom(section).unwrap();
+                assert!(symptom.phrases.contains(&phrase), "{phrase}");
+            }
         }
         assert!(rpc_function().contains("curl"));
     }

@@ -7,7 +7,7 @@ use crate::report::{Finding, FindingId, Severity};
 pub(crate) const REJOIN_HINT: &str = "keep a copy of the directory. If a quorum of the other \
                                       servers is healthy, remove this server from the cluster and \
                                       re-add it with an empty directory. Otherwise, follow \
-                                      docs/runbooks/disaster-recovery.md";
+                                      `explain runbooks/disaster-recovery`";
 
 /// Describes a problem of a bolt file: what is wrong, what the consequence is, and where it is.
 pub fn describe_corruption(problem: &Problem) -> String {

@@ -65,6 +65,19 @@ pub(crate) struct ClusterStatus {
 }
 
 impl ClusterStatus {
+    /// Returns whether the chain is producing blocks, and every problem concerns only these servers.
+    pub(crate) fn is_degraded_only_by(&self, ids: &[&str]) -> bool {
+        self.state == State::Degraded
+            && self.production == BlockProduction::Producing
+            && self.problems.iter().all(|problem| {
+                !problem.servers.is_empty()
+                    && problem
+                        .servers
+                        .iter()
+                        .all(|server| ids.contains(&server.as_str()))
+            })
+    }
+
     /// Returns how many voters can fail without halting the chain, or `None` if that is unknown.
     pub(crate) fn fault_tolerance(&self) -> Option<usize> {
         self.quorum?.fault_tolerance

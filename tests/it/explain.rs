@@ -155,17 +155,18 @@ fn incidents_point_to_the_commands_and_codes_for_them() {
 #[test]
 fn topics_point_only_to_their_guide() {
     for (query, guide) in [
-        ("install", "docs/guides/install.md"),
-        ("replace a node", "docs/runbooks/replace-server.md"),
-        ("how to add a node", "docs/guides/operations.md"),
-        ("disaster recovery", "docs/runbooks/disaster-recovery.md"),
-        ("helm", "docs/guides/kubernetes.md"),
-        ("alerts", "docs/guides/monitoring.md"),
-        ("exit code", "docs/reference/cli.md"),
+        ("install", "guides/install"),
+        ("replace a node", "runbooks/replace-server"),
+        ("how to add a node", "guides/operations"),
+        ("disaster recovery", "runbooks/disaster-recovery"),
+        ("rclone", "guides/backup-restore"),
+        ("helm", "guides/kubernetes"),
+        ("alerts", "guides/monitoring"),
+        ("exit code", "reference/cli"),
     ] {
         assert_eq!(find_symptoms(query).len(), 1, "{query}");
         assert!(
-            explain_text(query).contains(&format!("({guide})")),
+            explain_text(query).contains(&format!("(`explain {guide}`)")),
             "{query}"
         );
     }
@@ -196,7 +197,7 @@ fn manual_start_is_printed_with_every_command_of_the_runbook() {
 
 #[test]
 fn check_name_that_is_also_a_topic_shows_both_and_keeps_its_json() {
-    assert!(explain_text("upgrade").contains("docs/guides/upgrade-testing.md"));
+    assert!(explain_text("upgrade").contains("`explain guides/upgrade-testing`"));
     let output = run(empty_dir(), &["explain", "upgrade", "--format", "json"]);
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(json["id"], "upgrade");
@@ -235,7 +236,7 @@ fn every_entry_is_plain_text_that_fits_the_terminal_and_names_existing_documents
         .iter()
         .map(|symptom| symptom.phrases[0])
         .collect();
-    text += &explain_text(&titles.join("; "));
+    text += &explain_text(&titles.join("\n"));
 
     for line in text.lines() {
         assert!(

@@ -34,6 +34,7 @@ mod docs_links;
 mod docs_output;
 mod execution_client;
 mod explain;
+mod explain_logs;
 mod fixtures;
 mod fuzz_corpus;
 mod generate;
@@ -45,6 +46,7 @@ mod isolation;
 mod layers;
 mod local_host;
 mod log;
+mod manual;
 #[cfg(target_os = "linux")]
 mod member;
 mod monitoring;

@@ -28,6 +28,16 @@ const PHRASES_NOT_IN_SOURCE: &[&str] = &[
     "input/output error",
     "disk quota exceeded",
     "i/o timeout",
+    "connection reset by peer",
+    "address already in use",
+    "flag provided but not defined",
+    // Messages of the parts of op-service that are not read.
+    "address unavailable",
+    "failed to dial address, but may connect later",
+    "error getting latest header",
+    "Failed to get payload",
+    "Failed to share forkchoice-updated signal",
+    "Unknown env var",
     // go-ethereum builds these messages from parts.
     "opp2p_peerStats does not exist",
     "admin_startSequencer does not exist",
@@ -35,7 +45,8 @@ const PHRASES_NOT_IN_SOURCE: &[&str] = &[
     "admin_sequencerActive does not exist",
     // go-msgpack builds this message from parts.
     "msgpack decode error",
-    // A message of op-batcher.
+    // Messages of op-batcher.
+    "Result of SetMaxDASize was false",
     "SetMaxDASize rpc unavailable or broken",
     // Messages of later bbolt releases.
     "Page expected to be",
@@ -90,8 +101,6 @@ const MESSAGES_WITHOUT_SECTION: &[&str] = &[
     "failed to execute step, queueing another one to retry",
     // The message itself says what to do.
     "conductorEnabled method not found, please upgrade your op-node",
-    // The call came from another program, which reports the failure.
-    "proxy miner_setMaxDASize call failed",
     // Only Raft's own tests, or a peer that does not speak Raft, cause these.
     "got unexpected command",
     "expected heartbeat, got",

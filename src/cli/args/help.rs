@@ -19,7 +19,7 @@ Set up and upgrade:
 Inspect and troubleshoot:
   status       Show the health of a running cluster
   verify       Check Raft state for problems, and show how to fix them
-  explain      Explain an error code, a log message or a symptom
+  explain      Explain an error or a log, or print a runbook
   info         Show a server's role, term, last vote, members and log
   log          Show, search and compare Raft log entries
 Back up and repair:
@@ -75,6 +75,22 @@ const COMMON_FLAGS: &[&str] = &[
     "allow",
     "verbose",
     "format",
+];
+/// The commands for which [`COMMON_FLAGS`] would miss what their runbook needs, with their flags.
+const COMMAND_FLAGS: [(&str, &[&str]); 2] = [
+    (
+        "plan",
+        &[
+            "output",
+            "execution-rpc",
+            "allow",
+            "op-nodes",
+            "verbose",
+            "set",
+            "remove",
+        ],
+    ),
+    ("status", &["members", "wait", "watch", "verbose", "format"]),
 ];
 /// The height of the short help. Together with the prompt, it fills a terminal of 24 lines.
 const MAX_SHORT_HELP_LINES: usize = 23;
@@ -132,7 +148,7 @@ fn print_long_help(argv: &Argv<'_>) {
         let rule = format!(
             "A flag can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. For example, {env_var} \
              sets --{flag}. Aliases and flags that override a safety check have no variable. The \
-             man pages and docs/reference/cli.md list all names."
+             man pages and `explain reference/cli` list all names."
         );
         let notes = unstyled(command.get_after_help());
         let text = format!(
@@ -158,7 +174,7 @@ fn short_help(argv: &Argv<'_>) -> String {
 
 fn root_short_help(root: &Command) -> String {
     format!(
-        "{}{}\nRun with --help to list all commands.\n",
+        "{}{}\nRun with --help to list all commands. `explain manual` lists the guides.\n",
         about_and_usage(root),
         main_commands()
     )
@@ -198,32 +214,70 @@ fn short_help_rows(command: &Command) -> Vec<String> {
         if subcommand.get_name() != "help" {
             rows.push(short_help_row(
                 subcommand.get_name(),
-                subcommand.get_about(),
+                &first_clause(subcommand.get_about()),
             ));
         }
     }
-    let common_flags = COMMON_FLAGS.iter().filter_map(|long| {
+    let flag_names = COMMAND_FLAGS
+        .iter()
+        .find(|(name, _)| *name == command.get_name())
+        .map_or(COMMON_FLAGS, |(_, flags)| flags);
+    let common_flags = flag_names.iter().filter_map(|long| {
         command
             .get_arguments()
             .find(|arg| arg.get_long() == Some(long))
     });
     for arg in command.get_positionals().chain(common_flags) {
         if !arg.is_hide_set() {
-            rows.push(short_help_row(&synopsis(arg), arg.get_help()));
+            rows.push(short_help_row(&synopsis(arg), &short_description(arg)));
         }
     }
     rows
 }
 
-/// Renders a name and the first clause of its description in two columns.
-fn short_help_row(name: &str, description: Option<&StyledStr>) -> String {
-    let description = unstyled(description);
+/// Renders a name and its description in two columns.
+fn short_help_row(name: &str, description: &str) -> String {
+    wrap(&format!("  {name:<22}  "), 26, description)
+}
+
+/// Returns the first clause of an argument's help and its default. `--format` lists its values.
+fn short_description(arg: &Arg) -> String {
+    let default = match arg.get_default_values() {
+        [value] if !arg.is_require_equals_set() && arg.get_action().takes_values() => {
+            value.to_str()
+        }
+        _ => None,
+    };
+    let values = arg.get_possible_values();
+    if arg.get_long() == Some("format") && !values.is_empty() {
+        let names = values
+            .iter()
+            .filter(|value| !value.is_hide_set())
+            .map(|value| {
+                if Some(value.get_name()) == default {
+                    format!("{} (default)", value.get_name())
+                } else {
+                    value.get_name().to_owned()
+                }
+            });
+        return format!("Output as {}", names.collect::<Vec<_>>().join(", "));
+    }
+    let clause = first_clause(arg.get_help());
+    match default {
+        Some(default) => format!("{clause} [default: {default}]"),
+        None => clause,
+    }
+}
+
+fn first_clause(description: Option<&StyledStr>) -> String {
+    let mut description = unstyled(description);
     let clause_end = CLAUSE_SEPARATORS
         .iter()
         .filter_map(|separator| description.find(separator))
         .min()
         .unwrap_or(description.len());
-    wrap(&format!("  {name:<22}  "), 26, &description[..clause_end])
+    description.truncate(clause_end);
+    description
 }
 
 fn unstyled(text: Option<&StyledStr>) -> String {

@@ -157,7 +157,7 @@ impl HeadOptions {
             head.number
         );
         let hint = "to keep the chain running, omit --execution-rpc and use `handover` \
-                    (docs/guides/migrate-to-ha.md). Otherwise stop the sequencer first with \
+                    (`explain guides/migrate-to-ha`). Otherwise stop the sequencer first with \
                     admin_stopSequencer, which halts the chain";
         Err(Failure::refused(error).hint(hint))
     }

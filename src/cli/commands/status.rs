@@ -27,6 +27,7 @@ Examples:
     op-conductor-init status
   From another host, with the URL of one or of every op-conductor:
     op-conductor-init status http://seq-1:8547 http://seq-2:8547
+
   With the op-node URLs too, for monitoring:
     op-conductor-init status --members config.toml --format prometheus
   Between two steps of a rollout:

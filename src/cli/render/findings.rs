@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::output::set_quiet_summary;
 use super::text::{name_list, pluralize, wrap};
-use crate::report::{Category, Finding, FindingId, Severity};
+use crate::report::{Category, Finding, FindingId, Severity, explain};
 
 /// Maximum number of corrupt pages of one file that are described. The others are only named.
 const MAX_PAGES_PER_FILE: usize = 3;
@@ -243,6 +243,41 @@ pub(crate) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>)
         text += "\n";
     }
     text
+}
+
+/// Renders the findings of a command that has passed. The risks that `allowed_ids` accept come
+/// first, without their fixes.
+pub(crate) fn findings_with_accepted_risks(findings: &[Finding], allowed_ids: &[String]) -> String {
+    let (accepted, others): (Vec<&Finding>, Vec<&Finding>) = findings.iter().partition(|finding| {
+        finding.severity == Severity::Warning
+            && allowed_ids
+                .iter()
+                .any(|id| id.eq_ignore_ascii_case(finding.id))
+    });
+    let accepted: Vec<Finding> = accepted.into_iter().map(as_accepted_risk).collect();
+    let mut text = all_findings_text(&accepted).replace("\n\n", "\n");
+    if !text.is_empty() {
+        text += "\n";
+    }
+    text + &findings_text(others)
+}
+
+/// Returns the short form of an overridden safety check.
+fn as_accepted_risk(finding: &Finding) -> Finding {
+    // The summary of a plan has the facts of these two. Other messages name what is discarded.
+    let is_summarized = finding.is_any(&[
+        FindingId::RecoveryMayLoseEntries,
+        FindingId::RecoveryRisksSplitBrain,
+    ]);
+    let risk = match explain::find(finding.id) {
+        Some(entry) if is_summarized => entry.title,
+        _ => &finding.message,
+    };
+    Finding {
+        message: format!("{risk} (allowed)"),
+        hint: None,
+        ..finding.clone()
+    }
 }
 
 /// Renders every finding. Those that differ only in their server are merged into one.

@@ -71,7 +71,7 @@ mod tests {
         let steps = vec![step::rule_out_cause(&cause), verify_again(), verify_again()];
         let text = render_if_lost(&["c"], steps).to_text(Verbosity::Normal);
 
-        assert!(text.contains("1. Check whether"), "{text}");
+        assert!(text.contains("1. If the files"), "{text}");
         assert!(!text.contains("op-conductor-init verify"), "{text}");
         assert_eq!(text.matches("--verbose").count(), 1, "{text}");
     }

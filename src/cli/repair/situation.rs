@@ -241,7 +241,7 @@ pub(super) fn no_log_entries(servers: &[String]) -> Situation {
 
 pub(super) fn members_are_unknown(servers: &[String]) -> Situation {
     Situation(format!(
-        "The other members are unknown, because no list of members can be read from {}.",
+        "No list of members can be read from {}, so the others are unknown.",
         ids_with_noun(servers)
     ))
 }

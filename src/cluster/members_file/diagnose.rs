@@ -40,10 +40,15 @@ fn looks_like_json(text: &str) -> bool {
     }
 }
 
-/// Describes the format of `text`, if it appears to be HTML, YAML, base64 or CSV.
+/// Describes the format of `text`, if it appears to be commented JSON, Markdown, HTML, YAML, base64
+/// or CSV.
 fn describe_other_format(text: &str) -> Option<&'static str> {
     let first_line = text.lines().next().unwrap_or_default();
-    if text.starts_with('<') {
+    if text.starts_with("//") || text.starts_with("/*") {
+        Some("a comment, which JSON does not allow. Remove it")
+    } else if text.lines().any(|line| line.starts_with("```")) {
+        Some("a Markdown code block. Keep only the lines between the ``` marks")
+    } else if text.starts_with('<') {
         Some("an HTML page")
     } else if first_line.starts_with("---")
         || first_line.ends_with(':')

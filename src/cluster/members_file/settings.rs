@@ -1,5 +1,7 @@
 //! Reads the settings that a possibly hand-edited `cluster.json` has besides its members.
 
+use std::cmp::Ordering;
+
 use serde_json::Value;
 
 use super::MembersError;
@@ -56,14 +58,21 @@ impl ClusterSettings {
 
 /// Fails if the object declares a format version other than ours.
 pub(super) fn check_format_version(object: LenientObject<'_>) -> Result<(), MembersError> {
-    match object.get("format_version") {
-        Some(version) if parse_number(version) != Some(u64::from(FORMAT_VERSION)) => {
-            Err(MembersError::Version {
-                expected: FORMAT_VERSION,
-                found: version.to_string(),
-            })
-        }
-        _ => Ok(()),
+    let Some(version) = object.get("format_version") else {
+        return Ok(());
+    };
+    let found = version.to_string();
+    match parse_number(version).map(|number| number.cmp(&u64::from(FORMAT_VERSION))) {
+        Some(Ordering::Equal) => Ok(()),
+        Some(Ordering::Greater) => Err(MembersError::Version {
+            expected: FORMAT_VERSION,
+            found,
+        }),
+        Some(Ordering::Less) | None => Err(MembersError::Field {
+            key: "format_version".to_owned(),
+            expected: "a positive whole number, such as 1",
+            found,
+        }),
     }
 }
 

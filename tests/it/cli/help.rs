@@ -81,6 +81,28 @@ fn short_help_fits_on_one_screen() {
 }
 
 #[test]
+fn short_help_has_what_the_runbooks_need() {
+    let dir = temp_dir();
+    for (line, parts) in [
+        ("-h", &["explain manual"][..]),
+        ("recover -h", &["Recover from a lost quorum"]),
+        (
+            "recover plan -h",
+            &["--allow <", "--op-nodes <", "--verbose"],
+        ),
+        (
+            "status -h",
+            &["--watch", "text (default), json, prometheus"],
+        ),
+    ] {
+        let text = stdout_text(&run_line(dir.path(), line));
+        for part in parts {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
+}
+
+#[test]
 fn help_of_each_command_has_examples_and_the_exit_status() {
     let dir = temp_dir();
     let subcommands = [

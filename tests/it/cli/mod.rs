@@ -11,6 +11,7 @@ mod environment_variables;
 mod file_permissions;
 mod help;
 mod input_variants;
+mod malformed_files;
 mod path_urls;
 mod quiet;
 mod read_only;

@@ -323,7 +323,8 @@ fn follow_runbook(world: &mut World, text: &str) {
         if text.contains("address") && can_change_address {
             repair_raft_address(world, server);
         }
-        if text.contains("replace-server.md") && world.servers[server].conductor.cluster != Some(0)
+        if text.contains("runbooks/replace-server")
+            && world.servers[server].conductor.cluster != Some(0)
         {
             repair_conductor(world, server);
         }

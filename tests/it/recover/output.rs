@@ -163,7 +163,13 @@ fn salvaged_input_is_not_called_a_backup() {
         cluster.run(&["salvage", &cluster.server("a"), "--output-dir", &salvaged]);
     assert_eq!(code, 0, "{stderr}");
 
-    let text = cluster.stdout(&["recover", "plan", &salvaged, &cluster.server("b")]);
+    let text = cluster.stdout(&[
+        "recover",
+        "plan",
+        &salvaged,
+        &cluster.server("b"),
+        "--verbose",
+    ]);
     for expected in [["a", "salvaged"], ["b", "directory"]] {
         let has_row = text
             .lines()

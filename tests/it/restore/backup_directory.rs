@@ -91,7 +91,13 @@ fn per_host_backups_are_never_restored_together() {
         let suggestion = format!(
             "op-conductor-init recover plan {c} {b} {a} --execution-rpc \"$CLIENTS\" --output plan.json\n"
         );
-        assert!(stderr.ends_with(&suggestion), "{stderr}");
+        let first_hint = stderr.split("hint: if the backups").next().unwrap();
+        assert!(first_hint.ends_with(&suggestion), "{stderr}");
+        assert_eq!(
+            stderr.contains("`explain GUARD-005`"),
+            source != &per_host,
+            "{stderr}"
+        );
     }
 
     // That command, and a plan from the directory, both start from the longest log.

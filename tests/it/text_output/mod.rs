@@ -3,6 +3,7 @@
 
 mod backup_restore;
 mod explain;
+mod incident_length;
 mod recover;
 mod salvage;
 mod verify_advice;

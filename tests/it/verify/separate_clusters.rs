@@ -255,11 +255,10 @@ fn servers_without_a_common_member_are_separate_clusters() {
 fn advice_text(cluster: &Cluster) -> String {
     let (_, stdout, stderr) = run(&["verify", "--state-dir", cluster.path().to_str().unwrap()]);
 
-    // The advice follows the paragraph about the quorum.
-    let (_, from_quorum) = stdout
-        .split_once("\nQuorum: ")
+    // The advice is the last paragraph.
+    let (_, advice) = stdout
+        .rsplit_once("\n\n")
         .unwrap_or_else(|| panic!("{stdout}{stderr}"));
-    let (_, advice) = from_quorum.split_once("\n\n").unwrap();
 
     // Join continued lines, because their breaks depend on the length of the path.
     advice

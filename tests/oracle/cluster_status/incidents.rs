@@ -147,7 +147,11 @@ fn lost_state(cluster: &mut LocalCluster, [follower, other]: &Followers) {
 
     cluster.stop_conductor_service(follower);
     let report = cluster.wait_for_state(Viewpoint::Server(follower), "degraded", &["no_state"]);
-    assert!(report.text.contains("replace-server.md"), "{}", report.text);
+    assert!(
+        report.text.contains("runbooks/replace-server"),
+        "{}",
+        report.text
+    );
     report.assert_changes_nothing();
 
     // Without state, the server knows no other member, so the step can only name this procedure.

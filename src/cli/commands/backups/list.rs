@@ -19,7 +19,8 @@ use crate::cli::render::text::{
 /// List the backups in a directory
 ///
 /// The command reads only the manifests and does not verify the backups. The SERVERS column shows
-/// how many of the cluster's members a backup contains. DATA SIZE is the size before compression.
+/// how many of the cluster's members a backup contains. HEAD is the unsafe head, and DATA is the
+/// size before compression.
 #[derive(Debug, Args)]
 pub(super) struct ListOptions {
     /// Directory that contains the backups
@@ -100,7 +101,7 @@ fn render_list(catalog: &Catalog) -> String {
         let now = Timestamp::now();
         let rows = backups.iter().map(|backup| backup_row(&backup.info, now));
         sections.push(narrow_table(
-            &["NAME", "AGE", "SERVERS", "UNSAFE HEAD", "DATA SIZE"],
+            &["NAME", "AGE", "SERVERS", "HEAD", "DATA"],
             rows,
         ));
     }

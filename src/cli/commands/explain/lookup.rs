@@ -1,6 +1,9 @@
 //! Finds the catalog entries that match a query or occur in a log.
 
 use crate::report::explain::{Explanation, all, find, find_check, titled};
+use crate::report::log_scan::{self, LogScan};
+use crate::report::manual::{self, Section};
+use crate::report::status_terms;
 use crate::report::symptoms::{self, Symptom};
 
 /// A search with more results than this prints only their titles.
@@ -48,6 +51,43 @@ pub(super) enum Lookup {
     SymptomList {
         symptoms: Vec<&'static Symptom>,
     },
+    /// A document of the manual, or one of its sections.
+    Document {
+        document: Section,
+        /// The entries that the same words find. Only the JSON output has them.
+        symptoms: Vec<&'static Symptom>,
+    },
+    /// The documents of the manual, of which only the names and titles are printed.
+    Manual {
+        documents: Vec<Section>,
+    },
+    /// The entries for the lines of a log, in the order of the scan.
+    Log {
+        symptoms: Vec<&'static Symptom>,
+        #[serde(rename = "occurrences", serialize_with = "serialize_occurrences")]
+        scan: LogScan,
+    },
+}
+
+/// The lines of a log that have one cause, in the JSON output.
+#[derive(serde::Serialize)]
+struct OccurrenceJson {
+    title: &'static str,
+    line_count: usize,
+    last_line: usize,
+    normal: bool,
+}
+
+fn serialize_occurrences<S: serde::Serializer>(
+    scan: &LogScan,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(scan.occurrences.iter().map(|occurrence| OccurrenceJson {
+        title: occurrence.symptom.title(),
+        line_count: occurrence.line_count,
+        last_line: occurrence.last_line,
+        normal: occurrence.is_normal,
+    }))
 }
 
 /// Looks up a query, trying the most exact kinds of match first.
@@ -56,6 +96,15 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
         return Some(Lookup::FindingList {
             findings: all().iter().collect(),
         });
+    }
+    if query.eq_ignore_ascii_case("manual") {
+        let documents = manual::DOCUMENTS.iter().map(manual::Document::to_section);
+        return Some(Lookup::Manual {
+            documents: documents.collect(),
+        });
+    }
+    if let Some(document) = manual::find(query) {
+        return Some(document_result(document, query));
     }
     if let Some(check) = find_named_check(query) {
         return Some(Lookup::Check {
@@ -66,10 +115,14 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
     if let Some(finding) = find_error_code(query) {
         return Some(Lookup::Finding(finding));
     }
-    if let Some(problem) = symptoms::find_status_problem(query) {
-        return Some(Lookup::Symptoms {
-            symptoms: vec![problem],
-        });
+    if let Some(term) = status_terms::find(query) {
+        // "halted" and "split brain" are also symptoms, which say more than the state.
+        let mut symptoms = symptoms::with_keyword(query);
+        let is_problem_id = term.title().starts_with(char::is_lowercase);
+        if is_problem_id || symptoms.is_empty() {
+            symptoms = vec![term];
+        }
+        return Some(Lookup::Symptoms { symptoms });
     }
     let findings = mentioned_error_codes(query);
     match findings[..] {
@@ -80,6 +133,9 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
     let symptoms = symptoms::with_phrase_in(query);
     if !symptoms.is_empty() {
         return Some(Lookup::Symptoms { symptoms });
+    }
+    if let Some(procedure) = symptoms::find_procedure(query) {
+        return Some(document_result(procedure, query));
     }
     search_results(symptoms::with_keyword(query))
         .or_else(|| search_results(symptoms::with_fragment(query)))
@@ -95,13 +151,25 @@ fn find_named_check(query: &str) -> Option<&'static Explanation> {
     }
 }
 
+fn document_result(document: Section, query: &str) -> Lookup {
+    Lookup::Document {
+        document,
+        symptoms: symptoms::with_keyword_in(query),
+    }
+}
+
 /// Returns every symptom that occurs in a log, once each, or `None` if there is none.
 pub(super) fn look_up_log(log: &str) -> Option<Lookup> {
-    let symptoms = distinct(log.lines().flat_map(symptoms::in_line));
-    if symptoms.is_empty() {
+    let scan = log_scan::scan(log);
+    if scan.occurrences.is_empty() {
+        // A single line may be a part of a message.
+        if scan.line_count == 1 {
+            return search_results(symptoms::with_fragment(log));
+        }
         return None;
     }
-    Some(Lookup::Symptoms { symptoms })
+    let symptoms = distinct(scan.occurrences.iter().map(|occurrence| occurrence.symptom));
+    Some(Lookup::Log { symptoms, scan })
 }
 
 /// Returns the catalog entry for an error code. Punctuation that was copied with the code is

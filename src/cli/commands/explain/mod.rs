@@ -1,5 +1,5 @@
-//! The `explain` subcommand, which looks up an error code, a `gate` check, a log message or a
-//! symptom.
+//! The `explain` subcommand, which looks up an error code, a `gate` check, a log message, a
+//! symptom or a document of the manual.
 
 mod lookup;
 mod markdown_to_text;
@@ -17,31 +17,34 @@ use crate::report::symptoms;
 /// The largest log that is read from standard input, in bytes.
 const MAX_LOG_LEN: u64 = 256 << 20;
 
-/// Explain an error code, a log message or a symptom
+const DIAGNOSE_HINT: &str = "run `op-conductor-init status` to diagnose a running cluster, \
+                             `op-conductor-init verify DIR` to check a server's state, or \
+                             `op-conductor-init explain manual` to list the guides";
+
+/// Explain an error code, a log message or a symptom, or print a runbook
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   op-conductor-init explain BOLT-017
-  op-conductor-init explain gate first-leader
-  op-conductor-init explain raft_bypassed
   op-conductor-init explain \"chain stalled\"
   op-conductor-init explain \"unsafe head mismatch\"
-  journalctl -u op-conductor -n 200 | op-conductor-init explain -
-  op-conductor-init explain --format json
+  journalctl -u op-conductor -n 2000 | op-conductor-init explain -
+  op-conductor-init explain runbooks/replace-server
+  op-conductor-init explain manual
 
-The same entries are in these documents:
-  docs/reference/error-codes.md
-  docs/reference/gate-checks.md
-  docs/runbooks/chain-halted.md
-  docs/runbooks/log-messages.md
+`explain manual` lists the guides, runbooks and reference documents, which are
+part of this program. For a log, the most severe problem is explained first, and
+messages that a healthy cluster logs too are only counted.
 
 Exit status:
   0  an entry was found
   2  no entry matches")]
 pub(crate) struct Options {
-    /// Error code (BOLT-017), gate check (gate first-leader), problem id of `status`
-    /// (no_leader), log message, or keywords (disk full). Use - to read a log from standard input
-    /// [default: list all error codes]
+    /// Error code, log message, keywords or document. Examples are BOLT-017, disk full,
+    /// runbooks/chain-halted, a state or problem id of `status` (degraded, no_leader), an alert
+    /// (OpConductorChainHalted) and a gate check (gate first-leader). Use - to read a log from
+    /// standard input [default: list all error codes]
+    #[allow(clippy::doc_markdown, reason = "this comment is help text")]
     #[arg(value_name = "ID|WORDS")]
     words: Vec<String>,
 
@@ -54,8 +57,10 @@ impl Options {
         let query = self.words.join(" ");
         let lookup = if query == "-" {
             let input = read_input("-".as_ref(), MAX_LOG_LEN).map_err(Failure::new)?;
-            let log = String::from_utf8_lossy(&input);
-            look_up_log(&log).ok_or_else(|| not_found(log.lines().last().unwrap_or_default()))?
+            // No line is quoted, because a log can contain secrets.
+            look_up_log(&String::from_utf8_lossy(&input)).ok_or_else(|| {
+                Failure::new(anyhow!("the log has no known message")).hint(DIAGNOSE_HINT)
+            })?
         } else {
             look_up(query.trim()).ok_or_else(|| not_found(&query))?
         };
@@ -78,9 +83,7 @@ fn not_found(query: &str) -> Failure {
         Some(phrase) => format!(
             "for the most similar known message, run `op-conductor-init explain {phrase:?}`"
         ),
-        None => "run `op-conductor-init status` to diagnose a running cluster, or \
-                 `op-conductor-init verify DIR` to check a server's state"
-            .to_owned(),
+        None => DIAGNOSE_HINT.to_owned(),
     };
     Failure::new(anyhow!("no explanation found for {query:?}")).hint(hint)
 }

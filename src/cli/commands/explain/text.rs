@@ -2,13 +2,16 @@
 
 use super::lookup::{Lookup, distinct};
 use super::markdown_to_text;
-use crate::cli::render::text::table;
+use crate::cli::render::text::{paragraph, pluralize, table};
 use crate::report::explain::Explanation;
-use crate::report::symptoms::{Procedure, Symptom, rpc_function};
+use crate::report::log_scan::{LogScan, Occurrence};
+use crate::report::manual::Section;
+use crate::report::symptoms::{DOCUMENT_NAME as LOG_MESSAGES, Symptom, rpc_function};
 
-// The documents that entries come from, to resolve their relative links.
-const ERROR_CODES: &str = "docs/reference/error-codes.md";
-const LOG_MESSAGES: &str = "docs/runbooks/log-messages.md";
+/// The document that the catalog comes from, to resolve its relative links.
+const ERROR_CODES: &str = "reference/error-codes";
+/// The number of problems of a log that are explained. The others are only listed.
+const MAX_EXPLAINED_PROBLEMS: usize = 2;
 
 /// Renders the result of a lookup.
 pub(super) fn render(lookup: &Lookup) -> String {
@@ -30,7 +33,82 @@ pub(super) fn render(lookup: &Lookup) -> String {
         ),
         Lookup::Symptoms { symptoms } => symptoms_with_procedures(symptoms),
         Lookup::SymptomList { symptoms } => symptom_list(symptoms),
+        Lookup::Document { document, .. } => {
+            let mut parts = vec![markdown_to_text::render_section(document)];
+            parts.extend(rpc_definition(&[], &[*document]));
+            parts.join("\n")
+        }
+        Lookup::Manual { documents } => manual_index(documents),
+        Lookup::Log { scan, .. } => log_report(scan),
     }
+}
+
+fn manual_index(documents: &[Section]) -> String {
+    let rows = documents
+        .iter()
+        .map(|section| vec![section.document.to_owned(), section.title.to_owned()]);
+    table(&["DOCUMENT", "TITLE"], rows)
+        + "\nTo read one, run `op-conductor-init explain DOCUMENT`.\n"
+}
+
+/// Renders the problems of a log, explains the most severe ones, and counts the normal messages.
+fn log_report(scan: &LogScan) -> String {
+    let (mut normal, problems): (Vec<&Occurrence>, Vec<&Occurrence>) = scan
+        .occurrences
+        .iter()
+        .partition(|occurrence| occurrence.is_normal);
+    // A problem is often logged at the level info too.
+    normal.retain(|occurrence| {
+        problems
+            .iter()
+            .all(|problem| problem.symptom != occurrence.symptom)
+    });
+    let lines = pluralize(scan.line_count as u64, "line", "lines");
+    let mut summary = if problems.is_empty() {
+        format!("No known problem was found in {lines}.")
+    } else {
+        let count = pluralize(problems.len() as u64, "known problem", "known problems");
+        format!("Found {count} in {lines}.")
+    };
+    if let Some(first) = scan.first_unknown_error {
+        let count = pluralize(scan.unknown_error_count as u64, "error has", "errors have");
+        summary += &format!(" {count} no explanation, starting at line {first}.");
+    }
+
+    let mut parts = vec![paragraph(&summary)];
+    if !problems.is_empty() {
+        parts.push(occurrence_table("PROBLEM", &problems));
+    }
+    let explained: Vec<&Symptom> = problems
+        .iter()
+        .take(MAX_EXPLAINED_PROBLEMS)
+        .map(|occurrence| occurrence.symptom)
+        .collect();
+    parts.extend(explained.iter().map(|symptom| symptom_text(symptom)));
+    parts.extend(rpc_definition(&explained, &[]));
+    if problems.len() > explained.len() {
+        parts.push(paragraph(
+            "To read about another problem, pass it to `explain`.",
+        ));
+    }
+    if !normal.is_empty() {
+        parts.push(occurrence_table(
+            "NORMAL, UNLESS IT KEEPS REPEATING",
+            &normal,
+        ));
+    }
+    parts.join("\n")
+}
+
+fn occurrence_table(label: &str, occurrences: &[&Occurrence]) -> String {
+    let rows = occurrences.iter().map(|occurrence| {
+        vec![
+            occurrence.line_count.to_string(),
+            occurrence.last_line.to_string(),
+            occurrence.phrase.to_owned(),
+        ]
+    });
+    table(&["COUNT", "LAST LINE", label], rows)
 }
 
 /// Renders the full catalog entry of an error code or a `gate` check.
@@ -67,7 +145,7 @@ fn symptom_list(symptoms: &[&Symptom]) -> String {
         symptoms.len()
     );
     for symptom in symptoms {
-        text += &format!("  {}\n", title(symptom));
+        text += &format!("  {}\n", symptom.title());
     }
     text
 }
@@ -76,33 +154,45 @@ fn symptom_list(symptoms: &[&Symptom]) -> String {
 /// commands use.
 fn symptoms_with_procedures(symptoms: &[&Symptom]) -> String {
     let procedures = distinct(symptoms.iter().flat_map(|entry| entry.procedures()));
-    let uses_rpc = symptoms
-        .iter()
-        .any(|entry| entry.look.contains("`rpc ") || entry.cure.contains("`rpc "));
-
     let mut parts: Vec<String> = symptoms.iter().map(|entry| symptom_text(entry)).collect();
-    parts.extend(procedures.iter().map(procedure_text));
-    let is_rpc_defined = procedures
-        .iter()
-        .any(|procedure| procedure.markdown.contains(rpc_function()));
-    let has_rpc_command = procedures.iter().any(|procedure| {
-        ["rpc CONDUCTOR", "rpc NODE", "rpc CLIENT", "rpc http"]
-            .iter()
-            .any(|call| procedure.markdown.contains(call))
-    });
-    if (uses_rpc || has_rpc_command) && !is_rpc_defined {
-        parts.push(format!(
-            "Replace CONDUCTOR and NODE with the RPC URLs of op-conductor and op-node.\nDefine \
-             the shell function `rpc` first:\n  {}\n",
-            rpc_function()
-        ));
-    }
+    parts.extend(procedures.iter().map(markdown_to_text::render_section));
+    parts.extend(rpc_definition(symptoms, &procedures));
     parts.join("\n")
 }
 
-/// Returns the first phrase of a symptom, which serves as its title.
-fn title(symptom: &Symptom) -> &'static str {
-    symptom.phrases.first().copied().unwrap_or_default()
+/// Returns the definition of the shell function `rpc`, if the texts use it and do not define it.
+fn rpc_definition(symptoms: &[&Symptom], sections: &[Section]) -> Option<String> {
+    const CALLS: [&str; 6] = [
+        "`rpc ",
+        "rpc CONDUCTOR",
+        "rpc NODE",
+        "rpc CLIENT",
+        "\nrpc http",
+        "rpc \"http",
+    ];
+    let mut texts: Vec<&str> = sections.iter().map(|section| section.markdown).collect();
+    for symptom in symptoms {
+        texts.extend([symptom.look.as_str(), symptom.cure.as_str()]);
+    }
+    let is_used = CALLS
+        .iter()
+        .any(|call| texts.iter().any(|text| text.contains(call)));
+    if !is_used || texts.iter().any(|text| text.contains(rpc_function())) {
+        return None;
+    }
+    let mut text = String::new();
+    if texts
+        .iter()
+        .any(|text| text.contains("rpc CONDUCTOR") || text.contains("rpc NODE"))
+    {
+        text += "Replace CONDUCTOR and NODE with the RPC URLs of op-conductor and op-node.\n";
+    }
+    Some(
+        text + &format!(
+            "Define the shell function `rpc` first:\n  {}\n",
+            rpc_function()
+        ),
+    )
 }
 
 /// Renders the meaning of a symptom, how to confirm it, and its fix.
@@ -115,7 +205,7 @@ fn symptom_text(symptom: &Symptom) -> String {
         );
     }
     let paragraphs = [
-        title(symptom).to_owned(),
+        symptom.title().to_owned(),
         format!("Meaning: {}", symptom.meaning),
         format!("Check: {}", symptom.look),
         format!("Fix: {}", symptom.cure),
@@ -123,27 +213,4 @@ fn symptom_text(symptom: &Symptom) -> String {
     paragraphs
         .map(|text| markdown_to_text::render_paragraph(&text, LOG_MESSAGES))
         .join("\n")
-}
-
-/// Renders a procedure. Code blocks are indented and are not wrapped.
-fn procedure_text(procedure: &Procedure) -> String {
-    let section = format!("Procedure: {}", procedure.markdown);
-    let mut parts = Vec::new();
-    for (position, block) in section.split("```").enumerate() {
-        let is_code = position % 2 == 1;
-        if is_code {
-            // The first line is the language of the code block.
-            let lines = block.trim_end().lines().skip(1);
-            parts.push(lines.map(|line| format!("  {line}\n")).collect());
-        } else {
-            let paragraphs = block
-                .split("\n\n")
-                .map(str::trim)
-                .filter(|text| !text.is_empty());
-            parts.extend(
-                paragraphs.map(|text| markdown_to_text::render_paragraph(text, procedure.document)),
-            );
-        }
-    }
-    parts.join("\n")
 }

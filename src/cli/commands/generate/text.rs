@@ -217,7 +217,7 @@ fn missing_head_warning(plan: &Plan<'_>, options: &Options) -> String {
     // In a migration, the running sequencer joins last, so the other voters must form a quorum.
     let live_chain = if members.voters().count() > members.quorum() {
         "start op-conductor with --paused, on the new servers only, and follow \
-         docs/guides/migrate-to-ha.md"
+         `explain guides/migrate-to-ha`"
     } else {
         "stop sequencing first, because a migration without downtime requires at least 3 voters"
     };

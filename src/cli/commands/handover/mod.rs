@@ -34,7 +34,7 @@ Examples:
   clusters have the same member ids and Raft addresses, pass the op-conductors
   of the old cluster with --old-conductor instead.
 
-The complete migration procedure is in docs/guides/migrate-to-ha.md.
+For the complete migration procedure, run `explain guides/migrate-to-ha`.
 
 Exit status:
   0  the new op-node is the active sequencer, or the dry run passed

@@ -80,12 +80,12 @@ fn remaining_steps(done: &HandoverOutcome, initial: &InitialState) -> Vec<NextSt
         );
     } else if done.is_cluster && initial.has_spare_new_voter() {
         instructions.push(
-            "Add the old server to the cluster now (docs/guides/migrate-to-ha.md). Until then, \
+            "Add the old server to the cluster now (`explain guides/migrate-to-ha`). Until then, \
              the old op-node forks the chain if it restarts without --sequencer.stopped.",
         );
     } else if done.is_cluster {
         instructions.push(
-            "Add the old server to the cluster now (docs/guides/migrate-to-ha.md). Until then, \
+            "Add the old server to the cluster now (`explain guides/migrate-to-ha`). Until then, \
              the chain halts if one server of the cluster fails, and the old op-node forks the \
              chain if it restarts without --sequencer.stopped.",
         );

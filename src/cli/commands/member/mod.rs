@@ -34,7 +34,7 @@ Examples:
 
 Each command checks the cluster as `status` does, and refuses a change that
 could halt the chain. It can be repeated, and continues after an interruption.
-The rules are in docs/reference/member.md.
+For the rules, run `explain reference/member`.
 
 Exit status:
   0  the cluster is as requested, or the dry run passed

@@ -13,20 +13,20 @@ use crate::cli::failure::{Failure, Verdict};
 const HELP: &str = "\
 To recover from the loss of a quorum:
   1. Stop sequencing. Stop every op-conductor, and keep it stopped.
-  2. Copy the state directories of all surviving servers to one host, and
-     create a plan:
-       op-conductor-init recover plan ./survivors --output plan.json
-     If a directory is too large to copy, run `recover collect` on its host
-     and pass the resulting file instead.
+  2. Copy the state directories of all surviving servers to one host, and run
+     `recover plan`. If a directory is too large to copy, run `recover collect`
+     on its host and pass the resulting file instead.
   3. Review the possible data loss, the initial leader and the unsafe head.
-     Execution clients must be at the unsafe head or at its parent. To use a
-     client's latest block as the head, add --execution-rpc URL.
-  4. Apply the same plan on every host:
-       op-conductor-init recover apply plan.json DIR --only ID
-  5. Check the state, then start every op-conductor with --raft.bootstrap=false:
-       op-conductor-init verify DIR --expect plan.json
+  4. Run `recover apply` with the same plan on every host.
+  5. Start every op-conductor with --raft.bootstrap=false.
+For the complete runbook, run `explain runbooks/disaster-recovery`.
 
 Examples:
+  Recover from a lost quorum, and keep the blocks of the execution clients:
+    op-conductor-init recover plan ./survivors --output plan.json \\
+      --execution-rpc n1=http://n1:8545,n2=http://n2:8545,n3=http://n3:8545
+    op-conductor-init recover apply plan.json DIR --only n1
+
   Change one address and remove one member:
     op-conductor-init recover plan ./survivors --set n1=new:50050 --remove n3
 

@@ -37,8 +37,8 @@ Examples:
       --conductor-rpc http://localhost:8547
 
 `replay` cannot see whether L1 has reorganized since the blocks were built. It
-never starts or stops a sequencer, and never changes the Raft state. The rules
-are in docs/reference/replay.md.
+never starts or stops a sequencer, and never changes the Raft state. For the
+rules, run `explain reference/replay`.
 
 Exit status:
   0  the execution client has the committed blocks, or the dry run passed

@@ -9,6 +9,9 @@ use crate::report::FindingId;
 use crate::restore::{RestartMethod, RestorePlan, RestoreRemedy};
 use crate::text::flag_with_value;
 
+/// The safety check that refuses a backup of only some servers.
+const PARTIAL_RESTORE: &str = FindingId::RestoreSingleServer.code();
+
 /// Returns the hint for a plan that at least one safety check refused.
 pub(super) fn refusal_hint(
     remedy: &RestoreRemedy<'_>,
@@ -52,6 +55,16 @@ pub(super) fn refusal_hint(
                 rename_flag("--rename-address", &rename.addresses)
             ),
         ),
+        RestoreRemedy::Restart(
+            method
+            @ (RestartMethod::RecoverFromBackup | RestartMethod::RecoverFromServerBackups(_)),
+        ) if plan.refused_by == [PARTIAL_RESTORE] => {
+            let each_host = format!(
+                "hint: if the backups of all servers were made while the cluster was stopped, \
+                 `explain {PARTIAL_RESTORE}` shows how to restore each host from its own"
+            );
+            restart_hint(method, plan).followed_by(each_host.into())
+        }
         RestoreRemedy::Restart(method) => restart_hint(method, plan),
         RestoreRemedy::ExplainCheck => Message::with_command(
             "to learn about this safety check, run:",

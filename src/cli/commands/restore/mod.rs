@@ -309,16 +309,17 @@ impl RestoreFlags {
         }
 
         // Without --force, the details were shown before the prompt.
-        let render = if self.force {
-            text::render_detailed_success
-        } else {
-            text::render_success
+        let render = || {
+            if self.force {
+                text::render_detailed_success(&plan, kept, &self.allow)
+            } else {
+                text::render_success(&plan, kept)
+            }
         };
         self.format
-            .print(
-                || render(&plan, kept),
-                || RestoreOutput::new(RestoreStatus::Restored, &plan, skipped, kept),
-            )
+            .print(render, || {
+                RestoreOutput::new(RestoreStatus::Restored, &plan, skipped, kept)
+            })
             .map_err(|failure| failure.after_success("the backup was restored"))
     }
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::backup::NodeInfo;
-use crate::cli::render::findings::findings_text;
+use crate::cli::render::findings::{findings_text, findings_with_accepted_risks};
 use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::shell::{CLIENTS_NOTE, plan_command};
 use crate::cli::render::text::{
@@ -12,7 +12,7 @@ use crate::cli::render::text::{
 use crate::cluster::CLUSTER_FILE;
 use crate::payload::Head;
 use crate::report::Severity;
-use crate::restore::{NodeChange, RestorePlan};
+use crate::restore::{NodeChange, RestorePlan, is_replaced};
 use crate::text::one_line;
 
 /// The maximum number of files that a dry run lists.
@@ -27,12 +27,16 @@ pub(super) fn render_success(plan: &RestorePlan, kept: Option<&Path>) -> String 
 }
 
 /// Renders the result of a restore together with its changes and findings.
-pub(super) fn render_detailed_success(plan: &RestorePlan, kept: Option<&Path>) -> String {
+pub(super) fn render_detailed_success(
+    plan: &RestorePlan,
+    kept: Option<&Path>,
+    allowed_ids: &[String],
+) -> String {
     join_sections(&[
         success_line(plan),
         comparison_text(plan),
         unsafe_head_text(plan),
-        findings_text(&plan.findings),
+        findings_with_accepted_risks(&plan.findings, allowed_ids),
         kept.map(undo_instructions).unwrap_or_default(),
     ])
 }
@@ -52,7 +56,12 @@ pub(super) fn render_refusal(plan: &RestorePlan) -> String {
         result_line(
             ResultWord::Refused,
             &format!(
-                "{checks} failed for the restore to directory {}",
+                "{checks} failed for the {} directory {}",
+                if is_replaced(&plan.backup) {
+                    "undo in"
+                } else {
+                    "restore to"
+                },
                 plan.root.display()
             ),
         ),
@@ -152,8 +161,13 @@ fn join_sections(sections: &[String]) -> String {
 
 /// Renders the source and destination, and the state of each server before and after the restore.
 fn comparison_text(plan: &RestorePlan) -> String {
+    let source = if is_replaced(&plan.backup) {
+        "Undo point:"
+    } else {
+        "Backup:"
+    };
     let mut text = format!(
-        "Backup:       {}\nDestination:  {}\n",
+        "{source:<14}{}\nDestination:  {}\n",
         one_line(&plan.backup.to_string_lossy()),
         one_line(&plan.root.to_string_lossy())
     );

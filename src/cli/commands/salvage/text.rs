@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::replacement_notices::undo_instructions;
+use crate::cli::render::shell::{CLIENTS_FLAG, CLIENTS_NOTE};
 use crate::cli::render::text::{ResultWord, fields, result_line, shell_quote_path, table};
 use crate::report::Finding;
 use crate::salvage::{Origin, Salvaged, Span};
@@ -123,11 +124,11 @@ fn findings_section(title: &str, findings: &[Finding]) -> String {
 
 fn steps_after_data_loss(salvaged: &Salvaged, original: &Path, mode: RunMode) -> String {
     let original = shell_quote_path(original);
-    let mut recovery = NextStep::new(
+    let mut recovery = NextStep::new(format!(
         "If there is no quorum, plan a recovery from both the salvaged state and its corrupt \
          original, which may hold later blocks. Add the state of all other servers to the plan. \
-         See docs/runbooks/disaster-recovery.md",
-    );
+         See `explain runbooks/disaster-recovery`. {CLIENTS_NOTE}"
+    ));
     let copy = if let Some(directory) = &salvaged.directory
         && mode == RunMode::Real
     {
@@ -143,8 +144,10 @@ fn steps_after_data_loss(salvaged: &Salvaged, original: &Path, mode: RunMode) ->
         NextStep::new("Do not start op-conductor on this state."),
         NextStep::new(
             "If a quorum of the other servers is healthy, remove this server from the cluster and \
-             re-add it with an empty directory. See docs/runbooks/replace-server.md",
+             re-add it with an empty directory. See `explain runbooks/replace-server`",
         ),
-        recovery.with_command(format!("op-conductor-init recover plan {copy} {original}")),
+        recovery.with_command(format!(
+            "op-conductor-init recover plan {copy} {original} {CLIENTS_FLAG}"
+        )),
     ])
 }

@@ -15,6 +15,9 @@ use crate::verify::Report;
 /// Number of directory levels below a path without state that are searched for state.
 const MAX_SEARCH_DEPTH: u32 = 3;
 
+const MISSING_DIRECTORY_HINT: &str = "check the path, and that the volume is mounted. If the disk \
+                                      is lost, run `status` on this host for the next step";
+
 /// Converts an error from reading the state into a failure, with a hint where one is known.
 pub(super) fn read_failure(error: state::Error) -> Failure {
     let hint = match &error {
@@ -22,6 +25,9 @@ pub(super) fn read_failure(error: state::Error) -> Failure {
         state::Error::NoState { path } => nested_state_hint(path).map(Message::from),
         state::Error::Io(error) if error.source.kind() == ErrorKind::PermissionDenied => {
             permission_hint(&error.path).map(Message::from)
+        }
+        state::Error::Io(error) if error.source.kind() == ErrorKind::NotFound => {
+            Some(MISSING_DIRECTORY_HINT.into())
         }
         _ => None,
     };

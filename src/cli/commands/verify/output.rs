@@ -16,6 +16,7 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::cli::render::{json, junit};
 use crate::cli::repair::Diagnosis;
 use crate::host::StoreUser;
+use crate::report::Severity;
 use crate::verify::{Report, VolumeForecast};
 
 /// Everything that a check of state files has found and concluded.
@@ -75,6 +76,7 @@ impl StateCheckOutcome {
             headline,
             path: &self.displayed_path(),
             lock_holder: self.lock_holder.as_ref(),
+            live_summary: &self.live_summary(verbosity).unwrap_or_default(),
             report: &self.report,
             repair: self.diagnosis.repair(),
             volumes: self.volumes.as_deref().unwrap_or_default(),
@@ -83,8 +85,31 @@ impl StateCheckOutcome {
         text_report.render(verbosity)
     }
 
-    /// Renders the section on the running clusters, which is empty if there are none.
+    /// Returns one line on the running cluster, if its status would only repeat the errors of the
+    /// files.
+    fn live_summary(&self, verbosity: Verbosity) -> Option<String> {
+        let [cluster] = self.clusters.as_slice() else {
+            return None;
+        };
+        if verbosity == Verbosity::Verbose || self.has_live_priority {
+            return None;
+        }
+        let errors = self
+            .report
+            .findings
+            .iter()
+            .filter(|finding| finding.severity == Severity::Error);
+        let failed_ids: Vec<&str> = errors
+            .filter_map(|finding| finding.place.node.as_deref())
+            .collect();
+        cluster_status::render_one_line(cluster, &failed_ids)
+    }
+
+    /// Renders the section on the running clusters, unless there are none or one line describes them.
     fn clusters_text(&self, verbosity: Verbosity) -> String {
+        if self.live_summary(verbosity).is_some() {
+            return String::new();
+        }
         let text = if self.has_live_priority {
             cluster_status::render_text(&self.clusters, verbosity)
         } else {

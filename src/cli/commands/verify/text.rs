@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::forecast::forecast_text;
-use super::summary::{Headline, ServerRow, quorum_text, server_rows};
+use super::summary::{Headline, ServerRow, ServerStatus, quorum_text, server_rows};
 use crate::cli::render::findings::{AbridgedFindings, all_findings_text, most_severe};
 use crate::cli::render::output::set_quiet_summary;
 use crate::cli::render::text::{
@@ -32,6 +32,8 @@ pub(super) struct TextReport<'a> {
     pub path: &'a Path,
     /// The process that has the databases open.
     pub lock_holder: Option<&'a StoreUser>,
+    /// The line that replaces the section on the running cluster, or an empty string.
+    pub live_summary: &'a str,
     pub report: &'a Report,
     pub repair: &'a Repair,
     pub volumes: &'a [VolumeForecast],
@@ -46,11 +48,19 @@ impl TextReport<'_> {
         let rows = server_rows(report);
         let has_servers = !report.nodes.is_empty();
 
-        let mut sections = vec![
-            self.header_section(),
-            servers_table(&rows),
-            self.findings_section(verbosity),
-        ];
+        // The first line names the server, and its files show nothing about the other members.
+        let is_lone_corrupt_server = verbosity == Verbosity::Normal
+            && report.nodes.len() == 1
+            && rows.iter().any(|row| row.status == ServerStatus::Corrupt)
+            && rows
+                .iter()
+                .all(|row| row.node.is_some() || row.status == ServerStatus::NotChecked);
+
+        let mut sections = vec![self.header_section()];
+        if !is_lone_corrupt_server {
+            sections.push(servers_table(&rows));
+        }
+        sections.push(self.findings_section(verbosity));
         if verbosity == Verbosity::Verbose && has_servers {
             let members = report.configuration();
             for row in rows.iter().take(MAX_ROWS) {
@@ -60,7 +70,7 @@ impl TextReport<'_> {
             sections.push(forecast_text(report.forecast()));
         }
         sections.push(self.environment_section());
-        if has_servers {
+        if has_servers && !is_lone_corrupt_server {
             sections.push(quorum_text(report, self.repair));
         }
         join_sections(sections)
@@ -70,6 +80,7 @@ impl TextReport<'_> {
     fn header_section(&self) -> String {
         let mut text = result_line(self.headline.word, &self.headline.summary);
         text += &format!("Path: {}\n", one_line(&self.path.to_string_lossy()));
+        text += self.live_summary;
         if let Some(holder) = self.lock_holder {
             let dir = parent(&holder.store.path).to_string_lossy();
             text += &format!(
@@ -355,7 +366,10 @@ fn abridged_findings(findings: &[Finding], advised_servers: &BTreeSet<&str>) -> 
             finding.hint = None;
         }
     }
-    all_findings_text(&printed) + &abridged.omitted_note("Add --verbose")
+    let mut text = all_findings_text(&printed);
+    // The notes below the last finding need no empty line.
+    text.pop();
+    text + &abridged.omitted_note("Add --verbose")
 }
 
 /// Returns whether the finding's fix is the general one for an unusable directory, which the next

@@ -49,9 +49,9 @@ impl RenderedPlan {
         let mut text = paragraph(&self.situation);
         let are_all_optional = steps.iter().all(|step| step.is_optional);
         text += if are_all_optional {
-            "\nOptional steps:\n"
+            "Optional steps:\n"
         } else {
-            "\nNext steps:\n"
+            "Next steps:\n"
         };
 
         let mut number = 0;

@@ -16,7 +16,7 @@ pub(crate) use ci_reports::{print_for_github, write_report_files};
 pub(crate) use json::to_json;
 pub(crate) use progress::{Situation, describe_awaited, describe_failed_check};
 pub(crate) use prometheus::render_gauges;
-pub(crate) use text::{render_text, render_text_without_steps};
+pub(crate) use text::{render_one_line, render_text, render_text_without_steps};
 
 use super::actions::RenderedStep;
 use super::text::shell_quote_path;

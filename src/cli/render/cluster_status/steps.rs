@@ -27,9 +27,9 @@ use crate::status::observe::NotObserved;
 use crate::status::problem::ProblemCause;
 use crate::text::one_line;
 
-const MANUAL_START: &str = "\"Start the sequencer manually\" in docs/runbooks/chain-halted.md";
-const DISCARD_BLOCKS: &str = "\"Discard invalid blocks\" in docs/runbooks/chain-halted.md";
-const RESOLVE_FORK: &str = "\"Resolve a fork\" in docs/runbooks/chain-halted.md";
+const MANUAL_START: &str = "the steps of `explain \"Start the sequencer manually\"`";
+const DISCARD_BLOCKS: &str = "the steps of `explain \"Discard invalid blocks\"`";
+const RESOLVE_FORK: &str = "the steps of `explain \"Resolve a fork\"`";
 
 /// Renders `step`, which was chosen for `status` and `observations`.
 pub(super) fn render(
@@ -581,7 +581,7 @@ fn keep_running(server: &ServerKey, reason: KeepRunningReason) -> RenderedStep {
         }
         KeepRunningReason::SnapshotLost => {
             "Their snapshot is lost too, so remove the server while it runs, and re-add it. Follow \
-             docs/runbooks/replace-server.md"
+             `explain runbooks/replace-server`"
         }
     };
     let text = format!(
@@ -594,8 +594,8 @@ fn keep_running(server: &ServerKey, reason: KeepRunningReason) -> RenderedStep {
 fn replace_server(server: &ServerKey, leader: &ServerKey) -> RenderedStep {
     let text = format!(
         "Remove and re-add {id}, in this order: stop its op-conductor, remove the server on {} \
-         (the leader), move its directory aside, start op-conductor, and add the server. The \
-         commands are in docs/runbooks/replace-server.md",
+         (the leader), move its directory aside, start op-conductor, and add the server. For \
+         the commands, run `explain runbooks/replace-server`",
         one_line(leader.as_str()),
         id = one_line(server.as_str()),
     );
@@ -609,7 +609,7 @@ fn restore_quorum(
 ) -> RenderedStep {
     let text = format!(
         "Run `status` on {}, which shows how to start op-conductor. Only if the disks there are \
-         lost, stop every op-conductor and follow docs/runbooks/disaster-recovery.md",
+         lost, stop every op-conductor and follow `explain runbooks/disaster-recovery`",
         hosts_of(down)
     );
     let Some(dir) = survivor.and_then(|server| state_dir(server, observations)) else {
@@ -811,7 +811,7 @@ fn check_reachability(
         text += ". To say which URL belongs to which server, use --members";
     }
     if is_quorum_at_risk {
-        text += ". If these servers are lost, follow docs/runbooks/disaster-recovery.md";
+        text += ". If these servers are lost, follow `explain runbooks/disaster-recovery`";
     }
     manual_step(ActionId::VerifyOtherServers, &text)
 }
@@ -936,17 +936,17 @@ fn expose_op_node() -> RenderedStep {
 
 fn follow_runbook(runbook: Runbook) -> RenderedStep {
     let text = match runbook {
-        Runbook::ChainHalted => "Follow docs/runbooks/chain-halted.md",
+        Runbook::ChainHalted => "Follow `explain runbooks/chain-halted`",
         Runbook::ManualStart => &format!("Follow {MANUAL_START}"),
         Runbook::ReturnToRaft => &format!(
             "Plan a short halt to return to Raft. Pause every op-conductor, restart the op-node \
              that bypasses Raft with --conductor.enabled, clear any conductor_overrideLeader, and \
              follow {MANUAL_START}"
         ),
-        Runbook::ReplayBlocks => "Follow \"Replay blocks\" in docs/runbooks/chain-halted.md",
+        Runbook::ReplayBlocks => "Follow the steps of `explain \"Replay blocks\"`",
         Runbook::ChangeMembership => {
-            "Follow \"Add a server\" or \"Remove a server\" in docs/guides/operations.md, if the \
-             membership is wrong"
+            "If the membership is wrong, follow the steps of `explain \"Add a server\"` or \
+             `explain \"Remove a server\"`"
         }
         Runbook::ChangeAddress => {
             "Correct the address on the leader, which needs no halt. Call \
@@ -956,19 +956,19 @@ fn follow_runbook(runbook: Runbook) -> RenderedStep {
         }
         Runbook::RecoverAddresses => {
             "Give the servers their old Raft addresses back if you can, because no leader can be \
-             elected without them. Otherwise follow docs/runbooks/disaster-recovery.md, and give \
+             elected without them. Otherwise follow `explain runbooks/disaster-recovery`, and give \
              `recover plan` each new address with --set ID=ADDRESS"
         }
         Runbook::LeaveOtherCluster => {
             "Check that every URL belongs to this cluster. If a server has left it, stop that \
-             op-conductor, remove its --raft.bootstrap, and follow docs/runbooks/replace-server.md"
+             op-conductor, remove its --raft.bootstrap, and follow `explain runbooks/replace-server`"
         }
         Runbook::ServerWithoutState => {
-            "Follow \"Add a server\" in docs/guides/operations.md if the server is new. If it has \
-             lost its state, follow docs/runbooks/replace-server.md or, if the cluster has no \
-             leader, docs/runbooks/disaster-recovery.md"
+            "Follow `explain \"Add a server\"` if the server is new. If it has \
+             lost its state, follow `explain runbooks/replace-server` or, if the cluster has no \
+             leader, `explain runbooks/disaster-recovery`"
         }
-        Runbook::DisasterRecovery => "Follow docs/runbooks/disaster-recovery.md",
+        Runbook::DisasterRecovery => "Follow `explain runbooks/disaster-recovery`",
     };
     manual_step(ActionId::FollowRunbook, text)
 }

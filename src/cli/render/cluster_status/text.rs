@@ -42,6 +42,25 @@ pub(crate) fn render_text_without_steps(reports: &[ClusterReport], verbosity: Ve
     sections.join("\n")
 }
 
+/// Renders a cluster in one line, if its only problems are those of servers that the output has
+/// already reported.
+pub(crate) fn render_one_line(report: &ClusterReport, reported_ids: &[&str]) -> Option<String> {
+    let status = report.status()?;
+    if !status.is_degraded_only_by(reported_ids) {
+        return None;
+    }
+    let quorum = status.quorum.map(|quorum| {
+        format!(
+            " ({} of {} voters ready, {} required)",
+            quorum.ready, quorum.voters, quorum.required
+        )
+    });
+    Some(paragraph(&format!(
+        "The chain is producing blocks{}.",
+        quorum.unwrap_or_default()
+    )))
+}
+
 /// Returns the sections that precede the next step. A cluster is named only if there are several.
 fn status_sections(
     report: &ClusterReport,
@@ -79,7 +98,12 @@ fn status_sections(
     );
     // During an incident, the problems matter more than the limits of the check.
     if (status.problems.is_empty() && !observations.is_empty()) || verbosity == Verbosity::Verbose {
-        details += &not_checked_line(&status.not_checked);
+        let mut not_checked = status.not_checked.clone();
+        // The quorum's line and the table already show that those op-nodes were not seen.
+        if verbosity == Verbosity::Normal && !assumed_ready(status, observations).is_empty() {
+            not_checked.retain(|entry| entry.check != OptionalCheck::Sequencing);
+        }
+        details += &not_checked_line(&not_checked);
         details += &private_rpc_line(status, observations);
     } else {
         // An unseen fork changes what the next step discards, and the kind of transfer changes the
@@ -128,7 +152,12 @@ fn summarize(status: &ClusterStatus) -> (String, Vec<&Problem>) {
         .first()
         .map_or_else(|| describe_production(status), ToString::to_string);
     if problems.is_empty() {
-        return (production + &head_suffix(status, &halts), problems);
+        let mut summary = production + &head_suffix(status, &halts);
+        let tolerance = status.quorum.and_then(|quorum| quorum.fault_tolerance);
+        if status.state == State::Healthy && tolerance == Some(0) {
+            summary += ", without fault tolerance";
+        }
+        return (summary, problems);
     }
 
     let first = problems.remove(0);
@@ -193,6 +222,9 @@ fn server_table(servers: &[ClassifiedServer], verbosity: Verbosity) -> String {
 
     let has_local_server = servers.iter().any(|server| server.is_local);
     let mut rows = Vec::new();
+    // Raft lists a server that was re-added last.
+    let mut servers: Vec<&ClassifiedServer> = servers.iter().collect();
+    servers.sort_by_key(|server| &server.id);
     for server in servers {
         let marker = match (server.is_local, has_local_server) {
             (true, _) => "* ",
@@ -422,18 +454,30 @@ fn quorum_line(quorum: Quorum, status: &ClusterStatus, observations: &Observatio
         quorum.ready, quorum.required
     );
 
-    let unseen_standbys: Vec<&ServerObservation> = status
+    let unseen_followers = assumed_ready(status, observations);
+    if unseen_followers.is_empty() {
+        return line + "\n";
+    }
+    let advice = how_to_see_op_nodes(&unseen_followers, observations);
+    line + ", if the followers'\n" + &wrap("  ", 2, &format!("op-nodes are ready.{advice}"))
+}
+
+/// Returns the voters that add to the fault tolerance although their op-nodes were not seen.
+fn assumed_ready<'a>(
+    status: &ClusterStatus,
+    observations: &'a Observations,
+) -> Vec<&'a ServerObservation> {
+    let tolerance = status.quorum.and_then(|quorum| quorum.fault_tolerance);
+    if tolerance.unwrap_or(0) == 0 {
+        return Vec::new();
+    }
+    status
         .servers
         .iter()
         .filter(|server| server.is_ready && server.membership == MemberKind::Voter)
         .filter(|server| server.is_sequencing.is_none())
         .filter_map(|server| observations.find(&server.key))
-        .collect();
-    if unseen_standbys.is_empty() || quorum.fault_tolerance.unwrap_or(0) == 0 {
-        return line + "\n";
-    }
-    let advice = how_to_see_op_nodes(&unseen_standbys, observations);
-    line + ", if the standbys'\n" + &wrap("  ", 2, &format!("op-nodes are ready.{advice}"))
+        .collect()
 }
 
 /// Returns a space and the sentence that says how to make the op-nodes of `servers` visible, unless

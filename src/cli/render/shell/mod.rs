@@ -71,8 +71,7 @@ pub(crate) fn swap_databases_command(dir: &Path) -> String {
 /// The flag with which the disaster recovery runbook passes the execution clients of all servers.
 pub(crate) const CLIENTS_FLAG: &str = "--execution-rpc \"$CLIENTS\"";
 /// The sentence that explains [`CLIENTS_FLAG`].
-pub(crate) const CLIENTS_NOTE: &str =
-    "CLIENTS lists every server's execution client, as ID=URL,ID=URL,...";
+pub(crate) const CLIENTS_NOTE: &str = "Set CLIENTS to the execution clients: ID=URL,ID=URL,...";
 
 /// Returns the runbook's command that plans a recovery from `inputs` and the execution clients.
 pub(crate) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {

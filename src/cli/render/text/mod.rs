@@ -18,6 +18,8 @@ pub(crate) const MAX_COLUMNS: usize = 80;
 /// The maximum number of items that a list shows. A corrupt configuration can have a hundred
 /// thousand members.
 const MAX_LISTED_ITEMS: usize = 20;
+/// Represents a space while text is wrapped. Escaped text contains no control character.
+const UNBREAKABLE_SPACE: &str = "\u{1f}";
 
 /// The word that begins the output of a command. Each word means the same in every command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,14 +74,29 @@ pub(crate) fn wrap(prefix: &str, indent: usize, text: &str) -> String {
 
 /// Wraps text like [`wrap`], and starts a new line for each item of `lines`.
 pub(crate) fn wrap_lines(prefix: &str, indent: usize, lines: &[impl AsRef<str>]) -> String {
-    let lines: Vec<String> = lines.iter().map(|line| one_line(line.as_ref())).collect();
+    let lines: Vec<String> = lines
+        .iter()
+        .map(|line| join_explain_commands(&one_line(line.as_ref())))
+        .collect();
     let indent = " ".repeat(indent);
     let options = textwrap::Options::new(MAX_COLUMNS)
         .initial_indent(prefix)
         .subsequent_indent(&indent)
         .break_words(false)
         .word_splitter(textwrap::WordSplitter::NoHyphenation);
-    textwrap::fill(&lines.join("\n"), options) + "\n"
+    textwrap::fill(&lines.join("\n"), options).replace(UNBREAKABLE_SPACE, " ") + "\n"
+}
+
+/// Keeps each quoted `explain` command on one line, so that it can be pasted.
+fn join_explain_commands(text: &str) -> String {
+    let spans = text.split('`').map(|span| {
+        if span.starts_with("explain ") {
+            span.replace(' ', UNBREAKABLE_SPACE)
+        } else {
+            span.to_owned()
+        }
+    });
+    spans.collect::<Vec<_>>().join("`")
 }
 
 /// Joins the first names with commas, and counts those that are omitted.

@@ -174,9 +174,8 @@ pub(crate) fn rule_out_cause(cause: &Cause) -> RepairStep {
              The checked files contain text instead. Continue only if the databases are lost."
         ),
         Cause::CopiedInPart { .. } => format!(
-            "Check whether the files of {servers} were copied and unpacked completely, and \
-             whether the volume is mounted. If not, fix that and run `verify` again. Continue \
-             only if the data is lost."
+            "If the files of {servers} are an incomplete copy, or the volume is not mounted, fix \
+             that and run `verify` again. Otherwise, continue."
         ),
         Cause::CopiedWhileRunning { .. } => format!(
             "If the state of {servers} was copied while the servers were running, or at different \

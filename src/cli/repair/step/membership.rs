@@ -24,6 +24,21 @@ pub(crate) enum LeaderRpc {
     Candidates(Vec<String>),
 }
 
+impl LeaderRpc {
+    /// Returns a space and the sentence that names the part of the address that is not known.
+    fn placeholder_note(&self) -> String {
+        match self {
+            LeaderRpc::Known(_) => String::new(),
+            LeaderRpc::Candidates(addresses) if addresses.is_empty() => {
+                format!(" Replace LEADER:{DEFAULT_RPC_PORT} with the leader's RPC address.")
+            }
+            LeaderRpc::Candidates(_) => {
+                format!(" Replace {DEFAULT_RPC_PORT} with your --rpc.port.")
+            }
+        }
+    }
+}
+
 /// The Raft address that a member is to get.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum MemberAddress {
@@ -58,11 +73,10 @@ pub(crate) enum AddPurpose {
 
 pub(crate) fn remove_server(id: &str, leader: &LeaderRpc) -> RepairStep {
     let mut text = format!("Remove server {} from the cluster.", one_line(id));
-    if matches!(leader, LeaderRpc::Candidates(_)) {
-        text += &format!(
-            " If your --rpc.port is not {DEFAULT_RPC_PORT}, change the port. If the cluster cannot \
-             get a leader, follow docs/runbooks/disaster-recovery.md instead."
-        );
+    text += &leader.placeholder_note();
+    // If no member is known, the step already has the condition that the cluster is running.
+    if matches!(leader, LeaderRpc::Candidates(addresses) if !addresses.is_empty()) {
+        text += " Without a leader, follow `explain runbooks/disaster-recovery` instead.";
     }
     let mut call = membership_call("conductor_removeServer", &[id], leader);
     let mut flags = cluster_flags(&call);
@@ -118,6 +132,10 @@ pub(crate) fn add_server(
         let placeholder = address.or_placeholder();
         text += &format!(" Replace {placeholder} with the Raft address of server {id}.");
     }
+    // Before a server is re-added, the step that removes it has this note.
+    if purpose != AddPurpose::Rejoin {
+        text += &leader.placeholder_note();
+    }
     if purpose == AddPurpose::ChangeAddress {
         text += &format!(" Then set --consensus.advertised of {id} to the same address.");
     }
@@ -149,7 +167,7 @@ pub(crate) fn rejoin_unable_to_append(id: &str) -> RepairStep {
 
 pub(crate) fn rejoin_one_at_a_time(servers: &[String]) -> RepairStep {
     let text = format!(
-        "Remove and re-add {}, one at a time. Follow docs/runbooks/replace-server.md.",
+        "Remove and re-add {}, one at a time. Follow `explain runbooks/replace-server`.",
         ids_with_noun(servers)
     );
     RepairStep::new(ActionId::RejoinServers, Starts::Manually, text)

@@ -55,7 +55,7 @@ pub(crate) fn stop(servers: &[String]) -> RepairStep {
 /// Stops a server that is about to be removed from the cluster, so that it does not restart.
 pub(crate) fn stop_for_rejoin(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
-    let text = format!("Stop op-conductor on server {id}, and make sure that it does not restart.");
+    let text = format!("Stop op-conductor on server {id}, and keep it stopped.");
     let step = RepairStep::new(ActionId::StopServers, Starts::NoServer, text);
     match &dir.service {
         Some(service) => step.command(systemctl_command("stop", service)),
@@ -103,7 +103,7 @@ pub(crate) fn start_remaining(servers: &[String]) -> RepairStep {
 /// Starts a server with an empty directory, so that it can be added to the cluster.
 pub(crate) fn start_empty(dir: &ServerDir) -> RepairStep {
     let text = format!(
-        "Start op-conductor on server {} with an empty directory and --raft.bootstrap=false.",
+        "Start {} with an empty directory and --raft.bootstrap=false.",
         one_line(&dir.id)
     );
     let starts = Starts::Servers(std::slice::from_ref(&dir.id));

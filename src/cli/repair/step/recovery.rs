@@ -18,7 +18,7 @@ use crate::text::one_line;
 
 /// The sentences, with a leading space, for a plan that has members whose state is lost.
 const KEEP_LOST_MEMBERS: &str = " The plan keeps the lost members, so prepare a host for each. If \
-                                 you cannot, see docs/runbooks/disaster-recovery.md.";
+                                 you cannot, see `explain runbooks/disaster-recovery`.";
 
 /// Salvages the readable data of a corrupt server, in order to verify it.
 pub(crate) fn salvage(dir: &ServerDir) -> RepairStep {

@@ -227,10 +227,10 @@ fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
     let bytes =
         read_input(path, MAX_PLAN_LEN).map_err(|error| Failure::new(error).context("the plan"))?;
     PlanFile::decode(&bytes).map_err(|reason| {
-        let problem = if matches!(reason, FormatError::CutOff) {
-            "not a complete recovery plan"
-        } else {
-            "not a recovery plan"
+        let problem = match reason {
+            FormatError::CutOff => "not a complete recovery plan",
+            FormatError::Json(_) => "not a valid recovery plan",
+            _ => "not a recovery plan",
         };
         let error = anyhow!("{} is {problem}: {reason}", path.display());
         Failure::new(error).hint("create a plan with `recover plan --output FILE`")

@@ -1,7 +1,7 @@
 //! The text output of `recover apply`.
 
 use super::{ApplyReport, Options};
-use crate::cli::render::findings::findings_text;
+use crate::cli::render::findings::findings_with_accepted_risks;
 use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::replacement_notices::undo_command;
 use crate::cli::render::text::{
@@ -46,7 +46,8 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
         narrow_table(&["SERVER", "STATE"], rows),
     ];
     if !outcome.findings.is_empty() {
-        sections.push(format!("{}\n", findings_text(outcome.findings).trim_end()));
+        let findings = findings_with_accepted_risks(outcome.findings, &options.allow);
+        sections.push(format!("{}\n", findings.trim_end()));
     }
     if !outcome.replaced.is_empty() {
         let mut section = "The old state is kept. To undo this:\n".to_owned();
@@ -86,8 +87,8 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
         && outcome.applied.replaced.is_none()
     {
         sections.push(paragraph(&format!(
-            "If server {id} lost its disk after the recovered cluster had started, do not start \
-             it on this state. Remove it and re-add it with an empty directory."
+            "Use this state only if the recovered cluster has not started yet. If that cluster \
+             has already run with server {id}, follow `explain runbooks/replace-server` instead."
         )));
     }
     sections.push(next_steps(&remaining_steps(options, outcome)));

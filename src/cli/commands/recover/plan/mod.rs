@@ -3,6 +3,8 @@
 
 mod member_options;
 mod next_steps;
+mod summary;
+mod tables;
 mod text;
 
 use std::path::PathBuf;
@@ -24,6 +26,7 @@ use crate::cli::render::json::recover::PlanOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::stray_files;
 use crate::cli::render::text::name_list;
+use crate::cli::render::verbosity::Verbosity;
 use crate::durable::{Presence, presence};
 use crate::payload::Release;
 use crate::recover::{
@@ -33,14 +36,12 @@ use crate::recover::{
 
 const HELP: &str = "\
 Examples:
+  Recover from a lost quorum, and keep the blocks of the execution clients:
+    op-conductor-init recover plan ./old --output plan.json \\
+      --execution-rpc a=http://a.example:8545,b=http://b.example:8545
+
   Preview a recovery and its possible data loss, without writing a plan:
     op-conductor-init recover plan ./old/sequencer-1 ./old/sequencer-3
-
-  Write a plan that also keeps the blocks of the execution clients:
-    op-conductor-init recover plan ./old --output plan.json \\
-      --execution-rpc sequencer-1=http://seq-1.example:8545 \\
-      --execution-rpc sequencer-2=http://seq-2.example:8545 \\
-      --execution-rpc sequencer-3=http://seq-3.example:8545
 
   Shrink a cluster to one server:
     op-conductor-init recover plan ./old --output plan.json \\
@@ -111,6 +112,10 @@ pub(crate) struct Options {
     #[arg(long, value_name = "ID", value_parser = PossibleValuesParser::new(GUARDS), ignore_case = true, value_delimiter = ',')]
     allow: Vec<String>,
 
+    /// Show every input, client and member, and the full text of allowed checks
+    #[arg(long)]
+    verbose: bool,
+
     #[command(flatten)]
     format: FormatOption,
 
@@ -131,8 +136,8 @@ pub(crate) struct Options {
     #[command(flatten)]
     head_options: HeadOptions,
 
-    /// op-conductor-ops' config.toml. Compare the plan with the head of each node_rpc_url, and
-    /// check that none is sequencing. --rpc-header applies. The members are not changed
+    /// Check the op-nodes of this config.toml too. The plan is compared with the head of each
+    /// node_rpc_url, and none may be sequencing. --rpc-header applies. The members are not changed
     #[arg(long, value_name = "FILE", help_heading = "Unsafe head")]
     op_nodes: Option<PathBuf>,
 }
@@ -184,8 +189,15 @@ impl Options {
         }
 
         set_quiet_findings(&planned.findings, "");
+        let report = text::PlanReport {
+            planned: &planned,
+            inputs: &inputs.list,
+            clients: &clients,
+            output,
+            allowed_ids: &self.allow,
+        };
         self.format.print(
-            || text::render(&planned, &inputs.list, &clients, output),
+            || report.render(self.verbosity()),
             || PlanOutput::new(&planned, &clients, &inputs, output),
         )?;
         let Some(remedy) = remedy else {
@@ -199,6 +211,14 @@ impl Options {
         Err(Failure::refused(error)
             .hint(remedy_hint(&remedy))
             .after_printed_result())
+    }
+
+    fn verbosity(&self) -> Verbosity {
+        if self.verbose {
+            Verbosity::Verbose
+        } else {
+            Verbosity::Normal
+        }
     }
 
     /// Prints notes about the files among the inputs that are not Raft state.
@@ -325,10 +345,9 @@ fn remedy_hint(remedy: &PlanRemedy) -> Message {
         PlanRemedy::StopServers => {
             "stop every op-conductor and sequencer, and run this command again".to_owned()
         }
-        PlanRemedy::FixOrAllow { checks } => format!(
-            "fix the errors above. To accept these risks instead, add --allow {}",
-            checks.join(",")
-        ),
+        PlanRemedy::FixOrAllow { checks } => {
+            format!("to accept these risks, add --allow {}", checks.join(","))
+        }
     };
     text.into()
 }

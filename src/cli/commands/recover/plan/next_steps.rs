@@ -6,6 +6,7 @@ use crate::cli::render::next_steps::NextStep;
 use crate::cli::render::output_file::unused_plan_name;
 use crate::cli::render::shell::{CLIENTS_FLAG, CLIENTS_NOTE};
 use crate::cli::render::text::{name_list, shell_quote, shell_quote_path};
+use crate::cli::render::verbosity::Verbosity;
 use crate::raft::Suffrage;
 use crate::recover::{ClientFit, ObservedClient, PlanFile};
 use crate::text::flag_with_value;
@@ -15,6 +16,7 @@ pub(super) fn plan_steps(
     file: &PlanFile,
     clients: &[(ObservedClient, ClientFit)],
     output: Option<&Path>,
+    verbosity: Verbosity,
 ) -> Vec<NextStep> {
     let plan_path = output.map_or_else(unused_plan_name, shell_quote_path);
     let mut steps = Vec::new();
@@ -23,20 +25,18 @@ pub(super) fn plan_steps(
             "To write the plan, run this command again with --output {plan_path}."
         )));
     }
-    steps.push(NextStep::new(
-        "Stop sequencing and stop every op-conductor. Never start a server on its old state again.",
-    ));
-    if !file.coverage.has_quorum() {
-        steps.push(NextStep::new(
-            "Stop the sequencers of the lost servers. Wipe those servers, or isolate them from \
-             every address in this plan.",
-        ));
-    }
-
+    steps.push(NextStep::new(if file.coverage.has_quorum() {
+        "Keep every op-conductor and sequencer stopped. Never start the old state."
+    } else {
+        "Keep every op-conductor and sequencer stopped, including those of the lost servers. \
+         Never start the old state."
+    }));
     steps.extend(missing_members_step(file));
     steps.extend(unchecked_clients_step(file, clients));
     steps.push(apply_step(file, &plan_path));
-    steps.push(start_step(file).with_command("op-conductor-init status --wait 1m".to_owned()));
+    steps.push(
+        start_step(file, verbosity).with_command("op-conductor-init status --wait 1m".to_owned()),
+    );
 
     // A cluster needs three servers to tolerate a failure.
     if file.members.len() < file.members_before.len().min(3) {
@@ -55,8 +55,7 @@ fn missing_members_step(file: &PlanFile) -> Option<NextStep> {
         return None;
     }
     Some(NextStep::new(format!(
-        "Provide a host for each member that has no state ({}). To continue without those \
-         members, plan again with {}.",
+        "Provide a host for {}, or plan again with {}.",
         missing.join(", "),
         flag_with_value("--remove", &shell_quote(&missing.join(",")))
     )))
@@ -88,8 +87,8 @@ fn unchecked_clients_step(
 fn apply_step(file: &PlanFile, plan_path: &str) -> NextStep {
     let only = flag_with_value("--only", &shell_quote(&file.leader));
     NextStep::new(format!(
-        "Apply the plan on every host, with its --raft.storage.dir as DIR and its server after \
-         --only. {CLIENTS_NOTE}"
+        "Apply the plan on every host, with its id after --only. Replace DIR with \
+         --raft.storage.dir. {CLIENTS_NOTE}"
     ))
     .with_command(format!(
         "op-conductor-init recover apply {plan_path} DIR {only} {CLIENTS_FLAG}"
@@ -97,13 +96,18 @@ fn apply_step(file: &PlanFile, plan_path: &str) -> NextStep {
 }
 
 /// Returns the step that starts the cluster, with a warning if it has a single voter.
-fn start_step(file: &PlanFile) -> NextStep {
+fn start_step(file: &PlanFile, verbosity: Verbosity) -> NextStep {
     let leader = &file.leader;
     let mut instruction = format!(
         "Start every op-conductor with --raft.bootstrap=false. Server {leader} must be running \
-         for the first election. If {leader} cannot start, plan again from the recovered \
-         directories with another --initial-leader."
+         for the first election."
     );
+    if verbosity == Verbosity::Verbose {
+        instruction += &format!(
+            " If {leader} cannot start, plan again from the recovered directories with another \
+             --initial-leader."
+        );
+    }
     let voters = file
         .members
         .iter()

@@ -1,48 +1,80 @@
 //! The text output of `recover plan`.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use super::next_steps::plan_steps;
-use crate::cli::render::findings::findings_text;
+use super::summary::{clients_summary, inputs_summary, members_summary};
+use super::tables::{clients_table, inputs_table, members_table};
+use crate::cli::render::findings::{findings_text, findings_with_accepted_risks};
 use crate::cli::render::next_steps::next_steps;
-use crate::cli::render::text::{
-    ResultWord, name_list, narrow_table, or_dash, paragraph, result_line, wrap,
-};
-use crate::raft::{Server, Suffrage};
-use crate::recover::{
-    ClientFit, Input, ObservedClient, Origin, PlanFile, PlanOutcome, PlannedHead, PlannedInput,
-};
+use crate::cli::render::text::{ResultWord, name_list, paragraph, result_line, wrap};
+use crate::cli::render::verbosity::Verbosity;
+use crate::recover::{ClientFit, Input, ObservedClient, PlanFile, PlanOutcome, PlannedHead};
 use crate::report::Severity;
 
-/// Renders the result, the inputs and the findings, and for an accepted plan also the new cluster
-/// and the next steps.
-pub(super) fn render(
-    planned: &PlanOutcome,
-    inputs: &[Input],
-    clients: &[(ObservedClient, ClientFit)],
-    output: Option<&Path>,
-) -> String {
-    let file = &planned.file;
-    let mut text = headline(planned, output);
-    text += &paragraph(&file.coverage.sentence);
-    text += &paragraph(&source_line(file));
-    text += &format!("\n{}\n", inputs_table(file, inputs));
-    if !clients.is_empty() {
-        let header = ["SERVER", "CLIENT", "LATEST BLOCK", "STATUS"];
-        text += &format!(
-            "{}\n",
-            narrow_table(&header, clients.iter().map(client_row))
-        );
-    }
-    text += &format!("{}\n", head_text(&file.head));
-    if !planned.refused_by.is_empty() {
-        return text + &findings_text(&planned.findings);
+/// Everything that the text shows about a plan.
+pub(super) struct PlanReport<'a> {
+    pub planned: &'a PlanOutcome,
+    pub inputs: &'a [Input],
+    pub clients: &'a [(ObservedClient, ClientFit)],
+    /// The file that an accepted plan was written to.
+    pub output: Option<&'a Path>,
+    /// The values of `--allow`.
+    pub allowed_ids: &'a [String],
+}
+
+impl PlanReport<'_> {
+    /// Renders the result, the facts and the findings, and for an accepted plan also the new
+    /// cluster and the next steps.
+    pub(super) fn render(&self, verbosity: Verbosity) -> String {
+        let PlanReport {
+            planned, output, ..
+        } = *self;
+        let file = &planned.file;
+        let mut text = headline(planned, output);
+        text += &paragraph(&file.coverage.sentence);
+        text += &wrap("", 2, &source_line(file));
+        text += &match verbosity {
+            Verbosity::Normal => {
+                self.summaries()
+                    + &findings_with_accepted_risks(&planned.findings, self.allowed_ids)
+            }
+            Verbosity::Verbose => self.tables() + &findings_text(&planned.findings),
+        };
+        if self.is_accepted() {
+            text += &next_steps(&plan_steps(file, self.clients, output, verbosity));
+        }
+        text
     }
 
-    text += &format!("{}\n", members_table(file));
-    text += &findings_text(&planned.findings);
-    text + &next_steps(&plan_steps(file, clients, output))
+    fn is_accepted(&self) -> bool {
+        self.planned.refused_by.is_empty()
+    }
+
+    fn summaries(&self) -> String {
+        let file = &self.planned.file;
+        let mut text = inputs_summary(file) + &clients_summary(self.clients);
+        text += &head_text(&file.head);
+        if self.is_accepted() {
+            text += &members_summary(file);
+        } else {
+            text += "Add --verbose to see the log of each input.\n";
+        }
+        text + "\n"
+    }
+
+    fn tables(&self) -> String {
+        let file = &self.planned.file;
+        let mut text = format!("\n{}\n", inputs_table(file, self.inputs));
+        if !self.clients.is_empty() {
+            text += &format!("{}\n", clients_table(self.clients));
+        }
+        text += &format!("{}\n", head_text(&file.head));
+        if self.is_accepted() {
+            text += &format!("{}\n", members_table(file));
+        }
+        text
+    }
 }
 
 /// Renders the first line, which states whether the plan was refused, written or only previewed.
@@ -108,111 +140,4 @@ fn head_text(head: &PlannedHead) -> String {
         head.number, head.form, head.source
     );
     format!("{}  {}\n", wrap("", 2, &description), head.hash)
-}
-
-fn inputs_table(file: &PlanFile, inputs: &[Input]) -> String {
-    let header = [
-        "SERVER",
-        "INPUT",
-        "TERM",
-        "LAST INDEX",
-        "LAST TERM",
-        "UNSAFE HEAD",
-        "USABLE",
-    ];
-    let rows = file.inputs.iter().map(|input| input_row(input, inputs));
-    narrow_table(&header, rows)
-}
-
-fn input_row(input: &PlannedInput, inputs: &[Input]) -> Vec<String> {
-    let facts = &input.facts;
-    // The format of a plan has one origin for all kinds of copies.
-    let read = inputs
-        .iter()
-        .find(|read| read.facts.id == facts.id && read.path.to_string_lossy() == input.path);
-    let origin = match (input.origin, read) {
-        (Origin::Directory, _) => "directory".to_owned(),
-        (Origin::Backup, Some(read)) => read.state_origin.to_string(),
-        (Origin::Backup, None) => "backup".to_owned(),
-        (Origin::Collected, _) => "collected".to_owned(),
-    };
-    let usable = match &input.uncounted {
-        Some(reason) => format!("no ({reason})"),
-        None => "yes".to_owned(),
-    };
-    vec![
-        facts.id.clone(),
-        origin,
-        facts.current_term.to_string(),
-        or_dash(facts.last.map(|last| last.index)),
-        or_dash(facts.last.map(|last| last.term)),
-        or_dash(facts.head.as_ref().map(|head| head.number)),
-        usable,
-    ]
-}
-
-fn client_row((client, fit): &(ObservedClient, ClientFit)) -> Vec<String> {
-    let status = match fit {
-        ClientFit::Ready => "ready",
-        ClientFit::Behind => "behind",
-        ClientFit::Ahead => "ahead of the plan",
-        ClientFit::OtherBranch => "on another branch",
-        ClientFit::NotChecked => "not checked",
-    };
-    vec![
-        or_dash(client.server.as_ref()),
-        client.kind.to_string(),
-        or_dash(client.latest.as_ref().ok().map(|block| block.number)),
-        status.to_owned(),
-    ]
-}
-
-/// Renders the members of the recovered cluster, followed by those that the plan removes.
-fn members_table(file: &PlanFile) -> String {
-    let mut rows = Vec::new();
-    for server in &file.members {
-        rows.push(vec![
-            server.id.clone(),
-            role_name(file, server).to_owned(),
-            server.address.clone(),
-            describe_change(file, server),
-        ]);
-    }
-    for server in &file.members_before {
-        if find_server(&file.members, &server.id).is_none() {
-            rows.push(vec![
-                server.id.clone(),
-                "-".to_owned(),
-                server.address.clone(),
-                "removed".to_owned(),
-            ]);
-        }
-    }
-    narrow_table(&["MEMBER", "ROLE", "ADDRESS", "CHANGE"], rows)
-}
-
-fn role_name(file: &PlanFile, server: &Server) -> &'static str {
-    if server.id == file.leader {
-        "initial leader"
-    } else if server.suffrage == Suffrage::Voter {
-        "follower"
-    } else {
-        "nonvoter"
-    }
-}
-
-/// Describes how a member of the recovered cluster differs from the old configuration.
-fn describe_change(file: &PlanFile, server: &Server) -> String {
-    match find_server(&file.members_before, &server.id) {
-        None => "added".to_owned(),
-        Some(before) if before.as_ref() == server => "none".to_owned(),
-        Some(before) => {
-            let suffrage = before.suffrage.to_string().to_lowercase();
-            format!("was {suffrage} at {}", before.address)
-        }
-    }
-}
-
-fn find_server<'a>(servers: &'a [Arc<Server>], id: &str) -> Option<&'a Arc<Server>> {
-    servers.iter().find(|server| server.id == id)
 }

@@ -3,7 +3,9 @@
 use insta::assert_snapshot;
 
 use super::{IDS, conductor, halted, healthy, op_node, report, text_of};
-use crate::cli::render::cluster_status::{ClusterReport, render_text, render_text_without_steps};
+use crate::cli::render::cluster_status::{
+    ClusterReport, render_one_line, render_text, render_text_without_steps,
+};
 use crate::cli::render::verbosity::Verbosity;
 use crate::host::{StartupStage, VisibilityGap};
 use crate::status::observation::{
@@ -172,4 +174,36 @@ fn readme_and_monitoring_guide_show_a_real_report() {
     assert!(guide.contains(&text), "{text}");
     let readme = include_str!("../../../../../README.md");
     assert!(readme.contains(&text), "{text}");
+}
+
+#[test]
+fn servers_are_sorted_by_id() {
+    let text = text_of(healthy(&["n2", "n3", "n1"]));
+    let ids = text.lines().filter_map(|line| line.split(' ').next());
+    let ids: Vec<&str> = ids
+        .filter(|id| id.len() == 2 && id.starts_with('n'))
+        .collect();
+    assert_eq!(ids, ["n1", "n2", "n3"], "{text}");
+}
+
+#[test]
+fn headline_says_that_two_voters_have_no_fault_tolerance() {
+    let text = text_of(healthy(&["n1", "n2"]));
+    assert!(
+        text.starts_with("HEALTHY") && text.contains("without fault tolerance"),
+        "{text}"
+    );
+}
+
+#[test]
+fn cluster_takes_one_line_only_if_all_its_problems_have_been_reported() {
+    let mut observations = healthy(&["n1", "n2", "n3"]);
+    conductor(&mut observations.servers[2]).leader_id = None;
+    let degraded = report(observations);
+    assert_eq!(
+        render_one_line(&degraded, &["n3"]).unwrap(),
+        "The chain is producing blocks (2 of 3 voters ready, 2 required).\n"
+    );
+    assert_eq!(render_one_line(&degraded, &["n2"]), None);
+    assert_eq!(render_one_line(&report(halted(&IDS)), &IDS), None);
 }

@@ -1,0 +1,126 @@
+//! The tables of inputs, clients and members that `recover plan --verbose` prints.
+
+use std::sync::Arc;
+
+use crate::cli::render::text::{narrow_table, or_dash};
+use crate::raft::{Server, Suffrage};
+use crate::recover::{ClientFit, Input, ObservedClient, Origin, PlanFile, PlannedInput};
+
+pub(super) fn inputs_table(file: &PlanFile, inputs: &[Input]) -> String {
+    let header = [
+        "SERVER",
+        "INPUT",
+        "TERM",
+        "LAST INDEX",
+        "LAST TERM",
+        "UNSAFE HEAD",
+        "USABLE",
+    ];
+    let rows = file.inputs.iter().map(|input| input_row(input, inputs));
+    narrow_table(&header, rows)
+}
+
+fn input_row(input: &PlannedInput, inputs: &[Input]) -> Vec<String> {
+    let facts = &input.facts;
+    // The format of a plan has one origin for all kinds of copies.
+    let read = inputs
+        .iter()
+        .find(|read| read.facts.id == facts.id && read.path.to_string_lossy() == input.path);
+    let origin = match (input.origin, read) {
+        (Origin::Directory, _) => "directory".to_owned(),
+        (Origin::Backup, Some(read)) => read.state_origin.to_string(),
+        (Origin::Backup, None) => "backup".to_owned(),
+        (Origin::Collected, _) => "collected".to_owned(),
+    };
+    let usable = match &input.uncounted {
+        Some(reason) => format!("no ({reason})"),
+        None => "yes".to_owned(),
+    };
+    vec![
+        facts.id.clone(),
+        origin,
+        facts.current_term.to_string(),
+        or_dash(facts.last.map(|last| last.index)),
+        or_dash(facts.last.map(|last| last.term)),
+        or_dash(facts.head.as_ref().map(|head| head.number)),
+        usable,
+    ]
+}
+
+pub(super) fn clients_table(clients: &[(ObservedClient, ClientFit)]) -> String {
+    let header = ["SERVER", "CLIENT", "LATEST BLOCK", "STATUS"];
+    narrow_table(&header, clients.iter().map(client_row))
+}
+
+pub(super) fn describe_fit(fit: ClientFit) -> &'static str {
+    match fit {
+        ClientFit::Ready => "ready",
+        ClientFit::Behind => "behind",
+        ClientFit::Ahead => "ahead of the plan",
+        ClientFit::OtherBranch => "on another branch",
+        ClientFit::NotChecked => "not checked",
+    }
+}
+
+fn client_row((client, fit): &(ObservedClient, ClientFit)) -> Vec<String> {
+    vec![
+        or_dash(client.server.as_ref()),
+        client.kind.to_string(),
+        or_dash(client.latest.as_ref().ok().map(|block| block.number)),
+        describe_fit(*fit).to_owned(),
+    ]
+}
+
+/// Renders the members of the recovered cluster, followed by those that the plan removes.
+pub(super) fn members_table(file: &PlanFile) -> String {
+    let mut rows = Vec::new();
+    for server in &file.members {
+        rows.push(vec![
+            server.id.clone(),
+            role_name(file, server).to_owned(),
+            server.address.clone(),
+            describe_change(file, server).unwrap_or_else(|| "none".to_owned()),
+        ]);
+    }
+    for server in removed_members(file) {
+        rows.push(vec![
+            server.id.clone(),
+            "-".to_owned(),
+            server.address.clone(),
+            "removed".to_owned(),
+        ]);
+    }
+    narrow_table(&["MEMBER", "ROLE", "ADDRESS", "CHANGE"], rows)
+}
+
+pub(super) fn removed_members(file: &PlanFile) -> impl Iterator<Item = &Arc<Server>> {
+    file.members_before
+        .iter()
+        .filter(|server| find_server(&file.members, &server.id).is_none())
+}
+
+pub(super) fn role_name(file: &PlanFile, server: &Server) -> &'static str {
+    if server.id == file.leader {
+        "initial leader"
+    } else if server.suffrage == Suffrage::Voter {
+        "follower"
+    } else {
+        "nonvoter"
+    }
+}
+
+/// Describes how a member of the recovered cluster differs from the old configuration, if it does.
+pub(super) fn describe_change(file: &PlanFile, server: &Server) -> Option<String> {
+    match find_server(&file.members_before, &server.id) {
+        None => Some("added".to_owned()),
+        Some(before) if before.as_ref() == server => None,
+        Some(before) => {
+            let suffrage = before.suffrage.to_string().to_lowercase();
+            Some(format!("was {suffrage} at {}", before.address))
+        }
+    }
+}
+
+fn find_server<'a>(servers: &'a [Arc<Server>], id: &str) -> Option<&'a Arc<Server>> {
+    servers.iter().find(|server| server.id == id)
+}

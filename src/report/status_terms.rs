@@ -1,0 +1,98 @@
+//! Explanations of the words that `status` and its alerts use: states, problem ids and alert names.
+//! They are read from the tables of the manual.
+
+use std::sync::LazyLock;
+
+use super::manual;
+use super::symptoms::Symptom;
+
+const RUNBOOK: &str = "runbooks/chain-halted";
+const REFERENCE: &str = "reference/status";
+
+/// A table row: the term in the first cell, and the other cells.
+type Row = (&'static str, Vec<&'static str>);
+
+static TERMS: LazyLock<Vec<Symptom>> = LazyLock::new(|| {
+    let problems = rows(&format!("{RUNBOOK}#problems")).filter_map(parse_problem);
+    let states = rows(RUNBOOK).filter_map(parse_state);
+    let alerts = rows(REFERENCE).filter_map(parse_alert);
+    problems.chain(states).chain(alerts).collect()
+});
+
+/// Returns the entry for a problem id, a state or an alert name, ignoring case.
+pub(crate) fn find(term: &str) -> Option<&'static Symptom> {
+    TERMS
+        .iter()
+        .find(|entry| entry.title().eq_ignore_ascii_case(term))
+}
+
+/// Returns the table rows of a section whose first cell is a code span.
+fn rows(reference: &str) -> impl Iterator<Item = Row> + use<> {
+    let markdown = manual::find(reference).map_or("", |section| section.markdown);
+    markdown.lines().filter_map(|row| {
+        let (term, rest) = row.strip_prefix("| `")?.split_once("` | ")?;
+        Some((term, rest.strip_suffix(" |")?.split(" | ").collect()))
+    })
+}
+
+fn parse_problem((id, cells): Row) -> Option<Symptom> {
+    let (meaning, fix) = cells.split_first()?;
+    Some(Symptom {
+        phrases: vec![id],
+        meaning: (*meaning).to_owned(),
+        look: "run `op-conductor-init status --verbose`.".to_owned(),
+        cure: fix.join(" | ").replace("](#", "](chain-halted.md#"),
+    })
+}
+
+fn parse_state((state, cells): Row) -> Option<Symptom> {
+    let [meaning, exit_status @ ("0" | "1" | "2")] = cells[..] else {
+        return None;
+    };
+    let cure = if exit_status == "0" {
+        "no action is required."
+    } else {
+        "follow the next step that `status` prints, and run `status` again. The \
+         [runbook](chain-halted.md) explains each problem."
+    };
+    Some(Symptom {
+        phrases: vec![state],
+        meaning: format!("{meaning} In this state, `status` exits with {exit_status}.")
+            .replace("](#", "](chain-halted.md#"),
+        look: "run `op-conductor-init status --verbose`.".to_owned(),
+        cure: cure.to_owned(),
+    })
+}
+
+fn parse_alert((name, cells): Row) -> Option<Symptom> {
+    let subject = name.strip_prefix("OpConductor")?;
+    let [severity, condition] = cells[..] else {
+        return None;
+    };
+    let look = if subject.starts_with("Backup") {
+        "run `op-conductor-init backups list DIR` and `op-conductor-init backups verify DIR`."
+    } else {
+        "run `op-conductor-init status` on a sequencer host."
+    };
+    // These are the `runbook` annotations of deploy/prometheus/alerts.yml.
+    let cure = match subject {
+        "StatusStale" | "StatusMissing" | "BackupMetricsMissing" => {
+            "repair the job that [writes the metrics](../guides/monitoring.md)."
+        }
+        "OpNodeNotChecked" => "see the [notes on this alert](../reference/status.md#alerts).",
+        _ if subject.starts_with("Backup") => {
+            "[create and verify a new backup](../guides/backup-restore.md)."
+        }
+        _ => "follow the next step that `status` prints, or the [runbook](chain-halted.md).",
+    };
+    // The links of a symptom are relative to docs/runbooks/.
+    let condition = condition
+        .replace("](#", "](status.md#")
+        .replace("](", "](../reference/");
+    Some(Symptom {
+        phrases: vec![name],
+        meaning: format!("{condition} The severity of this alert is {severity}."),
+        look: look.to_owned(),
+        cure: cure.to_owned(),
+    })
+}
