@@ -57,6 +57,11 @@ var defects = map[string]func(*release){
 		}
 		r.args = slices.Delete(r.args, index, index+1)
 	},
+	"pauses-with-bootstrap": func(r *release) {
+		if os.Getenv("OP_CONDUCTOR_RAFT_BOOTSTRAP") == "true" && !slices.Contains(r.args, "--raft.bootstrap=false") {
+			r.setFlag("paused", "true")
+		}
+	},
 	"commits-large-blocks-slowly": func(r *release) {
 		r.interceptAPI(commitMethod, func(c call) reply {
 			if len(c.Params) > 1<<20 {

@@ -270,6 +270,7 @@ fn settings_in_yaml_reach_the_release_and_every_line_is_accounted_for() {
 
 #[test]
 fn health_settings_and_the_bootstrap_flag_of_a_deployment_are_tested() {
+    let release = BrokenRelease::build("pauses-with-bootstrap");
     let workspace = Workspace::new(&["a", "b", "c"]);
     let variables = [
         "HEALTHCHECK_INTERVAL=600",
@@ -282,6 +283,7 @@ fn health_settings_and_the_bootstrap_flag_of_a_deployment_are_tested() {
     let text = variables.map(|variable| format!("OP_CONDUCTOR_{variable}\n"));
     fs::write(workspace.path("settings"), text.concat()).unwrap();
     let flags = [
+        &format!("--target={}", release.image),
         "--conductor-settings=settings",
         "--checks=unhealthy,restart",
     ];

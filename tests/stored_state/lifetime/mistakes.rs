@@ -3,6 +3,7 @@
 use std::fs;
 
 use super::{Layout, Site};
+use crate::stored_state::disk::Disk;
 use crate::stored_state::host::{Outcome, items, text};
 
 impl Site<'_> {
@@ -56,7 +57,9 @@ impl Site<'_> {
             .inject("second cluster in the storage directory", 2)
         {
             neighbors = self.world().generate_neighbor_cluster().disks;
-            neighbors.iter().for_each(|disk| self.install(disk));
+            for disk in &neighbors {
+                self.install(disk);
+            }
         }
         let outcome = self.replace(&format!("restore {backup} state --force"));
         self.follow_printed_restore(&outcome);
@@ -83,7 +86,7 @@ impl Site<'_> {
         let mut outcome = self.replace(&command);
         self.follow_printed_restore(&outcome);
 
-        let seen = before.disks.iter().flat_map(|disk| disk.blocks()).collect();
+        let seen = before.disks.iter().flat_map(Disk::blocks).collect();
         let tree = &self.world().tree;
         if tree.provable_loss(before.head, &seen, old.head).is_some() {
             let rule = "restore: discarding an acknowledged block needs --allow";
