@@ -29,9 +29,10 @@ pub(super) fn discards_only_elections(current: &CurrentCluster, restored: &[Node
         })
     });
     // A recovery changes the members without an entry.
-    let keeps_members = latest_members(replaced.iter().copied())
-        .zip(latest_members(restored))
-        .is_some_and(|(current, restored)| current.has_same_members(&restored));
+    let keeps_members = latest_members(&replaced).is_some_and(|current| {
+        let mut restored_members = restored.iter().filter_map(Node::members);
+        restored_members.any(|latest| latest.configuration.has_same_members(&current))
+    });
     has_every_member
         && keeps_members
         && restored.len() == replaced.len()
@@ -42,8 +43,8 @@ pub(super) fn discards_only_elections(current: &CurrentCluster, restored: &[Node
 }
 
 /// Returns the members of the server with the most up-to-date log.
-fn latest_members<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Arc<Configuration>> {
-    let newest = nodes.into_iter().max_by_key(|node| {
+fn latest_members(nodes: &[&Node]) -> Option<Arc<Configuration>> {
+    let newest = nodes.iter().max_by_key(|node| {
         let (index, term) = node.last();
         (term, index)
     })?;
