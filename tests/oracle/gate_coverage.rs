@@ -313,6 +313,16 @@ fn health_settings_and_the_bootstrap_flag_of_a_deployment_are_tested() {
     );
 }
 
+/// Only the new release has this flag, and it exits unless a second one is set too.
+#[test]
+fn new_release_of_an_upgrade_starts_once_with_the_overridden_settings() {
+    let flag = "--conductor-flag=--healthcheck.rollup-boost-partial-healthiness-tolerance-limit=3";
+    let flags = ["--upgrade=v0.7.3..v0.9.4", "--checks=none", flag];
+    let report = Workspace::new(&["a"]).run_gate_json(&flags, 1);
+    assert_eq!(checks_with_outcome(&report, "failed"), ["upgrade-1"]);
+    assert!(verdict(&report).contains("define both"), "{report:#}");
+}
+
 #[test]
 fn large_state_is_compacted_after_the_release_has_committed_on_it() {
     let workspace = Workspace::new(&["a", "b"]);
@@ -358,6 +368,11 @@ fn files_without_usable_content_are_refused_before_the_run() {
         ("--conductor-settings", "\n", "the file is empty"),
         ("--rollup-config", "", "the file is empty"),
         ("--rollup-config", "chain_id = 901", "found no JSON"),
+        (
+            "--rollup-config",
+            r#"{"genesis":{}}"#,
+            "without /genesis/l1/hash",
+        ),
         (
             "--rollup-config",
             r#"{"result":{"genesis":{}}}"#,

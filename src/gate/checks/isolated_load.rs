@@ -16,6 +16,7 @@ use crate::gate::container::Storage;
 use crate::gate::network::Network;
 use crate::gate::node_spec::{NodeCommand, NodeSpec, RaftAddress};
 use crate::gate::sequencer_containers::{ChainHead, SequencerUrls};
+use crate::gate::settings::Phase;
 use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, Image, poll_until};
 
@@ -126,15 +127,17 @@ impl CheckContext<'_> {
         Ok("every server kept its vote, term and log without peers".to_owned())
     }
 
-    /// Starts the release of `direction` on the saved states, in a network of its own.
+    /// Starts the release of `direction` on the saved states, in a network of its own and with all of
+    /// the user's settings.
     pub(super) async fn check_isolated_load(
         &mut self,
         direction: Direction,
         servers: &[SavedState],
     ) -> CheckResult<()> {
         let mut isolated = ConductorCluster::new(Network::create().await?);
+        let program = self.program(direction).in_phase(Phase::Boot);
         let result = self
-            .load_in_isolation(&mut isolated, self.program(direction), servers)
+            .load_in_isolation(&mut isolated, &program, servers)
             .await;
         if result.is_err() {
             self.isolated_logs = format!(

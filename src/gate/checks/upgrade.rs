@@ -2,6 +2,7 @@
 //! last.
 
 use super::{CheckContext, CheckResult, Direction, SavedState};
+use crate::gate::settings::Phase;
 use crate::gate::temp_dirs::create_temp_dir;
 
 impl CheckContext<'_> {
@@ -21,6 +22,16 @@ impl CheckContext<'_> {
             state_root: create_temp_dir()?,
         };
         self.cluster.remove_stopped(&id, &saved.state_dir()).await?;
+        // In the cluster, the new release never gets the settings that the checks override.
+        let has_overrides = !self
+            .new_program
+            .settings
+            .overridden(Phase::Checks)
+            .is_empty();
+        if self.upgraded.is_empty() && has_overrides {
+            self.check_isolated_load(direction, std::slice::from_ref(&saved))
+                .await?;
+        }
         match direction {
             Direction::Upgrade => self.upgraded.insert(id.clone()),
             Direction::Rollback => self.upgraded.remove(&id),

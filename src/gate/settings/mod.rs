@@ -42,6 +42,16 @@ const OWN_FLAG_PREFIXES: [&str; 3] = ["--raft.", "--healthcheck.", "--consensus.
 /// Endings of the Raft settings that take a duration or a number. (op-conductor/flags/flags.go)
 const NUMERIC_SUFFIXES: [&str; 4] = ["_TIMEOUT", "_INTERVAL", "_THRESHOLD", "_LOGS"];
 
+/// Endings of the health check's settings that take a whole number.
+const COUNT_SUFFIXES: [&str; 4] = ["_INTERVAL", "_COUNT", "_LIMIT", "_SECONDS"];
+
+/// Numbers that another setting requires. If the file refers to their value, the gate uses 1.
+const REQUIRED_COUNTS: [&str; 3] = [
+    "HEALTHCHECK_EXECUTION_P2P_MIN_PEER_COUNT",
+    "HEALTHCHECK_ROLLUP_BOOST_PARTIAL_HEALTHINESS_TOLERANCE_INTERVAL_SECONDS",
+    "HEALTHCHECK_ROLLUP_BOOST_PARTIAL_HEALTHINESS_TOLERANCE_LIMIT",
+];
+
 /// The user's rollup configuration and op-conductor settings.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
@@ -200,6 +210,14 @@ impl Settings {
             let warning = "the settings file contains no flag and no variable of op-conductor";
             selection.warnings.push(warning.to_owned());
         }
+        let needs_url = |release: &ReleaseSettings| release.is_enabled("rollup-boost.next-enabled");
+        if selection.releases.iter().any(needs_url)
+            && !self.mentions("--rollup-boost.next-healthcheck-url")
+        {
+            let warning = "--rollup-boost.next-enabled requires --rollup-boost.next-healthcheck-url, \
+                           which only gate has set";
+            selection.warnings.push(warning.to_owned());
+        }
         for setting in &self.from_file {
             selection
                 .warnings
@@ -324,12 +342,14 @@ impl Settings {
         if self.is_verbatim(&setting.name) || self.is_overridden(index) {
             return Err(IgnoreReason::Overridden);
         }
-        let is_enumerated = canonical_name(&setting.name) == ENUMERATED_SETTING;
+        let name = canonical_name(&setting.name);
+        let is_enumerated = name == ENUMERATED_SETTING;
         match &setting.value {
             Value::Literal(value) if value.is_empty() => Err(IgnoreReason::NoValue),
             Value::Literal(value) if is_plain_value(value) || is_enumerated => Ok(value),
             // Any other value could be the address of a production host.
             Value::Literal(_) => Err(IgnoreReason::PossibleAddress),
+            Value::External if REQUIRED_COUNTS.contains(&name.as_str()) => Ok("1"),
             Value::External => Err(IgnoreReason::NoValue),
         }
     }
@@ -363,6 +383,12 @@ impl Settings {
                 };
                 has_precedence && canonical_name(&other.name) == name
             })
+    }
+
+    /// Returns whether the user sets the same option as `name` in any way.
+    fn mentions(&self, name: &str) -> bool {
+        let is_same = |setting: &Setting| canonical_name(&setting.name) == canonical_name(name);
+        self.is_verbatim(name) || self.from_file.iter().any(is_same)
     }
 
     /// Returns whether a verbatim flag sets the same option as `name`.
@@ -420,27 +446,47 @@ fn canonical_name(setting: &str) -> String {
         .replace(['.', '-'], "_")
 }
 
-/// Returns whether a numeric Raft setting has a value that no release can parse.
+/// Returns whether a setting of a known type has a value that no release can parse.
 fn has_invalid_value(setting: &Setting) -> bool {
     let name = canonical_name(&setting.name);
-    let is_numeric =
-        name.starts_with("RAFT_") && NUMERIC_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
-    match &setting.value {
-        // An empty variable counts as unset.
-        Value::Literal(value) if value.is_empty() => is_numeric && is_flag(setting),
-        Value::Literal(value) => is_numeric && !is_plain_value(value),
-        Value::External => false,
+    let has_type = |prefix: &str, suffixes: &[&str]| {
+        name.starts_with(prefix) && suffixes.iter().any(|suffix| name.ends_with(suffix))
+    };
+    let Value::Literal(value) = &setting.value else {
+        return false;
+    };
+    // An empty variable counts as unset.
+    if value.is_empty() && !is_flag(setting) {
+        false
+    } else if has_type("RAFT_", &NUMERIC_SUFFIXES) {
+        !is_plain_value(value)
+    } else if has_type("HEALTHCHECK_", &COUNT_SUFFIXES) {
+        parse_number(value).is_none()
+    } else {
+        is_switch(&setting.name) && !is_go_boolean(value)
     }
+}
+
+/// Returns whether a flag or a variable with this name is a boolean.
+fn is_switch(name: &str) -> bool {
+    let name = canonical_name(name);
+    name.ends_with("_ENABLED")
+        || name.starts_with("RPC_ENABLE_")
+        || ["PAUSED", "RAFT_BOOTSTRAP"].contains(&name.as_str())
 }
 
 /// Returns whether `value` is a number, a duration or a boolean in Go's syntax, and so cannot be an
 /// address or a path.
 fn is_plain_value(value: &str) -> bool {
-    let is_boolean = matches!(
+    is_go_boolean(value) || parse_number(value).is_some() || is_go_duration(value)
+}
+
+/// (Go strconv.ParseBool)
+fn is_go_boolean(value: &str) -> bool {
+    matches!(
         value,
-        "t" | "T" | "true" | "True" | "TRUE" | "f" | "F" | "false" | "False" | "FALSE"
-    );
-    is_boolean || parse_number(value).is_some() || is_go_duration(value)
+        "1" | "t" | "T" | "true" | "True" | "TRUE" | "0" | "f" | "F" | "false" | "False" | "FALSE"
+    )
 }
 
 /// Returns whether `text` is a sequence of decimal numbers with units, such as `1.5s` or `1m30s`.

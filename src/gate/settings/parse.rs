@@ -7,6 +7,8 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use super::is_switch;
+
 /// Prefix of op-conductor's environment variables.
 pub(super) const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_";
 /// The programs whose names start with `op-conductor-`. Their variables start like op-conductor's.
@@ -22,6 +24,15 @@ const OTHER_COMMANDS: [&str; 5] = [
     "ExecStartPost",
     "ExecReload",
     "ExecStop",
+];
+/// The programs that run beside op-conductor, and have flags of the same names.
+const OTHER_PROGRAMS: [&str; 6] = [
+    "op-node",
+    "op-geth",
+    "geth",
+    "op-reth",
+    "op-batcher",
+    "op-proposer",
 ];
 /// The token for the start of a YAML list item or of an inline map.
 const ITEM_START: &str = "-";
@@ -57,7 +68,9 @@ pub(super) struct ParsedFile {
 pub(crate) enum SettingsError {
     #[error("line {line}: expected --flag=value, NAME=value or NAME: value")]
     Syntax { line: usize },
-    #[error("line {line}: the value of {name} is not a number, a Go duration or a boolean")]
+    #[error(
+        "line {line}: op-conductor cannot parse the value of {name}; its --help shows the type"
+    )]
     InvalidValue { line: usize, name: String },
 }
 
@@ -193,6 +206,7 @@ impl<'a> Parser<'a> {
         let flag = word.trim_start_matches('-');
         let (name, value) = match flag.split_once('=') {
             Some((name, value)) => (name, value),
+            None if is_switch(flag) => (flag, "true"),
             None => (flag, self.next_flag_value().unwrap_or("true")),
         };
         self.add(format!("--{name}"), parse_value(value), line);
@@ -329,7 +343,7 @@ fn split_words(line: &str) -> Vec<String> {
     spaced.split_whitespace().map(str::to_owned).collect()
 }
 
-/// Returns the indexes of the lines that configure other programs: systemd's auxiliary commands,
+/// Returns the indexes of the lines that configure other programs: their commands,
 /// and containers that have no variable and no Raft flag of op-conductor.
 fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
     let mut skipped = BTreeSet::new();
@@ -337,11 +351,7 @@ fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
     for (index, line) in lines.iter().enumerate() {
         let is_continuation =
             index > 0 && skipped.contains(&(index - 1)) && lines[index - 1].ends_with('\\');
-        if is_continuation
-            || OTHER_COMMANDS
-                .iter()
-                .any(|key| line.trim_start().starts_with(key))
-        {
+        if is_continuation || runs_other_program(line) {
             skipped.insert(index);
         } else if index >= container_end && CONTAINER_KEYS.contains(&key(line)) {
             let container = enclosing_map(lines, index);
@@ -355,6 +365,16 @@ fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
         }
     }
     skipped
+}
+
+/// Returns whether a line of a script or a systemd unit runs another program than op-conductor.
+fn runs_other_program(line: &str) -> bool {
+    let command = line
+        .split_whitespace()
+        .find(|word| *word != "exec")
+        .unwrap_or_default();
+    let program = command.rsplit('/').next().unwrap_or(command);
+    OTHER_PROGRAMS.contains(&program) || OTHER_COMMANDS.iter().any(|key| command.starts_with(key))
 }
 
 /// Returns whether a line names op-conductor's image or program, or sets one of its environment
@@ -548,6 +568,8 @@ mod tests {
         ]});
         files.extend([
             format!("{pod:#}"),
+            "/bin/op-node --rpc.enable-admin \\\n --metrics.enabled &\nop-conductor --paused &"
+                .to_owned(),
             format!("{CONDUCTOR}    healthcheck:\n      test: [CMD, wget, --spider, localhost]"),
             "ExecStart=/bin/docker run --rm --name ha op-conductor:v1 --paused".to_owned(),
             "#!/bin/sh\nuntil curl --silent node; do :; done\nexec op-conductor --paused"

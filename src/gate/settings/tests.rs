@@ -200,3 +200,29 @@ fn a_verbatim_flag_cannot_replace_one_of_the_gate() {
         );
     }
 }
+
+#[test]
+fn value_on_which_every_release_exits_is_an_error() {
+    for setting in ["HEALTHCHECK_SAFE_ENABLED=yes", "HEALTHCHECK_INTERVAL=5s"] {
+        let result = Settings::new(None, &format!("{VARIABLE_PREFIX}{setting}"), Vec::new());
+        assert!(
+            matches!(result, Err(SettingsError::InvalidValue { .. })),
+            "{setting}"
+        );
+    }
+}
+
+#[test]
+fn required_setting_is_supplied_and_its_absence_is_a_warning() {
+    let release = Help::new(&[
+        "healthcheck.execution-p2p-min-peer-count",
+        "rollup-boost.next-enabled",
+    ]);
+    let text = "--healthcheck.execution-p2p-min-peer-count=$PEERS --rollup-boost.next-enabled";
+    let selection = parse_settings(text).select(&[release.interface()]);
+    assert_eq!(
+        selection.applied[0],
+        "--healthcheck.execution-p2p-min-peer-count=1"
+    );
+    assert!(selection.warnings[0].contains("next-healthcheck-url"));
+}

@@ -13,6 +13,20 @@ use crate::text::decode_text;
 /// The maximum size of either file.
 const MAX_FILE_LEN: u64 = 16 << 20;
 
+/// The fields without which every release exits. (op-node/rollup/types.go Config.Check)
+const REQUIRED_FIELDS: [&str; 10] = [
+    "/genesis/l1/hash",
+    "/genesis/l2/hash",
+    "/genesis/l2_time",
+    "/genesis/system_config",
+    "/block_time",
+    "/seq_window_size",
+    "/l1_chain_id",
+    "/l2_chain_id",
+    "/batch_inbox_address",
+    "/deposit_contract_address",
+];
+
 const ROLLUP_CONFIG_HINT: &str =
     "pass the chain's rollup.json, or the result of op-node's optimism_rollupConfig";
 
@@ -25,15 +39,17 @@ pub(super) fn read_settings(path: &Path) -> Result<String, Failure> {
 pub(super) fn read_rollup_config(path: &Path) -> Result<Vec<u8>, Failure> {
     let text = read_text(path).map_err(|error| Failure::new(error).context("--rollup-config"))?;
     let (problem, hint) = match serde_json::from_str::<Value>(&text) {
-        Ok(config) if config["genesis"].is_object() => return Ok(text.into_bytes()),
         Ok(response) if response["result"]["genesis"].is_object() => (
             "found a JSON-RPC response".to_owned(),
             "extract the configuration with `jq .result`",
         ),
-        Ok(_) => (
-            "found JSON without the key genesis".to_owned(),
-            ROLLUP_CONFIG_HINT,
-        ),
+        Ok(config) => match REQUIRED_FIELDS
+            .iter()
+            .find(|field| config.pointer(field).is_none())
+        {
+            None => return Ok(text.into_bytes()),
+            Some(field) => (format!("found JSON without {field}"), ROLLUP_CONFIG_HINT),
+        },
         Err(error) => (format!("found no JSON: {error}"), ROLLUP_CONFIG_HINT),
     };
     let error = anyhow!(
