@@ -35,7 +35,7 @@ impl Risk {
 /// A question that an operator answers with `--yes`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Confirmation {
-    #[error("{0} is still running, and you mean to remove it")]
+    #[error("you mean to remove {0}, which is still running")]
     RemoveRunningServer(String),
     #[error("{NO_OTHER_SEQUENCER}")]
     NoOtherSequencer,
@@ -72,7 +72,7 @@ pub(crate) enum Obstacle {
     Unsafe(String),
     #[error("no other voter is ready to take over: {0}")]
     NoStandby(String),
-    #[error("it has not been confirmed that {0}")]
+    #[error("you must first confirm that {0}")]
     NotConfirmed(Confirmation),
 
     // The server that the request names.

@@ -227,8 +227,8 @@ fn check_split_brain(
         return None;
     }
     let mut message = format!(
-        "if the original state of {} starts again, it can form a second cluster, or overwrite the \
-         recovered log",
+        "a lost server ({}) that returns with its old state can form a second cluster, or \
+         overwrite the recovered log",
         lost.join(", ")
     );
     if kept_addresses.len() < old_members.servers.len() {

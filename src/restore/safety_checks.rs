@@ -798,7 +798,7 @@ fn invalid_record_finding(reason: &str) -> Finding {
 /// backup.
 fn partial_restore_finding(restored_ids: &[String], missing_voters: &[String]) -> Finding {
     let message = format!(
-        "the restore includes {} but not {}, and the cluster has already been used. A restored \
+        "the cluster has already run, and the restore includes {} but not {}. A restored \
          server still votes although it has lost entries and votes, so together with another \
          lagging server it can lose blocks or elect a second leader",
         restored_ids.join(", "),

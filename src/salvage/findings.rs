@@ -95,7 +95,7 @@ fn loss_from_meta_problem(problem: &Problem) -> Option<Finding> {
         ),
         FindingId::NoValidMeta | FindingId::PageSizeInvalid => {
             let message = "the last transaction cannot be identified because both meta pages are \
-                           unusable. The latest data found on any page was used";
+                           unusable. The output has the newest data that any page holds";
             Finding::error(FindingId::SalvageLastStateUnknown, message)
         }
         FindingId::NewerMetaInvalid => {

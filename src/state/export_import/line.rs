@@ -129,7 +129,10 @@ impl From<Time> for AppendedAt {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum LineError {
-    #[error("the line is not a valid JSON log entry: {}", without_position(cause))]
+    #[error(
+        "expected one log entry per line, as a JSON object (the parser says: {})",
+        without_position(cause)
+    )]
     Json { cause: serde_json::Error },
     /// The line comes from `log --format json`, which omits the data.
     #[error(

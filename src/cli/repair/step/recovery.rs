@@ -172,7 +172,7 @@ pub(crate) enum ApplyScope {
 pub(crate) fn apply_new_plan(state_dir: Option<&Path>, scope: &ApplyScope) -> RepairStep {
     let (text, only_server) = match scope {
         ApplyScope::AllServers => (
-            "Apply the plan to all servers, either on each host or to all local directories.",
+            "Apply the plan to every server. If they are on separate hosts, run this on each.",
             None,
         ),
         ApplyScope::OnlyServer { id } => ("Apply the plan.", Some(id.as_str())),
