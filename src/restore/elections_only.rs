@@ -7,10 +7,9 @@
 //! term writes differently. The blocks are left to the final check.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use super::current_state::{CurrentCluster, CurrentServer};
-use crate::raft::Configuration;
+use super::lost_blocks::latest_members;
 use crate::state::Node;
 use crate::state::entries::has_entry;
 
@@ -29,7 +28,7 @@ pub(super) fn discards_only_elections(current: &CurrentCluster, restored: &[Node
         })
     });
     // A recovery changes the members without an entry.
-    let keeps_members = latest_members(&replaced).is_some_and(|current| {
+    let keeps_members = latest_members(replaced.iter().copied()).is_some_and(|current| {
         let mut restored_members = restored.iter().filter_map(Node::members);
         restored_members.any(|latest| latest.configuration.has_same_members(&current))
     });
@@ -40,15 +39,6 @@ pub(super) fn discards_only_elections(current: &CurrentCluster, restored: &[Node
             .servers
             .iter()
             .all(|server| keeps_data_of(server, restored))
-}
-
-/// Returns the members of the server with the most up-to-date log.
-fn latest_members(nodes: &[&Node]) -> Option<Arc<Configuration>> {
-    let newest = nodes.iter().max_by_key(|node| {
-        let (index, term) = node.last();
-        (term, index)
-    })?;
-    Some(newest.members()?.configuration)
 }
 
 /// Returns the state of `server`, unless it is missing, corrupt or empty. A server that has lost its

@@ -7,10 +7,11 @@
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::current_state::{ChainTip, CurrentServer};
 use crate::payload::{Ancestry, Fate, Head};
-use crate::raft::Index;
+use crate::raft::{Configuration, Index};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::{self, Entries, block_head};
@@ -116,14 +117,7 @@ fn fate_in_cluster(
     restored: &[Node],
     ancestry: &Ancestry,
 ) -> (Fate, Option<Head>) {
-    let newest = restored.iter().max_by_key(|node| {
-        let (index, term) = node.last();
-        (term, index)
-    });
-    let members = newest
-        .and_then(Node::members)
-        .map(|latest| latest.configuration)
-        .unwrap_or_default();
+    let members = latest_members(restored).unwrap_or_default();
     let voter_ids: BTreeSet<&str> = members.voters().map(|voter| voter.id.as_str()).collect();
     let has_voter = restored
         .iter()
@@ -147,6 +141,17 @@ fn fate_in_cluster(
         .get(fates.len() / 2)
         .copied()
         .unwrap_or((Fate::Above, None))
+}
+
+/// Returns the members of the server with the most up-to-date log.
+pub(super) fn latest_members<'a>(
+    nodes: impl IntoIterator<Item = &'a Node>,
+) -> Option<Arc<Configuration>> {
+    let newest = nodes.into_iter().max_by_key(|node| {
+        let (index, term) = node.last();
+        (term, index)
+    })?;
+    Some(newest.members()?.configuration)
 }
 
 fn fate_on_server(tip: &ChainTip, restored: &Node, ancestry: &Ancestry) -> Fate {
