@@ -10,9 +10,9 @@
 //! | Verify a server or a cluster | [`verify::verify`], [`verify::verify_all`] |
 //! | Look up the meaning of a finding | [`report::explain::find`] |
 //! | Create, list, verify and prune backups | [`backup::backup`], [`backup::list`], [`backup::verify`], [`backup::prune`] |
-//! | Restore a backup | [`restore::prepare`] |
+//! | Restore a backup | [`restore::prepare`], [`restore::PreparedRestore::apply`] |
 //! | Rebuild corrupt databases from their readable pages | [`salvage::salvage`] |
-//! | Recover a cluster that has lost its quorum | [`recover::collect`], [`recover::read_inputs`], [`recover::plan()`], [`recover::apply()`] |
+//! | Recover a cluster that has lost its quorum | [`recover::collect`], [`recover::read_inputs`], [`recover::plan()`], [`recover::PlanOutcome::accepted_file`], [`recover::apply()`] |
 //! | Move block production to another op-node | [`handover::hand_over`] |
 //! | Read or write any bolt file | [`bolt::Reader`], [`bolt::Db`], [`bolt::BulkWriter`] |
 //! | Decode log entries and blocks | [`raft::codec`], [`payload`] |

@@ -134,8 +134,9 @@ pub enum Error {
     /// An execution client that must respond cannot be queried.
     #[error("{reason}")]
     ExecutionClient { reason: String },
-    /// The checks against the running cluster and its clients refuse to apply the plan.
-    /// `refused_by` has the ids of the failed checks, and `findings` has the results of all.
+    /// The safety checks refuse the plan, or the checks against the running cluster and its clients
+    /// refuse to apply it. `refused_by` has the ids of the failed checks, and `findings` has the
+    /// results of all.
     #[error("refused by {}: nothing was changed", refused_by.join(", "))]
     Refused {
         refused_by: Vec<&'static str>,

@@ -10,6 +10,7 @@
 //! 2. [`plan()`] decides once for all servers on the source server, the members, the initial leader
 //!    and the unsafe head. Its safety checks are reported as findings, and each can be overridden.
 //!    The last one names every block that was seen and is not kept.
+//!    [`PlanOutcome::accepted_file`] fails if a check refuses the plan.
 //! 3. [`apply()`] writes the state that a [`PlanFile`] describes. The file is self-contained, so
 //!    every host writes the same bytes.
 //! 4. [`compare_with_plan`] reports whether servers have the planned state or have been used since.

@@ -67,12 +67,28 @@ impl<'a> PlanOptions<'a> {
 /// A recovery plan and the results of its safety checks.
 #[derive(Debug)]
 pub struct PlanOutcome {
-    /// The plan.
+    /// The plan, even if it is refused. To apply or store it, use [`PlanOutcome::accepted_file`].
     pub file: PlanFile,
     /// The findings of the safety checks, most severe first. An overridden check is a warning.
     pub findings: Vec<Finding>,
     /// The ids of the safety checks that refuse the plan.
     pub refused_by: Vec<&'static str>,
+}
+
+impl PlanOutcome {
+    /// Returns the plan if it may be applied.
+    ///
+    /// # Errors
+    /// Fails with [`Error::Refused`] if a safety check has failed and was not overridden.
+    pub fn accepted_file(&self) -> Result<&PlanFile, Error> {
+        if self.refused_by.is_empty() {
+            return Ok(&self.file);
+        }
+        Err(Error::Refused {
+            refused_by: self.refused_by.clone(),
+            findings: self.findings.clone(),
+        })
+    }
 }
 
 /// A plan, with the details that the command line needs to choose a next step.
@@ -89,8 +105,8 @@ pub(crate) struct Assessment {
 /// give the same plan.
 ///
 /// # Errors
-/// Fails if no plan is possible. A failed safety check is not an error, and is reported in
-/// [`PlanOutcome::findings`].
+/// Fails if no plan is possible. A plan that the safety checks refuse is returned, so that it can
+/// be shown. [`PlanOutcome::accepted_file`] turns the refusal into an error.
 ///
 /// # Example
 /// This recovers the state in `state_dir` without the member `n3`.
@@ -118,11 +134,10 @@ pub(crate) struct Assessment {
 /// options.allow = &allow;
 ///
 /// let planned = recover::plan(recover::read_inputs(&[&state_dir])?.list, &options)?;
-/// // `apply` does not know whether the plan was refused.
-/// assert!(planned.refused_by.is_empty());
+/// let file = planned.accepted_file()?;
 ///
 /// let destination = Destination::InPlace(&state_dir);
-/// let applied = recover::apply(&planned.file, destination, &ApplyOptions::default())?;
+/// let applied = recover::apply(file, destination, &ApplyOptions::default())?;
 /// assert_eq!(applied.servers.len(), 2);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```

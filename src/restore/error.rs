@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use crate::cluster::NameError;
 use crate::durable::IoError;
 use crate::raft::{ConfigurationError, Server};
+use crate::report::Finding;
 use crate::state::{self, dir};
 use crate::{backup, bolt, durable, head};
 
@@ -96,6 +97,13 @@ pub enum Error {
     /// The execution client is neither at the restored unsafe head nor at its parent.
     #[error("{reason} (nothing was changed)")]
     ClientMismatch { reason: String },
+    /// The safety checks refuse the restore. `refused_by` has the ids of the failed checks, and
+    /// `findings` has the results of all.
+    #[error("refused by {}: nothing was changed", refused_by.join(", "))]
+    Refused {
+        refused_by: Vec<&'static str>,
+        findings: Vec<Finding>,
+    },
 }
 
 /// Constructors for the variants whose released names do not say what has happened.
@@ -191,7 +199,8 @@ impl Error {
             | Error::BadAddress { .. }
             | Error::Unreached { .. }
             | Error::SameName { .. }
-            | Error::ClientMismatch { .. } => true,
+            | Error::ClientMismatch { .. }
+            | Error::Refused { .. } => true,
             Error::Read(_)
             | Error::Io(_)
             | Error::Bolt { .. }

@@ -3,8 +3,9 @@
 //! 1. [`prepare`] copies the backup to a staging directory inside the state directory, hashes it in
 //!    the same pass, and verifies the copy.
 //! 2. The [`RestorePlan`] lists what would change, and which safety checks refuse the restore.
-//! 3. [`PreparedRestore::commit`] swaps the directories in, using the journal of
-//!    [`durable`](crate::durable). If the value is dropped instead, nothing changes.
+//! 3. [`PreparedRestore::apply`] swaps the directories in, using the journal of
+//!    [`durable`](crate::durable), or fails if the plan is refused. If the value is dropped
+//!    instead, nothing changes.
 //!
 //! By default, the safety checks read only files. The checks that use the network are options:
 //! [`RestoreOptions::check_leader`] and [`RestoreOptions::execution_client`].
@@ -137,14 +138,42 @@ pub struct PreparedRestore {
     is_lossless_undo: bool,
 }
 
+/// A restore that has been carried out.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Restored {
+    /// The changes that were made, and the warnings of the safety checks.
+    pub plan: RestorePlan,
+    /// Where the old state is kept.
+    pub committed: Committed,
+}
+
 impl PreparedRestore {
-    /// Swaps the staged servers in. Returns the plan, and where the old state is kept.
-    ///
-    /// If the plan is refused, nothing changes and the result is `Ok(None)`.
+    /// Swaps the staged servers in.
     ///
     /// # Errors
-    /// Fails, among other reasons, if the execution client does not match, or if a server has
-    /// started or the destination has changed since the plan was created.
+    /// Fails with [`Error::Refused`] if a safety check refuses the plan. Also fails, among other
+    /// reasons, if the execution client does not match, or if a server has started or the
+    /// destination has changed since the plan was created.
+    pub fn apply(self) -> Result<Restored, Error> {
+        let (plan, committed) = self.commit();
+        match committed? {
+            Some(committed) => Ok(Restored { plan, committed }),
+            None => Err(Error::Refused {
+                refused_by: plan.refused_by,
+                findings: plan.findings,
+            }),
+        }
+    }
+
+    /// Swaps the staged servers in, unless the plan is refused. Returns the plan, and where the old
+    /// state is kept.
+    ///
+    /// Prefer [`PreparedRestore::apply`]. Here a refusal is not an error: nothing changes, and the
+    /// result is `Ok(None)`.
+    ///
+    /// # Errors
+    /// Fails in the other cases in which [`PreparedRestore::apply`] fails.
     pub fn commit(self) -> (RestorePlan, Result<Option<Committed>, Error>) {
         if let Some(reason) = self.client_mismatch {
             return (self.plan, Err(Error::ClientMismatch { reason }));
@@ -221,11 +250,8 @@ impl Request for RestoreOptions<'_> {
 /// # let destination = temp.path().join("restored");
 ///
 /// let prepared = restore::prepare(&RestoreOptions::new(&backup, &destination), &())?;
-/// assert!(prepared.plan.refused_by.is_empty());
-///
-/// let (plan, committed) = prepared.commit();
-/// assert!(committed?.is_some());
-/// assert_eq!(plan.nodes.len(), 3);
+/// let restored = prepared.apply()?;
+/// assert_eq!(restored.plan.nodes.len(), 3);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub fn prepare<R: Request>(options: &R, progress: &dyn Progress) -> Result<R::Prepared, Error> {

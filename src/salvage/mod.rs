@@ -87,6 +87,21 @@ pub struct Salvaged {
 }
 
 impl Salvaged {
+    /// Returns this result if it is proven that nothing was lost.
+    ///
+    /// # Errors
+    /// Fails with [`Error::PossibleLoss`] otherwise. The server's own directory is then unchanged,
+    /// but a copy in [`Destination::Directory`] has been written.
+    pub fn into_lossless(self) -> Result<Salvaged, Error> {
+        if self.nothing_lost {
+            return Ok(self);
+        }
+        Err(Error::PossibleLoss {
+            findings: self.possible_losses().to_vec(),
+            id: self.id,
+        })
+    }
+
     /// Returns the corruption that was found in the databases. The released name is
     /// [`Salvaged::damage`].
     pub(crate) fn corruption(&self) -> &[Finding] {
@@ -175,6 +190,9 @@ pub enum Error {
     /// The directory holds several servers, but only one can be processed at a time.
     #[error("{} contains {count} servers; pass the directory of a single server", path.display())]
     Several { path: PathBuf, count: usize },
+    /// The salvaged state may lack an entry, a term or a vote. `findings` has the reasons.
+    #[error("the salvaged state of server {id} may lack an entry, a term or a vote")]
+    PossibleLoss { id: String, findings: Vec<Finding> },
 }
 
 impl Error {
@@ -189,8 +207,9 @@ impl Error {
 
 /// Salvages the readable state of the server in `state_dir`.
 ///
-/// With [`Destination::InPlace`], the databases are replaced only if nothing was lost. The newest
-/// term and vote are used regardless of `which`.
+/// With [`Destination::InPlace`], the databases are replaced only if nothing was lost. The result
+/// is `Ok` either way, and [`Salvaged::into_lossless`] turns a possible loss into an error. The
+/// newest term and vote are used regardless of `which`.
 ///
 /// # Example
 /// This salvages the server `n1` to another directory.
@@ -213,8 +232,9 @@ impl Error {
 ///     Destination::Directory(&output_dir),
 ///     Duration::from_secs(1),
 ///     &(),
-/// )?;
-/// assert!(salvaged.nothing_lost);
+/// )?
+/// .into_lossless()?;
+/// assert_eq!(salvaged.directory, Some(output_dir.join("n1")));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub fn salvage(

@@ -178,18 +178,8 @@ fn back_up_and_restore(state: &Path, backups: &Path, destination: &Path) -> Resu
         allow: &allow,
         ..restore::RestoreOptions::new(&backup.path, destination)
     };
-    let plan = restore::prepare(&options, &())
-        .and_then(|prepared| {
-            let (plan, committed) = prepared.commit();
-            committed.map(|_| plan)
-        })
+    restore::prepare(&options, &())
+        .and_then(restore::PreparedRestore::apply)
         .map_err(|error| format!("the restore failed: {}", with_sources(&error)))?;
-    if plan.refused_by.is_empty() {
-        Ok(())
-    } else {
-        Err(format!(
-            "the restore was refused: {}",
-            plan.refused_by.join(", ")
-        ))
-    }
+    Ok(())
 }

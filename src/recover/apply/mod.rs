@@ -121,6 +121,10 @@ pub struct ApplyDetails {
 /// Writes the planned state of the selected servers, for all of them or for none. A plan produces
 /// the same bytes on every host.
 ///
+/// A plan file does not record that it was refused, so take `file` from
+/// [`PlanOutcome::accepted_file`](super::PlanOutcome::accepted_file), or from a file that
+/// `recover plan` wrote.
+///
 /// If server directories are mount points, all new state is staged first, and then the contents of
 /// each volume are replaced in turn. If that is interrupted, repeating the call completes it.
 ///

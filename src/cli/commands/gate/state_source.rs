@@ -77,12 +77,15 @@ fn restore_to_temp_dir(backup: &Path) -> Result<TempDir, Failure> {
 
     let prepared =
         restore::prepare(&options, &ProgressBar::bytes("unpacking")).map_err(restore_failure)?;
-    let (mut plan, committed) = prepared.commit();
-    if committed.map_err(restore_failure)?.is_none() {
-        let refused_by = plan.refused_by;
-        plan.findings
-            .retain(|finding| refused_by.contains(&finding.id));
-        return Err(unusable_backup(backup, &plan.findings));
+    match prepared.apply() {
+        Ok(_) => Ok(directory),
+        Err(restore::Error::Refused {
+            refused_by,
+            mut findings,
+        }) => {
+            findings.retain(|finding| refused_by.contains(&finding.id));
+            Err(unusable_backup(backup, &findings))
+        }
+        Err(error) => Err(restore_failure(error)),
     }
-    Ok(directory)
 }

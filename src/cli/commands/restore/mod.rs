@@ -31,7 +31,7 @@ use crate::cli::render::replacement_notices::{
 use crate::cli::render::text::name_list;
 use crate::restore::{
     self, BackupChoice, Error, GUARDS, LatestBackup, PreparedRestore, Rename, RestoreOptions,
-    RestorePlan,
+    RestorePlan, Restored,
 };
 use crate::state::Validity;
 
@@ -288,17 +288,13 @@ impl RestoreFlags {
 
     /// Replaces the current state with the staged backup, and prints the result.
     fn commit(&self, prepared: PreparedRestore, skipped: &[SkippedBackup]) -> Result<(), Failure> {
-        let (plan, result) = prepared.commit();
-        let mut replaced = None;
-        if let Some(committed) = result? {
-            for recovery in &committed.recovered {
-                report_interrupted_replacement(recovery);
-            }
-            replaced = committed.replaced;
+        let Restored { plan, committed } = prepared.apply()?;
+        for recovery in &committed.recovered {
+            report_interrupted_replacement(recovery);
         }
         report_changed_owner(&plan);
 
-        let kept = match replaced {
+        let kept = match committed.replaced {
             Some(replaced) if self.discard_replaced => discard_replaced(replaced, "restored")?,
             replaced => replaced,
         };

@@ -182,10 +182,10 @@ impl Options {
             clients,
         } = self.create_plan(&inputs)?;
         let output = self.output.as_deref();
-        if planned.refused_by.is_empty()
+        if let Ok(file) = planned.accepted_file()
             && let Some(path) = output
         {
-            output_file::write_new(path, &planned.file.encode())?;
+            output_file::write_new(path, &file.encode())?;
         }
 
         set_quiet_findings(&planned.findings, "");
