@@ -38,7 +38,8 @@ use std::path::Path;
 
 pub use advice::{Advice, NewestEntry, UncheckedMembers};
 pub(crate) use advice::{
-    Continuation, Prerequisite, Recommendation, RecoveryHead, Repair, is_named_after,
+    ClusterWarnings, Continuation, PartlyCheckedCluster, Prerequisite, QuorumLoss, Recommendation,
+    RecoveryHead, Repair, is_named_after,
 };
 pub use benign_causes::Cause;
 #[doc(hidden)]

@@ -8,7 +8,9 @@ use super::cluster_model::ClusterModel;
 use super::finding_queries::{HeadProblem, has_severity, servers_with_finding};
 use super::recovery::salvageable_servers;
 use super::search::{Remedy, Unchecked};
-use super::{NewestEntry, Repair, UncheckedMembers};
+use super::{
+    ClusterWarnings, NewestEntry, PartlyCheckedCluster, QuorumLoss, Repair, UncheckedMembers,
+};
 use crate::raft::Server;
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
@@ -134,7 +136,7 @@ impl ClusterModel<'_> {
             && has_logged_own_removal(node)
         {
             // The only checked server was removed, so it is not expected to have a quorum.
-            return Some(Repair::ReadWarnings {
+            return Some(Repair::ReadWarnings(ClusterWarnings {
                 start_first: Vec::new(),
                 start_later: Vec::new(),
                 removed: vec![node.id.clone()],
@@ -144,7 +146,7 @@ impl ClusterModel<'_> {
                     servers: Vec::new(),
                     others: self.healthy.clone(),
                 },
-            });
+            }));
         }
         if lacks_quorum && self.report.forecast().is_single_server() {
             // One server was checked on its own host, where the others cannot be seen.
@@ -205,14 +207,14 @@ impl ClusterModel<'_> {
         });
 
         let order = self.start_order();
-        Repair::ReadWarnings {
+        Repair::ReadWarnings(ClusterWarnings {
             start_first: order.first,
             start_later: order.rest,
             removed,
             non_members,
             copied,
             unchecked,
-        }
+        })
     }
 
     /// Returns the start order that preserves entries which fewer than a quorum have.
@@ -345,12 +347,12 @@ impl ClusterModel<'_> {
             };
         }
 
-        Repair::RejoinWithUnchecked {
+        Repair::RejoinWithUnchecked(PartlyCheckedCluster {
             servers,
             unchecked: self.unchecked_voter_ids(),
             intact: self.healthy.clone(),
             corrupt: salvageable_servers(&self.report.nodes),
-        }
+        })
     }
 
     /// Returns the sorted ids of the servers that have no error, but were rolled back or wiped.
@@ -392,7 +394,7 @@ impl ClusterModel<'_> {
         let unchecked_are_quorum = self.unchecked_voter_ids().len() >= self.members.quorum();
         let lacks_only_unchecked_votes =
             self.election_needs_unchecked_voters() && self.faulty.is_empty();
-        Repair::Recover {
+        Repair::Recover(QuorumLoss {
             readable: node_ids(nodes.iter().filter(|node| has_known_stores(node))),
             broken: self.faulty.clone(),
             unchecked: self.unchecked_member_ids(),
@@ -400,7 +402,7 @@ impl ClusterModel<'_> {
             may_run_elsewhere: unchecked_are_quorum || lacks_only_unchecked_votes,
             corrupt: salvageable_servers(nodes),
             rolled_back: self.rolled_back_or_wiped_ids(),
-        }
+        })
     }
 }
 

@@ -66,7 +66,7 @@ impl ClusterModel<'_> {
     pub(super) fn unresolved_errors(&self, repair: &Repair) -> Vec<&'static str> {
         let is_rejoin = matches!(
             repair,
-            Repair::Rejoin { .. } | Repair::RejoinWithUnchecked { .. }
+            Repair::Rejoin { .. } | Repair::RejoinWithUnchecked(_)
         );
         if !is_rejoin {
             return Vec::new();

@@ -283,20 +283,13 @@ impl From<Repair> for Advice {
                 newest,
                 unseen: unchecked,
             },
-            Repair::ReadWarnings {
-                start_first,
-                start_later,
-                removed,
-                non_members,
-                copied,
-                unchecked,
-            } => Advice::ReadWarnings {
-                first: start_first,
-                rest: start_later,
-                removed,
-                strangers: non_members,
-                copied,
-                unseen: unchecked,
+            Repair::ReadWarnings(warnings) => Advice::ReadWarnings {
+                first: warnings.start_first,
+                rest: warnings.start_later,
+                removed: warnings.removed,
+                strangers: warnings.non_members,
+                copied: warnings.copied,
+                unseen: warnings.unchecked,
             },
             Repair::FinishReplacement {
                 any_command_completes_it,
@@ -365,26 +358,18 @@ impl From<Repair> for Advice {
                 quorum,
                 shared,
             },
-            Repair::RejoinWithUnchecked {
-                servers,
-                unchecked,
-                intact,
-                corrupt,
-            } if intact.is_empty() => Advice::AddAgainElsewhere {
-                servers,
-                absent: unchecked,
-                damaged: corrupt,
-            },
-            Repair::RejoinWithUnchecked {
-                servers,
-                unchecked,
-                intact,
-                corrupt,
-            } => Advice::AddAgainWith {
-                servers,
-                absent: unchecked,
-                sound: intact,
-                damaged: corrupt,
+            Repair::RejoinWithUnchecked(cluster) if cluster.intact.is_empty() => {
+                Advice::AddAgainElsewhere {
+                    servers: cluster.servers,
+                    absent: cluster.unchecked,
+                    damaged: cluster.corrupt,
+                }
+            }
+            Repair::RejoinWithUnchecked(cluster) => Advice::AddAgainWith {
+                servers: cluster.servers,
+                absent: cluster.unchecked,
+                sound: cluster.intact,
+                damaged: cluster.corrupt,
             },
             Repair::RestoreAll { unchanged, renamed } => Advice::RestoreAll {
                 some: unchanged,
@@ -422,22 +407,14 @@ impl From<Repair> for Advice {
                 damaged: corrupt,
                 may_be_new,
             },
-            Repair::Recover {
-                readable,
-                broken,
-                unchecked,
-                newest,
-                may_run_elsewhere,
-                corrupt,
-                rolled_back,
-            } => Advice::Recover {
-                readable,
-                broken,
-                absent: unchecked,
-                newest,
-                may_run_elsewhere,
-                damaged: corrupt,
-                rolled_back,
+            Repair::Recover(loss) => Advice::Recover {
+                readable: loss.readable,
+                broken: loss.broken,
+                absent: loss.unchecked,
+                newest: loss.newest,
+                may_run_elsewhere: loss.may_run_elsewhere,
+                damaged: loss.corrupt,
+                rolled_back: loss.rolled_back,
             },
             Repair::FixPermissions => Advice::Prepare,
             Repair::FixVolume => Advice::MakeRoom,

@@ -238,13 +238,7 @@ fn warning_summary(report: &Report) -> &'static str {
 
 /// Returns whether the cluster has lost its quorum, and cannot be running elsewhere.
 fn needs_recovery(repair: &Repair) -> bool {
-    matches!(
-        repair,
-        Repair::Recover {
-            may_run_elsewhere: false,
-            ..
-        }
-    )
+    matches!(repair, Repair::Recover(loss) if !loss.may_run_elsewhere)
 }
 
 /// Returns a sentence on the quorum with a leading space, or an empty string if it is unknown.

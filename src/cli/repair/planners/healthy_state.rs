@@ -8,7 +8,7 @@ use crate::cli::repair::step::{self, MoveReason, RepairStep};
 use crate::cli::repair::{RepairContext, RepairPlan, condition};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
-use crate::verify::{NewestEntry, Sequence, StartupForecast, UncheckedMembers};
+use crate::verify::{ClusterWarnings, NewestEntry, Sequence, StartupForecast, UncheckedMembers};
 
 /// Size up to which compacting a log frees too little space to be worth a step.
 const MIN_COMPACTABLE_LEN: u64 = 1 << 20;
@@ -81,31 +81,16 @@ fn rejoin_unchecked_if_lost(
     steps
 }
 
-/// The servers that need attention in a cluster that has warnings but no errors.
-pub(super) struct ClusterWarnings<'a> {
-    /// The servers to start before the others. Empty if the order does not matter.
-    pub start_first: &'a [String],
-    /// The voters to start afterwards.
-    pub start_later: &'a [String],
-    /// The servers that the cluster has removed or demoted.
-    pub removed: &'a [String],
-    /// The directories that are named after no member.
-    pub non_members: &'a [String],
-    /// The servers whose directories may be copies of another server's.
-    pub copied: &'a [String],
-    pub unchecked: &'a UncheckedMembers,
-}
-
 /// Plans the steps for a cluster that has warnings but no errors.
 pub(super) fn plan_for_warnings(
-    warnings: &ClusterWarnings<'_>,
+    warnings: &ClusterWarnings,
     context: &RepairContext<'_>,
 ) -> RepairPlan {
     let mut steps = Vec::new();
-    for directory in warnings.non_members {
-        steps.extend(handle_non_member(directory, warnings.unchecked, context));
+    for directory in &warnings.non_members {
+        steps.extend(handle_non_member(directory, &warnings.unchecked, context));
     }
-    for id in warnings.removed {
+    for id in &warnings.removed {
         steps.push(step::move_aside(
             &context.server_dir(id),
             MoveReason::RemovedFromCluster,
@@ -117,7 +102,7 @@ pub(super) fn plan_for_warnings(
         return plan_for_removed_servers(steps, context);
     }
 
-    for id in warnings.copied {
+    for id in &warnings.copied {
         steps.push(step::rejoin_if_copied(id));
     }
     steps.extend(restore_fault_tolerance(context));
@@ -132,8 +117,8 @@ pub(super) fn plan_for_warnings(
         steps.push(step::read_warnings());
     }
     steps.extend(rejoin_unchecked_if_lost(
-        warnings.unchecked,
-        warnings.non_members,
+        &warnings.unchecked,
+        &warnings.non_members,
         context,
     ));
     RepairPlan::new(situation::no_errors(), steps)
@@ -156,7 +141,7 @@ fn plan_for_removed_servers(retire: Vec<RepairStep>, context: &RepairContext<'_>
 }
 
 /// Returns the steps that start the servers in an order that elects a leader with all entries.
-fn start_in_order(warnings: &ClusterWarnings<'_>, context: &RepairContext<'_>) -> Vec<RepairStep> {
+fn start_in_order(warnings: &ClusterWarnings, context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     if let Some(newest) = warnings.start_first.first() {
         // Logs that end with the same entry are equal.
@@ -168,13 +153,13 @@ fn start_in_order(warnings: &ClusterWarnings<'_>, context: &RepairContext<'_>) -
             .cloned()
             .collect();
         steps.push(step::start_first(
-            warnings.start_first,
+            &warnings.start_first,
             &up_to_date,
-            warnings.unchecked,
+            &warnings.unchecked,
         ));
     }
     if !warnings.start_later.is_empty() {
-        steps.push(step::start_remaining(warnings.start_later));
+        steps.push(step::start_remaining(&warnings.start_later));
     }
     steps
 }

@@ -16,9 +16,6 @@ mod unsafe_head;
 pub(crate) use rejoin::plan_for_empty_directory;
 
 use self::addresses::{Revert, UncommittedChange};
-use self::healthy_state::ClusterWarnings;
-use self::recovery::QuorumLoss;
-use self::rejoin::PartlyCheckedCluster;
 use super::step::{self, MoveReason, RepairStep, only_if};
 use super::{Invocation, RepairContext, RepairPlan, condition, situation};
 use crate::report::FindingId;
@@ -122,10 +119,8 @@ fn prerequisite_steps(prerequisite: &Prerequisite, context: &RepairContext<'_>) 
 fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan {
     // These repairs assume from the files that no leader can be kept. A leader that has responded
     // disproves that, and can correct the addresses without a halt.
-    if matches!(
-        repair,
-        Repair::ChangeAddresses { .. } | Repair::Recover { .. }
-    ) && let Some(plan) = addresses::plan_addresses_by_running_leader(context)
+    if matches!(repair, Repair::ChangeAddresses { .. } | Repair::Recover(_))
+        && let Some(plan) = addresses::plan_addresses_by_running_leader(context)
     {
         return plan;
     }
@@ -135,24 +130,7 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
         Repair::NotNeeded { newest, unchecked } => {
             healthy_state::plan_without_findings(newest.as_ref(), unchecked, context)
         }
-        Repair::ReadWarnings {
-            start_first,
-            start_later,
-            removed,
-            non_members,
-            copied,
-            unchecked,
-        } => {
-            let warnings = ClusterWarnings {
-                start_first,
-                start_later,
-                removed,
-                non_members,
-                copied,
-                unchecked,
-            };
-            healthy_state::plan_for_warnings(&warnings, context)
-        }
+        Repair::ReadWarnings(warnings) => healthy_state::plan_for_warnings(warnings, context),
         Repair::NotNeededOnThisHost {
             server,
             others,
@@ -216,19 +194,8 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
             shared,
             ..
         } => rejoin::plan_rejoin(servers, intact, shared, context),
-        Repair::RejoinWithUnchecked {
-            servers,
-            unchecked,
-            intact,
-            corrupt,
-        } => {
-            let cluster = PartlyCheckedCluster {
-                broken: servers,
-                unchecked,
-                intact,
-                corrupt,
-            };
-            rejoin::plan_rejoin_with_unchecked(&cluster, context)
+        Repair::RejoinWithUnchecked(cluster) => {
+            rejoin::plan_rejoin_with_unchecked(cluster, context)
         }
         Repair::RejoinOrSalvage {
             servers,
@@ -322,26 +289,7 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
             situation::plan_is_outdated(servers),
             vec![step::discard_plan(&context.invocation.command)],
         ),
-        Repair::Recover {
-            readable,
-            broken,
-            unchecked,
-            newest,
-            may_run_elsewhere,
-            corrupt,
-            rolled_back,
-        } => {
-            let loss = QuorumLoss {
-                readable,
-                broken,
-                corrupt,
-                rolled_back,
-                unchecked,
-                newest: newest.as_deref(),
-                may_run_elsewhere: *may_run_elsewhere,
-            };
-            recovery::plan_quorum_recovery(&loss, context)
-        }
+        Repair::Recover(loss) => recovery::plan_quorum_recovery(loss, context),
     }
 }
 

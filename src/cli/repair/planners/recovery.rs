@@ -19,36 +19,15 @@ use crate::durable::parent;
 use crate::report::FindingId;
 use crate::state::dir::is_backup;
 use crate::state::{Node, SalvageMark};
-use crate::verify::RecoveryHead;
-
-/// The servers of a cluster in which no checked quorum is intact, by their condition.
-pub(super) struct QuorumLoss<'a> {
-    /// The servers whose state can be read.
-    pub readable: &'a [String],
-    /// The servers whose state cannot be used as it is.
-    pub broken: &'a [String],
-    /// The servers with a corrupt database, of which `salvage` may read more.
-    pub corrupt: &'a [String],
-    /// The servers whose disks were rolled back.
-    pub rolled_back: &'a [String],
-    /// The members that were not checked.
-    pub unchecked: &'a [String],
-    /// The readable server with the newest log.
-    pub newest: Option<&'a str>,
-    /// Whether the unchecked members can be a quorum, so that the cluster may still be running.
-    pub may_run_elsewhere: bool,
-}
+use crate::verify::{QuorumLoss, RecoveryHead};
 
 /// Plans the recovery of a cluster that has lost its quorum, or may have lost it.
-pub(super) fn plan_quorum_recovery(
-    loss: &QuorumLoss<'_>,
-    context: &RepairContext<'_>,
-) -> RepairPlan {
+pub(super) fn plan_quorum_recovery(loss: &QuorumLoss, context: &RepairContext<'_>) -> RepairPlan {
     let newest = newest_logs(loss, context);
     if loss.may_run_elsewhere {
         let skip = vec![step::skip_recovery()];
         let steps = context
-            .branch_on_availability(loss.unchecked, skip, || recover_or_generate(loss, context));
+            .branch_on_availability(&loss.unchecked, skip, || recover_or_generate(loss, context));
         return RepairPlan::new(situation::quorum_not_checked(newest.as_ref()), steps);
     }
 
@@ -61,12 +40,12 @@ pub(super) fn plan_quorum_recovery(
 }
 
 /// Returns the newest server, together with all usable servers whose logs end at the same entry.
-fn newest_logs(loss: &QuorumLoss<'_>, context: &RepairContext<'_>) -> Option<NewestLogs> {
-    let newest = loss.newest?;
+fn newest_logs(loss: &QuorumLoss, context: &RepairContext<'_>) -> Option<NewestLogs> {
+    let newest = loss.newest.as_deref()?;
     let last_entry = context.node(newest).map(Node::last);
 
     let mut servers = vec![newest.to_owned()];
-    for id in loss.readable {
+    for id in &loss.readable {
         let is_usable = !loss.broken.contains(id);
         let has_same_last_entry = context.node(id).map(Node::last) == last_entry;
         if id != newest && is_usable && has_same_last_entry {
@@ -83,14 +62,14 @@ fn newest_logs(loss: &QuorumLoss<'_>, context: &RepairContext<'_>) -> Option<New
 /// Returns the steps of a recovery or, if nothing can be recovered, those that generate new state.
 ///
 /// Both are preceded by a search for better disks, which may have entries that would be lost.
-fn recover_or_generate(loss: &QuorumLoss<'_>, context: &RepairContext<'_>) -> Vec<RepairStep> {
+fn recover_or_generate(loss: &QuorumLoss, context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut steps = Vec::new();
-    let servers = [loss.unchecked, loss.broken, loss.rolled_back].concat();
+    let servers = [&loss.unchecked[..], &loss.broken, &loss.rolled_back].concat();
     if !servers.is_empty() {
         steps.push(step::find_newer_disks(&servers));
     }
 
-    match recovery_steps(loss.corrupt, context.recovery_head(), context) {
+    match recovery_steps(&loss.corrupt, context.recovery_head(), context) {
         Some(recovery) => {
             steps.insert(0, step::stop_all(StopReason::QuorumLost));
             steps.extend(recovery);

@@ -10,7 +10,7 @@ use crate::cli::repair::step::{self, RepairStep, SERVER_ID_PLACEHOLDER, StopReas
 use crate::cli::repair::{Invocation, RepairContext, RepairPlan, condition, situation};
 use crate::raft::{Configuration, Server};
 use crate::state::{StateDir, is_member_of_sibling};
-use crate::verify::Report;
+use crate::verify::{PartlyCheckedCluster, Report};
 
 /// A server that has lost its state or cannot use it.
 struct RejoiningServer<'a> {
@@ -54,33 +54,21 @@ pub(super) fn plan_rejoin(
     )
 }
 
-/// The servers of a cluster whose quorum depends on unchecked servers, by their condition.
-pub(super) struct PartlyCheckedCluster<'a> {
-    /// The members whose state cannot be used.
-    pub broken: &'a [Arc<Server>],
-    /// The ids of the voters that were not checked.
-    pub unchecked: &'a [String],
-    /// The ids of the healthy voters.
-    pub intact: &'a [String],
-    /// The ids of the servers with a corrupt database, of which `salvage` may read more.
-    pub corrupt: &'a [String],
-}
-
 /// Plans to re-add the broken servers to a quorum that depends on unchecked servers.
 ///
 /// An unchecked server is not necessarily lost, so a recovery is only the alternative. It salvages
 /// the corrupt servers first.
 pub(super) fn plan_rejoin_with_unchecked(
-    cluster: &PartlyCheckedCluster<'_>,
+    cluster: &PartlyCheckedCluster,
     context: &RepairContext<'_>,
 ) -> RepairPlan {
     let PartlyCheckedCluster {
-        broken,
+        servers: broken,
         unchecked,
         intact,
         corrupt,
-    } = *cluster;
-    let peers = [intact, unchecked].concat();
+    } = cluster;
+    let peers = [&intact[..], unchecked].concat();
     let rejoin = rejoin_steps(&RejoiningServer::from_members(broken, &[]), &peers, context);
     let steps = context
         .branch_on_availability(unchecked, rejoin, || recover_from_remains(corrupt, context));
