@@ -1,4 +1,5 @@
-//! The form in which the library returns a repair. Its names are released, and cannot change.
+//! The form in which the library returns a repair. Its names are released, and cannot change. It
+//! gets no further variants: a new repair is converted to [`Advice::Other`].
 
 use std::sync::Arc;
 
@@ -274,6 +275,9 @@ pub enum Advice {
         /// Ids of the corrupt servers.
         servers: Vec<String>,
     },
+    /// Follow the steps that `op-conductor-init verify` prints. Repairs that later releases add are
+    /// returned as this variant, so do not take it to mean that the state is healthy.
+    Other,
 }
 
 impl From<Repair> for Advice {
