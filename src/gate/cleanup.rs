@@ -1,5 +1,4 @@
-//! Removes what earlier runs left behind: containers, networks, temporary directories and built
-//! images.
+//! Removes what earlier runs left behind: containers, networks and built images.
 
 use futures_util::future::join_all;
 use testcontainers::bollard::Docker;
@@ -10,7 +9,6 @@ use testcontainers::bollard::query_parameters::{
 
 use super::docker::{connect, label_filter, remove_network_and_containers};
 use super::labels::{Labels, has_run_ended, host_identity, is_kept, is_own};
-use super::temp_dirs::remove_abandoned_temp_dirs;
 use super::{Error, LABEL};
 
 /// The prefix of the name of every image that the gate builds.
@@ -32,12 +30,10 @@ pub(crate) struct CleanupSummary {
     pub removal_errors: Vec<String>,
 }
 
-/// Removes the temporary directories, containers and networks of killed runs, and returns the
-/// number of removed networks.
+/// Removes the containers and networks of killed runs, and returns the number of removed networks.
 ///
 /// Networks that the user asked to keep are not removed.
 pub(crate) async fn remove_abandoned_runs() -> Result<usize, Error> {
-    remove_abandoned_temp_dirs(&std::env::temp_dir());
     remove_ended_runs(&connect().await?, |labels| !is_kept(labels)).await
 }
 

@@ -66,7 +66,7 @@ pub(super) fn has_run_ended(labels: &Labels, local_host: &str) -> bool {
 
 /// Returns whether the process in a name of the form `oci<pid>-...` is running. A name of any other
 /// form counts as alive.
-pub(super) fn is_owner_alive(name: &str) -> bool {
+fn is_owner_alive(name: &str) -> bool {
     parse_owner_pid(name).is_none_or(|pid| test_kill_process(pid) != Err(Errno::SRCH))
 }
 
@@ -98,11 +98,11 @@ pub(super) fn host_identity() -> String {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
 
     /// Returns a network name whose owner has exited.
-    pub(in crate::gate) fn name_of_exited_run() -> String {
+    fn name_of_exited_run() -> String {
         let mut child = std::process::Command::new("true").spawn().unwrap();
         child.wait().unwrap();
         format!("oci{}-0a1b2c3d", child.id())

@@ -40,7 +40,6 @@ mod settings;
 mod stack;
 mod state_copy;
 mod target;
-mod temp_dirs;
 mod timeline;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use super::Error;
 use super::state_copy::StateCopy;
-use super::temp_dirs::create_temp_dir;
 use crate::cluster::ClusterSpec;
-use crate::durable::Root;
+use crate::durable::{Root, temp_dir};
 use crate::generate::{self, WriteOptions};
 use crate::head::UnsafeHead;
 use crate::plan::Plan;
@@ -22,7 +21,7 @@ use crate::recover::{
 impl StateCopy {
     /// Returns the state that `generate` writes for `plan`.
     pub(crate) fn from_plan(plan: &Plan<'_>) -> anyhow::Result<StateCopy> {
-        let output_dir = create_temp_dir()?;
+        let output_dir = temp_dir("gate")?;
         let root = Root::open(output_dir.path(), None, Duration::ZERO)?;
         generate::write(plan, root, &WriteOptions::default())?;
         Ok(StateCopy::copy(output_dir.path())?)
@@ -65,7 +64,7 @@ impl StateCopy {
     /// Recovers the state with `head` as the unsafe head. The plan's safety checks are ignored,
     /// because the result never leaves the gate.
     fn recover_with_head(&self, leader: &str, head: &UnsafeHead) -> anyhow::Result<StateCopy> {
-        let output_dir = create_temp_dir()?;
+        let output_dir = temp_dir("gate")?;
         let members = Members::Changed(MemberChanges::default());
         let head = HeadChoice::Given {
             bytes: head.bytes.clone(),

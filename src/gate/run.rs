@@ -27,9 +27,9 @@ use super::sequencer_containers::{ChainHead, Sequencer};
 use super::settings::{Interface, Phase, Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
-use super::temp_dirs::create_temp_dir;
 use super::timeline::longest_uptime;
 use super::{Error, OnProgress};
+use crate::durable::temp_dir;
 use crate::report::with_sources;
 
 /// The reason why an interrupted job is inconclusive.
@@ -550,7 +550,7 @@ fn interface(program: &ConductorImage) -> Interface<'_> {
 
 /// Checks that the port of a Raft-only node without state can be reached.
 async fn probe_raft_node(image: &Image) -> Result<(), Error> {
-    let empty_dir = create_temp_dir()?;
+    let empty_dir = temp_dir("gate")?;
     let mut cluster = Cluster::new(Network::create().await?);
     cluster.start(image, "probe", empty_dir.path(), &[]).await?;
     check_port_is_reachable(cluster.container("probe")?).await?;

@@ -5,13 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use tempfile::TempDir;
-
 use super::address_map::{MovedServer, plan_address_changes};
 use super::boot_or_upgrade::Job;
 use super::node_spec::RaftAddress;
-use super::temp_dirs::create_temp_dir;
 use super::{Error, POLL_INTERVAL, SAMPLE_HEAD};
+use crate::durable::{TempDir, temp_dir};
 use crate::payload::{Head, StoredHead};
 use crate::raft::{Configuration, Index, STATE_FILE};
 use crate::report::{Finding, FindingId, Severity};
@@ -64,7 +62,7 @@ impl StateCopy {
     /// The original is locked while it is read, and is never changed.
     pub fn copy(path: &Path) -> Result<StateCopy, Error> {
         let servers = ServerDirs::find(path)?;
-        let root = create_temp_dir().map_err(Error::Copy)?;
+        let root = temp_dir("gate").map_err(Error::Copy)?;
         let locks = servers
             .dirs()
             .iter()
@@ -362,7 +360,7 @@ mod tests {
 
     /// Generates the state of the servers `a`, `b` and `c` at these addresses, with `b` as the
     /// initial leader.
-    fn generate_cluster(addresses: &str) -> TempDir {
+    fn generate_cluster(addresses: &str) -> tempfile::TempDir {
         let spec = ClusterSpec::parse(&SpecText::new(addresses, "a,b,c", "b")).unwrap();
         let directory = tempfile::tempdir().unwrap();
         let root = crate::durable::Root::open(directory.path(), None, Duration::ZERO).unwrap();

@@ -4,8 +4,7 @@
 //! production cluster. A snapshot would not help, because a bolt file never shrinks.
 
 use super::{CheckContext, CheckResult, Direction, Job, SavedState};
-use crate::durable::IoError;
-use crate::gate::temp_dirs::create_temp_dir;
+use crate::durable::{IoError, temp_dir};
 use crate::raft::LOG_FILE;
 
 /// The size of a server's log file from which the state is replaced.
@@ -51,7 +50,7 @@ impl CheckContext<'_> {
     /// also load it.
     async fn check_large_state(&mut self) -> CheckResult<()> {
         self.stop_cluster().await?;
-        let root = create_temp_dir()?;
+        let root = temp_dir("gate")?;
         self.cluster.remove_all_stopped(root.path()).await?;
         self.verify_directory(root.path())?;
         if !matches!(self.job, Job::Upgrade(_)) {
@@ -62,7 +61,7 @@ impl CheckContext<'_> {
         for id in &self.state.nodes {
             let server = SavedState {
                 id: id.clone(),
-                state_root: create_temp_dir()?,
+                state_root: temp_dir("gate")?,
             };
             let source = root.path().join(id);
             std::fs::rename(&source, server.state_dir())

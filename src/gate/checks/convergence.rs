@@ -16,8 +16,8 @@ use tokio::time::{Instant, sleep};
 use super::block::{BlockSize, Commit};
 use super::refusal::is_leader_change;
 use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail};
+use crate::durable::temp_dir;
 use crate::gate::state_copy::describe_finding;
-use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, POLL_INTERVAL};
 use crate::report::{Finding, FindingId, Severity, with_sources};
 use crate::state::{CheckLevel, Node, StateDir};
@@ -341,7 +341,7 @@ impl CheckContext<'_> {
 
     /// Reads a copy of the files of server `id`.
     pub(super) async fn read_server(&self, id: &str) -> CheckResult<Node> {
-        let root = create_temp_dir()?;
+        let root = temp_dir("gate")?;
         let directory = root.path().join(id);
         self.cluster.copy_out(id, &directory).await?;
         read_state(&directory)

@@ -3,12 +3,11 @@
 use std::path::Path;
 
 use futures_util::future::try_join_all;
-use tempfile::TempDir;
 
 use super::{CheckContext, CheckResult, fail};
+use crate::durable::{TempDir, temp_dir};
 use crate::gate::Error;
 use crate::gate::state_copy::describe_finding;
-use crate::gate::temp_dirs::create_temp_dir;
 use crate::report::{Severity, with_sources};
 use crate::verify::{self, Report};
 
@@ -39,7 +38,7 @@ impl CheckContext<'_> {
 
     /// Copies the directories of all servers into a temporary directory.
     async fn copy_cluster_state(&self) -> Result<TempDir, Error> {
-        let directory = create_temp_dir()?;
+        let directory = temp_dir("gate")?;
         let root = directory.path();
         try_join_all(
             self.state

@@ -10,6 +10,7 @@ use std::path::Path;
 use super::convergence::read_state;
 use super::start::describe_difference;
 use super::{CheckContext, CheckResult, Direction, SavedState, ensure_running, fail};
+use crate::durable::temp_dir;
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
 use crate::gate::container::Storage;
@@ -17,7 +18,6 @@ use crate::gate::network::Network;
 use crate::gate::node_spec::{NodeCommand, NodeSpec, RaftAddress};
 use crate::gate::sequencer_containers::{ChainHead, SequencerUrls};
 use crate::gate::settings::Phase;
-use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, Image, poll_until};
 
 /// The name under which the logs list the stub that the isolated servers share. Other stubs are
@@ -92,7 +92,7 @@ impl CheckContext<'_> {
         for id in &self.state.nodes {
             let server = SavedState {
                 id: id.clone(),
-                state_root: create_temp_dir()?,
+                state_root: temp_dir("gate")?,
             };
             self.cluster.copy_out(id, &server.state_dir()).await?;
             servers.push(server);
@@ -165,7 +165,7 @@ impl CheckContext<'_> {
     ) -> CheckResult<()> {
         self.start_isolated(isolated, program, servers).await?;
         let isolated = &*isolated;
-        let copies = create_temp_dir()?;
+        let copies = temp_dir("gate")?;
         for server in servers {
             let id = &server.id;
             // The membership shows that the server opened its state, and the files show that it

@@ -5,12 +5,12 @@ use std::path::Path;
 use tokio::time::Instant;
 
 use super::{CheckContext, CheckResult, Direction};
+use crate::durable::temp_dir;
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::conductor_image::ConductorImage;
 use crate::gate::container::Storage;
 use crate::gate::node_spec::NodeSpec;
 use crate::gate::settings::Phase;
-use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, Job, Target};
 
 /// Flags that make op-conductor take a snapshot soon after every block, and truncate its log.
@@ -137,7 +137,7 @@ impl<'a> CheckContext<'a> {
         // The next start of a sequencer shows which unsafe head its op-conductor has loaded.
         self.cluster.restart_stubs().await?;
         self.profile = profile;
-        let root = create_temp_dir()?;
+        let root = temp_dir("gate")?;
         let ids = self.cluster.restart_order();
         self.cluster.remove_all_stopped(root.path()).await?;
         Ok(self.start_servers(&ids, root.path()).await?)

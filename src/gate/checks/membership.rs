@@ -7,9 +7,8 @@ use tokio::time::{Instant, sleep};
 
 use super::refusal::{is_dial_failure, is_leader_change, refusal_message};
 use super::{CheckContext, CheckResult, fail, skip};
-use crate::durable::IoError;
+use crate::durable::{IoError, temp_dir};
 use crate::gate::reported_member::Member;
-use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, POLL_INTERVAL};
 
 /// The configuration version that makes a change unconditional. (hashicorp/raft api.go `AddVoter`)
@@ -38,9 +37,9 @@ impl CheckContext<'_> {
             .await
             .map_err(|error| error.after(&format!("{id} was removed")))?;
 
-        let discarded = create_temp_dir()?;
+        let discarded = temp_dir("gate")?;
         self.cluster.remove_stopped(&id, discarded.path()).await?;
-        let empty = create_temp_dir()?;
+        let empty = temp_dir("gate")?;
         let directory = empty.path().join(&id);
         fs::create_dir(&directory).map_err(IoError::context("creating", &directory))?;
         self.start_servers(std::slice::from_ref(&id), empty.path())

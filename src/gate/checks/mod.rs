@@ -28,7 +28,6 @@ pub(super) use kind::Plan;
 pub(crate) use kind::{CheckKind, Direction, UntestedCheck};
 pub(super) use launch::SNAPSHOT_FLAGS;
 pub(super) use state::check_state;
-use tempfile::TempDir;
 use tokio::time::Instant;
 
 use self::launch::Profile;
@@ -40,6 +39,7 @@ use super::options::GateOptions;
 use super::raft_containers::{Campaign, UnexpectedExit};
 use super::state_copy::StateCopy;
 use super::{Error, poll_until};
+use crate::durable::TempDir;
 use crate::payload::{Envelope, Head};
 use crate::report::with_sources;
 

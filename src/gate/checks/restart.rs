@@ -9,8 +9,8 @@ use tokio::time::sleep;
 use super::launch::Profile;
 use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, ensure_running, fail};
 use crate::backup::{self, BackupFormat};
+use crate::durable::temp_dir;
 use crate::gate::exit::Shutdown;
-use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, poll_until};
 use crate::report::{FindingId, with_sources};
 use crate::restore;
@@ -153,9 +153,9 @@ impl CheckContext<'_> {
     /// The servers are killed because a container's files cannot be backed up consistently while it
     /// runs.
     pub(super) async fn check_restored(&mut self) -> CheckResult {
-        let stopped = create_temp_dir()?;
-        let backups = create_temp_dir()?;
-        let restored = create_temp_dir()?;
+        let stopped = temp_dir("gate")?;
+        let backups = temp_dir("gate")?;
+        let restored = temp_dir("gate")?;
         self.cluster.kill_all().await?;
         self.cluster.remove_all_stopped(stopped.path()).await?;
         back_up_and_restore(stopped.path(), backups.path(), restored.path())

@@ -2,8 +2,8 @@
 //! last.
 
 use super::{CheckContext, CheckResult, Direction, SavedState};
+use crate::durable::temp_dir;
 use crate::gate::settings::Phase;
-use crate::gate::temp_dirs::create_temp_dir;
 
 impl CheckContext<'_> {
     /// Replaces the next server with the other release, and checks that the cluster still commits
@@ -19,7 +19,7 @@ impl CheckContext<'_> {
         let shutdown_note = self.stop_server(&id).await?;
         let saved = SavedState {
             id: id.clone(),
-            state_root: create_temp_dir()?,
+            state_root: temp_dir("gate")?,
         };
         self.cluster.remove_stopped(&id, &saved.state_dir()).await?;
         // In the cluster, the new release never gets the settings that the checks override.

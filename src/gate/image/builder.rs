@@ -14,9 +14,8 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
 use super::recipe::Recipe;
-use crate::durable::IoError;
+use crate::durable::{IoError, temp_dir};
 use crate::gate::archive::{ArchiveBuilder, FileOwner};
-use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Cause, Error, OnProgress};
 
 /// The interval between two progress messages.
@@ -84,8 +83,8 @@ impl<'a> ImageBuilder<'a> {
 
     /// Writes the sources to a temporary directory, and builds the image from them.
     pub(super) async fn build(mut self, docker: &Docker) -> Result<(), Error> {
-        let temp_dir = create_temp_dir()?;
-        let source_dir = temp_dir.path();
+        let build_dir = temp_dir("gate")?;
+        let source_dir = build_dir.path();
         self.recipe
             .write_sources(source_dir)
             .map_err(IoError::context("building in", source_dir))?;

@@ -19,8 +19,8 @@ use super::container::{Container, ContainerSpec, DataDir, Storage};
 use super::image::{Image, StackImages};
 use super::network::Network;
 use super::sequencer_containers::Sequencer;
-use super::temp_dirs::create_temp_dir;
 use super::{Error, OnProgress, RPC_PORT, START_TIMEOUT, owned_arguments, wait_for};
+use crate::durable::temp_dir;
 use crate::head::UnsafeHead;
 use crate::payload::Head;
 
@@ -109,7 +109,7 @@ impl TestChain {
 /// That mode only uses a genesis that is already in the data directory, so a separate container
 /// runs `geth init` first.
 async fn start_l1(network: &Network, image: &Image, genesis: &Genesis) -> Result<Container, Error> {
-    let data_dir = create_temp_dir()?;
+    let data_dir = temp_dir("gate")?;
     let init_arguments =
         owned_arguments(&["init", "--state.scheme=hash", "--datadir=/data", "/l1.json"]);
     let init_host = network.next_name("l1-genesis");
