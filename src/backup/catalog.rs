@@ -323,7 +323,12 @@ impl CatalogEntry {
 }
 
 /// Returns whether `error`, from opening an entry without a backup's name, shows that the entry is
-/// something else. A truncated or unreadable archive may well be a backup.
+/// something else.
+///
+/// A backup that an operator has renamed to `before-upgrade` can be next to unrelated directories.
+/// An entry stays in the catalog if it is unreadable, is a truncated archive or has a checksum
+/// list, because it may well be a backup. A renamed backup directory that is too corrupt to open,
+/// and has no checksum list, is left out.
 fn is_unrelated(path: &Path, error: &Error) -> bool {
     let has_checksums = matches!(presence(&path.join(SUMS_FILE)), Ok(Presence::File));
     error.is_corruption() && !matches!(error, Error::Archive { .. }) && !has_checksums

@@ -324,6 +324,10 @@ fn check_cluster_can_commit(cluster: &[&ConductorFacts], work: RemainingWork) ->
 ///
 /// A follower does not report its own id. Every nonvoter of the cluster is therefore assumed to be
 /// among the listed op-conductors, unless the hosts in the URLs identify more voters.
+///
+/// For example, a cluster has three voters and a nonvoter, and the leader and one follower are
+/// listed through forwarded ports. The follower may be the nonvoter, so the count is 1 even if both
+/// are voters, and the handover is refused for lack of a quorum.
 fn count_known_voters(leader: &ConductorFacts, cluster: &[&ConductorFacts]) -> usize {
     let members = &leader.members;
     let nonvoter_count = members.servers.len() - members.voters().count();

@@ -86,6 +86,11 @@ impl Processes {
     }
 
     /// Describes the process `pid`, or returns `None` if it is not an op-conductor.
+    ///
+    /// The command name must start with `op-conductor`, so that a binary such as
+    /// `op-conductor-v0.9` is found too. Related tools such as `op-conductor-init` are excluded by
+    /// their command line, because the kernel truncates the command name. An op-conductor whose
+    /// binary has another name, or whose command line cannot be read, is not found.
     pub(super) fn inspect_conductor(&self, pid: u32) -> Option<ConductorProcess> {
         let process = self.process(pid);
         if !process.command_name().starts_with("op-conductor") {

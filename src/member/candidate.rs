@@ -111,9 +111,11 @@ impl Situation<'_> {
 
     /// Returns whether `response` comes from a server with the state of another cluster.
     ///
-    /// A server that has bootstrapped itself has its own entry in common with this cluster, so that
-    /// entry proves nothing. On its host, such a server even passes for the whole cluster, so the
-    /// sole member of a cluster cannot be told from it.
+    /// A new server that was started with `--raft.bootstrap` lists only itself, perhaps with the id
+    /// and the address that this cluster has for it. Its own entry therefore proves nothing. A
+    /// server with state must list another member of this cluster, and must not name a leader from
+    /// outside it. The sole member of a real cluster cannot be told from such a server, and counts
+    /// as foreign too.
     fn is_foreign(&self, entry: &Server, response: &ConductorObservation) -> bool {
         let observations = self.view.observations;
         let has_common_member = response.members.iter().any(|known| {

@@ -367,17 +367,20 @@ fn count_holders(block: &LoggedBlock, inputs: &[Input]) -> usize {
     ids.len()
 }
 
-/// Decides whether `block`, which the source's log does not have, can have been committed. The inputs
-/// must cover a quorum.
+/// Decides whether `block`, which the source's log does not have, can have been committed. The
+/// inputs must cover a quorum.
 ///
-/// A leader that is cut off keeps its last proposal, which the next leader overwrites:
+/// A leader that is cut off keeps its last proposal, which the next leader overwrites. Here, block
+/// 8' was never committed:
 ///
 /// ```text
 /// input   term 4: block 7, block 8'
 /// source  term 4: block 7            term 5: no-op, block 8
 /// ```
 ///
-/// A reorg in the source's log looks the same once compaction has removed block 7.
+/// Once the source has compacted these entries, a committed block that a reorg has replaced looks
+/// the same, and the result is [`Commitment::Superseded`]. If the logs may belong to two histories,
+/// or the source does not keep block 7 either, the block counts as possibly committed.
 fn judge_commitment(
     input: &Input,
     block: LoggedBlock,

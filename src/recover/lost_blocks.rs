@@ -147,8 +147,13 @@ fn check_last_source_block(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Find
     Some(Finding::warning(FindingId::RecoveryChangesHead, message).hint(hint))
 }
 
-/// Compares the head with the source server's own. They differ if the head comes from a client, a
-/// file or another input.
+/// Reports the blocks of the source server that `head` does not keep. The two heads can differ if
+/// the planned one comes from a client, a file or another input.
+///
+/// For example, the source's log ends at block 100. A head at block 98, or on another branch,
+/// discards stored blocks, which is an error. If the head is block 150, and neither an input nor a
+/// client links it to block 100, a fork in between cannot be seen. The plan then only gets a
+/// warning.
 fn check_source_head(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Finding> {
     let stored: BlockRef = seen.source.input.tip()?.into();
     let hint = match seen.ancestry.fate(stored, head) {

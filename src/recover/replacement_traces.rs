@@ -77,10 +77,18 @@ pub(super) fn rollback_evidence(
 
 /// Returns whether the `current` state has superseded the `replaced` one.
 ///
-/// State that was generated again starts over with its terms and indexes, so blocks decide. A server
-/// that stores an entry from after the replacement has caught up with its leader. That leader may
-/// have been elected by other rolled-back servers, so if blocks were dropped, only a new block shows
-/// that the chain has continued without them.
+/// State that was generated again starts over with its terms and indexes, so the unsafe heads are
+/// compared. If the replaced state ends at block 100, the current state needs this evidence:
+///
+/// | Current head | Evidence |
+/// |---|---|
+/// | Later than block 100 | A leader has appended any entry. |
+/// | Block 100 | A leader has appended an entry since the replacement. |
+/// | Earlier than block 100 | A leader has appended a block since the replacement. |
+///
+/// The last case needs a block because rolled-back servers can elect a leader among themselves,
+/// which does not show that the chain has continued. A missing time counts as no evidence. The
+/// times come from the clocks of two hosts, so a leader whose clock is ahead can hide a rollback.
 fn has_moved_on(
     current: &Node,
     last_block_time: Option<Timestamp>,
@@ -99,8 +107,13 @@ fn has_moved_on(
         .is_some_and(|(appended_at, replaced_at)| appended_at > replaced_at)
 }
 
-/// Returns whether `current` lacks the term or the last entry of the state in `old_dir`, or cannot be
-/// shown to have that entry. Old state that is corrupt or was never used proves nothing.
+/// Returns whether `current` lacks the term or the last entry of the state in `old_dir`.
+///
+/// For example, a server had reached entry 120 when a backup that ends at entry 100 was restored.
+/// It may have acknowledged the entries 101 to 120, which only `old_dir` still shows.
+///
+/// If the current log cannot be read, the entry counts as lost. If the old state cannot be loaded
+/// or was never used, nothing counts as lost, so a rollback from such state goes unnoticed here.
 fn has_lost_term_or_entry(current: &Node, old_dir: &Path) -> bool {
     let old = Node::load(&StateDir::new(old_dir), CheckLevel::Content);
     let Some(old) = old.ok().filter(Node::has_been_used) else {

@@ -144,6 +144,11 @@ fn voters_contradicting_proofs(inputs: &[&Input]) -> Vec<Suspect> {
 }
 
 /// Finds servers whose block at some index and term is not the one that most servers have there.
+///
+/// Within one history, an index and a term identify an entry, so two different blocks show that
+/// some server's state comes from another history. With the blocks A, A and B, the third server is
+/// a suspect. With only A and B, both are. The count cannot tell which history is the right one, so
+/// if most servers have the wrong one, the others are blamed.
 fn servers_with_conflicting_blocks(inputs: &[&Input]) -> Vec<Suspect> {
     let mut entries: BTreeMap<(Index, Term), Vec<(&str, Hash)>> = BTreeMap::new();
     for input in inputs {

@@ -79,6 +79,12 @@ pub(super) fn decide(situation: &Situation) -> Result<Plan, Obstacle> {
     Ok(plan)
 }
 
+/// Returns whether an op-node is seen to have the last block of the Raft log as its head.
+///
+/// A leader that is cut off keeps a last block that was never committed, and a replay must not be
+/// the first to publish it. A committed block looks the same if no op-node that has it as its head
+/// can be queried. Unless a snapshot has the block, the replay then ends at its parent, and leaves
+/// the block to op-conductor.
 fn is_head_published(situation: &Situation) -> bool {
     let cluster = &situation.cluster;
     let heads = cluster.servers.iter().filter_map(|server| server.head);

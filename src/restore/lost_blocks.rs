@@ -109,8 +109,11 @@ pub(super) fn check_blocks_kept(
 /// Returns the fate of a block of `server`, and the restored unsafe head that decides it.
 ///
 /// Unless the same server keeps the block, a majority of the voters must. The others could
-/// otherwise elect a leader that lacks it. For example, restored heads of 8, 8 and 9 keep block 9 of
-/// the third server, which may never have been committed, but not block 9 of the first.
+/// otherwise elect a leader that lacks it. For example, restored heads of 8, 8 and 9 keep block 9
+/// of the third server, which may never have been committed, but not block 9 of the first.
+///
+/// The rule cannot tell whether a block was committed, so it also reports the loss of a mere
+/// proposal. Voters that are not restored are left out of the majority.
 fn fate_in_cluster(
     server: &str,
     tip: &ChainTip,

@@ -97,7 +97,12 @@ impl ForeignStore {
             .find(|store| !store.is_abandoned(directory))
     }
 
-    /// Returns whether raft-log.db was written much later than this store.
+    /// Returns whether raft-log.db was written at least [`MAX_COPY_DURATION`] later than this
+    /// store.
+    ///
+    /// A server that has returned from a fork to upstream op-conductor keeps the fork's store, but
+    /// writes only raft-log.db. For the first day after that, in a copy that has lost its file
+    /// times, or if a time cannot be read, the store still counts as in use.
     fn is_abandoned(&self, directory: &Path) -> bool {
         is_much_newer(&directory.join(LOG_FILE), &self.path)
     }
@@ -163,6 +168,10 @@ fn unknown_file_finding() -> Finding {
 
 /// Returns whether `name` is an unknown file that is much newer than raft-log.db and is not meant
 /// for human readers.
+///
+/// A fork with an unknown store keeps writing that file, while its old raft-log.db looks intact.
+/// Any other binary file that was put there a day after the last entry matches too, so the finding
+/// is only a warning. In a copy that has lost its file times, such a store goes unnoticed.
 fn may_be_active_store(directory: &Path, name: &OsStr) -> bool {
     let path = directory.join(name);
     PathKind::from_path(name) == PathKind::Foreign

@@ -153,8 +153,11 @@ fn has_backup_markers(root: &Path) -> bool {
 }
 
 /// Returns whether `node` has another unsafe head than every server in the manifest in `root`.
-/// Elections do not count, because a trial of the backup holds them too. Without a readable manifest,
-/// the state may still be the backup's.
+///
+/// If an operator unpacks a backup into the storage directory and runs the cluster on it, the
+/// manifest stays there. Only a new block shows that the state is live, because a trial of the
+/// backup holds elections too. A trial that has produced blocks therefore passes as live. If the
+/// manifest is unreadable or the state is corrupt, the state still counts as the backup's.
 fn has_outgrown(root: &Path, node: &Node) -> bool {
     #[derive(Deserialize)]
     struct Manifest {

@@ -82,8 +82,13 @@ fn is_sequencer_external(view: &ClusterView<'_>) -> bool {
     view.is_leader_sequencing() == Some(false) || view.is_quorum_down()
 }
 
-/// Returns whether the stalled op-nodes represent the chain. Otherwise, servers that cannot be seen
-/// may be producing blocks that do not arrive here.
+/// Returns whether the stalled op-nodes represent the chain.
+///
+/// If only a follower's op-node is visible, it may be cut off from gossip while the leader produces
+/// blocks. A stall is therefore a halt only if the leader's op-node is visible too, or if the
+/// leader is seen to have failed. Without a leader, the silent voters must be unable to produce
+/// blocks unseen. In all other cases, block production is unknown, even if the chain is really
+/// halted.
 fn is_halt_proven(view: &ClusterView<'_>) -> bool {
     if let Some(leader) = view.leader {
         return leader.op_node.status().is_some()

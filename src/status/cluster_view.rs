@@ -150,6 +150,10 @@ impl<'a> ClusterView<'a> {
 
     /// Returns whether leadership keeps changing without a new block. An unhealthy leader transfers
     /// leadership after each health check, so the roles in one sample then prove nothing.
+    ///
+    /// One change is an ordinary failover, so two are required. Two manual transfers during a halt
+    /// look the same. If the samples have seen fewer changes, the servers are judged by their
+    /// current roles.
     pub(super) fn is_leadership_rotating(&self) -> bool {
         // By URL, no head is visible if the op-nodes of all that become the leader are down.
         let has_only_unhealthy_leaders = self.observations.chain.progress == ChainProgress::Unknown

@@ -661,6 +661,10 @@ fn resume_conductors(
 }
 
 /// Returns whether a server's op-conductor probably cannot reach its op-node.
+///
+/// A failed request alone may be due to the route from this host, so an op-conductor that reports
+/// itself as healthy is believed. If its health is bad for another reason, or is unknown, the
+/// op-node counts as lost although op-conductor may reach it.
 fn is_op_node_lost(server: &ServerObservation) -> bool {
     matches!(server.op_node, Backend::Failed(_)) && server.is_healthy() != Some(true)
 }

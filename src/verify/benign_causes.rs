@@ -208,7 +208,12 @@ fn has_placeholder_text(node: &Node, findings: &[Finding]) -> bool {
 }
 
 /// Returns whether the log diverges from the others, but ends with the same entry as at least two
-/// of them. This happens when two leaders take turns writing to one server.
+/// of them.
+///
+/// In one cluster, logs that share an entry also share all earlier ones. A log that differs at
+/// index 50 and agrees at index 90 therefore suggests that the leaders of two clusters took turns
+/// writing to it. Corruption of entry 50 can look the same. If the other leader wrote last, or
+/// fewer than three servers are checked, this cause is not recognized.
 fn diverges_only_before_log_end(node: &Node, nodes: &[Node], findings: &[Finding]) -> bool {
     let last_divergence = findings
         .iter()

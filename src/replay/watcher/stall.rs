@@ -35,6 +35,11 @@ pub(super) struct StallDetector {
 
 impl StallDetector {
     /// Records the client's head at the time `now`, or that it has not responded.
+    ///
+    /// A head that falls from block 9 to block 7 means that the client has lost blocks in a crash,
+    /// or that an operator has rolled it back. The only evidence here is whether the client missed
+    /// the previous poll. A restart between two polls therefore counts as [`Motion::Dropped`], and
+    /// a rollback during an outage counts as [`Motion::Crashed`].
     pub(super) fn record(&mut self, head: Option<BlockInfo>, now: Duration) -> Motion {
         let Some(head) = head else {
             self.has_missed_poll = true;

@@ -70,6 +70,10 @@ pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<Ke
 
 /// Infers whether the directory of the server `id` was replaced entirely or in parts, and returns
 /// the replaced entries.
+///
+/// `compact` keeps only the old databases, whereas a restore also keeps `snapshots/` and any other
+/// files. A whole directory that had nothing but databases looks like the first case, so
+/// [`snapshots_belong_to`] then decides whether the current snapshots stay.
 fn infer_server_entries(
     kept: &Path,
     targets: &ReplacementTargets,
@@ -124,6 +128,11 @@ fn missing_snapshots_entry(targets: &ReplacementTargets) -> OldEntry {
 }
 
 /// Returns whether the snapshots of the `current` directory can belong to the log in the `old` one.
+///
+/// After `compact`, both logs end with the same entry, and the old log needs the snapshots that
+/// stayed in place. After a recovery, the snapshot is of a term that the old log never reached, and
+/// must not end up beside that log. If either state cannot be loaded, or the end of the old log is
+/// unknown, the snapshots are assumed to belong to it.
 fn snapshots_belong_to(old: &StateDir, current: &StateDir) -> bool {
     let Ok(current_node) = Node::load(current, CheckLevel::Content) else {
         return true;
@@ -177,8 +186,12 @@ pub(super) fn server_status(kept: &Path, current: &StateDir) -> UndoStatus {
     }
 }
 
-/// Returns whether a database or an entry is later than the replacement, or `None` if any of the
-/// evidence cannot be read.
+/// Returns whether a database or an entry is later than the replacement, or `None` if the evidence
+/// is unreadable or a later replacement has obscured it.
+///
+/// A server that starts after the replacement writes to its databases, which makes them newer than
+/// `kept`. A copy that does not preserve file times can put them in either order. Unused state can
+/// then appear changed, and a server that has voted but stored no entry can appear unchanged.
 fn has_changed(kept: &Path, current: &StateDir) -> Option<bool> {
     let written_at =
         modified_time(&current.log_path())?.max(modified_time(&current.stable_path())?);

@@ -255,7 +255,11 @@ fn check_ignored_snapshots(node: &Node) -> Vec<Finding> {
 }
 
 /// Returns whether a running server may still be writing the snapshot in `directory`: its name ends
-/// in `.tmp`, and it was modified recently.
+/// in `.tmp`, and it was modified within [`MAX_SNAPSHOT_DURATION`].
+///
+/// Raft renames the directory when the snapshot is complete, so a healthy server briefly has one
+/// too. The remains of a crash look the same until that time has passed, and so does a fresh copy
+/// of them. A time that is unreadable or in the future counts as old.
 fn is_snapshot_in_progress(directory: &Path) -> bool {
     if directory
         .extension()

@@ -357,6 +357,8 @@ fn check_proxy(view: &ClusterView<'_>, problems: &mut ProblemList) {
     }
 }
 
+/// Reports a halt with the highest block and its age. A stall that is not proven to be a halt is
+/// not reported here, and neither is a halt in which no op-node shows a block.
 fn check_halt(view: &ClusterView<'_>, production: BlockProduction, problems: &mut ProblemList) {
     if production == BlockProduction::Halted
         && let Some(block) = view.highest_block()

@@ -35,6 +35,12 @@ impl BalancerDetector {
         }
     }
 
+    /// Returns whether the URL has changed its responses more often than one server would.
+    ///
+    /// Behind a load balancer, one response says "n1 is the leader, and that is me", and the next
+    /// one says "n1 is the leader, and that is not me". A balancer that keeps choosing one server,
+    /// or only followers with equal responses, is not recognized. A server that is paused or
+    /// resumed three times during one check is mistaken for a balancer.
     pub(super) fn is_balancer(&self) -> bool {
         self.change_count > MAX_CHANGES || self.cluster_change_count > 1
     }

@@ -133,10 +133,13 @@ fn stable_dir(process: &ConductorProcess) -> Option<PathBuf> {
 }
 
 /// Observes the cluster of `conductors` for just long enough to find its leader. They must be in
-/// the network namespace of this process.
+/// the network namespace of this process. `fallback_members` are queried for a server whose own
+/// state lists no members.
 ///
-/// `fallback_members` are queried for a server whose own state lists no members. Returns `None` if
-/// no server is hosted here, or if the members serve another chain.
+/// Returns `None` if no server is hosted here, or if the members serve another chain. A copy of
+/// production state on a laptop lists the production servers, which must not be queried. A stopped
+/// server therefore counts as hosted here only if this host has its Raft address. Behind NAT, a
+/// real member looks like such a copy, and its leader is not found.
 pub(crate) fn observe_leader(
     conductors: &[ConductorProcess],
     fallback_members: &[Server],

@@ -128,7 +128,21 @@ fn decode_op_node(response: &BatchResponse, program: NodeProgram) -> Option<OpNo
     })
 }
 
-/// Decodes the response to [`OP_NODE_QUERIES`].
+/// Decodes the response to [`OP_NODE_QUERIES`], and infers which APIs the node lacks.
+///
+/// A node that does not serve an API and a gateway that hides it can return the same error, so the
+/// response to `rpc_modules` decides:
+///
+/// | `rpc_modules` | The API's method | Conclusion |
+/// |---|---|---|
+/// | Does not list the API | "does not exist" | op-node lacks the API. |
+/// | Lists the API | Any error | A gateway hides the API. |
+/// | "Method not found", from kona-node | "Method not found" | kona-node lacks the API. |
+/// | "does not exist" | "does not exist" | A gateway may hide the admin API. |
+/// | Any response | "method is not whitelisted" | A gateway hides the API. |
+///
+/// An API that may be hidden is not reported, even if the node lacks it too. Conversely, a gateway
+/// in front of kona-node that answers "Method not found" makes the API appear to be missing.
 pub(super) fn decode_direct(response: &BatchResponse) -> Option<OpNodeObservation> {
     let mut op_node = decode_op_node(response, response.node_program())?;
 

@@ -245,7 +245,17 @@ impl Roster {
         contacts
     }
 
-    /// Returns a contact for each target, with the id that the strongest evidence gives it.
+    /// Returns a contact for each target, with the id that the strongest evidence gives it. The
+    /// module's documentation lists the evidence in order.
+    ///
+    /// For example, the members are n1 at `a:50050` and n2 at `b:50050`, and `http://a:8547`
+    /// responds as the leader n1. `http://b:8547` is then n2, because it has that member's host and
+    /// the leader's distance between the two ports. A forwarded port such as
+    /// `http://localhost:9002` matches no address, and is only assumed to be n2 because no other
+    /// member is left.
+    ///
+    /// Several such URLs are paired with the remaining members in order, so their ids may be
+    /// swapped. If there are more or fewer URLs than remaining members, those URLs get no id.
     fn identify_targets(&self, network: &NetworkView) -> Vec<Contact> {
         let mut contacts: Vec<Contact> = (0..self.targets.len())
             .map(|index| self.target_contact(index))
@@ -371,9 +381,14 @@ impl Roster {
             .then_some(announced)
     }
 
-    /// Returns whether a members file means its `raft_addr` as the address in the membership. That
-    /// of Kurtosis has ports that are published on loopback. A file is believed if it has the
-    /// address of another member, or if an IP address has changed, as those of all pods can at once.
+    /// Returns whether the `raft_addr` of `listing` can be the new address of `member`, and not
+    /// merely another way to reach it.
+    ///
+    /// A members file for Kurtosis lists ports that are published on loopback, which differ from
+    /// the membership although no server has moved. A file is therefore believed only if some entry
+    /// has exactly the address of a member, or if both addresses are IP addresses of the same kind,
+    /// loopback or not. The second case covers pods, which can all get new addresses at once. If
+    /// all members have moved to new host names, the file is not believed.
     fn may_have_moved(&self, member: &Server, listing: &Server) -> bool {
         let has_members_address =
             self.targets

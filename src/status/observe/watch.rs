@@ -79,8 +79,12 @@ fn log_heads(observations: &Observations) -> Vec<BlockRef> {
         .collect()
 }
 
-/// Returns whether a stalled chain may have resumed since its op-nodes were queried. The logs are
-/// read later, so they would then appear to have blocks that the op-nodes have lost.
+/// Returns whether a stalled chain may have resumed since its op-nodes were queried.
+///
+/// The logs are read after the op-nodes. If the op-nodes report block 2 and the chain then resumes,
+/// a log that ends at block 12 appears to have blocks that the op-nodes have lost. Any change in
+/// the logs since the previous sample therefore calls for another one. Only local logs are visible,
+/// so a check by URL alone cannot notice the resumption.
 fn may_have_resumed(earlier_log_heads: &[BlockRef], observations: &Observations) -> bool {
     observations.chain.progress == ChainProgress::Stalled
         && log_heads(observations) != earlier_log_heads
@@ -88,6 +92,10 @@ fn may_have_resumed(earlier_log_heads: &[BlockRef], observations: &Observations)
 
 /// Samples the cluster until a leader responds and the chain advances, or until a failover would
 /// have completed. There is no wait if no leader can be elected.
+///
+/// Just after the leader has stopped, one sample shows no leader, although the other servers are
+/// about to elect one. An election that takes longer than a failover is missed, and the result then
+/// has no responding leader.
 pub(super) fn watch_for_leader(sampler: &mut Sampler<'_>) -> Observations {
     let failover = sampler.timeouts().failover;
     let mut timeline = Timeline::new(Goal::default(), failover);

@@ -130,9 +130,15 @@ impl LostRequests {
         })
     }
 
+    /// Returns whether the latest failure of a program may be a request that was lost on its way.
+    ///
+    /// One timeout must not make a healthy server count as down, so a failure is excused until it
+    /// has lasted for [`GLITCH`]. Behind a gateway, a program in a crash loop causes many such
+    /// short outages. They are no longer excused once there were more than two, and more than a
+    /// quarter of the samples have failed. A network that loses that many requests is blamed on the
+    /// program.
     fn is_lost(&self, failures: &Failures, now: Duration) -> bool {
-        // Behind a gateway, a program in a crash loop causes many short outages. Packet loss spoils
-        // far less than a quarter of the samples.
+        // Ordinary packet loss spoils far less than a quarter of the samples.
         let is_frequent =
             failures.outage_count > 2 && 4 * failures.failed_sample_count > self.sample_count;
         !is_frequent

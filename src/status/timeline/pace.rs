@@ -6,7 +6,8 @@ use crate::status::observation::Pace;
 
 /// The difference that the interval between two samples can explain.
 const TOLERANCE: Duration = Duration::from_secs(1);
-/// The time after which a pace within the tolerance counts as steady.
+/// The time after which a pace within [`TOLERANCE`] counts as steady. Over 2 s, even a chain at
+/// half its speed would stay within the tolerance. Over 5 s, it may be off by at most a fifth.
 const MIN_STEADY_DURATION: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy)]
@@ -29,6 +30,14 @@ pub(super) struct PaceTracker {
 
 impl PaceTracker {
     /// Records the `timestamp` of the highest head at the time `now`, and returns the pace so far.
+    ///
+    /// A head that is a minute old may belong to a chain that is late, or be measured by a wrong
+    /// clock. The pace does not depend on that clock. If the timestamps advance by 10 s within 4 s,
+    /// the chain is catching up, and if they advance by 2 s, it is falling behind.
+    ///
+    /// The pace is unknown until two new blocks have arrived. It is measured from the first of
+    /// them, so a chain that drifts by less than [`TOLERANCE`] over the whole check passes as
+    /// steady.
     pub(super) fn record(&mut self, timestamp: i64, now: Duration) -> Pace {
         if timestamp <= *self.highest_timestamp.get_or_insert(timestamp) {
             return self.pace;

@@ -81,6 +81,15 @@ impl ProgressTracker {
     }
 
     /// Returns the progress of the chain. `op_nodes` are those of the latest sample.
+    ///
+    /// With a block time of 2 s and a failover of 5 s, a new block shows for 3 s that the chain
+    /// advances. The chain is stalled once no higher head has appeared for more than 7 s, because
+    /// the leader may fail just before its next block is due. In between, the progress is
+    /// undecided.
+    ///
+    /// These times count from when the head was first seen, because a wrong clock would make its
+    /// timestamp look old. Even a halt of an hour therefore takes 7 s to confirm. Op-nodes that are
+    /// cut off from a working sequencer look stalled too, so a stall alone does not prove a halt.
     pub(super) fn progress(
         &self,
         op_nodes: &[&OpNodeObservation],
@@ -143,8 +152,13 @@ fn whole_seconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// Returns whether an op-node is an active sequencer whose next block is not overdue. A fresh head
-/// alone proves nothing, because its sequencer may have just stopped.
+/// Returns whether an op-node is an active sequencer whose next block is not overdue. This lets a
+/// healthy cluster pass with one sample.
+///
+/// With a block time of 2 s, the head may be up to 3 s old, or 1 s in the future. A fresh head
+/// alone proves nothing, because its sequencer may have just stopped. A sequencer that has hung
+/// within those 3 s still passes. If the server's clock is missing or further off, the check waits
+/// for a new block.
 fn is_fresh_sequencer(op_node: &OpNodeObservation, block_time: Duration) -> bool {
     let Some(age) = op_node.age_seconds(&op_node.unsafe_head) else {
         return false;

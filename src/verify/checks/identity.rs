@@ -168,8 +168,10 @@ fn were_written_separately(left: &Node, right: &Node) -> bool {
 
 /// Reports empty directories that op-conductor probably created because of a wrong server id.
 ///
-/// Such a directory is named after no member. Either its name resembles a member's id, or the only
-/// other directory is a member's.
+/// With `--raft.server.id=Sequencer_1`, op-conductor creates a new directory beside `sequencer-1`.
+/// An empty directory that is named after no member is therefore reported if its name differs from
+/// that of a member's state only in case and punctuation, or if the only other directory has a
+/// member's state. A new server that is about to be added can look the same, and is reported too.
 pub(crate) fn check_server_ids(nodes: &[Node], members: &Configuration) -> Vec<Finding> {
     let members_with_state: Vec<&Node> = nodes
         .iter()

@@ -58,6 +58,20 @@ pub(super) fn creation_time_ms(snapshot: &SnapshotMeta) -> Option<i64> {
 }
 
 /// Returns the origin of a `snapshot` that is older than every timestamp in the server's `log`.
+///
+/// A server that started late and received a leader's snapshot can have the same files as one whose
+/// databases were generated again beside an old `snapshots/` directory:
+///
+/// ```text
+/// log        the initial entries, from index 1
+/// snapshot   index 900
+/// ```
+///
+/// A leader has sent the snapshot if the log continues with a block at index 901, or if another
+/// server has stored entry 900 itself. An earlier cluster has left it if the server's own terms or
+/// entries contradict it, or if too many voters lack entry 900 for it to be committed. Without such
+/// evidence, as when this directory is checked alone, the origin is unknown, which is only a
+/// warning.
 fn find_origin(log: ServerLog<'_>, snapshot: &SnapshotMeta, logs: &[ServerLog<'_>]) -> Origin {
     let SnapshotMeta { index, term, .. } = *snapshot;
     // A snapshot cannot be older than an entry that it covers. Other logs do not refute this,

@@ -10,7 +10,8 @@ use crate::verify::node_queries::{has_errors, last_log_id};
 /// Returns the position of the claim that the others are compared with.
 ///
 /// The value that most servers hold wins. Ties go to a server without errors, then to the most
-/// up-to-date log, and only then to the lowest id.
+/// up-to-date log, and only then to the lowest id. The winner need not be right: if two of three
+/// servers hold the same wrong value, the finding names the third.
 pub(super) fn reference_position<T: Eq + Hash>(claims: &[(&Node, T)]) -> Option<usize> {
     let mut counts: HashMap<&T, usize> = HashMap::new();
     for (_, value) in claims {

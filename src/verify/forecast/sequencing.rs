@@ -322,6 +322,11 @@ pub(crate) fn check_snapshot_crash(nodes: &[Node]) -> Vec<Finding> {
 
 /// Returns the name of a temporary snapshot with an empty state file, if the server has run without
 /// an unsafe head.
+///
+/// Raft creates `<id>.tmp/state.bin` before op-conductor writes its unsafe head there, so a panic
+/// for lack of a head leaves that file empty. A server without a head that was killed at that
+/// moment leaves the same file, and is reported too. If the file was deleted or cannot be examined,
+/// the crash goes unnoticed.
 fn crashed_snapshot_name(node: &Node) -> Option<&str> {
     if node.head.is_some() || !node.has_been_used() {
         return None;
