@@ -35,7 +35,8 @@ pub enum Error {
     #[error("{}: no directory contains a configuration, so Raft would start without members", path.display())]
     NoMembers { path: PathBuf },
     /// No leader can be elected, because only `here` of the `voters` have a directory in `path`,
-    /// which is less than the `quorum`. This crate creates it with `quorum_missing`.
+    /// which is less than the `quorum`.
+    // The crate creates this variant with `quorum_missing`.
     #[error("{}: found state for {here} of {voters} voters ({quorum} required), so no leader can be elected", path.display())]
     TooFew {
         path: PathBuf,
@@ -49,8 +50,8 @@ pub enum Error {
     /// No server can win an election.
     #[error("no server can win an election with this state")]
     NoWinner,
-    /// No server directory is named after a member. This crate creates it with
-    /// `no_member_directory`.
+    /// No server directory is named after a member.
+    // The crate creates this variant with `no_member_directory`.
     #[error("{}: no directory is named after a member ({members})", path.display())]
     NoNode { path: PathBuf, members: String },
     /// The Docker daemon is unreachable.
@@ -78,22 +79,24 @@ pub enum Error {
     #[error("{node} was not started")]
     NotStarted { node: String },
     /// A node exited because the host lacks memory, disk space or a port. `said` is the log line
-    /// that best explains the exit. This crate creates it with `host_exhausted`.
+    /// that best explains the exit.
+    // The crate creates this variant with `host_exhausted`.
     #[error("{node} exited because the host lacks memory, disk space or a port: {said}")]
     NoRoom { node: String, said: String },
-    /// A container has no published port because it has exited. This crate creates it with
-    /// `exited`.
+    /// A container has no published port because it has exited.
+    // The crate creates this variant with `exited`.
     #[error("{node} has exited")]
     Ended { node: String },
-    /// A program of the real stack does not respond. `last` is its last log line. This crate
-    /// creates it with `not_serving`.
+    /// A program of the real stack does not respond. `last` is its last log line.
+    // The crate creates this variant with `not_serving`.
     #[error("{program} did not start; last log line: {last}")]
     NoStart {
         program: String,
         last: String,
         cause: Box<Error>,
     },
-    /// The state cannot be moved to the test chain. This crate creates it with `reseed_failed`.
+    /// The state cannot be moved to the test chain.
+    // The crate creates this variant with `reseed_failed`.
     #[error("cannot move the state to the test chain: {cause}")]
     NotFit {
         cause: Box<dyn std::error::Error + Send + Sync>,
@@ -276,7 +279,8 @@ pub enum Cause {
     )]
     Pull(DockerError),
     /// The `release` cannot be built from source. `image` is upstream's image of it, and `nearest`
-    /// is the closest release that can be built. This crate creates it with `not_buildable`.
+    /// is the closest release that can be built.
+    // The crate creates this variant with `not_buildable`.
     #[error(
         "{release} cannot be built from source; use its image {image}, or the closest buildable \
          release, {nearest}"

@@ -12,7 +12,8 @@ pub struct TimelineEvent {
     pub time: jiff::Timestamp,
     /// The id of the server.
     pub server: String,
-    /// The kind of event, with its details. This crate reads it with `kind`.
+    /// The kind of event, with its details.
+    // The crate reads this field with `kind`.
     #[serde(flatten)]
     pub what: TimelineEventKind,
 }

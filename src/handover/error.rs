@@ -201,12 +201,14 @@ pub enum Error {
         expected: &'static str,
         found: &'static str,
     },
-    /// Both op-node URLs lead to the same server. This crate creates it with `same_op_node`.
+    /// Both op-node URLs lead to the same server.
+    // The crate creates this variant with `same_op_node`.
     OneNode { url: String },
-    /// The op-node URLs differ, but both op-nodes are active and have the same p2p key. This crate
-    /// creates it with `same_peer_id`.
+    /// The op-node URLs differ, but both op-nodes are active and have the same p2p key.
+    // The crate creates this variant with `same_peer_id`.
     OnePeer { from: String, to: String },
-    /// An op-conductor is listed twice. This crate creates it with `duplicate_conductor`.
+    /// An op-conductor is listed twice.
+    // The crate creates this variant with `duplicate_conductor`.
     OneConductor { url: String },
     /// Two of the servers follow different chains.
     OtherChain { from: String, to: String },
@@ -217,8 +219,8 @@ pub enum Error {
     /// Both op-nodes use an op-conductor, and only one cluster is listed.
     BothHaveConductor,
     /// Both op-nodes use an op-conductor, only one cluster is listed, and neither op-node is
-    /// sequencing. `from` is the URL of the old op-node. This crate creates it with
-    /// `both_stopped_in_one_cluster`.
+    /// sequencing. `from` is the URL of the old op-node.
+    // The crate creates this variant with `both_stopped_in_one_cluster`.
     BothWait { from: String },
     /// op-conductors are listed, but neither op-node uses one.
     NoneHasConductor,
@@ -233,27 +235,29 @@ pub enum Error {
     /// Only `given` of the listed op-conductors of a cluster are known to be voters, which is less
     /// than its `quorum`.
     NoQuorum { quorum: usize, given: usize },
-    /// The old cluster has `all` members, but only `given` of their op-conductors are listed. This
-    /// crate creates it with `members_omitted`.
+    /// The old cluster has `all` members, but only `given` of their op-conductors are listed.
+    // The crate creates this variant with `members_omitted`.
     NotAll { all: usize, given: usize },
     /// An op-conductor reports its sequencer as unhealthy.
     Unhealthy { url: String },
     /// An op-conductor cannot query its execution client, so as the leader it could not start its
-    /// sequencer. This crate creates it with `execution_client_unreachable`.
+    /// sequencer.
+    // The crate creates this variant with `execution_client_unreachable`.
     NoClient { cause: String },
-    /// The new op-node rejected a trial start, which has no effect. This crate creates it with
-    /// `new_node_cannot_start`.
+    /// The new op-node rejected a trial start, which has no effect.
+    // The crate creates this variant with `new_node_cannot_start`.
     NoStart { url: String, cause: String },
-    /// The handover was aborted before the old sequencer, at `url`, was stopped. This crate creates
-    /// it with `aborted`.
+    /// The handover was aborted before the old sequencer, at `url`, was stopped.
+    // The crate creates this variant with `aborted`.
     Kept { url: String, cause: Box<Cause> },
     /// Another process stopped the old sequencer during the handover.
     StoppedElsewhere { url: String },
-    /// The handover was rolled back, and the old sequencer, at `url`, is active again. This crate
-    /// creates it with `rolled_back`.
+    /// The handover was rolled back, and the old sequencer, at `url`, is active again.
+    // The crate creates this variant with `rolled_back`.
     Returned { url: String, cause: Box<Cause> },
     /// The sequencer at `url` does not report its state and cannot be fenced, so `other` was not
-    /// started. It can be started manually on `block`. This crate creates it with `state_unknown`.
+    /// started. It can be started manually on `block`.
+    // The crate creates this variant with `state_unknown`.
     Unclear {
         url: String,
         other: String,
@@ -261,7 +265,8 @@ pub enum Error {
         cause: Box<Cause>,
     },
     /// The new sequencer was started, but produces no blocks and cannot be stopped, because op-node
-    /// completes a block before it stops. This crate creates it with `cannot_stop`.
+    /// completes a block before it stops.
+    // The crate creates this variant with `cannot_stop`.
     Stuck { url: String, cause: Box<Cause> },
     /// No sequencer is active. The handover failed with `cause`, and restarting the old sequencer
     /// on `block` failed with `last`.
@@ -273,10 +278,11 @@ pub enum Error {
     },
     /// The blocks of the new sequencer, at `url`, could not be confirmed. It was left active,
     /// because it was active before the handover, or because the old op-node cannot replace it.
-    /// This crate creates it with `left_active`.
+    // The crate creates this variant with `left_active`.
     Silent { url: String, cause: Box<Cause> },
     /// The new sequencer is active, but its op-conductors may still be paused, or those of the old
-    /// sequencer may not be. This crate creates it with `incomplete`.
+    /// sequencer may not be.
+    // The crate creates this variant with `incomplete`.
     Paused { url: String, cause: Box<Cause> },
     /// Two leaders report the same members, so their clusters cannot be distinguished.
     SameMembers { first: String, second: String },

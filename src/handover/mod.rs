@@ -8,9 +8,9 @@
 //!
 //! The old op-node may lack the new blocks only because it is late. A rollback then forks the chain.
 //! To prevent that, pass other op-nodes to [`hand_over_with_witnesses`].
-//!
-//! `initial_state` queries the servers, `preconditions` decides what remains to be done, and
-//! `execution` does it. `sequencing_status` reports what each server is doing.
+
+// `initial_state` queries the servers, `preconditions` decides what remains to be done, and
+// `execution` does it. `sequencing_status` reports what each server is doing.
 
 mod compat;
 mod error;

@@ -19,7 +19,8 @@ pub enum AppliedState {
     /// The server has exactly the planned state.
     Planned,
     /// The server started from the planned state, or received it from the leader, and has been used
-    /// since. This crate calls it `USED_SINCE_PLAN`.
+    /// since.
+    // The crate calls this variant `USED_SINCE_PLAN`.
     GoneOn,
     /// The server has other state, or state whose origin cannot be established.
     Other(Difference),

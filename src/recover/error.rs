@@ -55,7 +55,8 @@ pub enum Error {
     /// The source server has no configuration from which the members could be taken.
     #[error("the members are unknown, because the source server has no configuration")]
     NoConfiguration,
-    /// A stored index or term is too close to 2^64. This crate creates it with `near_overflow`.
+    /// A stored index or term is too close to 2^64.
+    // The crate creates this variant with `near_overflow`.
     #[error(
         "server {id} has index {index} and term {term}, which is too close to 2^64 for the \
          cluster to continue"
@@ -78,7 +79,8 @@ pub enum Error {
     #[error("{0}")]
     Members(SpecErrors),
     /// No initial leader was named, and no voter has an input. `base` is the id of the source
-    /// server. This crate creates it with `initial_leader_required`.
+    /// server.
+    // The crate creates this variant with `initial_leader_required`.
     #[error(
         "an initial leader is required, because the source server {base:?} will not be a voter"
     )]
@@ -104,19 +106,20 @@ pub enum Error {
     /// The destination is one server's directory, but several servers are selected.
     #[error("{} is the directory of one server, but the plan has {servers} servers", path.display())]
     OneDirectory { path: PathBuf, servers: usize },
-    /// The server's state has changed since the plan was created. This crate creates it with
-    /// `changed_since_plan`.
+    /// The server's state has changed since the plan was created.
+    // The crate creates this variant with `changed_since_plan`.
     #[error("{id}: the state in {} has changed since the plan was created (the server has run, another plan was applied, or the files are corrupt or belong to another server)", path.display())]
     RanAgain { id: String, path: PathBuf },
     /// The server `id` has no state, although the server `other` has been used since the plan was
-    /// applied. This crate creates it with `state_lost`.
+    /// applied.
+    // The crate creates this variant with `state_lost`.
     #[error(
         "server {id} has no state, but server {other} has run since the plan was applied, so {id} \
          may have lost entries that it acknowledged"
     )]
     Forgotten { id: String, other: String },
-    /// The server has state that was not an input of the plan. This crate creates it with
-    /// `not_an_input`.
+    /// The server has state that was not an input of the plan.
+    // The crate creates this variant with `not_an_input`.
     #[error("{id}: {} has state that was not an input of the plan", path.display())]
     Unseen { id: String, path: PathBuf },
     /// The directory for new state already holds other state.

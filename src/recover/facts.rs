@@ -36,12 +36,12 @@ pub struct ServerFacts {
     /// The block that was stored last, if it differs from `head`.
     pub last_head: Option<StoredBlock>,
     /// The corruption that was found in the state, one item per error. Warnings are not included.
-    /// This crate reads it with `corruption`.
+    // The crate reads this field with `corruption`.
     pub damage: Vec<Damage>,
     /// Whether the server was running when its state was read.
     pub running: bool,
     /// Evidence that the state was rolled back, which means that the server once had newer state.
-    /// This crate reads it with `rollback_evidence`.
+    // The crate reads this field with `rollback_evidence`.
     pub set_back: Option<String>,
     /// The hexadecimal SHA-256 of the log entries, the stable store's values and the snapshot
     /// metadata. Opening a database does not change it.
@@ -52,7 +52,8 @@ pub struct ServerFacts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum History {
-    /// The state has been used: it has entries that a leader appended. This crate calls it `USED`.
+    /// The state has been used: it has entries that a leader appended.
+    // The crate calls this variant `USED`.
     Ran,
     /// The state is still as `generate` or Raft's bootstrap created it.
     Generated,

@@ -21,8 +21,7 @@
 //!
 //! [`crate::plan::recovered`] explains the state that is written, and why it is safe.
 //!
-//! Some public names are fixed by the stored formats, and differ from the terms used here. Outside
-//! their definitions, the code uses accessors with those terms.
+//! Some public names are fixed by the stored formats, and differ from the terms used here:
 //!
 //! | Name | Meaning |
 //! |---|---|
@@ -30,6 +29,8 @@
 //! | `damage` | corruption |
 //! | `set_back` | rolled back |
 //! | `Ran`, `GoneOn` | the state has been used |
+
+// Outside the definitions of those names, the crate uses private accessors with the usual terms.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

@@ -30,7 +30,8 @@ pub struct PlanFile {
     pub tool_version: String,
     /// The inputs, with the most up-to-date log first.
     pub inputs: Vec<PlannedInput>,
-    /// The source server, on whose log the plan is based. This crate reads it with `source_server`.
+    /// The source server, on whose log the plan is based.
+    // The crate reads this field with `source_server`.
     pub base: PlannedBase,
     /// Whether the inputs cover a quorum, so that no committed entry can be lost.
     pub coverage: Coverage,

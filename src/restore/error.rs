@@ -40,11 +40,12 @@ pub enum Error {
     #[error("{} is the directory of a single server, but the backup contains several servers", path.display())]
     OneDirectory { path: PathBuf },
     /// The backup is inside a directory that the restore would replace, so it would be moved away
-    /// with the old state. This crate creates it with `backup_would_be_replaced`.
+    /// with the old state.
+    // The crate creates this variant with `backup_would_be_replaced`.
     #[error("the backup {} is inside a directory that the restore would replace", backup.display())]
     Inside { backup: PathBuf },
-    /// After the renaming, the other members could not reach the member `id` at `address`. This
-    /// crate creates it with `unreachable_member`.
+    /// After the renaming, the other members could not reach the member `id` at `address`.
+    // The crate creates this variant with `unreachable_member`.
     #[error("server {id} would be unreachable at the address {address:?}: {reason}")]
     Unreached {
         id: String,
@@ -52,7 +53,8 @@ pub enum Error {
         reason: String,
     },
     /// A renaming was requested, but the members in `missing` are not restored. They would keep the
-    /// old names. This crate creates it with `partial_rename`.
+    /// old names.
+    // The crate creates this variant with `partial_rename`.
     #[error("renaming requires restoring all members, but this restore does not include {}", missing.join(", "))]
     RenameAlone { missing: Vec<String> },
     /// An old id or address belongs to no member. `what` is `"id"` or `"address"`.

@@ -9,9 +9,9 @@
 //!
 //! By default, the safety checks read only files. The checks that use the network are options:
 //! [`RestoreOptions::check_leader`] and [`RestoreOptions::execution_client`].
-//!
-//! Whether a restore may proceed is decided in `safety_checks.rs`. If it may not,
-//! `refused_restore.rs` chooses what the operator can do instead.
+
+// Whether a restore may proceed is decided in `safety_checks.rs`. If it may not,
+// `refused_restore.rs` chooses what the operator can do instead.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

@@ -1,16 +1,14 @@
 //! Rebuilds a server's corrupt databases from the data that is still readable, and reports whether
 //! anything may have been lost.
 //!
-//! 1. `database` reads the versions of a database that its two meta pages describe, and visits
-//!    every page, whether or not it is reachable.
-//! 2. `entry_scan` finds the log entries on each page, and `entry_ranges` keeps the newest entry
-//!    for each index. `log_selection` chooses the range that Raft can start with, and
-//!    `last_transaction` checks whether Raft could have written the current version.
-//! 3. `log_writer` writes the new log. `block_check` verifies its block hashes, because bolt has no
-//!    page checksums.
-//! 4. `term_and_vote` takes the highest term and vote, because neither ever decreases.
+//! 1. Both versions of a database, which its two meta pages describe, are read. Every page is
+//!    visited, whether or not it is reachable.
+//! 2. The newest entry for each index is kept, and a range of entries is chosen that Raft can start
+//!    with.
+//! 3. The new log is written. Its block hashes are verified, because bolt has no page checksums.
+//! 4. The highest term and vote are taken, because neither ever decreases.
 //!
-//! `pipeline` runs these steps. Memory holds a few numbers for each leaf, but never its entries.
+//! Memory holds a few numbers for each leaf, but never its entries.
 //!
 //! The *current* version of a database is the one after its last transaction ([`WhichLog::Newest`],
 //! [`Origin::LastState`]). The *previous* version is the one before it ([`WhichLog::Older`],
@@ -20,6 +18,15 @@
 //! The original files are never modified, and they are replaced only if nothing was lost. A copy
 //! in another directory gets a [`SalvageMark`], because a server that has lost a vote or an
 //! entry can help to elect a second leader, or a leader that lacks a committed entry.
+
+// `pipeline` runs the steps above:
+//
+// 1. `database` reads the versions and visits the pages.
+// 2. `entry_scan` finds the log entries on each page, and `entry_ranges` keeps the newest ones.
+//    `log_selection` chooses the range, and `last_transaction` checks whether Raft could have
+//    written the current version.
+// 3. `log_writer` writes the log, and `block_check` verifies it.
+// 4. `term_and_vote` chooses the term and the vote.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -77,10 +84,12 @@ pub struct Salvaged {
     /// The last vote that was found.
     pub vote: Option<Vote>,
     /// The corruption that was found in the databases. By itself, it does not mean that data was
-    /// lost. This crate reads it with `corruption`.
+    /// lost.
+    // The crate reads this field with `corruption`.
     pub damage: Vec<Finding>,
     /// The possible losses of entries, terms or votes. If any of them is an error, `nothing_lost`
-    /// is false. This crate reads it with `possible_losses`.
+    /// is false.
+    // The crate reads this field with `possible_losses`.
     pub doubts: Vec<Finding>,
     /// The interrupted replacements of earlier commands that were finished or rolled back first.
     pub recovered: Vec<Recovery>,

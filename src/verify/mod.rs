@@ -1,18 +1,22 @@
 //! Verification of a cluster's Raft state on disk.
 //!
-//! [`verify`] and [`verify_all`] read the servers' directories and return a [`Report`]. The work
-//! is split as follows:
-//!
-//! - `scan` reads each directory once and summarizes its log.
-//! - `checks` tests the invariants that hold between the servers of a healthy cluster.
-//! - `forecast` predicts what happens when op-conductor starts on this state.
-//! - `pipeline` runs these three in order.
-//! - `preflight` and `execution_clients` check the host and the chain, and `report` adds their
-//!   results.
-//! - `benign_causes` and `advice` explain the findings and choose the repair that loses least.
+//! [`verify`] and [`verify_all`] read the servers' directories and return a [`Report`]. They test
+//! the invariants that hold within each server and between the servers of a healthy cluster, and
+//! predict what happens when op-conductor starts on this state. The report also explains its
+//! findings, and advises the repair that loses least.
 //!
 //! A *server* is a Raft server, whether or not its directory was found. A *node* is the state that
 //! was read from one server's directory, as a [`Node`](crate::state::Node).
+
+// The work is split as follows:
+//
+// - `scan` reads each directory once and summarizes its log.
+// - `checks` tests the invariants that hold between the servers of a healthy cluster.
+// - `forecast` predicts what happens when op-conductor starts on this state.
+// - `pipeline` runs these three in order.
+// - `preflight` and `execution_clients` check the host and the chain, and `report` adds their
+//   results.
+// - `benign_causes` and `advice` explain the findings and choose the repair that loses least.
 
 mod advice;
 mod benign_causes;

@@ -27,13 +27,13 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// Ids of the servers that can win the next election. `None` unless several were checked.
     pub winners: Option<Vec<String>>,
-    /// The terms in each server's log, in the order of `nodes`. This crate reads it with
-    /// `term_histories`.
+    /// The terms in each server's log, in the order of `nodes`.
+    // The crate reads this field with `term_histories`.
     pub courses: Vec<TermHistory>,
     /// The op-conductor release that the payloads were checked against.
     pub release: Option<Release>,
-    /// The predicted behavior of op-conductor when it starts on this state. This crate reads it
-    /// with `forecast`.
+    /// The predicted behavior of op-conductor when it starts on this state.
+    // The crate reads this field with `forecast`.
     pub outlook: StartupForecast,
 }
 

@@ -34,8 +34,8 @@ pub struct Release {
     pub store: &'static str,
     /// The payload versions that its state machine decodes.
     pub reads: &'static [Version],
-    /// Whether the release was built and tested on generated state. This crate reads it with
-    /// `test_status`.
+    /// Whether the release was built and tested on generated state.
+    // The crate reads this field with `test_status`.
     pub tried: TestStatus,
     /// Known bugs that affect the state of a cluster.
     pub faults: &'static [&'static str],

@@ -80,7 +80,7 @@ pub enum ServerOutcome {
     /// The server already had the planned state.
     Unchanged,
     /// The server started from the planned state and has been used since, so its state was kept.
-    /// This crate calls it `USED_SINCE_PLAN`.
+    // The crate calls this variant `USED_SINCE_PLAN`.
     GoneOn,
 }
 

@@ -69,8 +69,8 @@ pub struct Node {
 /// Whether a server will start an election, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Candidacy {
-    /// Whether the server requests votes when it hears from no leader. This crate reads it with
-    /// `starts_elections`.
+    /// Whether the server requests votes when it hears from no leader.
+    // The crate reads this field with `starts_elections`.
     pub will: bool,
     /// The explanation, for display.
     pub reason: String,

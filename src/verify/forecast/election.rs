@@ -23,21 +23,23 @@ use crate::verify::vote_records::{past_leaders, stored_vote};
 #[non_exhaustive]
 pub enum Lead {
     /// The checked servers can elect a leader on their own. The list has the ids of all possible
-    /// winners, including those that would need votes from unchecked servers. This crate tests for
-    /// it with `elects_checked_server`.
+    /// winners, including those that would need votes from unchecked servers.
+    // The crate tests for this variant with `elects_checked_server`.
     One(Vec<String>),
     /// Leadership keeps changing. At the addresses of the listed members, every leader reaches
-    /// itself, receives its own heartbeat and steps down. This crate tests for it with
-    /// `lacks_stable_leader`.
+    /// itself, receives its own heartbeat and steps down.
+    // The crate tests for this variant with `lacks_stable_leader`.
     Turns(Vec<String>),
     /// A checked server can win, but only with the votes of servers that were not checked. The most
-    /// likely winner comes first. This crate tests for it with `needs_unchecked_voters`.
+    /// likely winner comes first.
+    // The crate tests for this variant with `needs_unchecked_voters`.
     Votes(Vec<VotesNeeded>),
-    /// No checked server can win, but one of the listed voters, which were not checked, may. This
-    /// crate tests for it with `unchecked_candidates`.
+    /// No checked server can win, but one of the listed voters, which were not checked, may.
+    // The crate tests for this variant with `unchecked_candidates`.
     Elsewhere(Vec<String>),
     /// No leader can be elected. No voter that can start has a log at least as up-to-date as the
-    /// logs of a quorum that it can reach. This crate tests for it with `is_impossible`.
+    /// logs of a quorum that it can reach.
+    // The crate tests for this variant with `is_impossible`.
     Nobody,
 }
 

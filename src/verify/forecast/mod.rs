@@ -32,23 +32,26 @@ use crate::state::Node;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StartupForecast {
-    /// Whether only one server was checked, as on its own host. The others may run elsewhere. This
-    /// crate reads it with `is_single_server`.
+    /// Whether only one server was checked, as on its own host. The others may run elsewhere.
+    // The crate reads this field with `is_single_server`.
     pub is_of_one: bool,
-    /// For each checked server, whether it can start. This crate reads it with `server_starts`.
+    /// For each checked server, whether it can start.
+    // The crate reads this field with `server_starts`.
     pub start: Vec<ServerStart>,
-    /// The members that the other members cannot reach. This crate reads it with
-    /// `unreachable_members`.
+    /// The members that the other members cannot reach.
+    // The crate reads this field with `unreachable_members`.
     pub reach: Vec<UnreachableMember>,
-    /// The outcome of the first election. This crate reads it with `election`.
+    /// The outcome of the first election.
+    // The crate reads this field with `election`.
     pub lead: Lead,
-    /// Whether the elected leader produces blocks. This crate reads it with `sequencing`.
+    /// Whether the elected leader produces blocks.
+    // The crate reads this field with `sequencing`.
     pub sequence: Sequence,
-    /// The lowest unsafe head of the possible leaders, if their block numbers differ. This crate
-    /// reads it with `lowest_head`.
+    /// The lowest unsafe head of the possible leaders, if their block numbers differ.
+    // The crate reads this field with `lowest_head`.
     pub lowest: Option<Head>,
-    /// How many more servers can fail. This crate reads its fields with accessors of the forecast,
-    /// such as `fault_tolerance`.
+    /// How many more servers can fail.
+    // The crate reads its fields with accessors of the forecast, such as `fault_tolerance`.
     pub one_lost: FaultTolerance,
     /// Whether there is a finding of severity error.
     pub has_errors: bool,

@@ -22,17 +22,19 @@ pub struct UnreachableMember {
     pub address: String,
     /// A description of the problem with the address.
     pub reason: String,
-    /// The address that was probably intended. This crate reads it with `intended_address`.
+    /// The address that was probably intended.
+    // The crate reads this field with `intended_address`.
     pub meant: Option<String>,
     /// Whether a server that dials this address reaches itself. A leader then receives its own
-    /// heartbeat and steps down. This crate reads it with `is_loopback`.
+    /// heartbeat and steps down.
+    // The crate reads this field with `is_loopback`.
     pub is_own: bool,
     /// The id of another member that has the same address, perhaps in another spelling. The state
-    /// does not show which of the two listens there. This crate reads it with
-    /// `shares_address_with`.
+    /// does not show which of the two listens there.
+    // The crate reads this field with `shares_address_with`.
     pub twin: Option<String>,
-    /// Whether the votes of the last election show that another member used this address. This
-    /// crate reads it with `is_used_by_other_member`.
+    /// Whether the votes of the last election show that another member used this address.
+    // The crate reads this field with `is_used_by_other_member`.
     pub is_taken: bool,
 }
 

@@ -20,7 +20,7 @@ use crate::verify::node_queries::{highest_head, most_up_to_date, unsafe_head};
 #[non_exhaustive]
 pub enum Sequence {
     /// The leader produces blocks, provided that its execution client is at `head` or its parent.
-    /// This crate tests for it with `produces_blocks`.
+    // The crate tests for this variant with `produces_blocks`.
     On {
         /// The stored unsafe head, on which the next block is built.
         head: Head,
@@ -37,8 +37,8 @@ pub enum Sequence {
     /// will crash again at its next snapshot.
     Crashes,
     /// The chain was rolled back, but op-conductor keeps its highest block as the unsafe head. The
-    /// leader produces blocks only if its execution client has that block. This crate tests for it
-    /// with `is_reorged`.
+    /// leader produces blocks only if its execution client has that block.
+    // The crate tests for this variant with `is_reorged`.
     WentBack {
         /// The stored unsafe head, from before the rollback.
         head: Head,
@@ -46,7 +46,8 @@ pub enum Sequence {
         last: Head,
     },
     /// The leader reports "unsafe head mismatch", because no queried execution client of a possible
-    /// leader is at `head` or its parent. This crate tests for it with `mismatched_clients`.
+    /// leader is at `head` or its parent.
+    // The crate tests for this variant with `mismatched_clients`.
     Apart {
         /// The stored unsafe head.
         head: Head,
