@@ -1,5 +1,10 @@
 //! Checks the dependency structure of `src/`: top-level modules form layers, and sibling modules
-//! have no cycles.
+//! do not import each other in a cycle.
+//!
+//! The checks read the paths that start with `crate::` or `super::`, and resolve no names. They
+//! therefore do not see a sibling's item that is imported through the parent's re-export, as in
+//! `use super::Root`, or a method that is called without naming its type. Some siblings do depend
+//! on each other in these ways.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -66,7 +71,7 @@ fn every_top_level_module_has_a_layer() {
 }
 
 #[test]
-fn sibling_modules_have_no_dependency_cycle() {
+fn sibling_modules_do_not_name_each_other_in_a_cycle() {
     assert_eq!(cyclic_dependencies(&read_sources()), [""; 0]);
 }
 

@@ -334,6 +334,7 @@ fn json_output_of_every_command_matches_its_schema() {
 }
 
 #[test]
+#[cfg_attr(target_os = "macos", ignore = "APFS refuses names that are not UTF-8")]
 fn non_utf8_paths_are_converted_lossily() {
     let mut checker = SchemaChecker::new(OsStr::from_bytes(b"x\xff"));
     checker.check_all_commands();
