@@ -1,5 +1,7 @@
 //! The earlier state of a server that commands have kept in `.replaced-<time>` directories.
 
+use std::fmt::Display;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
@@ -9,7 +11,7 @@ use super::server_dirs::has_state;
 use super::snapshots::heads_of_snapshots;
 use crate::durable::{REPLACED_PREFIX, list_replaced_dirs, open_file, parent, parse_time_prefix};
 use crate::payload::Head;
-use crate::raft::{Index, LOG_FILE};
+use crate::raft::{Index, LOG_FILE, STABLE_FILE};
 use crate::report::{Finding, FindingId, with_sources};
 
 /// The last block is almost always among this many of a log's last entries.
@@ -29,9 +31,9 @@ pub(crate) struct ReplacedState {
 /// The result of [`ReplacedState::find`].
 #[derive(Debug, Default)]
 pub(crate) struct ReplacedStates {
-    /// The states that can be read.
+    /// The states whose log can be opened.
     pub readable: Vec<ReplacedState>,
-    /// A note for each state that cannot be opened, and that may therefore be newer.
+    /// A note for each state that cannot be opened in full, and that may therefore be newer.
     pub unchecked: Vec<Finding>,
 }
 
@@ -45,20 +47,24 @@ impl ReplacedState {
 
         let mut found = ReplacedStates::default();
         for (root, inner) in [(storage_dir, Some(id)), (server_dir, None)] {
+            if let Err(error) = std::fs::read_dir(root)
+                && !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+            {
+                found.unchecked.push(not_checked_note(id, root, error));
+            }
             for name in list_replaced_dirs(root) {
                 let point = root.join(name);
                 let path = inner.map_or_else(|| point.clone(), |id| point.join(id));
                 match can_be_read(&path) {
-                    Ok(true) => found.readable.push(ReplacedState { point, path }),
-                    Ok(false) => {}
-                    Err(reason) => {
-                        let message = format!(
-                            "it was not checked whether the replaced state in {} is newer: {reason}",
-                            point.display()
-                        );
-                        let note = Finding::note(FindingId::ReplacedStateNotChecked, message);
-                        found.unchecked.push(note.in_node(id));
+                    Ok(true) => {
+                        // The blocks can still be compared, but the term cannot.
+                        if let Err(reason) = check_opens(&path.join(STABLE_FILE)) {
+                            found.unchecked.push(not_checked_note(id, &point, reason));
+                        }
+                        found.readable.push(ReplacedState { point, path });
                     }
+                    Ok(false) => {}
+                    Err(reason) => found.unchecked.push(not_checked_note(id, &point, reason)),
                 }
             }
         }
@@ -96,8 +102,23 @@ fn can_be_read(path: &Path) -> Result<bool, String> {
     if !has_state(path).map_err(|error| with_sources(&error))? {
         return Ok(false);
     }
-    match open_file(&path.join(LOG_FILE)) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.to_string()),
-        _ => Ok(true),
+    check_opens(&path.join(LOG_FILE))?;
+    Ok(true)
+}
+
+/// Returns the reason why `database` cannot be opened, unless it does not exist.
+fn check_opens(database: &Path) -> Result<(), String> {
+    match open_file(database) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error.to_string()),
+        _ => Ok(()),
     }
+}
+
+/// Returns the note that the `place` may hold newer state of the server `id`.
+fn not_checked_note(id: &str, place: &Path, reason: impl Display) -> Finding {
+    let message = format!(
+        "it was not checked whether the replaced state in {} is newer: {reason}",
+        place.display()
+    );
+    Finding::note(FindingId::ReplacedStateNotChecked, message).in_node(id)
 }
