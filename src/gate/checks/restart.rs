@@ -93,24 +93,36 @@ impl CheckContext<'_> {
     /// Restarts the servers once with the bootstrap flag, if the user's settings have it. Returns a
     /// note on that restart, or an empty string.
     async fn restart_with_bootstrap_flag(&mut self) -> CheckResult<&'static str> {
-        if !self.new_program.settings.bootstraps() || self.cluster.has_real_stack() {
+        if !self.new_program.settings.bootstraps() {
             return Ok("");
+        }
+        if self.cluster.has_real_stack() {
+            return Ok("; --raft.bootstrap is not tested with the real stack");
         }
         self.restart_with(Profile::Bootstrap).await?;
         self.check_members()
             .await
             .map_err(|error| error.after("all servers restarted with --raft.bootstrap"))?;
-        let id = self.state.nodes.first().map_or("", String::as_str);
-        let paused = self.cluster.call(id, "conductor_paused", &json!([])).await;
-        if self.expects_sequencer() && paused.is_ok_and(|paused| paused == true) {
-            self.warnings.push(
-                "with --raft.bootstrap, the release starts paused and does not sequence until it \
-                 is resumed; remove the setting once the cluster exists"
-                    .to_owned(),
-            );
+        if self.expects_sequencer() {
+            let warning = self.pause_warning().await;
+            self.warnings.extend(warning);
         }
         self.use_profile(Profile::Checks).await?;
         Ok("; they also start with --raft.bootstrap")
+    }
+
+    /// Returns a warning unless op-conductor reports that it is not paused.
+    async fn pause_warning(&self) -> Option<String> {
+        let id = self.state.nodes.first().map_or("", String::as_str);
+        let response = self.cluster.call(id, "conductor_paused", &json!([])).await;
+        let effect = match response.ok().and_then(|paused| paused.as_bool()) {
+            Some(false) => return None,
+            Some(true) => "starts paused and does not sequence until it is resumed",
+            None => "does not report whether it has started paused",
+        };
+        Some(format!(
+            "with --raft.bootstrap, the release {effect}; remove the setting once the cluster exists"
+        ))
     }
 
     /// Stops all servers with SIGTERM, and returns a note on those that had to be killed, or an
