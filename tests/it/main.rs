@@ -52,6 +52,7 @@ mod member;
 mod monitoring;
 mod output_escaping;
 mod pages;
+mod public_api;
 mod recover;
 mod released;
 mod replace;
