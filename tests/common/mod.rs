@@ -18,6 +18,7 @@ mod environment;
 mod go_oracle;
 pub(crate) mod http_server;
 pub(crate) mod log_corruption;
+pub(crate) mod output;
 pub(crate) mod program;
 pub(crate) mod promtool;
 pub(crate) mod put_sequence;
