@@ -1,12 +1,13 @@
 //! Runs the built `op-conductor-init` binary, and checks the severities of the findings it prints.
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use op_conductor_init::report::explain;
 use serde_json::{Map, Value};
 
-use super::program::program;
+use super::output::{Capture, RunOutput};
+use super::program::{empty_dir, program};
 
 /// The flags that make `generate` write a cluster of three servers.
 pub(crate) const THREE_SERVER_FLAGS: [&str; 6] = [
@@ -25,15 +26,22 @@ pub(crate) fn command(dir: &Path, args: &[&str]) -> Command {
     command
 }
 
-/// Runs the binary in `dir`. In tests/it, also asserts that each finding in the output has a
-/// severity that docs/reference/error-codes.md lists for it.
-pub(crate) fn run(dir: &Path, args: &[&str]) -> Output {
-    let output = command(dir, args).output().unwrap();
+/// Runs the binary like [`run_in`], for arguments that do not depend on the working directory.
+#[track_caller]
+pub(crate) fn run(args: &[&str]) -> RunOutput {
+    run_in(empty_dir(), args)
+}
+
+/// Runs the binary in `dir`, and asserts that no signal ends it. In tests/it, also asserts that
+/// each finding in the output has a severity that docs/reference/error-codes.md lists for it.
+#[track_caller]
+pub(crate) fn run_in(dir: &Path, args: &[&str]) -> RunOutput {
+    let output = command(dir, args).capture().expect_no_signal();
 
     // The other test binaries are exempt because the state of real servers differs between runs.
     // `salvage` is exempt because a problem that it has repaired is no longer an error.
     if env!("CARGO_CRATE_NAME") == "it" && args.first() != Some(&"salvage") {
-        if let Ok(json) = serde_json::from_slice(&output.stdout) {
+        if let Ok(json) = serde_json::from_str(&output.stdout) {
             check_json_severities(&json);
         }
         check_text_severities(&output.stdout);
@@ -66,8 +74,8 @@ fn check_json_severities(json: &Value) {
 }
 
 /// Checks the severity on every line that starts like `error[BOLT-001]:`.
-fn check_text_severities(text: &[u8]) {
-    for line in String::from_utf8_lossy(text).lines() {
+fn check_text_severities(text: &str) {
+    for line in text.lines() {
         if let Some((label, _)) = line.trim_start().split_once("]:")
             && let Some((severity @ ("error" | "warning" | "note"), id)) = label.split_once('[')
         {
@@ -108,12 +116,4 @@ pub(crate) fn assert_documented_severity(severity: &str, id: &str) {
         "{id}: {severity}, documented: {}",
         documented.severity
     );
-}
-
-/// Returns the exit status, stdout and stderr as one text, for snapshots and failure messages.
-pub(crate) fn format_output(output: &Output) -> String {
-    let code = output.status.code().unwrap();
-    let stdout = std::str::from_utf8(&output.stdout).unwrap();
-    let stderr = std::str::from_utf8(&output.stderr).unwrap();
-    format!("exit {code}\n-- stdout\n{stdout}-- stderr\n{stderr}")
 }

@@ -15,8 +15,8 @@ use op_conductor_init::bolt::Db;
 use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{AppendedAt, Index, LOGS_BUCKET, Log, LogType, Term};
 
-use super::program::empty_dir;
-use super::{command, temp_dir};
+use super::command::run;
+use super::temp_dir;
 
 /// An SSZ-encoded execution payload envelope of version 3, which the fixtures use as unsafe head.
 pub(crate) const V3_PAYLOAD: &[u8] = include_bytes!("../vectors/payload/v3.ssz");
@@ -29,20 +29,6 @@ const SERVER_IDS: [&str; 3] = ["a", "b", "c"];
 /// The contents of a directory, by relative path. The path of a subdirectory ends with a slash, and
 /// its value is empty.
 pub(crate) type FileTree = BTreeMap<String, Vec<u8>>;
-
-/// Runs the binary in `dir` with an empty environment, and returns its exit status, stdout and
-/// stderr.
-pub(crate) fn run_in(dir: &Path, args: &[&str]) -> (i32, String, String) {
-    let output = command::run(dir, args);
-    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    (output.status.code().unwrap(), stdout, stderr)
-}
-
-/// Runs the binary like [`run_in`], for arguments that do not depend on the working directory.
-pub(crate) fn run(args: &[&str]) -> (i32, String, String) {
-    run_in(empty_dir(), args)
-}
 
 /// Returns the files that `generate` writes for the servers a, b and c, with a as initial leader.
 pub(crate) fn generate_file_tree(extra_flags: &[&str]) -> FileTree {
@@ -60,8 +46,7 @@ pub(crate) fn generate_file_tree(extra_flags: &[&str]) -> FileTree {
     ];
     args.extend_from_slice(extra_flags);
 
-    let (code, _, stderr) = run(&args);
-    assert_eq!(code, 0, "{stderr}");
+    run(&args).expect_exit(0);
     read_file_tree(dir.path())
 }
 

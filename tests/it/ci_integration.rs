@@ -5,11 +5,12 @@ use std::fs;
 use std::fs::File;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::common::command::{THREE_SERVER_FLAGS, command, format_output, run};
+use crate::common::command::{THREE_SERVER_FLAGS, command, run_in};
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{launcher, search_path};
 use crate::common::temp_dir;
 use crate::fixtures::files::first_path_in;
@@ -20,18 +21,15 @@ const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 fn job_dir() -> TempDir {
     let job = temp_dir();
     let head = format!("{ROOT}/tests/vectors/payload/v3.ssz");
-    assert!(
-        run(
-            job.path(),
-            &[
-                &["generate", "--unsafe-head", &head],
-                &THREE_SERVER_FLAGS[..]
-            ]
-            .concat()
-        )
-        .status
-        .success()
-    );
+    run_in(
+        job.path(),
+        &[
+            &["generate", "--unsafe-head", &head],
+            &THREE_SERVER_FLAGS[..],
+        ]
+        .concat(),
+    )
+    .expect_exit(0);
     job
 }
 
@@ -49,13 +47,9 @@ fn shell_with_stubs(dir: &Path, stubs: &[(&str, &str)]) -> Command {
     command
 }
 
-fn utf8(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).unwrap()
-}
-
 /// Runs the first step of action.yml for `version`, as GitHub's runner does (actions/runner:
 /// ActionRunner.cs, CompositeActionHandler.cs).
-fn run_install_step(dir: &Path, version: &str) -> Output {
+fn run_install_step(dir: &Path, version: &str) -> RunOutput {
     let action = fs::read_to_string(format!("{ROOT}/action.yml")).unwrap();
     let step = action
         .split_once("id: install\n")
@@ -87,15 +81,14 @@ fn run_install_step(dir: &Path, version: &str) -> Output {
     bash.env("GITHUB_SERVER_URL", "https://github.com")
         .env("RUNNER_TEMP", dir);
     bash.args(["--noprofile", "--norc", "-eo", "pipefail", "-c", script])
-        .output()
-        .unwrap()
+        .capture()
 }
 
 #[test]
 fn action_downloads_its_own_release_or_builds_from_source() {
     let dir = temp_dir();
     let releases = "https://github.com/OWNER/op-conductor-init/releases/download";
-    let default_output = utf8(&run_install_step(dir.path(), "").stdout);
+    let default_output = run_install_step(dir.path(), "").stdout;
     assert!(
         default_output.contains(&format!(
             "{releases}/v{}/op-conductor-init-",
@@ -109,17 +102,15 @@ fn action_downloads_its_own_release_or_builds_from_source() {
         "built, with the toolchain of that directory"
     );
     let pinned = run_install_step(dir.path(), "v0.1.9");
-    let stdout = utf8(&pinned.stdout);
-    let stderr = utf8(&pinned.stderr);
     assert_eq!(
-        pinned.status.code(),
-        Some(3),
-        "what was asked for is not built: {stdout}"
+        pinned.exit_code(),
+        3,
+        "what was asked for is not built: {pinned}"
     );
     assert!(
-        stdout.contains("::error::op-conductor-init v0.1.9")
-            && stderr.contains("no release v0.1.9 at https://"),
-        "{stderr}"
+        pinned.stdout.contains("::error::op-conductor-init v0.1.9")
+            && pinned.stderr.contains("no release v0.1.9 at https://"),
+        "{pinned}"
     );
 }
 
@@ -137,10 +128,9 @@ fn newest_release_is_booted_from_the_registry_that_has_it() {
     let output = bash
         .env("NEWEST", "true")
         .args([&format!("{ROOT}/docs/ci/check.sh"), "gate"])
-        .output()
-        .unwrap();
+        .capture();
     let image = "us-docker.pkg.dev/oplabs-tools-artifacts/images/nexus/op-conductor:v0.9.10";
-    assert_eq!(utf8(&output.stdout).trim(), image, "{output:?}");
+    assert_eq!(output.stdout.trim(), image, "{output}");
 }
 
 #[test]
@@ -154,10 +144,9 @@ fn job_is_inconclusive_if_the_newest_release_cannot_be_listed() {
     let output = shell_with_stubs(job.path(), &stubs)
         .env("NEWEST", "true")
         .args([&format!("{ROOT}/docs/ci/check.sh"), "gate"])
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
-    assert_eq!(utf8(&output.stdout), "", "gate must not run");
+        .capture()
+        .expect_exit(2);
+    assert_eq!(output.stdout, "", "gate must not run");
 }
 
 #[test]
@@ -169,20 +158,15 @@ fn image_cache_keeps_only_the_last_build_of_each_release() {
     let mut bash = shell_with_stubs(dir.path(), &[("docker", &docker)]);
     let saved = bash
         .args([&format!("{ROOT}/docs/ci/images.sh"), "save", "images.tar"])
-        .output()
-        .unwrap();
+        .capture();
     let names = "x/op-conductor:v0.9.4-aa x/op-conductor:v0.9.4-ab x/stub:v0.9.4-cc";
     assert_eq!(
-        utf8(&saved.stdout).trim(),
+        saved.stdout.trim(),
         format!("save --output images.tar {names}"),
-        "{saved:?}"
+        "{saved}"
     );
-    let again = bash.output().unwrap();
-    assert_eq!(
-        (again.status.code(), utf8(&again.stdout)),
-        (Some(0), String::new()),
-        "unchanged ones are saved once"
-    );
+    let again = bash.capture().expect_exit(0);
+    assert_eq!(again.stdout, "", "unchanged ones are saved once");
 }
 
 /// Runs `check.sh verify` with these environment variables, and returns the path that it checked.
@@ -190,7 +174,7 @@ fn checked_path(dir: &Path, variables: &[(&str, &str)]) -> String {
     let mut bash = shell_with_stubs(dir, &[]);
     bash.envs(variables.iter().copied())
         .args([&format!("{ROOT}/docs/ci/check.sh"), "verify"]);
-    let stdout = utf8(&bash.output().unwrap().stdout);
+    let stdout = bash.capture().stdout;
 
     // The second line ends with the path.
     let line = stdout.lines().nth(1).unwrap();
@@ -228,12 +212,9 @@ fn job_boots_no_sample_if_it_cannot_record_the_state_directory() {
     );
     let output = bash
         .arg(format!("{ROOT}/docs/ci/check.sh"))
-        .output()
-        .unwrap();
-    assert_eq!(
-        (output.status.code(), utf8(&output.stdout)),
-        (Some(2), String::new())
-    );
+        .capture()
+        .expect_exit(2);
+    assert_eq!(output.stdout, "");
 }
 
 #[test]
@@ -248,11 +229,10 @@ fn values_cannot_inject_output_lines_or_github_commands() {
         job.path(),
         &["verify", "--state-dir", "raft-state", "--format", "github"],
     );
-    let output = verify
+    let printed = verify
         .env("OP_CONDUCTOR_INIT_CONFIG", "ci.toml")
-        .output()
-        .unwrap();
-    let printed = utf8(&output.stdout) + &utf8(&output.stderr);
+        .capture()
+        .text();
     assert!(printed.contains("forged"), "{printed}");
     assert!(
         !printed
@@ -261,13 +241,11 @@ fn values_cannot_inject_output_lines_or_github_commands() {
         "{printed}"
     );
     let label = ["--network", "x\nOK: forged", "--output-dir", "new"];
-    let printed = utf8(
-        &run(
-            job.path(),
-            &[&["generate"], &THREE_SERVER_FLAGS[..], &label].concat(),
-        )
-        .stdout,
-    );
+    let printed = run_in(
+        job.path(),
+        &[&["generate"], &THREE_SERVER_FLAGS[..], &label].concat(),
+    )
+    .stdout;
     assert!(
         printed.contains("x\\nOK:") && !printed.contains("\nOK: forged"),
         "{printed}"
@@ -284,12 +262,10 @@ fn image_name_cannot_inject_a_link_into_the_summary() {
         &["gate", "--image", "[x](y)", "--format", "github"],
     );
     let socket = format!("unix://{}/none", dir.path().display());
-    let output = gate
-        .env("DOCKER_HOST", socket)
+    gate.env("DOCKER_HOST", socket)
         .env("GITHUB_STEP_SUMMARY", "summary")
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
+        .capture()
+        .expect_exit(2);
     let summary = fs::read_to_string(dir.path().join("summary")).unwrap();
     assert!(
         summary.contains("\\[x](y)") && !summary.contains(" [x](y)"),
@@ -301,15 +277,17 @@ fn image_name_cannot_inject_a_link_into_the_summary() {
 fn usage_error_reports(job: &Path, args: &[&str], variables: &[(&str, &str)]) -> [String; 3] {
     let files = ["--junit", "verify.xml", "--html", "verify.html"];
     let mut command = command(job, &[&["verify"], args, &files].concat());
-    let output = command.envs(variables.iter().copied()).output().unwrap();
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    let output = command
+        .envs(variables.iter().copied())
+        .capture()
+        .expect_exit(2);
     let [junit, html] = ["verify.xml", "verify.html"].map(|name| {
         let path = job.join(name);
         let report = fs::read_to_string(&path).unwrap();
         fs::remove_file(path).unwrap();
         report
     });
-    [junit, html, utf8(&output.stdout)]
+    [junit, html, output.stdout]
 }
 
 #[test]
@@ -333,7 +311,7 @@ fn usage_error_appears_in_every_report() {
 
     // Other subcommands write no reports, so they leave the named file alone.
     fs::write(dir.path().join("notes"), "mine").unwrap();
-    run(dir.path(), &["info", "--html", "notes"]);
+    run_in(dir.path(), &["info", "--html", "notes"]);
     assert_eq!(
         fs::read_to_string(dir.path().join("notes")).unwrap(),
         "mine"
@@ -344,7 +322,7 @@ fn usage_error_appears_in_every_report() {
 fn backup_is_verified_like_the_state_that_it_contains() {
     let job = job_dir();
 
-    transcript(
+    run_in(
         job.path(),
         &[
             "backup",
@@ -360,22 +338,24 @@ fn backup_is_verified_like_the_state_that_it_contains() {
         .join(archive.file_name().unwrap())
         .display()
         .to_string();
-    let expected = transcript(job.path(), &["verify", "--state-dir", "raft-state"])
+    let expected = run_in(job.path(), &["verify", "--state-dir", "raft-state"])
+        .transcript()
         .replace("raft-state", &name);
     assert!(expected.starts_with("exit 0"), "{expected}");
     assert_eq!(
-        transcript(job.path(), &["verify", "--state-dir", &name]),
+        run_in(job.path(), &["verify", "--state-dir", &name]).transcript(),
         expected
     );
     assert_eq!(
-        transcript(job.path(), &["verify", "--state-dir", "backups"]),
+        run_in(job.path(), &["verify", "--state-dir", "backups"]).transcript(),
         expected,
         "the newest"
     );
-    let json = transcript(
+    let json = run_in(
         job.path(),
         &["verify", "--state-dir", "backups", "--format", "json"],
-    );
+    )
+    .transcript();
     assert!(
         json.contains(&format!("\"path\": \"{name}/sequencer-1\"")),
         "{json}"
@@ -392,16 +372,11 @@ fn backup_is_verified_like_the_state_that_it_contains() {
         .unwrap()
         .set_len(1000)
         .unwrap();
-    let refused = transcript(job.path(), &["verify", "--state-dir", "backups"]);
+    let refused = run_in(job.path(), &["verify", "--state-dir", "backups"]).transcript();
     assert!(
         !refused.starts_with("exit 0")
             && refused.contains("29991231")
             && refused.contains("hint: "),
         "{refused}"
     );
-}
-
-/// Runs a command in `dir`, and returns its exit status and its output as one text.
-fn transcript(dir: &Path, args: &[&str]) -> String {
-    format_output(&run(dir, args))
 }

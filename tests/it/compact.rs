@@ -4,7 +4,6 @@ use std::fs;
 
 use insta::assert_snapshot;
 
-use crate::common::command::format_output;
 use crate::fixtures::command_line::{file_names, run_line};
 use crate::fixtures::sample_state::server_with_log;
 #[test]
@@ -17,32 +16,21 @@ fn compact_keeps_the_log_and_reports_the_saved_space() {
     .unwrap();
 
     // Compact into another directory.
-    assert_snapshot!(format_output(&run_line(
-        dir.path(),
-        "compact --state-dir node --output-dir small"
-    )));
-    assert_eq!(
-        run_line(dir.path(), "log diff node small/node")
-            .status
-            .code(),
-        Some(0)
+    assert_snapshot!(
+        run_line(dir.path(), "compact --state-dir node --output-dir small").transcript()
     );
+    run_line(dir.path(), "log diff node small/node").expect_exit(0);
 
     // Compact in place, without keeping the original.
     let in_place = run_line(
         dir.path(),
         "compact --state-dir node --in-place --discard-replaced --format json",
     );
-    assert_snapshot!(format_output(&in_place));
-    assert_eq!(
-        run_line(dir.path(), "log diff node small/node")
-            .status
-            .code(),
-        Some(0)
-    );
+    assert_snapshot!(in_place.transcript());
+    run_line(dir.path(), "log diff node small/node").expect_exit(0);
     assert_eq!(file_names(dir.path()), ["node", "small"]);
 
     // An existing output is not overwritten.
     let again = run_line(dir.path(), "compact --state-dir node --output-dir small");
-    assert_snapshot!(format_output(&again));
+    assert_snapshot!(again.transcript());
 }

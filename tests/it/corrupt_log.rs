@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use op_conductor_init::raft::LOGS_BUCKET;
 use tempfile::TempDir;
 
+use crate::common::command::run_in;
 use crate::common::log_corruption::{LogPage, lower_element_count, noop_entry, write_log};
-use crate::common::state::{
-    add_snapshot, create_test_cluster, put_store_value, read_file_tree, run_in,
-};
+use crate::common::output::RunOutput;
+use crate::common::state::{add_snapshot, create_test_cluster, put_store_value, read_file_tree};
 use crate::common::temp_dir;
+use crate::fixtures::command_line::run_line;
 use crate::fixtures::verify_report::{finding_labels, verify_json};
 
 const READERS: [&str; 6] = [
@@ -57,13 +58,10 @@ impl Servers {
         self.dir.path().join("state/a").join(name)
     }
 
-    /// Runs a command, asserts its exit status, and returns its standard output.
+    /// Runs a command, and asserts its exit status.
     #[track_caller]
-    fn expect(&self, status: i32, command: &str) -> String {
-        let (code, stdout, stderr) =
-            run_in(self.dir.path(), &command.split(' ').collect::<Vec<_>>());
-        assert_eq!(code, status, "{command}: {stderr}");
-        stdout
+    fn expect(&self, status: i32, command: &str) -> RunOutput {
+        run_line(self.dir.path(), command).expect_exit(status)
     }
 
     #[track_caller]
@@ -84,7 +82,14 @@ impl Servers {
 fn readers_fail_when_a_page_hides_entries() {
     for page in [LogPage::FirstLeaf, LogPage::LastLeaf, LogPage::Branch] {
         let servers = Servers::new(1..=100);
-        assert_eq!(servers.expect(0, "log export state/a").lines().count(), 100);
+        assert_eq!(
+            servers
+                .expect(0, "log export state/a")
+                .stdout
+                .lines()
+                .count(),
+            100
+        );
         lower_element_count(&servers.path("raft-log.db"), page);
         for command in READERS {
             servers.expect(2, command);
@@ -105,7 +110,7 @@ fn rewrites_are_refused_when_a_page_hides_entries() {
 fn verify_and_backup_notice_a_hidden_last_entry() {
     let servers = Servers::new(1..=100);
     lower_element_count(&servers.path("raft-log.db"), LogPage::LastLeaf);
-    let (_, report) = verify_json(servers.dir.path(), "state/a", &[]);
+    let report = verify_json(servers.dir.path(), "state/a", &[]).json();
     assert!(
         finding_labels(&report, "error").contains(&"BOLT-029 a".to_owned()),
         "{report:#}"
@@ -120,6 +125,7 @@ fn range_that_was_read_completely_succeeds_in_a_corrupt_log() {
     assert_eq!(
         servers
             .expect(0, "log export state/a 5..20")
+            .stdout
             .lines()
             .count(),
         16
@@ -179,7 +185,14 @@ fn cut_may_remove_a_gap_but_not_keep_a_part_of_it() {
     let servers = Servers::with_gap();
     servers.expect(1, "log cut state/a --after 11 --allow CUT-001");
     servers.expect(0, "log cut state/a --after 10 --allow CUT-001");
-    assert_eq!(servers.expect(0, "log export state/a").lines().count(), 10);
+    assert_eq!(
+        servers
+            .expect(0, "log export state/a")
+            .stdout
+            .lines()
+            .count(),
+        10
+    );
 }
 
 #[test]
@@ -210,6 +223,7 @@ fn entry_that_claims_a_later_index_does_not_end_the_output() {
     assert_eq!(
         servers
             .expect(0, "log state/a 1..100 --format json")
+            .stdout
             .lines()
             .count(),
         100
@@ -267,7 +281,7 @@ fn only_leaf_with_a_count_of_zero_is_corrupt() {
 
     let corrupt_bytes = fs::read(&log).unwrap();
 
-    let (_, report) = verify_json(dir.path(), "state/a", &[]);
+    let report = verify_json(dir.path(), "state/a", &[]).json();
     assert!(
         finding_labels(&report, "error").contains(&"BOLT-029 a".to_owned()),
         "{report:#}"
@@ -277,8 +291,8 @@ fn only_leaf_with_a_count_of_zero_is_corrupt() {
         "backup state/a backups",
         "compact state/a --in-place --discard-replaced",
     ] {
-        let (status, _, stderr) = run_in(dir.path(), &command.split(' ').collect::<Vec<_>>());
-        assert_ne!(status, 0, "{command}: {stderr}");
+        let output = run_in(dir.path(), &command.split(' ').collect::<Vec<_>>());
+        assert_ne!(output.exit_code(), 0, "{command}: {output}");
     }
 
     assert_eq!(fs::read(&log).unwrap(), corrupt_bytes);

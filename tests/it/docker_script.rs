@@ -6,6 +6,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
+use crate::common::output::{Capture, RunOutput};
 use crate::common::temp_dir;
 
 /// The commands of a simulated build tool. They report the call and fail, which ends the script.
@@ -38,24 +39,17 @@ impl Host {
         fs::remove_file(self.0.path().join(program)).unwrap();
     }
 
-    /// Runs the script, and returns its exit status and its standard error.
-    fn run_script(&self) -> (Option<i32>, String) {
-        let output = Command::new("docker/test.sh")
+    fn run_script(&self) -> RunOutput {
+        Command::new("docker/test.sh")
             .arg("test")
             .env_clear()
             .env("PATH", self.0.path())
-            .output()
-            .unwrap();
-        (
-            output.status.code(),
-            String::from_utf8(output.stderr).unwrap(),
-        )
+            .capture()
     }
 
     /// Asserts that the script stops before a build, with a message that contains all `needles`.
     fn assert_refuses(&self, needles: &[&str]) {
-        let (code, stderr) = self.run_script();
-        assert_eq!(code, Some(2), "{stderr}");
+        let stderr = self.run_script().expect_exit(2).stderr;
         assert!(!stderr.contains("BUILD STARTED"), "{stderr}");
         for needle in needles {
             assert!(stderr.contains(needle), "no {needle} in: {stderr}");
@@ -65,8 +59,9 @@ impl Host {
 
 #[test]
 fn build_starts_if_nothing_is_missing() {
-    let (_, stderr) = Host::complete().run_script();
-    assert!(stderr.contains("BUILD STARTED"), "{stderr}");
+    Host::complete()
+        .run_script()
+        .expect_in_stderr("BUILD STARTED");
 }
 
 #[test]

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::common::command::run;
-use crate::common::program::empty_dir;
 use crate::common::temp_dir;
 use crate::docs_links::markdown_files;
 
@@ -81,9 +80,9 @@ fn every_documented_command_is_accepted() {
                 .map(String::as_str)
                 .chain(["--help"])
                 .collect();
-            let output = run(empty_dir(), &arguments);
+            let output = run(&arguments);
             if !output.status.success() {
-                let error = String::from_utf8_lossy(&output.stderr);
+                let error = output.stderr;
                 failures.push(format!(
                     "{}: {}\n{error}",
                     path.display(),

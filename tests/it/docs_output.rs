@@ -18,8 +18,10 @@ use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use tempfile::TempDir;
 
+use crate::common::command::run_in;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::launcher;
-use crate::common::state::{V3_PAYLOAD_PATH, append_log_entry, put_store_value, run_in};
+use crate::common::state::{V3_PAYLOAD_PATH, append_log_entry, put_store_value};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
 
@@ -162,16 +164,17 @@ impl Document {
     #[track_caller]
     fn run(&mut self, host: &Host, fragment: &str, expected_status: i32) {
         let example = self.next_example(fragment);
-        let (status, output) = host.run_shell(&example.commands);
+        let output = host.run_shell(&example.commands);
         assert_eq!(
-            status, expected_status,
-            "{}: {}\n{output}",
-            self.path, example.commands
+            output.exit_code(),
+            expected_status,
+            "{}: {output}",
+            self.path
         );
 
         if let Some(range) = example.output_lines {
             let documented = self.text.lines().collect::<Vec<_>>()[range.clone()].join("\n");
-            let expected = expected_block(&documented, &output);
+            let expected = expected_block(&documented, &output.stdout);
             if documented != expected {
                 self.corrections.push((range, expected));
             }
@@ -268,13 +271,12 @@ impl Host {
     /// Runs the program to prepare a situation.
     #[track_caller]
     fn prepare(&self, args: &[&str]) {
-        let (status, stdout, stderr) = run_in(self.dir.path(), args);
-        assert_eq!(status, 0, "{args:?}: {stdout}{stderr}");
+        run_in(self.dir.path(), args).expect_exit(0);
     }
 
-    /// Runs documented commands in a shell. Returns the exit status, and both output streams as a
+    /// Runs documented commands in a shell. The `stdout` of the result has both streams, as a
     /// terminal shows them.
-    fn run_shell(&self, commands: &str) -> (i32, String) {
+    fn run_shell(&self, commands: &str) -> RunOutput {
         let script = commands.replace("cargo run --", "op-conductor-init");
         let script = script.replace(DOCUMENTED_CLIENT_URL, &self.client_url);
         let terminal = tempfile::NamedTempFile::new().unwrap();
@@ -284,18 +286,18 @@ impl Host {
         let mut shell = launcher("sh");
         shell.args(["-ec", &script]).current_dir(self.dir.path());
         let clients = SERVERS.map(|id| format!("{id}={}", self.client_url));
-        let status = shell
+        let mut output = shell
             .env("CLIENTS", clients.join(","))
             .stdin(Stdio::null())
             .stdout(stdout)
             .stderr(stderr)
-            .status()
-            .unwrap();
+            .capture();
 
-        let output = fs::read_to_string(terminal.path())
+        let screen = fs::read_to_string(terminal.path())
             .unwrap()
             .replace(&self.client_url, DOCUMENTED_CLIENT_URL);
-        (status.code().unwrap(), mask_times(output.trim_end()))
+        output.stdout = mask_times(screen.trim_end());
+        output
     }
 
     fn open_log(&self, id: &str) -> File {

@@ -9,8 +9,9 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::common::command::run;
 use crate::common::state::{
-    append_log_entry, create_test_cluster, put_store_value, read_file_tree, run,
+    append_log_entry, create_test_cluster, put_store_value, read_file_tree,
 };
 use crate::common::temp_dir;
 use crate::fixtures::cluster::identical_servers;
@@ -43,14 +44,14 @@ fn cluster_with_backup() -> ClusterWithBackup {
         );
     }
     let backups = dir.path().join("backups");
-    let (code, _, stderr) = run(&[
+    run(&[
         "backup",
         "--state-dir",
         state.to_str().unwrap(),
         "--backup-dir",
         backups.to_str().unwrap(),
-    ]);
-    assert_eq!(code, 0, "{stderr}");
+    ])
+    .expect_exit(0);
     let backup = first_path_in(&backups);
     ClusterWithBackup {
         _dir: dir,
@@ -78,11 +79,14 @@ fn client_one_block_behind_must_have_the_parent_of_the_head() {
             "--execution-rpc",
             &url,
         ];
-        let (code, stdout, stderr) = run(&args);
+        let output = run(&args);
         assert_eq!(
-            (code == 0, stdout.contains("RECOVER-007")),
+            (
+                output.exit_code() == 0,
+                output.stdout.contains("RECOVER-007")
+            ),
             (is_compatible, !is_compatible),
-            "{stdout}{stderr}"
+            "{output}"
         );
     }
 }
@@ -109,12 +113,8 @@ fn comparison_needs_only_the_number_and_the_hash() {
                 "--dry-run",
             ],
         ] {
-            let (code, stdout, stderr) = run(&[command, &["--execution-rpc", &url]].concat());
-            assert_eq!(
-                code,
-                i32::from(!is_compatible),
-                "{command:?}: {stdout}{stderr}"
-            );
+            run(&[command, &["--execution-rpc", &url]].concat())
+                .expect_exit(i32::from(!is_compatible));
         }
     }
 }
@@ -137,11 +137,12 @@ fn restore_checks_the_client_before_it_changes_anything() {
             "--execution-rpc",
             &url,
         ];
-        let (code, stdout, stderr) =
-            run(&[&args[..], if is_compatible { &["--dry-run"] } else { &[] }].concat());
-        assert_eq!(code, i32::from(!is_compatible), "{stdout}{stderr}");
-        let suggests_verify = stderr.contains(&format!("verify {state} --execution-rpc"));
-        assert_eq!(suggests_verify, !is_compatible, "{stderr}");
+        let output = run(&[&args[..], if is_compatible { &["--dry-run"] } else { &[] }].concat())
+            .expect_exit(i32::from(!is_compatible));
+        let suggests_verify = output
+            .stderr
+            .contains(&format!("verify {state} --execution-rpc"));
+        assert_eq!(suggests_verify, !is_compatible, "{output}");
         assert!(read_file_tree(&fixture.state) == before);
     }
 }
@@ -168,9 +169,8 @@ fn verify_reports_the_server_whose_client_is_incompatible() {
                 "--execution-rpc",
                 &client_of_a,
             ];
-            let (status, stdout, stderr) = run(&[&arguments[..], &other_flags].concat());
-            let report: Value =
-                serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stderr}"));
+            let output = run(&[&arguments[..], &other_flags].concat());
+            let report = output.json();
             let findings = report["findings"]
                 .as_array()
                 .unwrap()
@@ -180,7 +180,7 @@ fn verify_reports_the_server_whose_client_is_incompatible() {
                 .map(|finding| finding["place"]["node"].as_str())
                 .collect();
             assert_eq!(
-                (status, servers),
+                (output.exit_code(), servers),
                 if is_compatible {
                     (0, vec![])
                 } else {
@@ -201,14 +201,15 @@ fn verify_reports_the_server_whose_client_is_incompatible() {
             }
         }
     }
-    let (code, ..) = run(&[
+    // A client that doesn't answer says nothing.
+    run(&[
         "verify",
         "--state-dir",
         state,
         "--execution-rpc",
         "http://127.0.0.1:1",
-    ]);
-    assert_eq!(code, 2, "a client that doesn't answer says nothing");
+    ])
+    .expect_exit(2);
 }
 
 /// Waiting, or replaying the blocks of the log, brings a client to the head only if the client is
@@ -244,7 +245,7 @@ fn client_two_blocks_behind_can_be_replayed_only_on_the_same_branch() {
         (OTHER_101, first.head().hash.to_string().as_str()),
     ] {
         let url = start_client_at(block);
-        let (_, stdout, _) = run(&[
+        let output = run(&[
             "verify",
             "--state-dir",
             state,
@@ -253,7 +254,7 @@ fn client_two_blocks_behind_can_be_replayed_only_on_the_same_branch() {
             "--execution-rpc",
             &url,
         ]);
-        let report: Value = serde_json::from_str(&stdout).unwrap();
+        let report = output.json();
         let mismatch = report["findings"]
             .as_array()
             .unwrap()
@@ -263,9 +264,9 @@ fn client_two_blocks_behind_can_be_replayed_only_on_the_same_branch() {
         assert_eq!(
             mismatch["hint"].as_str().unwrap().contains("recover plan"),
             block == OTHER_101,
-            "{stdout}"
+            "{output}"
         );
-        let (code, stdout, stderr) = run(&[
+        let stderr = run(&[
             "recover",
             "plan",
             state,
@@ -273,11 +274,10 @@ fn client_two_blocks_behind_can_be_replayed_only_on_the_same_branch() {
             "json",
             "--execution-rpc",
             &url,
-        ]);
-        assert!(
-            code == 1 && stdout.contains(expected_text),
-            "{stdout}{stderr}"
-        );
+        ])
+        .expect_exit(1)
+        .expect_in_stdout(expected_text)
+        .stderr;
         assert_eq!(
             stderr.contains("--allow"),
             block == OTHER_101,
@@ -298,7 +298,7 @@ fn client_ahead_of_a_single_server_is_a_note() {
         (state, "error", "client_elsewhere"),
     ] {
         let state = state.to_str().unwrap();
-        let (_, stdout, stderr) = run(&[
+        let report = run(&[
             "verify",
             "--state-dir",
             state,
@@ -306,8 +306,8 @@ fn client_ahead_of_a_single_server_is_a_note() {
             "json",
             "--execution-rpc",
             &client,
-        ]);
-        let report: Value = serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stderr}"));
+        ])
+        .json();
         let finding = report["findings"]
             .as_array()
             .unwrap()
@@ -342,9 +342,9 @@ fn plan_from_a_backup_uses_the_head_of_the_client() {
             "--allow",
             allow,
         ];
-        let (code, stdout, stderr) = run(&[&args[..], &["--format", "json"]].concat());
-        assert_eq!(code, 0, "{stdout}{stderr}");
-        let response: Value = serde_json::from_str(&stdout).unwrap();
+        let response = run(&[&args[..], &["--format", "json"]].concat())
+            .expect_exit(0)
+            .json();
         let head = &response["plan"]["head"];
         assert_eq!(head["number"], number);
         assert!(hash.is_none_or(|hash| *hash == head["hash"]), "{head}");
@@ -360,11 +360,12 @@ fn lagging_client_on_the_same_chain_gets_the_blocks_of_the_log() {
             .map(|block| (2, (LogType::Command, block.encode())))
             .collect::<Vec<_>>(),
     );
-    let (_, behind) = verify_json(
+    let behind = verify_json(
         cluster.path(),
         ".",
         &["--execution-rpc", &start_client_at(BLOCK_101)],
-    );
+    )
+    .json();
     assert!(
         commands(&behind)[0].starts_with("op-conductor-init replay --yes ./c ")
             && unconditional_actions(&behind).is_empty(),
@@ -373,11 +374,12 @@ fn lagging_client_on_the_same_chain_gets_the_blocks_of_the_log() {
 
     // If the client has another block 101, op-node drops the blocks that follow block 101 of the
     // log.
-    let (_, diverged) = verify_json(
+    let diverged = verify_json(
         cluster.path(),
         ".",
         &["--execution-rpc", &start_client_at(OTHER_101)],
-    );
+    )
+    .json();
     assert!(
         unconditional_actions(&diverged)[0]
             .as_str()

@@ -6,22 +6,19 @@ use op_conductor_init::report::{explain, symptoms};
 use serde_json::Value;
 
 use crate::common::command::run;
-use crate::common::program::empty_dir;
 
 fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 fn explain_text(query: &str) -> String {
-    let output = run(empty_dir(), &["explain", query]);
-    assert_eq!(output.status.code(), Some(0), "{query}");
-    String::from_utf8(output.stdout).unwrap()
+    run(&["explain", query]).expect_exit(0).stdout
 }
 
 fn find_symptoms(query: &str) -> Vec<Value> {
-    let output = run(empty_dir(), &["explain", query, "--format", "json"]);
-    assert_eq!(output.status.code(), Some(0), "{query}");
-    let json: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let json = run(&["explain", query, "--format", "json"])
+        .expect_exit(0)
+        .json();
     json["symptoms"]
         .as_array()
         .unwrap_or_else(|| panic!("{query}: {json}"))
@@ -198,8 +195,7 @@ fn manual_start_is_printed_with_every_command_of_the_runbook() {
 #[test]
 fn check_name_that_is_also_a_topic_shows_both_and_keeps_its_json() {
     assert!(explain_text("upgrade").contains("`explain guides/upgrade-testing`"));
-    let output = run(empty_dir(), &["explain", "upgrade", "--format", "json"]);
-    let json: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let json = run(&["explain", "upgrade", "--format", "json"]).json();
     assert_eq!(json["id"], "upgrade");
 }
 
@@ -220,11 +216,7 @@ fn unrelated_text_finds_nothing() {
         "tall",
         "could not install the printer driver today",
     ] {
-        assert_eq!(
-            run(empty_dir(), &["explain", query]).status.code(),
-            Some(2),
-            "{query}"
-        );
+        run(&["explain", query]).expect_exit(2);
     }
 }
 

@@ -2,34 +2,32 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::Output;
 
 use serde_json::Value;
 
 use crate::common::command::{command, run};
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::empty_dir;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{stderr_text, stdout_json, stdout_text};
 use crate::schemas::assert_matches_schema;
 
 const LOGS: &str = "tests/vectors/logs";
 
-fn explain_log(path: &Path, format: &str) -> Output {
+fn explain_log(path: &Path, format: &str) -> RunOutput {
     command(empty_dir(), &["explain", "-", "--format", format])
         .stdin(File::open(path).unwrap())
-        .output()
-        .unwrap()
+        .capture()
 }
 
-fn explain_lines(lines: &[&str], format: &str) -> Output {
+fn explain_lines(lines: &[&str], format: &str) -> RunOutput {
     let dir = temp_dir();
     let path = dir.path().join("log");
     fs::write(&path, lines.join("\n")).unwrap();
     explain_log(&path, format)
 }
 
-fn problem_titles(output: &Output) -> Vec<String> {
-    let json = stdout_json(output);
+fn problem_titles(output: &RunOutput) -> Vec<String> {
+    let json = output.json();
     assert_matches_schema("explain", &json);
     let occurrences = json["occurrences"].as_array().unwrap().iter();
     occurrences
@@ -47,7 +45,7 @@ fn healthy_logs_get_no_advice() {
             [""; 0],
             "{name}"
         );
-        let text = stdout_text(&explain_log(&path, "text"));
+        let text = explain_log(&path, "text").stdout;
         assert!(
             text.starts_with("No known problem") && !text.contains("Fix:"),
             "{text}"
@@ -67,7 +65,7 @@ fn each_line_gets_only_the_entry_of_its_cause() {
             "{line}"
         );
 
-        let json = stdout_json(&run(empty_dir(), &["explain", "--format=json", line]));
+        let json = run(&["explain", "--format=json", line]).json();
         let symptoms = json["symptoms"].as_array().unwrap();
         let titles: Vec<&Value> = symptoms.iter().map(|entry| &entry["phrases"][0]).collect();
         assert_eq!(titles, [title], "{line}");
@@ -92,7 +90,7 @@ fn most_severe_problem_comes_first_and_unknown_errors_are_counted() {
             "failed to contact quorum of nodes, stepping down"
         ]
     );
-    insta::assert_snapshot!(stdout_text(&explain_lines(&log, "text")));
+    insta::assert_snapshot!(explain_lines(&log, "text").stdout);
 }
 
 #[test]
@@ -106,7 +104,6 @@ fn normal_message_with_another_cause_is_a_problem() {
 
 #[test]
 fn unknown_log_is_not_quoted() {
-    let output = explain_lines(&["first", "token=hunter2"], "text");
-    assert_eq!(output.status.code(), Some(2));
-    assert!(!stderr_text(&output).contains("hunter2"));
+    let output = explain_lines(&["first", "token=hunter2"], "text").expect_exit(2);
+    assert!(!output.stderr.contains("hunter2"));
 }

@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 use std::time::Duration;
 
 use op_conductor_init::backup;
@@ -20,6 +20,7 @@ use op_conductor_init::verify::verify;
 use tempfile::TempDir;
 
 use crate::common::command::assert_documented_severity;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{PROGRAM, launcher};
 use crate::common::{SplitMix, env_number, temp_dir, thread_cpu_time};
 use crate::fixtures::stores::{
@@ -510,11 +511,11 @@ fn file_larger_than_the_free_space_is_neither_compacted_nor_unpacked() {
 }
 
 /// Runs a subcommand with a data segment of at most `limit_kib` KiB.
-fn run_with_memory_limit(limit_kib: u32, subcommand: &str, directory: &Path) -> Output {
+fn run_with_memory_limit(limit_kib: u32, subcommand: &str, directory: &Path) -> RunOutput {
     let script = format!("ulimit -d {limit_kib} && exec \"$0\" {subcommand} --state-dir \"$1\"");
     let mut command = launcher("sh");
     command.args(["-c", &script, PROGRAM]).arg(directory);
-    within_time_limit(|| command.output().unwrap())
+    within_time_limit(|| command.capture())
 }
 
 /// Returns a log with four configurations that declare 60,000 servers, each encoded as `server`.
@@ -589,13 +590,9 @@ fn small_files_take_no_more_than_64_mib() {
     for (name, log) in memory_amplifying_logs() {
         let directory = server_dir(&log, &stable_store());
         for subcommand in ["info", "info --format json", "verify"] {
-            let Output { status, stdout, .. } =
-                run_with_memory_limit(64 << 10, subcommand, directory.path());
-            assert!(
-                matches!(status.code(), Some(0 | 1)),
-                "{name}: {subcommand} ended with {status:?}"
-            );
-            let lines = stdout.iter().filter(|byte| **byte == b'\n').count();
+            let output = run_with_memory_limit(64 << 10, subcommand, directory.path());
+            assert!(matches!(output.exit_code(), 0 | 1), "{name}: {output}");
+            let lines = output.stdout.matches('\n').count();
             assert!(
                 subcommand != "verify" || lines < 200,
                 "{name}: {lines} lines of findings and advice"

@@ -6,28 +6,22 @@ use std::path::Path;
 use insta::assert_snapshot;
 use op_conductor_init::raft::{LogType, Suffrage};
 
-use crate::common::command::{format_output, run};
+use crate::common::command::run_in;
 use crate::common::state::{V3_PAYLOAD_PATH, append_log_entry};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block, members_with_suffrage, noops, zero_log_metas};
-use crate::fixtures::command_line::{run_line, stdout_json, stdout_text, transcript};
+use crate::fixtures::command_line::{run_line, transcript};
 use crate::fixtures::sample_state::{generate_three, generate_three_with_head, run_generate};
 #[test]
 fn info_shows_a_server() {
     let dir = generate_three_with_head();
-    assert_snapshot!(format_output(&run_line(
-        dir.path(),
-        "info --state-dir raft-state/sequencer-2"
-    )));
+    assert_snapshot!(run_line(dir.path(), "info --state-dir raft-state/sequencer-2").transcript());
 }
 
 #[test]
 fn info_shows_a_cluster_as_a_table() {
     let dir = generate_three(&[]);
-    assert_snapshot!(format_output(&run_line(
-        dir.path(),
-        "info --state-dir raft-state"
-    )));
+    assert_snapshot!(run_line(dir.path(), "info --state-dir raft-state").transcript());
 }
 
 #[test]
@@ -37,7 +31,7 @@ fn info_prints_a_server_as_json() {
         dir.path(),
         "info --state-dir raft-state/sequencer-1 --format json",
     );
-    assert_snapshot!(format_output(&output));
+    assert_snapshot!(output.transcript());
 }
 
 #[test]
@@ -45,11 +39,11 @@ fn server_id_is_taken_from_the_directory_name() {
     let dir = generate_three_with_head();
 
     // The name is also found if the path is `.`.
-    let output = run(
+    let info = run_in(
         &dir.path().join("raft-state/sequencer-3"),
         &["info", "--state-dir", ".", "--format", "json"],
-    );
-    let info = stdout_json(&output);
+    )
+    .json();
     assert_eq!(info["nodes"][0]["id"], "sequencer-3");
 
     // A directory that is not named after a member is reported.
@@ -58,8 +52,7 @@ fn server_id_is_taken_from_the_directory_name() {
         dir.path().join("raft-state/other"),
     )
     .unwrap();
-    let output = run_line(dir.path(), "verify --state-dir raft-state/other");
-    assert!(stdout_text(&output).contains("NODE-002"));
+    run_line(dir.path(), "verify --state-dir raft-state/other").expect_in_stdout("NODE-002");
 }
 
 #[test]
@@ -112,15 +105,13 @@ fn info_marks_differing_and_unknown_values() {
 
 /// Runs `generate`, which must succeed, and returns its exit status and output.
 fn generate(dir: &Path, flags: &[&str]) -> String {
-    let output = run_generate(dir, flags);
-    assert!(output.status.success(), "{}", format_output(&output));
-    format_output(&output)
+    run_generate(dir, flags).expect_exit(0).transcript()
 }
 
 /// Returns the role of each server, without the explanation in parentheses.
 fn roles(dir: &Path) -> [String; 3] {
     ["sequencer-1", "sequencer-2", "sequencer-3"].map(|id| {
-        let text = format_output(&run(dir, &["info", &format!("raft-state/{id}")]));
+        let text = run_in(dir, &["info", &format!("raft-state/{id}")]).transcript();
         let role = text
             .lines()
             .find_map(|line| line.strip_prefix("Role:"))
@@ -169,7 +160,7 @@ fn generate_with_a_head_and_info_print_no_warning() {
     let dir = temp_dir();
     let mut text = generate(dir.path(), &["--unsafe-head", V3_PAYLOAD_PATH]);
     for path in ["raft-state", "raft-state/sequencer-2"] {
-        text += &format_output(&run(dir.path(), &["info", path]));
+        text += &run_in(dir.path(), &["info", path]).transcript();
     }
     assert!(!text.to_lowercase().contains("warning"), "{text}");
     assert_snapshot!(text);

@@ -6,11 +6,11 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Stdio;
 
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
+use crate::common::output::Capture;
 use crate::common::program::{HIDE_CONDUCTORS, launcher};
 use crate::common::state::read_file_tree;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::stderr_text;
 use crate::fixtures::sample_state::generate_three;
 
 #[test]
@@ -44,22 +44,14 @@ fn program_does_not_see_an_op_conductor_of_the_host() {
         .unwrap();
 
     let dir = temp_dir();
-    let isolated = command(dir.path(), &["info"]).output().unwrap();
+    let isolated = command(dir.path(), &["info"]).capture();
     let exposed = command(dir.path(), &["info"])
         .env_remove(HIDE_CONDUCTORS)
-        .output()
-        .unwrap();
+        .capture();
     conductor.wait().unwrap();
 
     let storage_dir = storage_dir.to_str().unwrap();
-    assert!(
-        stderr_text(&exposed).contains(storage_dir),
-        "{}",
-        format_output(&exposed)
-    );
-    assert!(
-        isolated.status.code() == Some(2) && !stderr_text(&isolated).contains(storage_dir),
-        "{}",
-        format_output(&isolated)
-    );
+    assert!(exposed.stderr.contains(storage_dir), "{exposed}");
+    assert_eq!(isolated.exit_code(), 2, "{isolated}");
+    assert!(!isolated.stderr.contains(storage_dir), "{isolated}");
 }

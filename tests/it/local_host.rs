@@ -2,7 +2,7 @@
 //! user accounts and name resolution. Each test runs in new namespaces, so it sees no process,
 //! mount or network of the machine.
 
-use crate::common::command::format_output;
+use crate::common::output::Capture;
 use crate::common::program::{HIDE_CONDUCTORS, PROGRAM, launcher};
 use crate::common::temp_dir;
 
@@ -46,10 +46,9 @@ fn run_on_new_host(script: &str) -> String {
         .arg(PROGRAM)
         .env_remove(HIDE_CONDUCTORS)
         .current_dir(dir.path())
-        .output()
-        .unwrap();
-    let transcript = format_output(&output);
-    assert!(output.status.success(), "{transcript}");
+        .capture()
+        .expect_exit(0);
+    let transcript = output.transcript();
     transcript.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 

@@ -4,12 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::common::command::run;
-use crate::common::program::empty_dir;
 
 fn explain(query: &str) -> String {
-    let output = run(empty_dir(), &["explain", query]);
-    assert_eq!(output.status.code(), Some(0), "{query}");
-    String::from_utf8(output.stdout).unwrap()
+    run(&["explain", query]).expect_exit(0).stdout
 }
 
 fn files_in(dir: &Path) -> Vec<PathBuf> {

@@ -2,15 +2,14 @@
 //! runs it under random faults.
 
 use std::fs;
-use std::process::Output;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::command::{format_output, run};
+use crate::common::command::run_in;
+use crate::common::output::RunOutput;
 use crate::common::simulated_cluster::{Layout, Process, SimulatedCluster, World};
 use crate::common::strict_schema;
-use crate::fixtures::command_line::stdout_json;
 
 /// The voters a, b and c, an empty server d, and a members file that lists all four.
 struct Site {
@@ -45,16 +44,13 @@ impl Site {
         Site { cluster, dir }
     }
 
-    fn run(&self, line: &str, exit_status: i32) -> Output {
-        let output = run(self.dir.path(), &Vec::from_iter(line.split(' ')));
-        let code = output.status.code();
-        assert_eq!(code, Some(exit_status), "{}", format_output(&output));
-        output
+    fn run(&self, line: &str, exit_status: i32) -> RunOutput {
+        run_in(self.dir.path(), &Vec::from_iter(line.split(' '))).expect_exit(exit_status)
     }
 
     fn member(&self, line: &str, exit_status: i32) -> Value {
         let line = format!("member {line} --members config.toml --timeout 10s --format json");
-        let report = stdout_json(&self.run(&line, exit_status));
+        let report = self.run(&line, exit_status).json();
         let schema = if line.starts_with("member list") {
             "member-list"
         } else {
@@ -136,11 +132,7 @@ fn first_guesses_suggest_the_command() {
         ("transfer-leader", "'member transfer'"),
         ("member join", "'add'"),
     ] {
-        let output = run(dir.path(), &Vec::from_iter(guess.split(' ')));
-        let text = format_output(&output);
-        assert!(
-            output.status.code() == Some(2) && text.contains(suggestion),
-            "{text}"
-        );
+        let output = run_in(dir.path(), &Vec::from_iter(guess.split(' '))).expect_exit(2);
+        assert!(output.text().contains(suggestion), "{output}");
     }
 }

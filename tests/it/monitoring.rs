@@ -6,21 +6,22 @@ use std::fs;
 use std::path::Path;
 
 use crate::backup::back_up;
+use crate::common::command::run;
 use crate::common::promtool::{assert_metrics_serve_alert_group, assert_promtool_succeeds};
-use crate::common::state::{create_test_cluster, run};
+use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 use crate::docs_links::link_resolves;
 
 fn backup_metrics(backups: &Path) -> String {
-    let (code, stdout, stderr) = run(&[
+    run(&[
         "backups",
         "list",
         backups.to_str().unwrap(),
         "--format",
         "prometheus",
-    ]);
-    assert_eq!(code, 0, "{stderr}");
-    stdout
+    ])
+    .expect_exit(0)
+    .stdout
 }
 
 #[test]
@@ -60,13 +61,14 @@ fn backup_metrics_are_valid_for_any_directory_name() {
     .unwrap();
 
     assert_metrics_serve_alert_group(&backup_metrics(&backups), "op-conductor-backups");
-    let (_, metrics, _) = run(&[
+    let metrics = run(&[
         "backups",
         "verify",
         backups.to_str().unwrap(),
         "--format",
         "prometheus",
-    ]);
+    ])
+    .stdout;
     assert_metrics_serve_alert_group(&metrics, "op-conductor-backup-verification");
 }
 

@@ -9,6 +9,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::common::command::command;
+use crate::common::output::Capture;
 use crate::common::state::{create_test_cluster, read_file_tree, write_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, block, encode_members, noop};
@@ -140,10 +141,9 @@ impl Workspace {
             .args(args)
             .env("GITHUB_STEP_SUMMARY", "summary.md")
             .env("GITHUB_OUTPUT", "outputs.txt")
-            .output()
-            .unwrap();
+            .capture();
 
-        let mut text = String::from_utf8([output.stdout, output.stderr].join(&b'\n')).unwrap();
+        let mut text = [output.stdout, output.stderr].join("\n");
         for name in REPORT_FILES {
             let path = self.root.path().join(name);
             if let Ok(report) = fs::read_to_string(&path) {

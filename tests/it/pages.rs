@@ -7,8 +7,8 @@ use insta::assert_snapshot;
 use op_conductor_init::bolt::Reader;
 use op_conductor_init::state::dir::LOG_FILE;
 
-use crate::common::command::{format_output, run};
-use crate::fixtures::command_line::{run_line, stdout_text, transcript};
+use crate::common::command::run_in;
+use crate::fixtures::command_line::{run_line, transcript};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, used_cluster};
 
 #[test]
@@ -16,7 +16,7 @@ fn each_subcommand_shows_the_file() {
     let dir = generate_abc();
     let outputs = ["list", "tree", "meta", "map", "show 3"].map(|subcommand| {
         let line = format!("pages raft-state/b/raft-log.db {subcommand}");
-        format_output(&run_line(dir.path(), &line))
+        run_line(dir.path(), &line).transcript()
     });
     assert_snapshot!(outputs.join("\n"));
 }
@@ -24,7 +24,7 @@ fn each_subcommand_shows_the_file() {
 #[test]
 fn map_of_a_large_file_fits_on_one_screen() {
     let dir = server_with_log(20_000, 1_000);
-    let map = format_output(&run_line(dir.path(), "pages node/raft-log.db map"));
+    let map = run_line(dir.path(), "pages node/raft-log.db map").transcript();
     assert!(
         map.lines().count() < 50 && map.lines().all(|line| line.len() <= 80),
         "{map}"
@@ -34,8 +34,7 @@ fn map_of_a_large_file_fits_on_one_screen() {
 #[test]
 fn redact_hides_every_byte_of_a_value() {
     let dir = server_with_log(60, 100);
-    let list = run_line(dir.path(), "pages node/raft-log.db");
-    let list = stdout_text(&list);
+    let list = run_line(dir.path(), "pages node/raft-log.db").stdout;
     let leaves = list
         .lines()
         .filter(|line| line.contains("leaf"))
@@ -45,10 +44,8 @@ fn redact_hides_every_byte_of_a_value() {
 
     for leaf in leaves {
         let args = ["pages", "node/raft-log.db", "show", leaf, "--hex"];
-        let plain = String::from_utf8(run(dir.path(), &args).stdout).unwrap();
-        let redacted =
-            String::from_utf8(run(dir.path(), &[&args[..], &["--redact"]].concat()).stdout)
-                .unwrap();
+        let plain = run_in(dir.path(), &args).stdout;
+        let redacted = run_in(dir.path(), &[&args[..], &["--redact"]].concat()).stdout;
         assert_eq!(plain.contains("07 07 07"), leaf != bucket_page, "{plain}");
         assert!(!redacted.contains("07 07"), "{redacted}");
         // Every encoded entry starts with these bytes.
@@ -59,7 +56,7 @@ fn redact_hides_every_byte_of_a_value() {
     let dir = server_with_log(1, 20_000);
     for page in 2..9 {
         let page = page.to_string();
-        let output = run(
+        let output = run_in(
             dir.path(),
             &[
                 "pages",
@@ -70,10 +67,8 @@ fn redact_hides_every_byte_of_a_value() {
                 "--redact",
             ],
         );
-        assert!(
-            output.status.success() && !stdout_text(&output).contains("07 07"),
-            "page {page}"
-        );
+        assert_eq!(output.exit_code(), 0, "page {page}: {output}");
+        assert!(!output.stdout.contains("07 07"), "page {page}");
     }
 }
 

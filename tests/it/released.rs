@@ -17,6 +17,8 @@ use std::{env, fs, thread};
 use json_shape::{find_incompatibilities, parse_json_values, shape};
 use replay::{LineResult, replay_line};
 
+#[cfg(feature = "gate")]
+use crate::common::output::Capture;
 use crate::common::program::PROGRAM;
 use crate::common::state::read_file_tree;
 
@@ -76,19 +78,14 @@ fn gate_accepts_the_flags_added_in_0_4_0() {
     let dir = crate::common::temp_dir();
     let released = "gate --sample --rollup-config rollup.json --conductor-settings settings.env \
                     --target latest --help";
-    let output = replay::parse_command(PROGRAM, dir.path(), released)
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    replay::parse_command(PROGRAM, dir.path(), released)
+        .capture()
+        .expect_exit(0);
 
-    let output = replay::parse_command(PROGRAM, dir.path(), "gate --no-such-flag --help")
-        .output()
-        .unwrap();
-    assert_eq!(
-        output.status.code(),
-        Some(2),
-        "`--help` must not hide an unknown flag"
-    );
+    // `--help` must not hide an unknown flag.
+    replay::parse_command(PROGRAM, dir.path(), "gate --no-such-flag --help")
+        .capture()
+        .expect_exit(2);
 }
 
 #[cfg(feature = "gate")]
@@ -96,10 +93,9 @@ fn gate_accepts_the_flags_added_in_0_4_0() {
 fn gate_accepts_the_flags_added_in_0_6_0() {
     let dir = crate::common::temp_dir();
     let released = "gate --checks restart --user 1000:1000 --read-only --leader a --help";
-    let output = replay::parse_command(PROGRAM, dir.path(), released)
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    replay::parse_command(PROGRAM, dir.path(), released)
+        .capture()
+        .expect_exit(0);
 }
 
 /// Replays the `.commands` file of a release with the current program, and returns the regressions.

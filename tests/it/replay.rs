@@ -8,10 +8,9 @@ use std::process::{Child, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::common::command::{command, format_output, run};
+use crate::common::command::{command, run_in};
 use crate::common::simulated_cluster::{Block, Layout, Process, SimulatedCluster, World};
 use crate::common::strict_schema;
-use crate::fixtures::command_line::stdout_json;
 
 const SERVERS: [usize; 3] = [0, 1, 2];
 const LOST_COUNT: u64 = 20;
@@ -67,17 +66,12 @@ impl Outage {
     /// Replays from `source` to the second server, and checks the exit status and the schema.
     fn replay_from(&self, source: &Path, flags: &[&str], exit_status: i32) -> Value {
         let arguments = self.arguments(source, flags);
-        let output = run(
+        let report = run_in(
             Path::new("/"),
             &Vec::from_iter(arguments.iter().map(String::as_str)),
-        );
-        assert_eq!(
-            output.status.code(),
-            Some(exit_status),
-            "{}",
-            format_output(&output)
-        );
-        let report = stdout_json(&output);
+        )
+        .expect_exit(exit_status)
+        .json();
         jsonschema::validate(&strict_schema("replay"), &report).unwrap();
         report
     }
@@ -341,11 +335,11 @@ fn blocks_that_have_left_the_log_are_named_and_an_archive_brings_them_back() {
     let outage = Outage::after_power_failure();
     let backups = tempfile::tempdir().unwrap();
     let state_dir = outage.cluster.state_dir(1);
-    let backup = run(
+    run_in(
         backups.path(),
         &["backup", "--archive", state_dir.to_str().unwrap(), "."],
-    );
-    assert!(backup.status.success(), "{}", format_output(&backup));
+    )
+    .expect_exit(0);
     outage.cluster.state().world.push_blocks_out_of_logs(0);
 
     let head = outage.head.number;

@@ -5,13 +5,14 @@ use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
-use std::process::{Output, Stdio};
+use std::process::Stdio;
 
 use insta::assert_snapshot;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Deserializer, Value};
 use tempfile::TempDir;
 
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::program;
 use crate::common::state::{add_snapshot, create_test_cluster};
 use crate::common::{strict_schema, temp_dir};
@@ -64,7 +65,7 @@ impl SchemaChecker {
     }
 
     /// Runs a command line with empty standard input, and asserts that the program does not panic.
-    fn execute(&self, line: &str) -> Output {
+    fn execute(&self, line: &str) -> RunOutput {
         let mut command = program();
         for arg in split_args(line) {
             match arg.strip_prefix('@') {
@@ -72,17 +73,16 @@ impl SchemaChecker {
                 None => command.arg(arg),
             };
         }
-        let output = command.stdin(Stdio::piped()).output().unwrap();
+        let output = command.stdin(Stdio::piped()).capture();
 
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(!stderr.contains("panicked"), "{line}: {stderr}");
+        assert!(!output.stderr.contains("panicked"), "{line}: {output}");
         output
     }
 
     /// Asserts that `json` holds at least one value and that all values match `schema`. Returns the
     /// first value.
-    fn validate(&mut self, schema: &str, json: &[u8]) -> Value {
-        let values: Result<Vec<Value>, _> = Deserializer::from_slice(json).into_iter().collect();
+    fn validate(&mut self, schema: &str, json: &str) -> Value {
+        let values: Result<Vec<Value>, _> = Deserializer::from_str(json).into_iter().collect();
         let mut values = values.unwrap_or_else(|error| panic!("{schema}: {error}"));
         assert!(!values.is_empty(), "{schema}: no output");
         for value in &values {
@@ -95,8 +95,9 @@ impl SchemaChecker {
     /// Runs a command line with `--format json`, and checks its exit status and its output. Returns
     /// the first JSON value.
     fn check(&mut self, schema: &str, expected_status: i32, line: &str) -> Value {
-        let output = self.execute(&format!("{line} --format json"));
-        assert_eq!(output.status.code(), Some(expected_status), "{line}");
+        let output = self
+            .execute(&format!("{line} --format json"))
+            .expect_exit(expected_status);
         self.validate(schema, &output.stdout)
     }
 

@@ -13,10 +13,11 @@ use op_conductor_init::plan::{Plan, StateFiles};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::command::{THREE_SERVER_FLAGS, command, format_output, run};
-use crate::common::state::{V3_PAYLOAD_PATH, create_test_cluster, read_file_tree, run_in};
+use crate::common::command::{THREE_SERVER_FLAGS, command, run_in};
+use crate::common::output::{Capture, RunOutput};
+use crate::common::state::{V3_PAYLOAD_PATH, create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{file_names, split_args, stderr_text};
+use crate::fixtures::command_line::{file_names, split_args};
 
 /// Writes generated state without validating the addresses and ids, as earlier releases did.
 fn write_unvalidated_state(directory: &Path, nodes: &str, ids: &str, leader: &str) {
@@ -30,9 +31,8 @@ fn write_unvalidated_state(directory: &Path, nodes: &str, ids: &str, leader: &st
     }
 }
 
-/// Runs a command line in `dir` with additional arguments. Returns the exit status, standard output
-/// and standard error.
-fn run_with(dir: &TempDir, line: &str, extra_args: &[&str]) -> (i32, String, String) {
+/// Runs a command line in `dir` with additional arguments.
+fn run_with(dir: &TempDir, line: &str, extra_args: &[&str]) -> RunOutput {
     run_in(dir.path(), &[&split_args(line), extra_args].concat())
 }
 
@@ -53,11 +53,11 @@ fn raft_prefix_and_log_flags_of_the_go_tool_are_accepted() {
         "--log.color",
         "--log.pid=true",
     ];
-    let output = run(
+    run_in(
         dir.path(),
         &[&["raft", "generate"], &THREE_SERVER_FLAGS[..], &log_flags].concat(),
-    );
-    assert_eq!(output.status.code(), Some(0), "{}", stderr_text(&output));
+    )
+    .expect_exit(0);
     assert_eq!(file_names(dir.path()), ["raft-state"]);
 }
 
@@ -79,15 +79,15 @@ fn unreachable_address_is_accepted_only_for_existing_state() {
         let generate = format!("generate --nodes {nodes} --server-ids a,b,c --initial-leader a");
 
         for extra_flags in [&[][..], &["--dry-run"], &["--only", "a", "--if-absent"]] {
-            let (status, stdout, stderr) = run_with(
+            let output = run_with(
                 &dir,
                 &format!("{generate} --output-dir {existing_dir}"),
                 extra_flags,
-            );
-            assert_eq!(status, 0, "{extra_flags:?}: {stderr}");
+            )
+            .expect_exit(0);
             assert!(
-                stderr.contains("warning: ") && stderr.contains(address),
-                "{extra_flags:?}: {stdout}{stderr}"
+                output.stderr.contains("warning: ") && output.stderr.contains(address),
+                "{extra_flags:?}: {output}"
             );
         }
         for extra_flags in [
@@ -95,15 +95,13 @@ fn unreachable_address_is_accepted_only_for_existing_state() {
             &["--dry-run"],
             &["--only", "a", "--if-absent", "--first-start"],
         ] {
-            let (status, _, stderr) = run_with(
+            run_with(
                 &dir,
                 &format!("{generate} --output-dir {new_dir}"),
                 extra_flags,
-            );
-            assert!(
-                status == 2 && stderr.contains("error: --nodes: item 1"),
-                "{extra_flags:?}: {status}: {stderr}"
-            );
+            )
+            .expect_exit(2)
+            .expect_in_stderr("error: --nodes: item 1");
             assert!(!dir.path().join(&new_dir).join("a").exists());
         }
     }
@@ -118,21 +116,19 @@ fn invalid_id_is_accepted_only_for_existing_state() {
     let generate = format!("generate --nodes {nodes} --server-ids {ids} --initial-leader zone=a");
 
     for extra_flags in [&[][..], &["--dry-run"], &["--only", "{b}", "--if-absent"]] {
-        let (status, _, stderr) =
-            run_with(&dir, &format!("{generate} --output-dir state"), extra_flags);
-        assert_eq!(status, 0, "{extra_flags:?}: {stderr}");
+        run_with(&dir, &format!("{generate} --output-dir state"), extra_flags).expect_exit(0);
     }
     for extra_flags in [
         &[][..],
         &["--dry-run"],
         &["--only", "{b}", "--if-absent", "--first-start"],
     ] {
-        let (status, _, stderr) =
-            run_with(&dir, &format!("{generate} --output-dir new"), extra_flags);
+        let output =
+            run_with(&dir, &format!("{generate} --output-dir new"), extra_flags).expect_exit(2);
         let expected = "error: --server-ids: item 1 \"zone=a\"";
         assert!(
-            status == 2 && stderr.contains(expected),
-            "{extra_flags:?}: {status}: {stderr}"
+            output.stderr.contains(expected),
+            "{extra_flags:?}: {output}"
         );
     }
 }
@@ -156,28 +152,24 @@ fn recovery_keeps_an_unreachable_address_but_refuses_a_new_one() {
         "RECOVER-001,RECOVER-002",
     ];
 
-    let (status, stdout, stderr) = run_in(
+    run_in(
         dir.path(),
         &[&plan[..], &["--output", "plan.json"]].concat(),
-    );
-    assert!(
-        status == 0 && stdout.contains("CLUSTER-020"),
-        "{status}: {stdout}{stderr}"
-    );
-    let (status, _, stderr) = run_in(
+    )
+    .expect_exit(0)
+    .expect_in_stdout("CLUSTER-020");
+    run_in(
         dir.path(),
         &["recover", "apply", "plan.json", "--output-dir", "new"],
-    );
-    assert_eq!(status, 0, "{stderr}");
+    )
+    .expect_exit(0);
 
-    let (status, _, stderr) = run_in(
+    run_in(
         dir.path(),
         &[&plan[..], &["--set", "b=localhost:50051"]].concat(),
-    );
-    assert!(
-        status == 2 && stderr.contains("localhost:50051"),
-        "{status}: {stderr}"
-    );
+    )
+    .expect_exit(2)
+    .expect_in_stderr("localhost:50051");
 }
 
 #[test]
@@ -194,11 +186,11 @@ fn members_file_may_have_unknown_keys() {
         &format!(r#"{{"comment":"prod","network":7,"servers":{list}}}"#),
     ] {
         fs::write(dir.path().join("members.json"), text).unwrap();
-        let verified = run_in(
+        run_in(
             dir.path(),
             &["verify", "--state-dir", "state", "--expect", "members.json"],
-        );
-        assert_eq!(verified.0, 0, "{verified:?}");
+        )
+        .expect_exit(0);
     }
 
     // `generate` ignores the unknown keys too.
@@ -208,18 +200,17 @@ fn members_file_may_have_unknown_keys() {
     )
     .unwrap();
     let generate = "generate --initial-leader a --output-dir new --force --members";
-    let (status, _, stderr) = run_with(&dir, generate, &["members.json"]);
-    assert_eq!(status, 0, "{stderr}");
+    run_with(&dir, generate, &["members.json"]).expect_exit(0);
 
     // `--network` overrides the label in cluster.json.
     let cluster_file = state.join("cluster.json");
     for label in ["one", "other"] {
-        let (status, _, stderr) = run_with(
+        run_with(
             &dir,
             generate,
             &[cluster_file.to_str().unwrap(), "--network", label],
-        );
-        assert_eq!(status, 0, "{stderr}");
+        )
+        .expect_exit(0);
         fs::copy(dir.path().join("new/cluster.json"), &cluster_file).unwrap();
         let file: Value = serde_json::from_slice(&fs::read(&cluster_file).unwrap()).unwrap();
         assert_eq!(file["network"], label);
@@ -234,14 +225,11 @@ fn restore_uses_the_recorded_owner_if_root_owns_the_target() {
     let log = state.join("a/raft-log.db");
 
     chown_recursively(&state, 1000);
-    assert_eq!(
-        run_in(
-            dir.path(),
-            &["backup", "--state-dir", "state", "--backup-dir", "backups"]
-        )
-        .0,
-        0
-    );
+    run_in(
+        dir.path(),
+        &["backup", "--state-dir", "state", "--backup-dir", "backups"],
+    )
+    .expect_exit(0);
 
     // After `docker cp`, root owns all files.
     chown_recursively(&state, 0);
@@ -259,16 +247,15 @@ fn restore_uses_the_recorded_owner_if_root_owns_the_target() {
         "state",
         "--force",
     ];
-    let (status, _, stderr) = run_in(dir.path(), &flags);
+    let output = run_in(dir.path(), &flags).expect_exit(0);
     assert_eq!(
         (
-            status,
             log.metadata().unwrap().uid(),
             state.join("a").metadata().unwrap().uid()
         ),
-        (0, 1000, 1000)
+        (1000, 1000)
     );
-    assert!(!stderr.contains("chown"), "{stderr}");
+    assert!(!output.stderr.contains("chown"), "{output}");
 }
 
 #[test]
@@ -279,23 +266,18 @@ fn report_is_written_to_any_kind_of_file_or_the_failure_is_reported() {
     let verify_with_junit = "verify --state-dir state --junit";
 
     // A missing directory is an error.
-    let (status, stdout, stderr) = run_with(&dir, verify_with_junit, &["missing/report.xml"]);
+    let output = run_with(&dir, verify_with_junit, &["missing/report.xml"]).expect_exit(2);
     assert!(
-        status == 2 && stdout.is_empty() && stderr.contains("missing/report.xml"),
-        "{status}: {stdout}{stderr}"
+        output.stdout.is_empty() && output.stderr.contains("missing/report.xml"),
+        "{output}"
     );
 
     // A full disk is a warning, which `--quiet` does not suppress.
-    let (status, _, stderr) = run_with(&dir, verify_with_junit, &["/dev/full"]);
-    assert!(
-        status == 0 && stderr.starts_with("warning: --junit"),
-        "{status}: {stderr}"
-    );
-    let (status, _, stderr) = run_with(&dir, "verify -q --state-dir state --html", &["/dev/full"]);
-    assert!(
-        status == 0 && stderr.starts_with("warning: --html"),
-        "{status}: {stderr}"
-    );
+    let output = run_with(&dir, verify_with_junit, &["/dev/full"]).expect_exit(0);
+    assert!(output.stderr.starts_with("warning: --junit"), "{output}");
+    let output =
+        run_with(&dir, "verify -q --state-dir state --html", &["/dev/full"]).expect_exit(0);
+    assert!(output.stderr.starts_with("warning: --html"), "{output}");
 
     // Two reports cannot share a file.
     let both = [
@@ -307,10 +289,10 @@ fn report_is_written_to_any_kind_of_file_or_the_failure_is_reported() {
         "--html",
         "./both",
     ];
-    let (status, _, stderr) = run_in(dir.path(), &both);
+    let output = run_in(dir.path(), &both).expect_exit(2);
     assert!(
-        status == 2 && stderr.contains("--junit") && stderr.contains("--html"),
-        "{status}: {stderr}"
+        output.stderr.contains("--junit") && output.stderr.contains("--html"),
+        "{output}"
     );
     assert!(
         fs::read_to_string(dir.path().join("both"))
@@ -335,7 +317,7 @@ fn report_is_written_to_any_kind_of_file_or_the_failure_is_reported() {
         File::open(pipe).unwrap().read_to_string(&mut text).unwrap();
         text
     });
-    assert_eq!(run_with(&dir, verify_with_junit, &["link"]).0, 0);
+    run_with(&dir, verify_with_junit, &["link"]).expect_exit(0);
     assert!(received.join().unwrap().contains("<testsuites") && link.is_symlink());
 
     // If standard output is a regular file, `/dev/stdout` appends to that file.
@@ -345,7 +327,7 @@ fn report_is_written_to_any_kind_of_file_or_the_failure_is_reported() {
         dir.path(),
         &["verify", "--state-dir", "state", "--junit", "/dev/stdout"],
     );
-    assert!(verify.stdout(stdout_file).status().unwrap().success());
+    verify.stdout(stdout_file).capture().expect_exit(0);
     let stdout = fs::read_to_string(dir.path().join("answer")).unwrap();
     assert!(
         stdout.starts_with("before\n<?xml") && stdout.contains("OK: "),
@@ -362,21 +344,17 @@ fn state_dir_variable_may_be_one_path_with_a_comma() {
         "OP_CONDUCTOR_INIT_STATE_DIR",
         "OP_CONDUCTOR_INIT_VERIFY_STATE_DIR",
     ] {
-        let output = command(dir.path(), &["verify"])
+        command(dir.path(), &["verify"])
             .env(variable, "raft,prod")
-            .output()
-            .unwrap();
-        assert_eq!(output.status.code(), Some(0), "{}", format_output(&output));
+            .capture()
+            .expect_exit(0);
 
         // A value that is not an existing path is split at every comma.
         let two_paths = command(dir.path(), &["verify"])
             .env(variable, "raft,prod/a,raft,prod/b")
-            .output()
-            .unwrap();
-        let text = format_output(&two_paths);
-        assert!(
-            two_paths.status.code() == Some(2) && text.contains(" raft:"),
-            "{text}"
-        );
+            .capture()
+            .expect_exit(2);
+        let text = two_paths.transcript();
+        assert!(text.contains(" raft:"), "{text}");
     }
 }

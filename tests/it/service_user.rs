@@ -2,10 +2,10 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::process::Output;
 
 use tempfile::TempDir;
 
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{V3_PAYLOAD_PATH, create_test_cluster};
 
@@ -29,7 +29,7 @@ impl Host {
     }
 
     /// Runs a script as root. In it, `$SERVICE` runs the program as the service user.
-    fn run(&self, script: &str) -> Output {
+    fn run(&self, script: &str) -> RunOutput {
         launcher("sh")
             .current_dir(self.0.path())
             .env(
@@ -42,14 +42,12 @@ impl Host {
                  --initial-leader a --unsafe-head head --output-dir state",
             )
             .args(["-ec", script])
-            .output()
-            .unwrap()
+            .capture()
     }
 
     #[track_caller]
     fn expect(&self, status: i32, script: &str) {
-        let output = self.run(script);
-        assert_eq!(output.status.code(), Some(status), "{script}\n{output:?}");
+        self.run(script).expect_exit(status);
     }
 }
 
@@ -130,8 +128,8 @@ fn service_user_owns_what_root_writes() {
         );
         let foreign =
             host.run("find -L state/* backups -name '.replaced-*' -prune -o ! -uid 4711 -print");
-        assert!(foreign.status.success(), "{command}: {foreign:?}");
-        assert_eq!(String::from_utf8_lossy(&foreign.stdout), "", "{command}");
+        assert_eq!(foreign.exit_code(), 0, "{command}: {foreign}");
+        assert_eq!(foreign.stdout, "", "{command}");
     }
 }
 
@@ -178,7 +176,7 @@ fn killed_command_of_root_blocks_the_service_user_only_after_its_commit_point() 
 fn backup_with_a_file_of_root_is_not_given_away() {
     let host = Host::new();
     host.expect(0, "chown 0 state/cluster.json; ./tool backup state backups");
-    assert_eq!(host.run("stat -c %u backups/*").stdout, b"0\n");
+    assert_eq!(host.run("stat -c %u backups/*").stdout, "0\n");
 }
 
 #[test]
@@ -186,13 +184,9 @@ fn backup_with_a_file_of_root_is_not_given_away() {
 fn backup_into_a_server_directory_that_cannot_be_listed_is_refused() {
     let host = Host::new();
     host.expect(0, "mv backups state/a; chmod 311 state/a");
-    assert!(
-        !host
-            .run("$SERVICE backup state/a state/a/backups")
-            .status
-            .success()
-    );
-    assert_eq!(host.run("ls -A state/a/backups").stdout, b"");
+    let refused = host.run("$SERVICE backup state/a state/a/backups");
+    assert!(!refused.status.success(), "{refused}");
+    assert_eq!(host.run("ls -A state/a/backups").stdout, "");
 }
 
 #[test]

@@ -1,17 +1,18 @@
 //! Tests of `snapshot list`, `snapshot show` and `snapshot check`.
 
 use std::fs;
-use std::process::Output;
 
 use insta::assert_snapshot;
 use tempfile::TempDir;
 
-use crate::common::command::{format_output, run};
+use crate::common::command::run_in;
+use crate::common::output::RunOutput;
 use crate::fixtures::command_line::run_line;
 use crate::fixtures::sample_state::{generate_abc, write_head_snapshot};
+
 /// Runs a subcommand of `snapshot` on server a.
-fn run_snapshot(dir: &TempDir, subcommand: &str) -> Output {
-    run(
+fn run_snapshot(dir: &TempDir, subcommand: &str) -> RunOutput {
+    run_in(
         dir.path(),
         &["snapshot", subcommand, "--state-dir", "raft-state/a"],
     )
@@ -24,7 +25,7 @@ fn snapshots_are_listed_shown_and_checked() {
     write_head_snapshot(&server_dir);
     fs::create_dir(server_dir.join("snapshots/1-3-1700000000001.tmp")).unwrap();
     let outputs =
-        ["list", "show", "check"].map(|subcommand| format_output(&run_snapshot(&dir, subcommand)));
+        ["list", "show", "check"].map(|subcommand| run_snapshot(&dir, subcommand).transcript());
     assert_snapshot!(outputs.join("\n"));
 
     // Corrupt the snapshot.
@@ -34,34 +35,23 @@ fn snapshots_are_listed_shown_and_checked() {
     )
     .unwrap();
     let check = run_line(dir.path(), "snapshot check --state-dir raft-state/a");
-    assert_snapshot!(format_output(&check));
+    assert_snapshot!(check.transcript());
 }
 
 #[test]
 fn check_needs_one_server_and_fails_for_a_snapshot_that_raft_ignores() {
     let dir = generate_abc();
-    assert_eq!(
-        run_line(dir.path(), "snapshot check --state-dir raft-state")
-            .status
-            .code(),
-        Some(2)
-    );
+    run_line(dir.path(), "snapshot check --state-dir raft-state").expect_exit(2);
 
-    assert_eq!(run_snapshot(&dir, "check").status.code(), Some(0));
+    run_snapshot(&dir, "check").expect_exit(0);
 
     fs::create_dir_all(dir.path().join("raft-state/a/snapshots/1-5-9.tmp")).unwrap();
-    assert_eq!(
-        run_snapshot(&dir, "check").status.code(),
-        Some(0),
-        "the snapshot is still being written"
-    );
+    // The snapshot is still being written.
+    run_snapshot(&dir, "check").expect_exit(0);
 
     let ignored = dir.path().join("raft-state/a/snapshots/1-5-9");
     fs::create_dir_all(&ignored).unwrap();
     fs::write(ignored.join("meta.json"), "").unwrap();
-    assert_eq!(
-        run_snapshot(&dir, "check").status.code(),
-        Some(1),
-        "the newest has no meta.json that raft reads"
-    );
+    // The newest has no meta.json that raft reads.
+    run_snapshot(&dir, "check").expect_exit(1);
 }

@@ -6,7 +6,8 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
+use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher};
 use crate::common::simulated_cluster::{Layout, Process, SimulatedCluster, World};
 use crate::common::state::create_test_cluster;
@@ -29,13 +30,9 @@ impl Job {
             passing_reports: Default::default(),
         };
         create_test_cluster(job.dir.path());
-        assert!(
-            job.command(&format!("verify state {REPORT_FLAGS}"))
-                .output()
-                .unwrap()
-                .status
-                .success()
-        );
+        job.command(&format!("verify state {REPORT_FLAGS}"))
+            .capture()
+            .expect_exit(0);
         job.passing_reports = REPORT_FILES.map(|name| fs::read(job.dir.path().join(name)).unwrap());
         job
     }
@@ -63,8 +60,8 @@ impl Job {
     /// Runs a command that must fail and replace both reports, and then puts the passing reports
     /// back.
     fn assert_fails(&self, command: &mut Command) {
-        let output = command.output().unwrap();
-        let context = format!("{command:?}: {}", format_output(&output));
+        let output = command.capture().expect_no_signal();
+        let context = output.to_string();
         assert!(!output.status.success(), "{context}");
         self.assert_replaced(&context);
         for (name, bytes) in REPORT_FILES.iter().zip(&self.passing_reports) {
@@ -143,7 +140,7 @@ fn a_report_that_cannot_be_written_removes_the_earlier_one() {
     shell
         .args(["-c", &script, PROGRAM])
         .current_dir(job.dir.path());
-    assert_eq!(shell.output().unwrap().status.code(), Some(2));
+    shell.capture().expect_exit(2);
     assert!(
         REPORT_FILES
             .iter()
@@ -154,13 +151,9 @@ fn a_report_that_cannot_be_written_removes_the_earlier_one() {
 #[test]
 fn help_leaves_the_reports_alone() {
     let job = Job::new();
-    assert!(
-        job.command(&format!("verify {REPORT_FLAGS} --help"))
-            .output()
-            .unwrap()
-            .status
-            .success()
-    );
+    job.command(&format!("verify {REPORT_FLAGS} --help"))
+        .capture()
+        .expect_exit(0);
     assert!(job.junit_passes());
 }
 
@@ -185,18 +178,10 @@ fn the_reports_of_a_url_have_its_verdict() {
     fs::remove_file(job.dir.path().join(REPORT_FILES[0])).unwrap();
     let output = job
         .command(&format!("verify {url} {REPORT_FLAGS} --format github"))
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success() && job.junit_passes(),
-        "{}",
-        format_output(&output)
-    );
-    assert!(
-        output.stdout.starts_with(b"::notice "),
-        "{}",
-        format_output(&output)
-    );
+        .capture()
+        .expect_exit(0);
+    assert!(job.junit_passes(), "{output}");
+    assert!(output.stdout.starts_with("::notice "), "{output}");
 }
 
 #[test]

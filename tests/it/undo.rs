@@ -8,13 +8,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
-use serde_json::{Value, json};
+use serde_json::json;
 use tempfile::TempDir;
 
+use crate::common::output::RunOutput;
 use crate::common::state::{
-    COPY_MARK, add_snapshot, append_log_entry, create_test_cluster, put_store_value, run_in,
+    COPY_MARK, add_snapshot, append_log_entry, create_test_cluster, put_store_value,
 };
 use crate::common::temp_dir;
+use crate::fixtures::command_line::run_line;
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
 /// The file in a `.replaced-*` directory that describes the replacement.
@@ -76,16 +78,13 @@ impl Fixture {
         );
     }
 
-    fn run(&self, command: &str) -> (i32, String, String) {
-        run_in(
-            self.dir.path(),
-            &command.split_whitespace().collect::<Vec<_>>(),
-        )
+    fn run(&self, command: &str) -> RunOutput {
+        run_line(self.dir.path(), command)
     }
 
-    fn succeed(&self, command: &str) {
-        let (code, stdout, stderr) = self.run(command);
-        assert_eq!(code, 0, "{command}: {stdout}{stderr}");
+    #[track_caller]
+    fn succeed(&self, command: &str) -> RunOutput {
+        self.run(command).expect_exit(0)
     }
 
     /// Runs a command that replaces state, and returns the `.replaced-*` directory that it created.
@@ -131,11 +130,11 @@ impl Fixture {
     /// refuse it.
     fn refusals(&self, arguments: &str) -> Vec<String> {
         let before = self.state();
-        let (code, stdout, stderr) =
-            self.run(&format!("restore {arguments} --force --format json"));
-        assert_eq!(code, 1, "{stdout}{stderr}");
+        let output = self
+            .run(&format!("restore {arguments} --force --format json"))
+            .expect_exit(1);
         assert_eq!(self.state(), before);
-        let output: Value = serde_json::from_str(&stdout).unwrap();
+        let output = output.json();
         serde_json::from_value(output["plan"]["refused_by"].clone()).unwrap()
     }
 
@@ -530,7 +529,9 @@ fn replaced_directory_with_a_link_can_be_restored_to_another_place() {
     symlink("nowhere", fixture.path("state/b/dangling")).unwrap();
     let log = fs::read(fixture.path("state/b/raft-log.db")).unwrap();
     let kept = fixture.replace("recover apply plan.json --state-dir state");
-    let (code, stdout, stderr) = fixture.run(&format!("restore {kept} elsewhere --force"));
-    assert!(code == 0 && !stdout.contains(RECORD), "{stdout}{stderr}");
+    let output = fixture
+        .run(&format!("restore {kept} elsewhere --force"))
+        .expect_exit(0);
+    assert!(!output.stdout.contains(RECORD), "{output}");
     assert!(fs::read(fixture.path("elsewhere/b/raft-log.db")).unwrap() == log);
 }

@@ -5,7 +5,9 @@ use std::fs::File;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree, run};
+use crate::common::command::run;
+use crate::common::output::RunOutput;
+use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::files::first_path_in;
 
@@ -38,15 +40,12 @@ fn no_command_writes_to_a_server_with_an_unsupported_store() {
     }
 
     let backups = dir.path().join("backups");
-    assert_eq!(
-        run_template(
-            "backup --state-dir STATE --backup-dir BACKUP",
-            dir.path(),
-            &backups
-        )
-        .0,
-        0
-    );
+    run_template(
+        "backup --state-dir STATE --backup-dir BACKUP",
+        dir.path(),
+        &backups,
+    )
+    .expect_exit(0);
     let backup = first_path_in(&backups);
 
     fs::create_dir(state.join("b/raft-wal")).unwrap();
@@ -65,18 +64,16 @@ fn no_command_writes_to_a_server_with_an_unsupported_store() {
         "backup --state-dir STATE --backup-dir NEW",
         "recover collect STATE --output NEW",
     ] {
-        let (code, stdout, stderr) = run_template(template, dir.path(), &backup);
-        assert!(
-            code == 1 && stderr.contains("raft-wal"),
-            "{template}: {code}\n{stdout}{stderr}"
-        );
+        run_template(template, dir.path(), &backup)
+            .expect_exit(1)
+            .expect_in_stderr("raft-wal");
         assert!(read_file_tree(&state) == before, "{template}");
     }
 }
 
 /// Runs a command line in which `STATE` and `NEW` are replaced with paths in `dir`, and `BACKUP`
 /// with `backup`.
-fn run_template(template: &str, dir: &Path, backup: &Path) -> (i32, String, String) {
+fn run_template(template: &str, dir: &Path, backup: &Path) -> RunOutput {
     let line = template
         .replace("STATE", dir.join("state").to_str().unwrap())
         .replace("BACKUP", backup.to_str().unwrap())
@@ -96,20 +93,18 @@ fn leftover_store_blocks_no_command() {
     let state = state.to_str().unwrap().to_owned();
     let backups = dir.path().join("backups").to_str().unwrap().to_owned();
 
-    let (code, stdout, _) = run(&["verify", "--state-dir", &state, "--format", "json"]);
+    let output = run(&["verify", "--state-dir", &state, "--format", "json"]).expect_exit(0);
     assert_eq!(
-        (code, finding_locations(&stdout, "NODE-029")),
-        (0, vec!["b/raft-wal".to_owned()]),
-        "{stdout}"
+        finding_locations(&output.stdout, "NODE-029"),
+        vec!["b/raft-wal".to_owned()],
+        "{output}"
     );
     assert!(
-        finding_locations(&stdout, "NODE-022").is_empty(),
-        "{stdout}"
+        finding_locations(&output.stdout, "NODE-022").is_empty(),
+        "{output}"
     );
-    let (code, _, stderr) = run(&["backup", "--state-dir", &state, "--backup-dir", &backups]);
-    assert_eq!(code, 0, "{stderr}");
-    let (code, _, stderr) = run(&["compact", "--state-dir", &state, "--in-place"]);
-    assert_eq!(code, 0, "{stderr}");
+    run(&["backup", "--state-dir", &state, "--backup-dir", &backups]).expect_exit(0);
+    run(&["compact", "--state-dir", &state, "--in-place"]).expect_exit(0);
     assert!(
         Path::new(&state).join("b/raft-wal/wal-meta.db").exists(),
         "it is left alone"
@@ -128,14 +123,15 @@ fn verify_names_the_active_store_and_ignores_the_outdated_log() {
     // The outdated log may also be corrupt.
     fs::write(state.join("a/raft-log.db"), "old").unwrap();
     let before = read_file_tree(&state);
-    let (code, stdout, stderr) = run(&[
+    let output = run(&[
         "verify",
         "--format",
         "json",
         "--state-dir",
         state.to_str().unwrap(),
-    ]);
-    let report: serde_json::Value = serde_json::from_str(&stdout).unwrap();
+    ])
+    .expect_exit(1);
+    let report = output.json();
     let errors: Vec<&str> = report["findings"]
         .as_array()
         .unwrap()
@@ -143,8 +139,8 @@ fn verify_names_the_active_store_and_ignores_the_outdated_log() {
         .filter(|finding| finding["severity"] == "error")
         .map(|finding| finding["id"].as_str().unwrap())
         .collect();
-    assert_eq!((code, errors), (1, vec!["NODE-022"; 3]), "{stdout}{stderr}");
-    assert!(stdout.contains("hashicorp/raft-wal"), "{stdout}");
+    assert_eq!(errors, vec!["NODE-022"; 3], "{output}");
+    assert!(output.stdout.contains("hashicorp/raft-wal"), "{output}");
     insta::assert_snapshot!(
         format!("{:#}", report["what_to_do"]).replace(dir.path().to_str().unwrap(), "DIR")
     );
@@ -158,16 +154,18 @@ fn conductor_rs_store_is_reported_and_refuses_a_backup() {
     fs::write(state.join("b/raft-store.json"), r#"{"vote":null}"#).unwrap();
     let state = state.to_str().unwrap();
     let backups = dir.path().join("backups");
-    let (code, stdout, _) = run(&["verify", state, "--format", "json"]);
+    let output = run(&["verify", state, "--format", "json"]).expect_exit(1);
     assert_eq!(
-        (code, finding_locations(&stdout, "NODE-022")),
-        (1, vec!["b/raft-store.json".to_owned()]),
-        "{stdout}"
+        finding_locations(&output.stdout, "NODE-022"),
+        vec!["b/raft-store.json".to_owned()],
+        "{output}"
     );
-    assert!(stdout.contains("conductor-rs"), "{stdout}");
-    let (code, _, stderr) = run(&["backup", state, backups.to_str().unwrap()]);
+    assert!(output.stdout.contains("conductor-rs"), "{output}");
+    let stderr = run(&["backup", state, backups.to_str().unwrap()])
+        .expect_exit(1)
+        .stderr;
     assert!(
-        code == 1 && stderr.contains("raft-store.json") && !backups.exists(),
+        stderr.contains("raft-store.json") && !backups.exists(),
         "{stderr}"
     );
 }
@@ -191,7 +189,7 @@ fn unknown_file_a_day_newer_than_the_log_is_a_warning_unless_it_is_plain_text() 
         let log = File::open(server.join("raft-log.db")).unwrap();
         log.set_modified(SystemTime::now() - Duration::from_hours(hours))
             .unwrap();
-        let (_, stdout, _) = run(&["verify", server.to_str().unwrap(), "--format", "json"]);
+        let stdout = run(&["verify", server.to_str().unwrap(), "--format", "json"]).stdout;
         let reported = finding_locations(&stdout, "NODE-034");
         let is_reported = files.map(|(name, _)| reported.contains(&format!("a/{name}")));
         assert_eq!(is_reported, expected, "{hours} hours");

@@ -5,15 +5,16 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use op_conductor_init::durable;
-use serde_json::Value;
 
+use crate::common::command::run;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{PROGRAM, launcher, program};
 use crate::common::state::{
-    COPY_MARK, FileTree, add_snapshot, create_test_cluster, read_file_tree, run,
+    COPY_MARK, FileTree, add_snapshot, create_test_cluster, read_file_tree,
 };
 use crate::history_oracle::copy_tree;
 
@@ -50,18 +51,11 @@ fn restore_args<'a>(backup: &'a Path, state: &'a Path) -> [&'a str; 6] {
     ]
 }
 
-/// Runs the program, asserts that it succeeds, and returns its stdout.
-fn run_successfully(args: &[&str]) -> String {
-    let (code, stdout, stderr) = run(args);
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    stdout
-}
-
 /// Backs up `state` into the directory `backups`, and returns the path of the new backup.
 fn create_backup(state: &Path, backups: &Path) -> PathBuf {
-    let stdout =
-        run_successfully(&[&backup_args(state, backups)[..], &["--format", "json"]].concat());
-    let report: Value = serde_json::from_str(&stdout).unwrap();
+    let report = run(&[&backup_args(state, backups)[..], &["--format", "json"]].concat())
+        .expect_exit(0)
+        .json();
     PathBuf::from(report["backup"].as_str().unwrap())
 }
 
@@ -126,11 +120,10 @@ fn fail_at_syscall(
     errno: &str,
     nth: u32,
     trace_path: &Path,
-) -> Option<Output> {
+) -> Option<RunOutput> {
     let output = command_with_fault(syscalls, &format!("error={errno}"), nth, trace_path)
         .args(args)
-        .output()
-        .unwrap();
+        .capture_lossy();
     let was_injected = fs::read_to_string(trace_path).unwrap().contains("INJECTED");
     was_injected.then_some(output)
 }
@@ -139,13 +132,14 @@ fn fail_at_syscall(
 /// does so first, so this imports `import_file` as an extra server and removes that server again.
 fn settle_interrupted_replacement(state: &Path, import_file: &Path) {
     let extra_server = state.join("other");
-    run_successfully(&[
+    run(&[
         "log",
         "import",
         "--state-dir",
         extra_server.to_str().unwrap(),
         import_file.to_str().unwrap(),
-    ]);
+    ])
+    .expect_exit(0);
     fs::remove_dir_all(extra_server).unwrap();
 }
 
@@ -223,7 +217,7 @@ fn partly_discarded_state_is_not_undone() {
         let Some(kept) = names.iter().find(|name| name.starts_with(".replaced-")) else {
             continue;
         };
-        if run(&["restore", state.join(kept).to_str().unwrap(), "--force"]).0 == 0 {
+        if run(&["restore", state.join(kept).to_str().unwrap(), "--force"]).exit_code() == 0 {
             assert!(visible_files(&state) == old_files, "killed at call {nth}");
         } else {
             refusal_count += 1;
@@ -280,8 +274,7 @@ fn restore_with_a_failing_syscall_leaves_old_or_new_state_or_reports_it() {
                 break;
             };
             let files = visible_files(&state);
-            let stderr = String::from_utf8_lossy(&output.stderr);
-            let label = format!("{syscalls} {nth} {errno}: {stderr}");
+            let label = format!("{syscalls} {nth} {errno}: {output}");
             assert!(
                 output.status.code().is_some_and(|code| code <= 2),
                 "{label}"
@@ -292,14 +285,14 @@ fn restore_with_a_failing_syscall_leaves_old_or_new_state_or_reports_it() {
                 assert!(
                     files == old_files
                         || files == new_files
-                        || reports_unfinished_replacement(&stderr),
+                        || reports_unfinished_replacement(&output.stderr),
                     "{label}"
                 );
                 failure_count += 1;
             }
 
             // A second attempt always succeeds.
-            run_successfully(&args);
+            run(&args).expect_exit(0);
             assert!(visible_files(&state) == new_files, "{label}");
             reset_state(&state, &pristine);
         }
@@ -311,9 +304,8 @@ fn restore_with_a_failing_syscall_leaves_old_or_new_state_or_reports_it() {
 fn assert_visible_backups_are_valid(backups: &Path, label: &str) {
     for name in entry_names(backups) {
         if !name.starts_with('.') {
-            let (code, stdout, _) =
-                run(&["backups", "verify", backups.join(name).to_str().unwrap()]);
-            assert_eq!(code, 0, "{label}: {stdout}");
+            let output = run(&["backups", "verify", backups.join(name).to_str().unwrap()]);
+            assert_eq!(output.exit_code(), 0, "{label}: {output}");
         }
     }
 }
@@ -397,11 +389,10 @@ fn full_disk_is_reported_in_advance_and_changes_nothing() {
 
     // A backup that does not fit writes nothing.
     let backup_volume = Tmpfs::mount(dir.path().join("small"), "100k");
-    let (code, _, stderr) = run(&backup_args(&state, &backup_volume.path.join("b")));
+    let output = run(&backup_args(&state, &backup_volume.path.join("b")));
     assert_eq!(fs::read_dir(&backup_volume.path).unwrap().count(), 0);
     drop(backup_volume);
-    assert_eq!(code, 2);
-    assert!(stderr.contains("backups prune"), "{stderr}");
+    output.expect_exit(2).expect_in_stderr("backups prune");
 
     // A restore that does not fit is refused.
     let backup = create_backup(&state, &dir.path().join("backups"));
@@ -410,13 +401,15 @@ fn full_disk_is_reported_in_advance_and_changes_nothing() {
     copy_tree(&state.join("b"), &target.path.join("b"));
     let original_files = read_file_tree(&target.path);
     let args = restore_args(&backup, &target.path);
-    let (code, stdout, stderr) = run(&args);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(stdout.contains("GUARD-009"), "{stdout}");
+    run(&args).expect_exit(1).expect_in_stdout("GUARD-009");
 
     // If the safety check is overridden, the restore fails and cleans up.
-    let (code, _, stderr) = run(&[&args[..], &["--allow", "GUARD-009"]].concat());
-    assert_eq!(code, 2, "the restore must run out of space: {stderr}");
+    let output = run(&[&args[..], &["--allow", "GUARD-009"]].concat());
+    assert_eq!(
+        output.exit_code(),
+        2,
+        "the restore must run out of space: {output}"
+    );
     assert!(
         read_file_tree(&target.path) == original_files,
         "the partial files must be removed"
@@ -433,8 +426,7 @@ fn read_only_state_can_be_backed_up_but_not_restored_over() {
     let backup = create_backup(&state, &dir.path().join("backups"));
 
     let original_files = read_file_tree(&state);
-    let (code, _, stderr) = run(&restore_args(&backup, &state));
-    assert_eq!(code, 2, "{stderr}");
+    run(&restore_args(&backup, &state)).expect_exit(2);
     assert!(read_file_tree(&state) == original_files);
 }
 
@@ -447,8 +439,8 @@ fn restore_succeeds_if_the_target_is_the_root_of_a_volume() {
     // The volume holds the directories of all servers. The second restore replaces existing state.
     let cluster_volume = Tmpfs::mount(dir.path().join("volume"), "8m");
     fs::create_dir(cluster_volume.path.join("lost+found")).unwrap();
-    run_successfully(&restore_args(&backup, &cluster_volume.path));
-    run_successfully(&restore_args(&backup, &cluster_volume.path));
+    run(&restore_args(&backup, &cluster_volume.path)).expect_exit(0);
+    run(&restore_args(&backup, &cluster_volume.path)).expect_exit(0);
     let mut files = visible_files(&cluster_volume.path);
     assert!(files.remove("lost+found/").is_some());
     assert!(files == read_file_tree(&state));
@@ -467,7 +459,7 @@ fn restore_succeeds_if_the_target_is_the_root_of_a_volume() {
     for id in ["GUARD-002", "GUARD-004", "GUARD-005", "GUARD-010"] {
         args.extend(["--allow", id]);
     }
-    run_successfully(&args);
+    run(&args).expect_exit(0);
     let files = visible_files(server_dir);
     assert_eq!(
         files["raft-log.db"],
@@ -496,7 +488,7 @@ fn restore_killed_after_any_delay_can_be_repeated() {
         let _ = child.kill();
         child.wait().unwrap();
 
-        run_successfully(&args);
+        run(&args).expect_exit(0);
         assert!(visible_files(&state) == expected_files);
     }
 }
@@ -519,7 +511,7 @@ fn server_directory_that_is_a_mount_point_is_refused_before_any_change() {
         let original_inode = inode_and_ctime(&state.join("a"));
         let original_files = read_file_tree(&state);
 
-        let (code, _, stderr) = run(&[
+        let stderr = run(&[
             "generate",
             "--force",
             "--nodes",
@@ -532,9 +524,9 @@ fn server_directory_that_is_a_mount_point_is_refused_before_any_change() {
             "9",
             "--output-dir",
             state.to_str().unwrap(),
-        ]);
-
-        assert_eq!(code, 1, "{stderr}");
+        ])
+        .expect_exit(1)
+        .stderr;
         let expected = durable::Error::MountPoint {
             path: Path::new("state").join(mount_point),
         };

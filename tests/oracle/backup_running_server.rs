@@ -11,7 +11,7 @@ use op_conductor_init::raft::Index;
 use op_conductor_init::state::entries::Entries;
 use serde_json::Value;
 
-use crate::common::state::run;
+use crate::common::command::run;
 use crate::common::{env_number, oracle_path};
 use crate::store_writer::{StoreWriter, hammer_command};
 
@@ -95,7 +95,7 @@ fn last_index(server_dir: &Path) -> u64 {
 
 /// Runs `backup`, which must succeed, and returns its JSON report.
 fn run_backup(server_dir: &Path, backups_dir: &Path) -> Value {
-    let (code, stdout, stderr) = run(&[
+    run(&[
         "backup",
         "--format",
         "json",
@@ -103,16 +103,15 @@ fn run_backup(server_dir: &Path, backups_dir: &Path) -> Value {
         server_dir.to_str().unwrap(),
         "--backup-dir",
         backups_dir.to_str().unwrap(),
-    ]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    serde_json::from_str(&stdout).unwrap()
+    ])
+    .expect_exit(0)
+    .json()
 }
 
 /// Asserts that a backup passes `backups verify` and bbolt's own check, and that real Raft reads
 /// its log to the end.
 fn assert_backup_is_valid(backup: &Path) {
-    let (code, stdout, stderr) = run(&["backups", "verify", backup.to_str().unwrap()]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    run(&["backups", "verify", backup.to_str().unwrap()]).expect_exit(0);
 
     let server_dir = backup.join(SERVER_ID);
     let databases = ["raft-log.db", "raft-stable.db"].map(|name| server_dir.join(name));

@@ -2,10 +2,10 @@
 //! job reports if something is missing.
 
 use std::path::{Path, PathBuf};
-use std::process::Output;
 
 use tempfile::TempDir;
 
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{docker_and_go_variables, launcher, program};
 
 /// An environment variable that makes Docker unreachable.
@@ -28,14 +28,13 @@ impl CiJob {
     fn with_state() -> CiJob {
         let job = CiJob::new();
         let head = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
-        let output = program()
+        program()
             .args(["generate", "--nodes", "a:1000,b:1000,c:1000"])
             .args(["--server-ids", "a,b,c", "--initial-leader", "b"])
             .args(["--unsafe-head", head, "--output-dir"])
             .arg(job.path("raft-state"))
-            .output()
-            .unwrap();
-        assert!(output.status.success());
+            .capture()
+            .expect_exit(0);
         job
     }
 
@@ -44,7 +43,7 @@ impl CiJob {
     }
 
     /// Runs the script with the additional environment variables `env`.
-    fn run_script(&self, env: &[(&str, &str)]) -> Output {
+    fn run_script(&self, env: &[(&str, &str)]) -> RunOutput {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/ci/check.sh");
         launcher(script)
             .current_dir(self.work_dir.path())
@@ -53,8 +52,7 @@ impl CiJob {
             .env("GITHUB_STEP_SUMMARY", self.path("summary.md"))
             .env("GITHUB_OUTPUT", self.path("output"))
             .envs(env.iter().copied())
-            .output()
-            .unwrap()
+            .capture()
     }
 
     /// Returns the content of a file in the working directory, or an empty string if it is missing.
@@ -63,16 +61,10 @@ impl CiJob {
     }
 }
 
-fn stdout_text(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).unwrap()
-}
-
 #[test]
 fn script_verifies_and_boots_the_state_and_writes_reports() {
     let job = CiJob::with_state();
-    let output = job.run_script(&[("TARGETS", "raft:1.7.3")]);
-
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    job.run_script(&[("TARGETS", "raft:1.7.3")]).expect_exit(0);
     for report in ["verify.xml", "verify.html", "gate.xml", "gate.html"] {
         assert!(job.path("reports").join(report).is_file(), "{report}");
     }
@@ -91,17 +83,15 @@ fn script_verifies_and_boots_the_state_and_writes_reports() {
 #[test]
 fn missing_state_fails_the_job_and_appears_in_every_report() {
     let job = CiJob::new();
-    let output = job.run_script(&[NO_DOCKER]);
-
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
-    let stdout = stdout_text(&output);
-    let annotations: Vec<&str> = stdout
+    let output = job.run_script(&[NO_DOCKER]).expect_exit(2);
+    let annotations: Vec<&str> = output
+        .stdout
         .lines()
         .filter(|line| line.starts_with("::error "))
         .collect();
     assert!(
         annotations.len() == 2 && annotations.iter().all(|line| line.contains("raft-state")),
-        "{stdout}"
+        "{output}"
     );
     for report in [
         "summary.md",
@@ -120,26 +110,17 @@ fn missing_state_fails_the_job_and_appears_in_every_report() {
 #[test]
 fn sample_cluster_is_used_on_request() {
     let job = CiJob::new();
-    let output = job.run_script(&[NO_DOCKER, ("SAMPLE", "true")]);
-
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
-    assert!(
-        stdout_text(&output).contains("the sample cluster"),
-        "{output:?}"
-    );
+    job.run_script(&[NO_DOCKER, ("SAMPLE", "true")])
+        .expect_exit(2)
+        .expect_in_stdout("the sample cluster");
 }
 
 #[test]
 fn missing_docker_is_reported_as_an_error() {
     let job = CiJob::with_state();
-    let output = job.run_script(&[NO_DOCKER]);
-
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
-    assert!(
-        stdout_text(&output)
-            .contains("::error title=op-conductor%3Av0.9.4 boot::cannot connect to Docker"),
-        "{output:?}"
-    );
+    job.run_script(&[NO_DOCKER])
+        .expect_exit(2)
+        .expect_in_stdout("::error title=op-conductor%3Av0.9.4 boot::cannot connect to Docker");
     assert!(
         job.read_file("reports/gate.xml")
             .contains("cannot connect to Docker")
@@ -159,28 +140,23 @@ fn targets_are_read_from_gate_toml() {
     let summary = job.read_file("summary.md");
     assert!(
         summary.contains("### op-conductor:v0.9.3") && summary.contains("### raft:1.8.0"),
-        "{output:?}"
+        "{output}"
     );
 }
 
 #[test]
 fn unwritable_report_directory_does_not_change_the_verdict() {
     let job = CiJob::with_state();
-    let output = job.run_script(&[("TARGETS", "raft:1.7.3"), ("REPORTS", "/proc/reports")]);
-
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
-    assert!(
-        stdout_text(&output).contains(": raft:1.7.3 accepts raft-state\n"),
-        "{output:?}"
-    );
+    job.run_script(&[("TARGETS", "raft:1.7.3"), ("REPORTS", "/proc/reports")])
+        .expect_exit(0)
+        .expect_in_stdout(": raft:1.7.3 accepts raft-state\n");
 }
 
 #[test]
 fn invalid_target_and_invalid_configuration_are_reported() {
     let job = CiJob::with_state();
-    let output = job.run_script(&[NO_DOCKER, ("TARGETS", "newest")]);
-
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    job.run_script(&[NO_DOCKER, ("TARGETS", "newest")])
+        .expect_exit(2);
     for report in ["reports/gate.xml", "reports/gate.html", "output"] {
         assert!(
             job.read_file(report).contains("newest") && job.read_file(report).contains("--target"),
@@ -196,17 +172,15 @@ fn invalid_target_and_invalid_configuration_are_reported() {
 
     // A misspelled key in the configuration file is reported by both commands.
     std::fs::write(job.path("gate.toml"), "[gate]\ntargets = ['v0.9.3']\n").unwrap();
-    let output = job.run_script(&[NO_DOCKER]);
-
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
-    let stdout = stdout_text(&output);
+    let output = job.run_script(&[NO_DOCKER]).expect_exit(2);
     assert_eq!(
-        stdout
+        output
+            .stdout
             .lines()
             .filter(|line| line.contains("gate.toml") && line.contains("gate.targets"))
             .count(),
         2,
-        "{stdout}"
+        "{output}"
     );
 }
 
@@ -215,9 +189,8 @@ fn state_without_a_quorum_fails_all_targets() {
     let job = CiJob::with_state();
     std::fs::remove_dir_all(job.path("raft-state/a")).unwrap();
     std::fs::remove_dir_all(job.path("raft-state/b")).unwrap();
-    let output = job.run_script(&[NO_DOCKER, ("TARGETS", "v0.9.3,v0.9.4")]);
-
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    job.run_script(&[NO_DOCKER, ("TARGETS", "v0.9.3,v0.9.4")])
+        .expect_exit(1);
     let outputs = job.read_file("output");
     assert!(
         outputs.contains("verdict=--state-dir: raft-state: found state for 1 of 3 voters"),
@@ -241,7 +214,7 @@ fn every_report_discloses_how_the_release_was_built() {
     let output = job.run_script(&[NO_DOCKER, ("UPGRADES", "v0.9.3..v0.9.4")]);
 
     for (format, content) in [
-        ("annotations", stdout_text(&output)),
+        ("annotations", output.stdout),
         ("summary", job.read_file("summary.md")),
         ("JUnit", job.read_file("reports/gate.xml")),
         ("page", job.read_file("reports/gate.html")),

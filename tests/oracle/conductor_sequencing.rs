@@ -17,6 +17,7 @@ use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{sleep, timeout};
 
+use crate::common::output::Capture;
 use crate::common::program::program;
 use crate::common::{CLUSTER_SLOTS, SplitMix, assert_no_docker_leftovers};
 
@@ -89,12 +90,7 @@ impl ClusterConfig {
         if self.unsafe_head.is_some() {
             command.arg("--unsafe-head").arg(self.payload_path());
         }
-        let output = command.output().unwrap();
-        assert!(
-            output.status.success(),
-            "generate: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
+        command.capture().expect_exit(0);
     }
 }
 

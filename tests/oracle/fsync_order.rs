@@ -9,9 +9,10 @@ use std::collections::{BTreeSet, HashMap};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::common::command::THREE_SERVER_FLAGS;
+use crate::common::command::{THREE_SERVER_FLAGS, run};
+use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher};
-use crate::common::state::{add_snapshot, create_test_cluster, run};
+use crate::common::state::{add_snapshot, create_test_cluster};
 
 /// The system calls that modify or sync a file or a directory.
 const TRACED_SYSCALLS: &str = "write,writev,pwrite64,pwritev,copy_file_range,sendfile,ftruncate,\
@@ -190,20 +191,15 @@ fn completed_calls(trace: &str) -> Vec<String> {
 /// Runs the program under strace, and replays its successful calls on paths below `root`.
 fn trace_command(root: &Path, args: &[&str]) -> DiskModel {
     let trace_path = root.join("trace");
-    let output = launcher("strace")
+    launcher("strace")
         .args(["-f", "-y", "-qq", "-s", "0", "-e", "signal=none"])
         .args(["-e", &format!("trace={TRACED_SYSCALLS}")])
         .arg("-o")
         .arg(&trace_path)
         .arg(PROGRAM)
         .args(args)
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{args:?}: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+        .capture()
+        .expect_exit(0);
 
     let mut disk = DiskModel {
         root: root.to_owned(),
@@ -364,6 +360,5 @@ fn every_command_syncs_files_before_publishing_and_names_before_exiting() {
         1,
     );
     assert_durable(root, &["recover", "apply", plan, "--state-dir", state], 3);
-    let (code, _, _) = run(&["verify", "--state-dir", state, "--expect", plan]);
-    assert_eq!(code, 0);
+    run(&["verify", "--state-dir", state, "--expect", plan]).expect_exit(0);
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use op_conductor_init::gate::Image;
@@ -14,6 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{program, program_with_docker};
 use crate::common::{assert_no_docker_leftovers, oracle_image_name, strict_schema};
 
@@ -22,6 +23,7 @@ const NO_DOCKER: [(&str, &str); 1] = [("DOCKER_HOST", "unix:///nonexistent.sock"
 
 /// A running `gate` command with its own temporary directory.
 struct GateProcess {
+    command: Command,
     child: Child,
     temp_dir: TempDir,
 }
@@ -30,7 +32,8 @@ impl GateProcess {
     /// Starts `gate` with `args` and the additional environment variables `env`.
     fn spawn(args: &[&str], env: &[(&str, &str)]) -> GateProcess {
         let temp_dir = tempfile::tempdir().unwrap();
-        let child = program_with_docker()
+        let mut command = program_with_docker();
+        let child = command
             .arg("gate")
             .args(args)
             .env("TMPDIR", temp_dir.path())
@@ -39,14 +42,18 @@ impl GateProcess {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        GateProcess { child, temp_dir }
+        GateProcess {
+            command,
+            child,
+            temp_dir,
+        }
     }
 
     /// Waits for the command to exit, and asserts that it left no container, network or temporary
     /// file.
-    fn wait(self) -> Output {
+    fn wait(self) -> RunOutput {
         let name_prefix = format!("oci{}-", self.child.id());
-        let output = self.child.wait_with_output().unwrap();
+        let output = RunOutput::new(&self.command, self.child.wait_with_output().unwrap());
         assert_no_docker_leftovers(&name_prefix);
         let leftovers: Vec<_> = fs::read_dir(self.temp_dir.path())
             .unwrap()
@@ -60,11 +67,11 @@ impl GateProcess {
     }
 }
 
-fn run_gate(args: &[&str]) -> Output {
+fn run_gate(args: &[&str]) -> RunOutput {
     GateProcess::spawn(args, &[]).wait()
 }
 
-fn run_gate_without_docker(args: &[&str]) -> Output {
+fn run_gate_without_docker(args: &[&str]) -> RunOutput {
     GateProcess::spawn(args, &NO_DOCKER).wait()
 }
 
@@ -72,18 +79,12 @@ fn run_gate_without_docker(args: &[&str]) -> Output {
 fn docker(args: &[&str]) -> String {
     let output = Command::new("docker").args(args).output().unwrap();
     assert!(output.status.success(), "{args:?}: {output:?}");
-    text(&output.stdout)
-}
-
-/// Decodes a command's output as UTF-8.
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).unwrap()
+    String::from_utf8(output.stdout).unwrap()
 }
 
 /// Parses the JSON output of `gate`, and asserts that it matches the schema.
-fn parse_report(output: &Output) -> Value {
-    let report = serde_json::from_slice(&output.stdout)
-        .unwrap_or_else(|error| panic!("{error}: {output:?}"));
+fn parse_report(output: &RunOutput) -> Value {
+    let report = output.json();
     let validator = jsonschema::validator_for(&strict_schema("gate")).unwrap();
     let errors: Vec<String> = validator
         .iter_errors(&report)
@@ -134,15 +135,14 @@ fn generate_state(output_dir: &Path, addresses: &str, flags: &[&str]) {
     } else {
         "b"
     };
-    let output = program()
+    program()
         .args(["generate", "--server-ids", ids, "--initial-leader", "b"])
         .args(["--nodes", addresses])
         .arg("--output-dir")
         .arg(output_dir)
         .args(flags)
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{output:?}");
+        .capture()
+        .expect_exit(0);
 }
 
 /// Generates the servers a, b and c, with block 100 as the unsafe head.
@@ -153,16 +153,15 @@ fn generate_state_with_head(output_dir: &Path) {
 
 /// Backs up `state_dir` into the new directory `backups`, and returns the path of the backup.
 fn create_backup(state_dir: &Path, backups: &Path, flags: &[&str]) -> PathBuf {
-    let output = program()
+    program()
         .arg("backup")
         .args(flags)
         .arg("--state-dir")
         .arg(state_dir)
         .arg("--backup-dir")
         .arg(backups)
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{output:?}");
+        .capture()
+        .expect_exit(0);
     fs::read_dir(backups)
         .unwrap()
         .next()
@@ -173,9 +172,8 @@ fn create_backup(state_dir: &Path, backups: &Path, flags: &[&str]) -> PathBuf {
 
 #[test]
 fn help_describes_the_checks() {
-    let output = program().args(["gate", "--help"]).output().unwrap();
-    assert_eq!(output.status.code(), Some(0));
-    insta::assert_snapshot!(text(&output.stdout));
+    let output = program().args(["gate", "--help"]).capture().expect_exit(0);
+    insta::assert_snapshot!(output.stdout);
 }
 
 #[test]
@@ -191,10 +189,10 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
         junit_path.to_str().unwrap(),
         "--format",
         "json",
-    ]);
+    ])
+    .expect_exit(0);
 
     let report = parse_report(&output);
-    assert_eq!(output.status.code(), Some(0), "{report:#}");
     assert_eq!(
         report["verdict"],
         "v0.7.3 and raft:1.8.0 accept the sample cluster"
@@ -268,16 +266,16 @@ fn state_without_a_quorum_is_refused_before_docker_is_used() {
         dir.path().to_str().unwrap(),
         "--junit",
         junit_path.to_str().unwrap(),
-    ]);
-
-    let stderr = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{stderr}");
-    assert_eq!(text(&output.stdout), "", "{stderr}");
+    ])
+    .expect_exit(1);
+    assert_eq!(output.stdout, "", "{output}");
     assert!(
-        stderr.contains("found state for 1 of 3 voters (2 required)"),
-        "{stderr}"
+        output
+            .stderr
+            .contains("found state for 1 of 3 voters (2 required)"),
+        "{output}"
     );
-    assert!(stderr.contains("\nhint: "), "{stderr}");
+    assert!(output.stderr.contains("\nhint: "), "{output}");
     let junit = read_junit(&junit_path);
     let case = &junit.test_suites[0].test_cases[0];
     assert!(
@@ -300,15 +298,18 @@ fn unwritable_report_is_only_a_warning() {
         "--checks=none",
         "--html",
         "/nonexistent/gate.html",
-    ]);
-
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let stderr = text(&output.stderr);
+    ])
+    .expect_exit(0);
     assert!(
-        stderr.contains("warning: --html") && stderr.contains("/nonexistent/gate.html"),
-        "{output:?}"
+        output.stderr.contains("warning: --html")
+            && output.stderr.contains("/nonexistent/gate.html"),
+        "{output}"
     );
-    assert!(text(&output.stdout).starts_with("OK: raft:1.7.3 accepts the sample cluster\n"));
+    assert!(
+        output
+            .stdout
+            .starts_with("OK: raft:1.7.3 accepts the sample cluster\n")
+    );
 }
 
 #[test]
@@ -344,12 +345,13 @@ fn refusal_of_a_single_server_backup_names_the_backup() {
 
     let output = run_gate_without_docker(&["--state-dir", backups.to_str().unwrap()]);
 
-    let stderr = text(&output.stderr);
     let backup_prefix = format!("--state-dir: {}/raft-backup-", backups.display());
-    assert!(stderr.contains(&backup_prefix), "{stderr}");
+    assert!(output.stderr.contains(&backup_prefix), "{output}");
     assert!(
-        stderr.contains("-a.tar.zst: found state for 1 of 3 voters"),
-        "{stderr}"
+        output
+            .stderr
+            .contains("-a.tar.zst: found state for 1 of 3 voters"),
+        "{output}"
     );
 }
 
@@ -366,14 +368,12 @@ fn suggested_command_includes_environment_flags_and_non_utf8_paths() {
         .env("OP_CONDUCTOR_INIT_STATE_DIR", &state)
         .envs(NO_DOCKER)
         .env("OP_CONDUCTOR_INIT_GATE_STACK", "real")
-        .output()
-        .unwrap();
+        .capture();
 
-    let stdout = text(&output.stdout);
-    let suggestion = stdout.lines().last().unwrap();
+    let suggestion = output.stdout.lines().last().unwrap();
     assert!(
         suggestion.contains("st\\377ate' --stack real --target us-docker"),
-        "{output:?}"
+        "{output}"
     );
 }
 
@@ -384,8 +384,7 @@ fn report_in_directory(work_dir: &Path, args: &[&str]) -> Value {
         .args(["gate", "--format", "json"])
         .args(args)
         .envs(NO_DOCKER)
-        .output()
-        .unwrap();
+        .capture();
     parse_report(&output)
 }
 
@@ -422,10 +421,10 @@ fn ip_addresses_are_rewritten_only_in_the_copy() {
         "--checks=none",
         "--format",
         "json",
-    ]);
+    ])
+    .expect_exit(0);
 
     let report = parse_report(&output);
-    assert_eq!(output.status.code(), Some(0), "{report:#}");
     let rewrites = report["moved"].as_array().unwrap();
     let old_addresses: Vec<&str> = rewrites
         .iter()
@@ -448,10 +447,9 @@ fn interrupted_run_leaves_no_containers_or_files() {
         std::thread::sleep(Duration::from_millis(delay_ms));
         kill_process(Pid::from_child(&gate.child), signal).unwrap();
 
-        let output = gate.wait();
-        let stderr = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(exit_code), "{stderr}");
-        assert!(stderr.contains("interrupted by"), "{stderr}");
+        gate.wait()
+            .expect_exit(exit_code)
+            .expect_in_stderr("interrupted by");
     }
 }
 
@@ -486,11 +484,10 @@ fn unexpected_exit_of_a_follower_fails_the_run() {
     let output = gate.wait();
     drain.join().unwrap();
 
-    let stdout = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{follower}: {stdout}");
+    assert_eq!(output.exit_code(), 1, "{follower}: {output}");
     assert!(
-        stdout.contains("exited with code 137"),
-        "{follower}: {stdout}"
+        output.stdout.contains("exited with code 137"),
+        "{follower}: {output}"
     );
 }
 
@@ -505,10 +502,10 @@ fn port_conflict_is_retried_once_and_is_inconclusive() {
         dir.path().to_str().unwrap(),
         "--format",
         "json",
-    ]);
+    ])
+    .expect_exit(2);
 
     let target = &parse_report(&output)["targets"][0];
-    assert_eq!(output.status.code(), Some(2), "{target:#}");
     assert_eq!(count_events(target, "started"), 2, "{target:#}");
     let reason = target["reason"].as_str().unwrap();
     assert!(reason.contains("address already in use"), "{target:#}");
@@ -527,7 +524,7 @@ fn keep_leaves_the_containers_and_reports_their_network() {
         ],
         &[],
     );
-    let report = parse_report(&gate.child.wait_with_output().unwrap());
+    let report = parse_report(&RunOutput::from_child(gate.child));
 
     let network = report["targets"][0]["kept"].as_str().unwrap();
     let label = format!("label=op-conductor-init.cluster={network}");
@@ -552,9 +549,9 @@ fn missing_docker_is_reported_in_every_format_with_status_2() {
         junit_path.to_str().unwrap(),
         "--html",
         html_path.to_str().unwrap(),
-    ]);
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
-    assert!(!text(&output.stderr).contains("Docker"), "{output:?}");
+    ])
+    .expect_exit(2);
+    assert!(!output.stderr.contains("Docker"), "{output}");
 
     // The JSON, JUnit and HTML reports have the error.
     let report = parse_report(&output);
@@ -580,10 +577,14 @@ fn missing_docker_is_reported_in_every_format_with_status_2() {
     // With `--quiet`, the error goes to stderr.
     let quiet = run_gate_without_docker(&["--quiet"]);
     assert!(quiet.stdout.is_empty());
-    assert!(text(&quiet.stderr).starts_with("error: op-conductor:v0.9.4: cannot connect"));
+    assert!(
+        quiet
+            .stderr
+            .starts_with("error: op-conductor:v0.9.4: cannot connect")
+    );
 
     // The text output has the error once.
-    let stdout = text(&run_gate_without_docker(&[]).stdout);
+    let stdout = run_gate_without_docker(&[]).stdout;
     assert_eq!(
         stdout.matches("cannot connect to Docker").count(),
         1,
@@ -591,11 +592,9 @@ fn missing_docker_is_reported_in_every_format_with_status_2() {
     );
 
     // An empty `DOCKER_HOST` has its own message.
-    let stderr = text(
-        &GateProcess::spawn(&["--quiet"], &[("DOCKER_HOST", "")])
-            .wait()
-            .stderr,
-    );
+    let stderr = GateProcess::spawn(&["--quiet"], &[("DOCKER_HOST", "")])
+        .wait()
+        .stderr;
     assert!(
         stderr.contains("DOCKER_HOST is empty; unset it"),
         "{stderr}"
@@ -605,9 +604,9 @@ fn missing_docker_is_reported_in_every_format_with_status_2() {
 #[test]
 fn unusable_release_image_or_state_is_reported_with_status_2() {
     let image = oracle_image_name();
-    let output = run_gate(&["--image", &image, "--target", "v0.9.0", "--format", "json"]);
+    let output =
+        run_gate(&["--image", &image, "--target", "v0.9.0", "--format", "json"]).expect_exit(2);
     let report = parse_report(&output);
-    assert_eq!(output.status.code(), Some(2), "{report:#}");
 
     // The release cannot be built, so `gate` suggests the published image.
     let reason = report["targets"][0]["reason"].as_str().unwrap();
@@ -627,20 +626,17 @@ fn unusable_release_image_or_state_is_reported_with_status_2() {
     assert!(reason.contains("is not op-conductor"), "{reason}");
 
     // The state directory does not exist.
-    let output = run_gate(&["--state-dir", "/nonexistent"]);
-    assert_eq!(output.status.code(), Some(2));
-    let stderr = text(&output.stderr);
+    let output = run_gate(&["--state-dir", "/nonexistent"]).expect_exit(2);
     assert!(
-        stderr.contains("--state-dir") && stderr.contains("/nonexistent"),
-        "{stderr}"
+        output.stderr.contains("--state-dir") && output.stderr.contains("/nonexistent"),
+        "{output}"
     );
 }
 
 #[test]
 fn upgrade_replaces_one_server_at_a_time_and_rolls_back() {
-    let output = run_gate(&["--upgrade", "v0.7.3..v0.9.4", "--format", "json"]);
+    let output = run_gate(&["--upgrade", "v0.7.3..v0.9.4", "--format", "json"]).expect_exit(0);
     let report = parse_report(&output);
-    assert_eq!(output.status.code(), Some(0), "{report:#}");
     assert!(
         verdict(&report).ends_with("passed, including the rollback"),
         "{report:#}"
@@ -662,9 +658,9 @@ fn upgrade_replaces_one_server_at_a_time_and_rolls_back() {
 #[test]
 fn upgrade_replaces_the_leader_last_in_both_directions() {
     let upgrade = "raft:1.7.3..raft:1.8.0";
-    let output = run_gate(&["--upgrade", upgrade, "--checks=none", "--format", "json"]);
+    let output =
+        run_gate(&["--upgrade", upgrade, "--checks=none", "--format", "json"]).expect_exit(0);
     let report = parse_report(&output);
-    assert_eq!(output.status.code(), Some(0), "{report:#}");
 
     let checks = report["targets"][0]["checks"].as_array().unwrap();
     let transfers: Vec<&Value> = checks
@@ -682,12 +678,9 @@ fn upgrade_replaces_the_leader_last_in_both_directions() {
 
 #[test]
 fn real_stack_is_refused_for_a_raft_target() {
-    let output = run_gate(&["--target", "raft:1.7.3", "--stack", "real"]);
-    assert_eq!(output.status.code(), Some(2));
-    assert!(
-        text(&output.stderr).contains("--stack real: raft:1.7.3 is Raft alone"),
-        "{output:?}"
-    );
+    run_gate(&["--target", "raft:1.7.3", "--stack", "real"])
+        .expect_exit(2)
+        .expect_in_stderr("--stack real: raft:1.7.3 is Raft alone");
 }
 
 #[test]
@@ -741,10 +734,10 @@ fn custom_image_is_booted_and_its_version_is_reported() {
         .block_on(Image::for_target(&"v0.9.4".parse().unwrap(), &|_| ()))
         .unwrap();
 
-    let output = run_gate(&["--image", &image.name, "--checks=none", "--format", "json"]);
+    let output =
+        run_gate(&["--image", &image.name, "--checks=none", "--format", "json"]).expect_exit(0);
 
     let report = parse_report(&output);
-    assert_eq!(output.status.code(), Some(0), "{report:#}");
     assert_eq!(report["targets"][0]["images"][0]["version"], "v0.9.4");
 }
 
@@ -773,9 +766,8 @@ fn unknown_rollup_field_or_flag_fails_the_release_and_rpc_urls_are_ignored() {
     ];
 
     // Releases up to v0.9.3 exit on an unknown field in the rollup configuration.
-    let output = run_gate(&[&["--target", "v0.7.3,v0.9.4"][..], &flags].concat());
+    let output = run_gate(&[&["--target", "v0.7.3,v0.9.4"][..], &flags].concat()).expect_exit(1);
     let report = parse_report(&output);
-    assert_eq!(output.status.code(), Some(1), "{report:#}");
     let sentence = verdict(&report);
     assert!(sentence.starts_with("v0.7.3 does not accept"), "{sentence}");
     assert!(sentence.contains("a_fork_of_next_year_time"), "{sentence}");

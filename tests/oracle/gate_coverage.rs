@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Command, Output};
 
 use op_conductor_init::gate::SAMPLE_HEAD;
 use op_conductor_init::raft::LogType;
@@ -10,17 +9,13 @@ use quick_junit::{Report, TestCaseStatus};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{program, program_with_docker};
 use crate::common::state::append_log_entry;
 use crate::common::{strict_schema, temp_dir};
 use crate::gate_defects::BrokenRelease;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
-
-pub(crate) fn run_successfully(command: &mut Command) {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {output:?}");
-}
 
 /// A working directory with generated state in `raft-state`.
 pub(crate) struct Workspace {
@@ -53,12 +48,12 @@ impl Workspace {
             "--nodes",
             &addresses.join(","),
         ]);
-        run_successfully(
-            command
-                .args(["--initial-leader", ids[0], "--output-dir"])
-                .arg(workspace.path("raft-state"))
-                .args(flags),
-        );
+        command
+            .args(["--initial-leader", ids[0], "--output-dir"])
+            .arg(workspace.path("raft-state"))
+            .args(flags)
+            .capture()
+            .expect_exit(0);
         workspace
     }
 
@@ -66,22 +61,22 @@ impl Workspace {
         self.directory.path().join(name)
     }
 
-    /// Runs `gate` on the generated state, and returns its raw output.
-    fn run_gate(&self, args: &[&str]) -> Output {
+    /// Runs `gate` on the generated state.
+    fn run_gate(&self, args: &[&str]) -> RunOutput {
         let mut command = program_with_docker();
         command
             .current_dir(self.directory.path())
             .args(["gate", "--state-dir", "raft-state"]);
-        command.args(args).output().unwrap()
+        command.args(args).capture()
     }
 
     /// Runs `gate`, checks its exit status and the schema of its JSON output, and returns that
     /// output.
     pub(crate) fn run_gate_json(&self, args: &[&str], exit_code: i32) -> Value {
-        let output = self.run_gate(&[args, &["--format", "json"]].concat());
-        let report: Value = serde_json::from_slice(&output.stdout)
-            .unwrap_or_else(|error| panic!("{error}: {output:?}"));
-        assert_eq!(output.status.code(), Some(exit_code), "{report:#}");
+        let report = self
+            .run_gate(&[args, &["--format", "json"]].concat())
+            .expect_exit(exit_code)
+            .json();
         assert_eq!(
             report["outcome"],
             ["passed", "failed", "unknown"][usize::try_from(exit_code).unwrap()]
@@ -114,12 +109,10 @@ pub(crate) fn verdict(report: &Value) -> &str {
 fn a_slow_commit_is_only_a_warning() {
     let release = BrokenRelease::build("commits-large-blocks-slowly");
     let args = ["--target", &release.image, "--checks", "large-block"];
-    let output = Workspace::new(&["a"]).run_gate(&args);
-    let stdout = String::from_utf8_lossy(&output.stdout);
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    let output = Workspace::new(&["a"]).run_gate(&args).expect_exit(0);
     assert!(
-        stdout.starts_with("WARNING: ") && stdout.contains("1 MiB took"),
-        "{stdout}"
+        output.stdout.starts_with("WARNING: ") && output.stdout.contains("1 MiB took"),
+        "{output}"
     );
 }
 
@@ -259,13 +252,9 @@ fn settings_in_yaml_reach_the_release_and_every_line_is_accounted_for() {
         "OP_CONDUCTOR_RAFT_LEASE_TIMEOUT 5s",
     )
     .unwrap();
-    assert_eq!(
-        workspace
-            .run_gate(&["--conductor-settings", "settings"])
-            .status
-            .code(),
-        Some(2)
-    );
+    workspace
+        .run_gate(&["--conductor-settings", "settings"])
+        .expect_exit(2);
 }
 
 #[test]
@@ -341,15 +330,16 @@ fn renamed_variable_is_a_warning_that_can_fail_the_run() {
     let release = BrokenRelease::build("renames-variable");
     let workspace = Workspace::new(&["a"]);
     fs::write(workspace.path("settings"), "OP_CONDUCTOR_PAUSED=false").unwrap();
-    let output = workspace.run_gate(&[
-        &format!("--target={}", release.image),
-        "--conductor-settings=settings",
-        "--checks=none",
-        "--fail-on=warning",
-        "--format=markdown",
-    ]);
-    let summary = String::from_utf8(output.stdout).unwrap();
-    assert_eq!(output.status.code(), Some(1), "{summary}");
+    let summary = workspace
+        .run_gate(&[
+            &format!("--target={}", release.image),
+            "--conductor-settings=settings",
+            "--checks=none",
+            "--fail-on=warning",
+            "--format=markdown",
+        ])
+        .expect_exit(1)
+        .stdout;
     let parts = [
         "gate: FAILED",
         "| passed | state-left",
@@ -380,12 +370,10 @@ fn files_without_usable_content_are_refused_before_the_run() {
         ),
     ] {
         fs::write(workspace.path("file"), content).unwrap();
-        let output = workspace.run_gate(&[flag, "file"]);
-        assert_eq!(output.status.code(), Some(2), "{output:?}");
-        assert!(
-            String::from_utf8_lossy(&output.stderr).contains(cause),
-            "{output:?}"
-        );
+        workspace
+            .run_gate(&[flag, "file"])
+            .expect_exit(2)
+            .expect_in_stderr(cause);
     }
 }
 
@@ -457,11 +445,9 @@ fn an_undecodable_unsafe_head_is_inconclusive() {
     );
     assert_eq!(checks_with_outcome(&report, "passed"), [""; 0]);
     for format in ["text", "github"] {
-        let output = workspace.run_gate(&["--format", format]);
-        assert!(
-            String::from_utf8_lossy(&output.stdout).contains("PAY-003"),
-            "{output:?}"
-        );
+        workspace
+            .run_gate(&["--format", format])
+            .expect_in_stdout("PAY-003");
     }
 }
 

@@ -9,8 +9,9 @@ use std::sync::LazyLock;
 use op_conductor_init::gate::Image;
 
 use self::Role::{New, Old, Target};
+use crate::common::output::Capture;
 use crate::common::temp_dir;
-use crate::gate_coverage::{Workspace, checks_with_outcome, run_successfully, verdict};
+use crate::gate_coverage::{Workspace, checks_with_outcome, verdict};
 
 /// The place of a broken release in a run. The other side of an upgrade is the real v0.9.4.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -167,22 +168,22 @@ impl Defect {
 static WRAPPER: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let directory = temp_dir();
     let path = directory.path().join("broken");
-    run_successfully(
-        Command::new("go")
-            .current_dir(env!("CARGO_MANIFEST_DIR"))
-            .args([
-                "build",
-                "-C",
-                "oracle",
-                "-trimpath",
-                "-buildvcs=false",
-                "-o",
-            ])
-            .arg(&path)
-            .arg("./broken")
-            .env("CGO_ENABLED", "0")
-            .env("GOOS", "linux"),
-    );
+    Command::new("go")
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .args([
+            "build",
+            "-C",
+            "oracle",
+            "-trimpath",
+            "-buildvcs=false",
+            "-o",
+        ])
+        .arg(&path)
+        .arg("./broken")
+        .env("CGO_ENABLED", "0")
+        .env("GOOS", "linux")
+        .capture_lossy()
+        .expect_exit(0);
     fs::read(path).unwrap()
 });
 
@@ -207,11 +208,11 @@ impl BrokenRelease {
             format!("FROM {base}\nCOPY broken /broken\nENTRYPOINT [\"/broken\", \"{defect}\"]\n");
         fs::write(context.path().join("Dockerfile"), dockerfile).unwrap();
         let image = format!("op-conductor-init/broken:{defect}-{}", std::process::id());
-        run_successfully(
-            Command::new("docker")
-                .args(["build", "--quiet", "--tag", &image])
-                .arg(context.path()),
-        );
+        Command::new("docker")
+            .args(["build", "--quiet", "--tag", &image])
+            .arg(context.path())
+            .capture_lossy()
+            .expect_exit(0);
         BrokenRelease { image }
     }
 }

@@ -4,18 +4,17 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Mutex;
 
 use op_conductor_init::report::Severity;
 use op_conductor_init::verify::verify;
 use rustix::fs::{FlockOperation, flock};
-use serde_json::Value;
 use tempfile::TempDir;
 
 use self::Verdict::{Accepted, Inconclusive, Rejected};
 use crate::common::bolt_corruption::{CORRUPTION_CASES, corrupt_sample_store, sample_store};
-use crate::common::command::format_output;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{program, program_with_docker};
 use crate::common::{assert_no_docker_leftovers, env_number, oracle_image_name, temp_dir};
 
@@ -119,7 +118,7 @@ fn generate_state(output_dir: &Path, unsafe_head: Option<&str>, flags: &[&str]) 
     if let Some(path) = unsafe_head {
         command.args(["--unsafe-head", path]);
     }
-    assert!(command.output().unwrap().status.success());
+    command.capture().expect_exit(0);
 }
 
 /// Runs `docker`, asserts that it succeeds, and returns its stdout.
@@ -148,13 +147,12 @@ fn remove_kept_cluster(network: &str) {
 /// Runs op-conductor on the state `name` in `work_dir`, and replaces that state with what the
 /// servers wrote.
 fn replace_with_used_state(work_dir: &Path, name: &str) {
-    let output = program_with_docker()
+    let report = program_with_docker()
         .current_dir(work_dir)
         .args(["gate", "--state-dir", name, "--keep", "--format", "json"])
         .arg("--checks=restart")
-        .output()
-        .unwrap();
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        .capture()
+        .json();
     let network = report["targets"][0]["kept"]
         .as_str()
         .unwrap_or_else(|| panic!("{report:#}"));
@@ -209,7 +207,7 @@ fn create_states() -> (TempDir, File) {
 
 /// Everything that one run of `gate --format github` produced. A missing file is an empty string.
 struct GateReports {
-    output: Output,
+    output: RunOutput,
     junit: String,
     html: String,
     github_output: String,
@@ -284,8 +282,7 @@ impl GateCase {
             .args(["--html", html_file])
             .env("GITHUB_OUTPUT", output_file)
             .env("GITHUB_STEP_SUMMARY", summary_file)
-            .output()
-            .unwrap();
+            .capture();
 
         let [junit, html, github_output, github_summary] =
             files.map(|file| fs::read_to_string(work_dir.join(file)).unwrap_or_default());
@@ -337,7 +334,7 @@ impl GateCase {
             mismatches.push("job summary");
         }
         let annotation = if is_accepted { "::notice" } else { "::error" };
-        if !reports.output.stdout.starts_with(annotation.as_bytes()) {
+        if !reports.output.stdout.starts_with(annotation) {
             mismatches.push("first annotation");
         }
         if reports.github_output.contains("failed=\n") != is_accepted {
@@ -357,7 +354,7 @@ impl GateCase {
             "{}: {mismatches:?}: {}\n{}",
             self.name(),
             reports.verdict_sentence(),
-            format_output(&reports.output)
+            reports.output
         ))
     }
 }
@@ -590,13 +587,13 @@ fn missing_server_is_never_contacted_at_its_real_address() {
     let network = wait_for_network(gate.id());
     let real_listener = start_listener(&image, &network, "c");
     let substitute_listener = start_listener(&image, &network, "server-3.gate.test");
-    let output = gate.wait_with_output().unwrap();
+    let output = RunOutput::from_child(gate);
 
     let real_count = connection_count(&real_listener);
     let substitute_count = connection_count(&substitute_listener);
     remove_kept_cluster(&network);
     assert!(
         real_count == 0 && substitute_count > 0,
-        "{real_count} real and {substitute_count} substitute connections: {output:?}"
+        "{real_count} real and {substitute_count} substitute connections: {output}"
     );
 }

@@ -12,7 +12,7 @@ use op_conductor_init::payload::Envelope;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::common::command::{format_output, run};
+use crate::common::command::run_in;
 use crate::common::{CLUSTER_SLOTS, SplitMix, env_number, hex, temp_dir};
 use crate::loopback_node::{COMMIT_TIMEOUT, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for};
 
@@ -327,16 +327,13 @@ impl Cluster {
     /// Runs a command line, and describes its failure.
     fn refusal(&self, command: &str) -> Option<String> {
         let args: Vec<&str> = command.split_whitespace().collect();
-        let output = run(self.dir.path(), &args);
+        let output = run_in(self.dir.path(), &args);
         if output.status.success() {
             return None;
         }
         let events = self.events.join(", ");
-        let output = format_output(&output);
-        Some(format!(
-            "seed {}: {events}\n$ {command}\n{output}",
-            self.seed
-        ))
+
+        Some(format!("seed {}: {events}\n{output}", self.seed))
     }
 
     fn assert_succeeds(&self, command: &str) {

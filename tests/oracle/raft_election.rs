@@ -17,6 +17,7 @@ use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
 use tokio::time::sleep;
 
+use crate::common::output::Capture;
 use crate::common::program::program;
 use crate::common::{CLUSTER_SLOTS, SplitMix, assert_no_docker_leftovers, hex};
 
@@ -83,7 +84,7 @@ impl ClusterConfig {
         let ids = self.ids();
         let addresses: Vec<String> = ids.iter().map(|id| Cluster::address(id)).collect();
         let nonvoters = &ids[self.voter_count..];
-        let output = program()
+        program()
             .arg("generate")
             .args(["--nodes", &addresses.join(",")])
             .args(["--server-ids", &ids.join(",")])
@@ -92,13 +93,8 @@ impl ClusterConfig {
             .arg(output_dir)
             .args(["--nonvoters", &nonvoters.join(",")])
             .args(&self.generate_flags)
-            .output()
-            .unwrap();
-        assert!(
-            output.status.success(),
-            "generate: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
+            .capture()
+            .expect_exit(0);
     }
 }
 

@@ -4,12 +4,13 @@
 //! The environment variable `RUNNING_LOOKS` sets the number of invocations per test.
 
 use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::common::env_number;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{PROGRAM, launcher, program};
 use crate::store_writer::StoreWriter;
 
@@ -73,14 +74,16 @@ fn verify_reads_long_log_of_busy_server() {
     let server_dir = state_dir.path().join(SERVER_ID);
 
     for _ in 0..3 {
-        let output = run_binary(&[
-            "verify",
-            "--state-dir",
-            server_dir.to_str().unwrap(),
-            "--format",
-            "json",
-        ]);
-        let report = parse_json_output(&output);
+        let output = program()
+            .args([
+                "verify",
+                "--state-dir",
+                server_dir.to_str().unwrap(),
+                "--format",
+                "json",
+            ])
+            .capture();
+        let report = output.json();
         // NODE-006 depends on whether the disk is fast enough to read the log between two commits.
         assert_only_allowed_findings(&report, &["PAY-002", "PAY-003", "NODE-006"]);
         assert!(
@@ -158,23 +161,25 @@ fn assert_subcommands_read_consistent_state(state_dir: &Path, allowed_findings: 
             0 | 5 => {
                 let output =
                     run_promptly(&["verify", "--state-dir", server_dir, "--format", "json"]);
-                assert_only_allowed_findings(&parse_json_output(&output), allowed_findings);
+                assert_only_allowed_findings(&output.json(), allowed_findings);
             }
             1 => {
-                run_successfully(&["info", "--state-dir", server_dir]);
+                run_promptly(&["info", "--state-dir", server_dir]).expect_exit(0);
             }
             2 => {
-                let entries =
-                    run_successfully(&["log", "--state-dir", server_dir, "--format", "json"]);
+                let entries = run_promptly(&["log", "--state-dir", server_dir, "--format", "json"])
+                    .expect_exit(0)
+                    .stdout;
                 assert_log_has_no_gaps(&entries, allowed_findings);
             }
             3 => {
-                run_successfully(&["log", "stats", "--state-dir", server_dir]);
+                run_promptly(&["log", "stats", "--state-dir", server_dir]).expect_exit(0);
             }
             _ => {
-                let stdout = run_successfully(&["pages", &log_path, "map", "--format", "json"]);
-                let page_map: Value = serde_json::from_str(&stdout).unwrap();
-                assert_eq!(page_map["damaged"], json!([]), "{stdout}");
+                let page_map = run_promptly(&["pages", &log_path, "map", "--format", "json"])
+                    .expect_exit(0)
+                    .json();
+                assert_eq!(page_map["damaged"], json!([]), "{page_map}");
             }
         }
     }
@@ -216,47 +221,28 @@ fn assert_log_has_no_gaps(json_lines: &str, allowed_findings: &[&str]) {
 
 /// Returns the last log index that `info` reports, or 0 if it reports none.
 fn last_index(state_dir: &Path) -> u64 {
-    let output = run_binary(&[
-        "info",
-        "--format",
-        "json",
-        "--state-dir",
-        state_dir.to_str().unwrap(),
-    ]);
-    parse_json_output(&output)["nodes"][0]["last_index"]
+    let output = program()
+        .args([
+            "info",
+            "--format",
+            "json",
+            "--state-dir",
+            state_dir.to_str().unwrap(),
+        ])
+        .capture();
+    output.json()["nodes"][0]["last_index"]
         .as_u64()
         .unwrap_or(0)
 }
 
-/// Runs a subcommand that must succeed without waiting for a lock, and returns its stdout.
-fn run_successfully(args: &[&str]) -> String {
-    let output = run_promptly(args);
-    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(
-        output.status.code(),
-        Some(0),
-        "{args:?}\n{stdout}\n{stderr}"
-    );
-    stdout
-}
-
 /// Runs a subcommand, and asserts that it ends within 30 seconds.
-fn run_promptly(args: &[&str]) -> Output {
+fn run_promptly(args: &[&str]) -> RunOutput {
     let start = Instant::now();
-    let output = run_binary(args);
+    let output = program().args(args).capture();
     assert!(
         start.elapsed() < Duration::from_secs(30),
         "{args:?} waited {:?}",
         start.elapsed()
     );
     output
-}
-
-fn run_binary(args: &[&str]) -> Output {
-    program().args(args).output().unwrap()
-}
-
-fn parse_json_output(output: &Output) -> Value {
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))
 }

@@ -22,7 +22,8 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use self::Release::{Current, Legacy};
-use crate::common::state::{V3_PAYLOAD, V3_PAYLOAD_PATH, run};
+use crate::common::command::run;
+use crate::common::state::{V3_PAYLOAD, V3_PAYLOAD_PATH};
 use crate::common::{CLUSTER_SLOTS, assert_no_docker_leftovers, hex, query_oracle, temp_dir};
 use crate::conductor_sequencing::wait_for_stored_state;
 use crate::history_oracle::{HistoryOracle, write_chain_file};
@@ -379,7 +380,7 @@ async fn op_conductor_bootstrapped_on_an_empty_disk_rejoins_the_cluster() {
     let state = dir.path().join("state");
     let ids = ["s1", "s2", "s3"];
     let addresses = ids.map(ConductorCluster::address).join(",");
-    let (code, _, stderr) = run(&[
+    run(&[
         "generate",
         "--nodes",
         &addresses,
@@ -391,8 +392,8 @@ async fn op_conductor_bootstrapped_on_an_empty_disk_rejoins_the_cluster() {
         V3_PAYLOAD_PATH,
         "--output-dir",
         state.to_str().unwrap(),
-    ]);
-    assert_eq!(code, 0, "{stderr}");
+    ])
+    .expect_exit(0);
     for id in ids {
         conductors
             .start_stub(&stub, id, V3_PAYLOAD, ChainHead::Seeded)

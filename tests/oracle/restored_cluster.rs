@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::common::command::format_output;
+use crate::common::command::run;
+use crate::common::output::Capture;
 use crate::common::program::program_with_docker;
-use crate::common::state::{add_snapshot, create_test_cluster, run};
+use crate::common::state::{add_snapshot, create_test_cluster};
 
 /// Backs up a cluster with snapshots, deletes its state, and restores the backup into a new
 /// directory below `dir`. Returns that directory.
@@ -27,9 +28,9 @@ fn back_up_and_restore(dir: &Path, backup_flags: &[&str], restore_flags: &[&str]
         "--backup-dir",
         backups.to_str().unwrap(),
     ];
-    let (code, stdout, stderr) = run(&[&backup_args[..], backup_flags].concat());
-    assert_eq!(code, 0, "{stderr}");
-    let report: Value = serde_json::from_str(&stdout).unwrap();
+    let report = run(&[&backup_args[..], backup_flags].concat())
+        .expect_exit(0)
+        .json();
     fs::remove_dir_all(&state).unwrap();
 
     let backup = report["backup"].as_str().unwrap();
@@ -42,15 +43,14 @@ fn back_up_and_restore(dir: &Path, backup_flags: &[&str], restore_flags: &[&str]
         "--state-dir",
         restored.to_str().unwrap(),
     ];
-    let (code, stdout, stderr) = run(&[&restore_args[..], restore_flags].concat());
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    run(&[&restore_args[..], restore_flags].concat()).expect_exit(0);
     restored
 }
 
 /// Boots `state` with `gate`, and asserts that `leader` wins the first election and starts
 /// sequencing.
 fn assert_gate_passes(state: &Path, leader: &str) {
-    let output = program_with_docker()
+    let report = program_with_docker()
         .args([
             "gate",
             "--target",
@@ -61,11 +61,9 @@ fn assert_gate_passes(state: &Path, leader: &str) {
             "--state-dir",
         ])
         .arg(state)
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{}", format_output(&output));
-
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        .capture()
+        .expect_exit(0)
+        .json();
     let checks = report["targets"][0]["checks"].as_array().unwrap();
     assert!(
         checks.iter().all(|check| check["outcome"] == "passed"),

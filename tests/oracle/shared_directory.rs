@@ -13,8 +13,9 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use crate::common::command::run;
 use crate::common::env_number;
-use crate::common::state::{create_test_cluster, run};
+use crate::common::state::create_test_cluster;
 
 /// The path of the FUSE server, which is built on first use.
 static FUSE_SERVER: LazyLock<PathBuf> = LazyLock::new(|| {
@@ -80,9 +81,9 @@ impl Drop for HostMount {
 
 /// Runs the program with `--format json`, asserts that it succeeds, and returns its output.
 fn run_json(args: &[&str]) -> Value {
-    let (code, stdout, stderr) = run(&[args, &["--format", "json"]].concat());
-    assert_eq!(code, 0, "{args:?}: {stdout}{stderr}");
-    serde_json::from_str(&stdout).unwrap()
+    run(&[args, &["--format", "json"]].concat())
+        .expect_exit(0)
+        .json()
 }
 
 /// Calls `action` concurrently with the position and the mount point of each host, and waits for

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 
 use super::chain::Block;
 use super::world::World;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{launcher, program, program_path};
 use crate::common::temp_dir;
 
@@ -238,11 +239,10 @@ impl World {
 
     /// Runs the program, and returns its output in Prometheus' text format.
     pub(super) fn run_for_metrics(&self, arguments: &str) -> String {
-        let output = self.output(program(), arguments, "prometheus");
-        String::from_utf8(output.stdout).unwrap()
+        self.output(program(), arguments, "prometheus").stdout
     }
 
-    fn output(&self, mut command: Command, arguments: &str, format: &str) -> std::process::Output {
+    fn output(&self, mut command: Command, arguments: &str, format: &str) -> RunOutput {
         if self.host.is_service_user {
             command.uid(SERVICE_ID).gid(SERVICE_ID);
         }
@@ -251,16 +251,15 @@ impl World {
             .env("TMPDIR", self.host.dir.path())
             .args(arguments.split_whitespace())
             .args(["--format", format])
-            .output()
-            .unwrap()
+            .capture()
     }
 
     fn run_command(&mut self, command: Command, arguments: &str) -> Outcome {
         let output = self.output(command, arguments, "json");
         let outcome = Outcome {
             status: output.status.code(),
-            json: serde_json::from_slice(&output.stdout).unwrap_or_default(),
-            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+            json: serde_json::from_str(&output.stdout).unwrap_or_default(),
+            stderr: output.stderr,
         };
 
         let words: Vec<&str> = arguments.split_whitespace().collect();

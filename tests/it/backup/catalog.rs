@@ -47,25 +47,28 @@ impl Backups {
     /// before and after `prune`. Returns what `restore` skipped at first.
     fn assert_latest(&self, backup: &str) -> Vec<Value> {
         let skipped = self.assert_chosen(backup);
-        let (_, preview, _) = self.run("backups prune backups --keep 1 --dry-run");
+        let preview = self.run("backups prune backups --keep 1 --dry-run").json();
         assert_eq!(self.prune().0, preview["pruned"]);
         self.assert_chosen(backup);
         skipped
     }
 
     fn assert_chosen(&self, backup: &str) -> Vec<Value> {
-        let (_, listed, _) = self.run("backups list backups");
+        let listed = self.run("backups list backups").json();
         assert_eq!(listed["latest"], file_name(backup));
-        let (_, verified, _) = self.run("backups verify backups");
+        let verified = self.run("backups verify backups").json();
         assert_eq!(names(&listed, "name"), names(&verified, "backup"));
 
-        let (code, restored, stderr) = self.run("restore backups new --dry-run");
-        assert_eq!(code, 0, "{stderr}");
+        let restored = self
+            .run("restore backups new --dry-run")
+            .expect_exit(0)
+            .json();
         assert_eq!(restored["plan"]["backup"], backup);
         assert_matches_schema("restore", &restored);
 
-        let (_, planned, warnings) = self.run(PLAN);
-        let (_, planned_directly, _) = self.run(&PLAN.replace("backups", backup));
+        let output = self.run(PLAN);
+        let planned = output.json();
+        let planned_directly = self.run(&PLAN.replace("backups", backup)).json();
         assert!(planned["plan"]["inputs"].is_array(), "{planned:#}");
         assert_eq!(
             planned["plan"]["inputs"],
@@ -75,8 +78,8 @@ impl Backups {
         let mut causes = Vec::new();
         for skipped in restored["skipped"].as_array().unwrap() {
             assert!(
-                warnings.contains(skipped["backup"].as_str().unwrap()),
-                "{warnings}"
+                output.stderr.contains(skipped["backup"].as_str().unwrap()),
+                "{output}"
             );
             causes.push(json!([skipped["backup"], skipped["cause"]]));
         }
@@ -164,7 +167,7 @@ fn backup_of_a_wiped_server_hides_no_other_backup() {
         let empty = backups.add_in(2021, &cluster);
         assert_eq!(backups.assert_latest(&complete), [json!([empty, "empty"])]);
         backups.assert_metric(SERVER_A, 2020);
-        let (_, output, _) = backups.run("restore backups new --node a --dry-run");
+        let output = backups.run("restore backups new --node a --dry-run").json();
         assert_eq!(output["plan"]["backup"], complete);
     }
 }
@@ -209,7 +212,7 @@ fn clusters_with_the_same_ids_are_kept_apart() {
         UNREADABLE_ARCHIVE,
     )
     .unwrap();
-    assert_eq!(backups.exit_status("restore backups new --dry-run"), 1);
+    backups.run("restore backups new --dry-run").expect_exit(1);
 }
 
 #[test]
@@ -225,8 +228,9 @@ fn corrupt_backup_is_never_replaced_by_that_of_another_cluster() {
             "restore backups new --force --node b",
             PLAN,
         ] {
-            let (code, output, _) = backups.run(command);
-            assert_ne!(code, 0, "{command}");
+            let result = backups.run(command);
+            let output = result.json();
+            assert_ne!(result.exit_code(), 0, "{command}: {result}");
             assert!(
                 output["error"].to_string().contains(file_name(&corrupt)),
                 "{output:#}"
@@ -257,7 +261,7 @@ fn linked_backup_counts_and_is_not_passed_over_if_its_volume_is_missing() {
         "restore backups new --force --node a",
         PLAN,
     ] {
-        assert_eq!(backups.exit_status(command), 2, "{command}");
+        backups.run(command).expect_exit(2);
     }
 
     // An unreadable backup blocks nothing once there is a later one.
@@ -299,7 +303,7 @@ fn json_of_recover_plan_names_a_more_advanced_backup() {
     let advanced = backups.add_in(2020, &cluster_at(105));
     backups.add_in(2021, &cluster_at(100));
 
-    let (_, output, _) = backups.run(PLAN);
+    let output = backups.run(PLAN).json();
     assert_matches_schema("recover-plan", &output);
     assert_eq!(output["skipped"][0]["backup"], advanced);
     assert_eq!(output["skipped"][0]["blocks_lost"], 5);
@@ -315,22 +319,24 @@ fn truncated_archive_is_reported_although_it_was_renamed() {
     )
     .unwrap();
 
-    assert_eq!(backups.run("backups verify backups").0, 1);
-    let (code, restored, _) = backups.run("restore backups new --dry-run");
-    assert_eq!(
-        (code, &restored["skipped"][0]["cause"]),
-        (0, &json!("corrupt"))
-    );
+    backups.run("backups verify backups").expect_exit(1);
+    let restored = backups
+        .run("restore backups new --dry-run")
+        .expect_exit(0)
+        .json();
+    assert_eq!(restored["skipped"][0]["cause"], json!("corrupt"));
 }
 
 #[test]
 fn restore_prefers_the_cluster_of_its_destination() {
     let backups = Backups::new();
     let own = backups.add_in(2020, &cluster_at(101));
-    assert_eq!(backups.run("restore backups new --force").0, 0);
+    backups.run("restore backups new --force").expect_exit(0);
     backups.add_in(2021, &other_cluster_at(105));
 
-    let (code, restored, stderr) = backups.run("restore backups new --dry-run");
-    assert_eq!(code, 0, "{stderr}");
+    let restored = backups
+        .run("restore backups new --dry-run")
+        .expect_exit(0)
+        .json();
     assert_eq!(restored["plan"]["backup"], own);
 }

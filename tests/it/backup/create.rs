@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use op_conductor_init::backup::Error;
 use op_conductor_init::state::{StateDir, lock};
-use serde_json::Value;
 
 use super::{
     EIGHT_TIB, back_up, backup_path, cluster_with_snapshots, create_backup, permission_bits,
-    run_backup, set_file_len, verify_backup,
+    run_backup, run_backups_verify, set_file_len, verify_backup,
 };
-use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree, run, run_in};
+use crate::common::command::{run, run_in};
+use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
 
 #[test]
@@ -51,14 +51,14 @@ fn stopped_cluster_is_copied_byte_for_byte_with_valid_checksums() {
     let server_a = &created["manifest"]["nodes"][0];
     assert_eq!(server_a["id"], "a");
     assert_eq!(server_a["running"], false);
-    let (_, info, _) = run(&[
+    let info = run(&[
         "info",
         "--format",
         "json",
         "--state-dir",
         state.join("a").to_str().unwrap(),
-    ]);
-    let info: Value = serde_json::from_str(&info).unwrap();
+    ])
+    .json();
     for key in [
         "current_term",
         "vote",
@@ -73,7 +73,7 @@ fn stopped_cluster_is_copied_byte_for_byte_with_valid_checksums() {
             "{key} must match the output of info"
         );
     }
-    assert_eq!(verify_backup(&directory).code, 0);
+    run_backups_verify(&directory).expect_exit(0);
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn single_server_is_stored_in_a_directory_named_after_it() {
     );
 
     // The server's name is also found if the state directory is given as ".".
-    let (code, stdout, stderr) = run_in(
+    let output = run_in(
         &state.join("b"),
         &[
             "backup",
@@ -224,9 +224,9 @@ fn single_server_is_stored_in_a_directory_named_after_it() {
             "--format",
             "json",
         ],
-    );
-    assert_eq!(code, 0, "{stderr}");
-    let from_inside = backup_path(&serde_json::from_str(&stdout).unwrap());
+    )
+    .expect_exit(0);
+    let from_inside = backup_path(&output.json());
     assert!(from_inside.join("b/raft-log.db").is_file());
 }
 
@@ -280,7 +280,7 @@ fn sparse_database_is_copied_only_up_to_its_used_length() {
         let copy = fs::read(backup_path(&created).join("a/raft-log.db")).unwrap();
         assert!(!copy.is_empty(), "{} bytes", copy.len());
         assert!(before.starts_with(&copy), "{} bytes", copy.len());
-        assert_eq!(verify_backup(&backup_path(&created)).code, 0);
+        run_backups_verify(&backup_path(&created)).expect_exit(0);
         drop(locks);
     }
 }
@@ -294,10 +294,10 @@ fn salvage_mark_is_not_reported_as_left_out() {
     )
     .unwrap();
     fs::write(state.join("b/jwt.hex"), "secret").unwrap();
-    let (code, stdout, stderr) = run_backup(&state, &backups, &[]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    assert!(stderr.contains("jwt.hex"), "{stdout}{stderr}");
-    assert!(!stderr.contains("salvage.json"), "{stdout}{stderr}");
+    let output = run_backup(&state, &backups, &[])
+        .expect_exit(0)
+        .expect_in_stderr("jwt.hex");
+    assert!(!output.stderr.contains("salvage.json"), "{output}");
 }
 
 #[test]
@@ -318,40 +318,38 @@ fn several_sources_form_one_backup_and_the_target_must_not_hold_state() {
     let (dir, state, _) = cluster_with_snapshots();
 
     // Two server directories go into one backup.
-    let (code, stdout, stderr) = run_in(
+    let output = run_in(
         dir.path(),
         &["backup", "state/a", "state/c", "to", "--format", "json"],
-    );
-    let created: Value = serde_json::from_str(&stdout).unwrap();
+    )
+    .expect_exit(0);
+    let created = output.json();
     let ids: Vec<_> = created["manifest"]["nodes"]
         .as_array()
         .unwrap()
         .iter()
         .map(|node| node["id"].clone())
         .collect();
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    assert_eq!(ids, ["a", "c"], "{stdout}{stderr}");
+    assert_eq!(ids, ["a", "c"], "{output}");
 
     // No server may be given twice.
-    let (_, _, stderr) = run_in(dir.path(), &["backup", "state", "state/a", "to"]);
+    let stderr = run_in(dir.path(), &["backup", "state", "state/a", "to"]).stderr;
     let expected = Error::Twice { id: "a".to_owned() };
     assert!(stderr.contains(&expected.to_string()), "{stderr}");
 
     // If the target is omitted, the last server directory must not be treated as the target.
     let before = read_file_tree(&state);
-    let (code, _, stderr) = run_in(dir.path(), &["backup", "state/a", "state/b"]);
+    let output = run_in(dir.path(), &["backup", "state/a", "state/b"]).expect_exit(1);
     let expected = Error::HoldsState {
         path: "state/b".into(),
     };
-    assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains(&expected.to_string()), "{stderr}");
-    assert!(read_file_tree(&state) == before, "{stderr}");
+    assert!(output.stderr.contains(&expected.to_string()), "{output}");
+    assert!(read_file_tree(&state) == before, "{output}");
 }
 
 /// Returns whether a command warns that the state may not be the one that op-conductor uses.
 fn warns_of_unused_state(dir: &Path, args: &[&str]) -> bool {
-    let (code, _, stderr) = run_in(dir, args);
-    assert_eq!(code, 0, "{stderr}");
+    let stderr = run_in(dir, args).expect_exit(0).stderr;
     stderr.contains("--raft.storage.dir")
 }
 
@@ -391,6 +389,8 @@ fn ctrl_c_ends_the_backup_and_names_the_directory_with_its_remains() {
 
     use rustix::process::{Pid, Signal, kill_process};
 
+    use crate::common::output::RunOutput;
+
     let (dir, state, backups) = cluster_with_snapshots();
     // The backup waits for this lock, so it cannot finish before the signal.
     let state_lock = File::open(&state).unwrap();
@@ -417,8 +417,10 @@ fn ctrl_c_ends_the_backup_and_names_the_directory_with_its_remains() {
     }
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
 
-    let output = child.wait_with_output().unwrap();
+    let output = RunOutput::from_child(child);
     assert_eq!(output.status.signal(), Some(Signal::INT.as_raw()));
-    let stderr = String::from_utf8(output.stderr).unwrap();
-    assert!(stderr.contains(backups.to_str().unwrap()), "{stderr}");
+    assert!(
+        output.stderr.contains(backups.to_str().unwrap()),
+        "{output}"
+    );
 }

@@ -6,19 +6,17 @@ use op_conductor_init::backup::{Error, NoBackup};
 use serde_json::Value;
 
 use super::{UNREADABLE_ARCHIVE, back_up, cluster_with_snapshots, create_backup};
-use crate::common::state::run;
+use crate::common::command::run;
 
 #[test]
 fn list_shows_the_name_and_server_count_of_each_backup() {
     let (_dir, state, backups) = cluster_with_snapshots();
     let directory = back_up(&state, &backups, &[]);
     create_backup(&state.join("c"), &backups, &["--archive"]);
-    let (code, stdout, stderr) = run(&["backups", "list", backups.to_str().unwrap()]);
-    assert_eq!(code, 0, "{stderr}");
-    assert!(
-        stdout.contains(directory.file_name().unwrap().to_str().unwrap()),
-        "{stdout}"
-    );
+    let stdout = run(&["backups", "list", backups.to_str().unwrap()])
+        .expect_exit(0)
+        .expect_in_stdout(directory.file_name().unwrap().to_str().unwrap())
+        .stdout;
     let rows = stdout
         .lines()
         .filter(|line| line.starts_with("raft-backup-"));
@@ -47,14 +45,14 @@ fn unreadable_backups_are_sorted_by_name_and_listed_with_the_reason() {
         .map(|day| backups.join(format!("raft-backup-{day}-000000.tar.zst")));
     fs::write(&first, UNREADABLE_ARCHIVE).unwrap();
     fs::create_dir(last.with_extension("")).unwrap();
-    let (_, stdout, _) = run(&[
+    let listed = run(&[
         "backups",
         "list",
         backups.to_str().unwrap(),
         "--format",
         "json",
-    ]);
-    let listed: Value = serde_json::from_str(&stdout).unwrap();
+    ])
+    .json();
 
     // Without a readable manifest, the time in the name decides the order.
     let expected = [&first, &readable[0], &readable[1], &last.with_extension("")];

@@ -23,7 +23,9 @@ use op_conductor_init::backup::Error;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::state::{add_snapshot, create_test_cluster, run};
+use crate::common::command::run;
+use crate::common::output::RunOutput;
+use crate::common::state::{add_snapshot, create_test_cluster};
 use crate::common::temp_dir;
 
 /// The length of a sparse file that no test disk could hold in full.
@@ -44,8 +46,8 @@ fn cluster_with_snapshots() -> (TempDir, PathBuf, PathBuf) {
     (dir, state, backups)
 }
 
-/// Runs `backup`, and returns its exit status, standard output and standard error.
-pub(crate) fn run_backup(state: &Path, backups: &Path, flags: &[&str]) -> (i32, String, String) {
+/// Runs `backup` from `state` into `backups`.
+pub(crate) fn run_backup(state: &Path, backups: &Path, flags: &[&str]) -> RunOutput {
     let args = [
         "backup",
         "--state-dir",
@@ -58,10 +60,9 @@ pub(crate) fn run_backup(state: &Path, backups: &Path, flags: &[&str]) -> (i32, 
 
 /// Runs `backup`, which must succeed, and returns its JSON output.
 fn create_backup(state: &Path, backups: &Path, flags: &[&str]) -> Value {
-    let (code, stdout, stderr) =
-        run_backup(state, backups, &[&["--format", "json"], flags].concat());
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    serde_json::from_str(&stdout).unwrap()
+    run_backup(state, backups, &[&["--format", "json"], flags].concat())
+        .expect_exit(0)
+        .json()
 }
 
 /// Returns the path of the new backup from the JSON output of `backup`.
@@ -90,17 +91,22 @@ impl Verification {
     };
 }
 
-/// Runs `backups verify` on one backup.
-fn verify_backup(backup: &Path) -> Verification {
-    let (code, stdout, stderr) = run(&[
+/// Runs `backups verify` with JSON output on one backup.
+fn run_backups_verify(backup: &Path) -> RunOutput {
+    run(&[
         "backups",
         "verify",
         backup.to_str().unwrap(),
         "--format",
         "json",
-    ]);
-    let report: Value =
-        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"));
+    ])
+    .expect_json()
+}
+
+/// Runs `backups verify` on one backup, and returns a summary that tests can compare.
+fn verify_backup(backup: &Path) -> Verification {
+    let output = run_backups_verify(backup);
+    let report = output.json();
     let finding_ids = report["findings"]
         .as_array()
         .unwrap()
@@ -108,7 +114,10 @@ fn verify_backup(backup: &Path) -> Verification {
         .filter(|finding| finding["severity"] != "note")
         .map(|finding| finding["id"].as_str().unwrap().to_owned())
         .collect();
-    Verification { code, finding_ids }
+    Verification {
+        code: output.exit_code(),
+        finding_ids,
+    }
 }
 
 /// Recomputes every hash in the `SHA256SUMS` of a backup, so that an edited file matches again.

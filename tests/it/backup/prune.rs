@@ -13,8 +13,10 @@ use super::{
     UNREADABLE_ARCHIVE, back_up, cluster_with_snapshots, create_fifo, set_file_len,
     update_checksums,
 };
+use crate::common::command::run;
+use crate::common::output::Capture;
 use crate::common::program::program;
-use crate::common::state::{create_test_cluster, run};
+use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 
 /// A cluster of three servers, and a directory for its backups.
@@ -102,9 +104,8 @@ fn prune(backups: &Path, flags: &[&str]) -> Value {
         "--format",
         "json",
     ];
-    let (code, stdout, stderr) = run(&[&args[..], flags].concat());
-    assert_eq!(code, 0, "{stderr}");
-    serde_json::from_str::<Value>(&stdout).unwrap()["pruned"].clone()
+    let output = run(&[&args[..], flags].concat()).expect_exit(0);
+    output.json()["pruned"].clone()
 }
 
 /// Returns for each path whether it exists.
@@ -179,14 +180,14 @@ fn age_comes_from_the_manifest_and_not_from_the_name() {
     let newest = fixture.backup_all();
 
     // Both `list` and `prune` order the backups by their creation time.
-    let (_, stdout, _) = run(&[
+    let listed = run(&[
         "backups",
         "list",
         fixture.backups.to_str().unwrap(),
         "--format",
         "json",
-    ]);
-    let listed: Value = serde_json::from_str(&stdout).unwrap();
+    ])
+    .json();
     let names: Vec<&str> = listed["backups"]
         .as_array()
         .unwrap()
@@ -234,7 +235,7 @@ fn server_at_another_address_belongs_to_another_cluster() {
         "--output-dir",
     ];
     let state = other.state.to_str().unwrap();
-    assert_eq!(run(&[&flags[..], &[state], &nodes].concat()).0, 0);
+    run(&[&flags[..], &[state], &nodes].concat()).expect_exit(0);
     let fixture = Fixture {
         state: other.state.clone(),
         ..fixture
@@ -263,16 +264,12 @@ fn nothing_is_removed_if_a_backup_cannot_be_checked() {
     let fixture = Fixture::new();
     let created = [(); 3].map(|()| fixture.archive_all());
     let prune_args = fixture.keep_one_args();
-    let output = program()
+    // An archive is unpacked to be verified.
+    program()
         .env("TMPDIR", fixture.state.join("nowhere"))
         .args(prune_args)
-        .output()
-        .unwrap();
-    assert_eq!(
-        output.status.code(),
-        Some(2),
-        "an archive is unpacked to be verified"
-    );
+        .capture()
+        .expect_exit(2);
     assert_eq!(fixture.names(), sorted(&created.iter().collect::<Vec<_>>()));
 }
 
@@ -312,18 +309,15 @@ fn prune_needs_the_lock_on_the_backup_directory() {
         path: fixture.backups.clone(),
         lock_timeout: Duration::ZERO,
     };
-    let (code, _, stderr) = run(&prune_args);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains(locked.hint().unwrap()), "{stderr}");
-    assert_eq!(
-        run(&[&prune_args[..], &["--dry-run"]].concat()).0,
-        0,
-        "a dry run needs no lock"
-    );
+    run(&prune_args)
+        .expect_exit(1)
+        .expect_in_stderr(locked.hint().unwrap());
+    // A dry run needs no lock.
+    run(&[&prune_args[..], &["--dry-run"]].concat()).expect_exit(0);
 
     // Pruning succeeds once the lock is released.
     drop(directory_lock);
-    assert_eq!(run(&prune_args).0, 0);
+    run(&prune_args).expect_exit(0);
 }
 
 #[test]
@@ -346,11 +340,10 @@ fn backup_dated_in_the_future_does_not_displace_the_newest() {
     assert_eq!(pruned["from_the_future"][0], ahead);
 
     // The text output has a note about the backup from the future.
-    let (code, stdout, stderr) = run(&fixture.keep_one_args());
-    assert_eq!(code, 0, "{stdout}");
-    assert!(stdout.starts_with("OK:"), "{stdout}");
-    assert!(stderr.starts_with("note:"), "{stderr}");
-    assert!(stderr.ends_with(&format!(": {ahead}\n")), "{stderr}");
+    let output = run(&fixture.keep_one_args()).expect_exit(0);
+    assert!(output.stdout.starts_with("OK:"), "{output}");
+    assert!(output.stderr.starts_with("note:"), "{output}");
+    assert!(output.stderr.ends_with(&format!(": {ahead}\n")), "{output}");
     assert_eq!(pruned["kept"], json!([new, ahead]));
     assert_eq!(fixture.names(), sorted(&[&new, &ahead]));
 }
@@ -392,9 +385,9 @@ fn nothing_is_removed_if_a_manifest_or_checksum_list_cannot_be_opened() {
         fs::remove_file(&file).unwrap();
         symlink(name, &file).unwrap();
         let before = fixture.names();
-        let (code, _, stderr) = run(&fixture.keep_one_args());
-        assert_eq!(code, 2, "{name}: {stderr}");
-        assert!(stderr.contains(&first), "{name}: {stderr}");
+        let output = run(&fixture.keep_one_args());
+        assert_eq!(output.exit_code(), 2, "{name}: {output}");
+        assert!(output.stderr.contains(&first), "{name}: {output}");
         assert_eq!(fixture.names(), before);
     }
 }
@@ -433,7 +426,7 @@ fn text_output_lists_what_is_removed() {
     let done = run(&prune_args);
     insta::assert_snapshot!(
         [dry, done]
-            .map(|(code, stdout, stderr)| format!("{code}\n{stdout}{stderr}"))
+            .map(|output| format!("{}\n{}", output.exit_code(), output.text()))
             .join("\n")
     );
 }

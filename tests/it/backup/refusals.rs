@@ -27,8 +27,7 @@ fn target_inside_the_state_is_refused_through_any_path() {
         (state.clone(), state.clone()),
         (state.clone(), link.join("a/../backups")),
     ] {
-        let (code, _, stderr) = run_backup(&source, &target, &[]);
-        assert_eq!(code, 1, "{target:?}: {stderr}");
+        let stderr = run_backup(&source, &target, &[]).expect_exit(1).stderr;
         assert!(
             has_hint_of(
                 &stderr,
@@ -52,8 +51,7 @@ fn corrupt_state_is_refused_and_leaves_no_backup_directory() {
     for corrupt in corruptions {
         let (_dir, state, backups) = cluster_with_snapshots();
         corrupt(&state.join("b/raft-log.db"));
-        let (code, _, stderr) = run_backup(&state, &backups, &[]);
-        assert_eq!(code, 1, "{stderr}");
+        let stderr = run_backup(&state, &backups, &[]).expect_exit(1).stderr;
         assert!(
             has_hint_of(
                 &stderr,
@@ -79,9 +77,10 @@ fn state_with_an_interrupted_replacement_is_refused() {
     let journal = r#"{"version":1,"replaced":".replaced-1","entries":[{"name":"a","new":{"inode":1,"file_count":1,"total_len":0,"written_ns":null},"old":null}]}"#;
     fs::write(stage.join("journal.json"), journal).unwrap();
     for source in [&state, &state.join("a")] {
-        let (code, _, stderr) = run_backup(source, &backups, &[]);
-        assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains(".op-conductor-init-dead"), "{stderr}");
+        let stderr = run_backup(source, &backups, &[])
+            .expect_exit(1)
+            .expect_in_stderr(".op-conductor-init-dead")
+            .stderr;
         assert!(
             has_hint_of(
                 &stderr,
@@ -98,8 +97,7 @@ fn state_with_an_interrupted_replacement_is_refused() {
 #[test]
 fn unwritable_target_exits_with_status_2() {
     let (_dir, state, _) = cluster_with_snapshots();
-    let (code, _, stderr) = run_backup(&state, Path::new("/proc/backups"), &[]);
-    assert_eq!(code, 2, "{stderr}");
+    run_backup(&state, Path::new("/proc/backups"), &[]).expect_exit(2);
 }
 
 #[test]
@@ -109,28 +107,27 @@ fn backup_is_refused_if_free_space_is_insufficient() {
     // A sparse file of 8 TiB uses no disk space, but its copy would.
     let snapshot_file = state.join("a/snapshots/1-2-1/state.bin");
     set_file_len(&snapshot_file, EIGHT_TIB);
-    let (code, _, stderr) = run_backup(&state, &backups, &[]);
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains("backups prune"), "{code}: {stderr}");
+    run_backup(&state, &backups, &[])
+        .expect_exit(2)
+        .expect_in_stderr("backups prune");
     assert!(!backups.exists());
 
     // An archive needs the space twice, because it is packed from a copy on the same disk.
     let disk = rustix::fs::statvfs(&state).unwrap();
     set_file_len(&snapshot_file, disk.f_bavail * disk.f_frsize / 4 * 3);
-    let (code, _, stderr) = run_backup(&state, &backups, &["--archive"]);
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains("backups prune"), "{code}: {stderr}");
+    run_backup(&state, &backups, &["--archive"])
+        .expect_exit(2)
+        .expect_in_stderr("backups prune");
 }
 
 #[test]
 fn fifo_in_a_snapshot_directory_is_refused_without_blocking() {
     let (_dir, state, backups) = cluster_with_snapshots();
     create_fifo(&state.join("a/snapshots/1-2-1/pipe"));
-    let (code, _, stderr) = run_backup(&state, &backups, &[]);
+    let stderr = run_backup(&state, &backups, &[]).expect_exit(2).stderr;
     let expected = Error::Unusual {
         path: state.join("a/snapshots/1-2-1/pipe"),
     };
-    assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains(&expected.to_string()), "{stderr}");
 }
 
@@ -145,9 +142,9 @@ fn file_that_cannot_be_opened_is_an_error_and_is_not_skipped_or_retried() {
             let _locks = is_running.then(|| lock(&[StateDir::new(node)], Duration::ZERO).unwrap());
             fs::remove_file(&path).unwrap();
             symlink(path.file_name().unwrap(), &path).unwrap();
-            let (code, _, stderr) = run_backup(&state, &backups, &[]);
-            assert_eq!(code, 2, "{stderr}");
-            assert!(stderr.contains(path.to_str().unwrap()), "{stderr}");
+            run_backup(&state, &backups, &[])
+                .expect_exit(2)
+                .expect_in_stderr(path.to_str().unwrap());
         }
     }
 }
@@ -170,9 +167,9 @@ fn state_behind_a_dangling_link_is_never_left_out() {
             }
             symlink(dir.path().join("volume"), &path).unwrap();
 
-            let (code, _, stderr) = run_backup(&state, &backups, &[]);
-            assert_eq!(code, 2, "{name}: {stderr}");
-            assert!(stderr.contains(name), "{stderr}");
+            let output = run_backup(&state, &backups, &[]);
+            assert_eq!(output.exit_code(), 2, "{name}: {output}");
+            assert!(output.stderr.contains(name), "{output}");
             assert!(!backups.exists());
         }
     }
@@ -184,8 +181,7 @@ fn hidden_directory_of_the_snapshot_volume_is_not_refused() {
     let hidden = state.join("a/snapshots/.snapshot");
     fs::create_dir(&hidden).unwrap();
     create_fifo(&hidden.join("pipe"));
-    let (code, _, stderr) = run_backup(&state, &backups, &[]);
-    assert_eq!(code, 0, "{stderr}");
+    run_backup(&state, &backups, &[]).expect_exit(0);
 }
 
 #[test]
@@ -193,7 +189,6 @@ fn unreadable_entry_does_not_hide_the_state_in_the_target() {
     let (_dir, state, _) = cluster_with_snapshots();
     let (_other_dir, target, _) = cluster_with_snapshots();
     symlink("loop", target.join("loop")).unwrap();
-    let (code, _, stderr) = run_backup(&state, &target, &[]);
-    assert_eq!(code, 1, "{stderr}");
+    let stderr = run_backup(&state, &target, &[]).expect_exit(1).stderr;
     assert!(has_hint_of(&stderr, &Error::HoldsState { path: target }));
 }

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::state::run_in;
 use crate::common::temp_dir;
+use crate::fixtures::command_line::run_line;
 
 const GENERATE: &str = "generate --nodes a.example:50050,b.example:50050,c.example:50050 \
                         --server-ids a,b,c --initial-leader a --output-dir state";
@@ -13,9 +13,7 @@ const SAMPLE_HEAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/sample-
 /// Runs a command that must succeed, and returns its standard output followed by its standard
 /// error.
 fn output_of(dir: &Path, command: &str) -> String {
-    let (code, stdout, stderr) = run_in(dir, &command.split(' ').collect::<Vec<_>>());
-    assert_eq!(code, 0, "{command}: {stdout}{stderr}");
-    stdout + &stderr
+    run_line(dir, command).expect_exit(0).text()
 }
 
 /// Runs a command, and returns the word that begins its output, such as `OK`.

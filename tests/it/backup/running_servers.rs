@@ -12,7 +12,8 @@ use op_conductor_init::raft::{CONF_BUCKET, Index, LogType};
 use op_conductor_init::state::{CheckLevel, Node, StateDir, lock};
 
 use super::{
-    Verification, back_up, backup_path, cluster_with_snapshots, create_backup, verify_backup,
+    Verification, back_up, backup_path, cluster_with_snapshots, create_backup, run_backups_verify,
+    verify_backup,
 };
 use crate::common::ProgressCallback;
 use crate::common::state::{add_snapshot, append_log_entry, put_store_value};
@@ -118,7 +119,7 @@ fn received_snapshot_beyond_the_end_of_the_log_is_copied() {
     add_snapshot(&node, 9, 4);
 
     let created = back_up(&node, &backups, &[]);
-    assert_eq!(verify_backup(&created).code, 0);
+    run_backups_verify(&created).expect_exit(0);
     assert!(created.join("a/snapshots/4-9-1/state.bin").is_file());
 }
 
@@ -170,7 +171,7 @@ fn busy_log_with_a_gap_below_its_snapshot_is_copied_entry_by_entry() {
         Some(&b"value"[..]),
         "other buckets are copied too"
     );
-    assert_eq!(verify_backup(&created.path).code, 0);
+    run_backups_verify(&created.path).expect_exit(0);
 }
 
 /// op-conductor creates the two databases one after the other, and Raft could not start from a copy
@@ -221,7 +222,7 @@ fn snapshot_that_is_replaced_during_the_copy_is_superseded_by_the_new_one() {
             fs::remove_dir_all(node.join("snapshots/1-2-1")).unwrap();
         }
     });
-    assert_eq!(verify_backup(&created.path).code, 0);
+    run_backups_verify(&created.path).expect_exit(0);
     assert!(created.path.join("a/snapshots/1-1-1/state.bin").is_file());
 }
 
@@ -242,7 +243,7 @@ fn locked_server_is_copied_without_its_locks() {
         .map(|node| node["running"].as_bool().unwrap())
         .collect();
     assert_eq!(running, [false, true, false]);
-    assert_eq!(verify_backup(&backup_path(&created)).code, 0);
+    run_backups_verify(&backup_path(&created)).expect_exit(0);
 }
 
 #[test]
@@ -257,7 +258,7 @@ fn salvage_mark_is_copied_from_a_running_server() {
         fs::read_to_string(backup_path(&created).join("b/salvage.json")).unwrap(),
         mark
     );
-    assert_eq!(verify_backup(&backup_path(&created)).code, 0);
+    run_backups_verify(&backup_path(&created)).expect_exit(0);
 }
 
 /// This is the state of a server that has just taken a snapshot.
@@ -273,7 +274,7 @@ fn snapshot_that_covers_the_entire_log_is_accepted() {
     let _locks = lock(&[StateDir::new(state.join("a"))], Duration::ZERO).unwrap();
     let created = create_backup(&state.join("a"), &backups, &[]);
     assert_eq!(created["manifest"]["nodes"][0]["running"], true);
-    assert_eq!(verify_backup(&backup_path(&created)).code, 0);
+    run_backups_verify(&backup_path(&created)).expect_exit(0);
 }
 
 /// The second copy of a server can have entries of a newer term than the copies of the other

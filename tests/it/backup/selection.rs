@@ -10,9 +10,10 @@ use tempfile::TempDir;
 
 use super::finding_ids::{BLOCK_HASH_MISMATCH, CHECKSUM_MISMATCH};
 use crate::common::log_corruption::corrupt_block;
-use crate::common::state::run_in;
+use crate::common::output::RunOutput;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block_chain, encode_members, identical_servers};
+use crate::fixtures::command_line::run_line;
 use crate::schemas::assert_matches_schema;
 
 /// Returns a cluster whose unsafe head is `head`, which is at least 100.
@@ -55,26 +56,13 @@ impl Backups {
         Backups { dir: temp_dir() }
     }
 
-    /// Runs a command with JSON output. Returns its exit status, its output and its standard error.
-    pub(super) fn run(&self, command: &str) -> (i32, Value, String) {
-        let args: Vec<&str> = command.split(' ').chain(["--format", "json"]).collect();
-        let (code, stdout, stderr) = run_in(self.dir.path(), &args);
-        (
-            code,
-            serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{command}: {stderr}")),
-            stderr,
-        )
+    /// Runs a command with JSON output.
+    pub(super) fn run(&self, command: &str) -> RunOutput {
+        run_line(self.dir.path(), &format!("{command} --format json")).expect_json()
     }
 
     pub(super) fn stdout(&self, command: &str) -> String {
-        let args: Vec<&str> = command.split(' ').collect();
-        let (_, stdout, _) = run_in(self.dir.path(), &args);
-        stdout
-    }
-
-    pub(super) fn exit_status(&self, command: &str) -> i32 {
-        let (code, _, _) = self.run(command);
-        code
+        run_line(self.dir.path(), command).stdout
     }
 
     /// Backs up a cluster, and returns the relative path of the backup.
@@ -83,8 +71,10 @@ impl Backups {
     }
 
     fn add_directory(&self, state: &Path) -> String {
-        let (code, output, stderr) = self.run(&format!("backup {} backups", state.display()));
-        assert_eq!(code, 0, "{stderr}");
+        let output = self
+            .run(&format!("backup {} backups", state.display()))
+            .expect_exit(0)
+            .json();
         format!("backups/{}", file_name(output["backup"].as_str().unwrap()))
     }
 
@@ -102,9 +92,9 @@ impl Backups {
 
     /// Prunes all but one backup, and returns the `pruned` object and the standard error.
     pub(super) fn prune(&self) -> (Value, String) {
-        let (code, output, stderr) = self.run("backups prune backups --keep 1");
-        assert_eq!(code, 0, "{stderr}");
-        (output["pruned"].clone(), stderr)
+        let result = self.run("backups prune backups --keep 1").expect_exit(0);
+        let output = result.json();
+        (output["pruned"].clone(), result.stderr)
     }
 }
 
@@ -131,7 +121,9 @@ fn prune_keeps_the_newest_backup_that_passes_verification() {
         let oldest = backups.add_directory(&cluster_at(100).0.path().join("a"));
         let valid = backups.add_directory(&cluster_at(101).0.path().join("a"));
         let newest = backups.add_directory(&failing.0.path().join("a"));
-        assert_eq!(backups.exit_status(&format!("backups verify {newest}")), 1);
+        backups
+            .run(&format!("backups verify {newest}"))
+            .expect_exit(1);
 
         let (pruned, _) = backups.prune();
         assert_eq!(pruned["removed"], json!([file_name(&oldest)]));
@@ -139,7 +131,9 @@ fn prune_keeps_the_newest_backup_that_passes_verification() {
             pruned["kept"],
             json!([file_name(&valid), file_name(&newest)])
         );
-        assert_eq!(backups.exit_status(&format!("backups verify {valid}")), 0);
+        backups
+            .run(&format!("backups verify {valid}"))
+            .expect_exit(0);
     }
 }
 
@@ -167,14 +161,15 @@ fn prune_keeps_the_intact_backup_if_all_share_a_cluster_error() {
 #[test]
 fn backup_reports_a_block_with_a_wrong_hash() {
     let cluster = with_corrupt_block(cluster_at(101));
-    let (code, output, stderr) =
-        Backups::new().run(&format!("backup {} backups", cluster.0.path().display()));
-    assert_eq!(code, 0, "{stderr}");
+    let result = Backups::new()
+        .run(&format!("backup {} backups", cluster.0.path().display()))
+        .expect_exit(0);
+    let output = result.json();
     assert!(
         has_finding(&output["findings"], BLOCK_HASH_MISMATCH),
-        "{output:#}\n{stderr}"
+        "{output:#}\n{result}"
     );
-    assert!(stderr.contains("warning"), "{output:#}\n{stderr}");
+    assert!(result.stderr.contains("warning"), "{output:#}\n{result}");
 }
 
 #[test]
@@ -192,9 +187,9 @@ fn restore_reports_a_backup_whose_date_is_corrupt_as_skipped() {
     content["created"] = json!("2020-01-01T00:00:00Z");
     fs::write(manifest, content.to_string()).unwrap();
 
-    let (code, output, stderr) = backups.run("restore backups new --force");
-    assert_eq!(code, 0, "{stderr}");
-    assert_eq!(output["plan"]["backup"], json!(intact), "{stderr}");
+    let result = backups.run("restore backups new --force").expect_exit(0);
+    let output = result.json();
+    assert_eq!(output["plan"]["backup"], json!(intact), "{result}");
     assert_eq!(output["skipped"].as_array().unwrap().len(), 1, "{output:#}");
 }
 
@@ -206,9 +201,9 @@ fn restore_skips_corrupt_backups_and_reports_the_blocks_lost() {
     let wrong_checksum = backups.add(&cluster_at(108));
     backups.break_checksum(&wrong_checksum);
 
-    let (code, output, stderr) = backups.run("restore backups new --force");
-    assert_eq!(code, 0, "{stderr}");
-    assert_eq!(output["plan"]["backup"], json!(intact), "{stderr}");
+    let result = backups.run("restore backups new --force").expect_exit(0);
+    let output = result.json();
+    assert_eq!(output["plan"]["backup"], json!(intact), "{result}");
     assert_matches_schema("restore", &output);
 
     // The skipped backups end at blocks 108 and 104, and the restored one at block 101.
@@ -231,9 +226,9 @@ fn restore_skips_corrupt_backups_and_reports_the_blocks_lost() {
             json!([wrong_hash, BLOCK_HASH_MISMATCH, 3])
         ]
     );
-    assert!(stderr.contains(&wrong_checksum), "{stderr}");
-    assert!(stderr.contains(&wrong_hash), "{stderr}");
-    assert_eq!(backups.exit_status("verify new"), 0);
+    assert!(result.stderr.contains(&wrong_checksum), "{result}");
+    assert!(result.stderr.contains(&wrong_hash), "{result}");
+    backups.run("verify new").expect_exit(0);
 }
 
 #[test]
@@ -241,15 +236,15 @@ fn restore_takes_the_newest_backup_with_a_warning_if_all_have_a_wrong_hash() {
     let backups = Backups::new();
     backups.add(&with_corrupt_block(cluster_at(100)));
     let newest = backups.add(&with_corrupt_block(cluster_at(101)));
-    let (code, output, stderr) = backups.run("restore backups new --force");
-    assert_eq!(code, 0, "{stderr}");
-    assert_eq!(output["plan"]["backup"], json!(newest), "{stderr}");
-    assert_eq!(output["skipped"], json!([]), "{stderr}");
+    let result = backups.run("restore backups new --force").expect_exit(0);
+    let output = result.json();
+    assert_eq!(output["plan"]["backup"], json!(newest), "{result}");
+    assert_eq!(output["skipped"], json!([]), "{result}");
     assert!(
         has_finding(&output["plan"]["findings"], BLOCK_HASH_MISMATCH),
-        "{stderr}"
+        "{result}"
     );
-    assert!(stderr.contains(BLOCK_HASH_MISMATCH), "{stderr}");
+    assert!(result.stderr.contains(BLOCK_HASH_MISMATCH), "{result}");
 }
 
 #[test]
@@ -257,7 +252,7 @@ fn restore_does_not_skip_a_backup_for_a_cluster_error() {
     let backups = Backups::new();
     backups.add(&cluster_with_unreachable_member(100));
     let newest = backups.add(&cluster_with_unreachable_member(101));
-    let (_, output, _) = backups.run("restore backups new --dry-run");
+    let output = backups.run("restore backups new --dry-run").json();
     assert_eq!(output["plan"]["backup"], json!(newest));
     assert_eq!(output["skipped"], json!([]));
 }
@@ -267,8 +262,10 @@ fn restore_names_the_only_backup_and_its_failed_checksum() {
     let backups = Backups::new();
     let only = backups.add(&cluster_at(100));
     backups.break_checksum(&only);
-    let (code, _, stderr) = backups.run("restore backups new --force");
-    assert_eq!(code, 1);
+    let stderr = backups
+        .run("restore backups new --force")
+        .expect_exit(1)
+        .stderr;
     for expected in [file_name(&only), CHECKSUM_MISMATCH, "a/raft-log.db"] {
         assert!(stderr.contains(expected), "{expected}: {stderr}");
     }
@@ -282,7 +279,7 @@ fn restore_does_not_fall_back_to_another_cluster() {
     other.server("x", 2, &["x"], &block_chain(0));
     backups.add(&other);
     backups.break_checksum(&backups.add(&cluster_at(101)));
-    assert_eq!(backups.exit_status("restore backups new --force"), 1);
+    backups.run("restore backups new --force").expect_exit(1);
     assert!(!backups.path("new", "x").exists());
 }
 
@@ -294,7 +291,7 @@ fn restore_of_one_server_reports_a_newer_backup_without_a_readable_manifest() {
     fs::create_dir(backups.path(truncated, "")).unwrap();
     fs::write(backups.path(truncated, "manifest.json"), "{").unwrap();
 
-    let (_, output, _) = backups.run("restore backups new --node a --dry-run");
+    let output = backups.run("restore backups new --node a --dry-run").json();
     assert_eq!(output["plan"]["backup"], intact);
     assert_eq!(output["skipped"][0]["backup"], json!(truncated));
     assert_eq!(output["skipped"][0]["blocks_lost"], Value::Null);
@@ -306,7 +303,9 @@ fn recover_plan_reports_the_backup_that_it_skips() {
     backups.add(&cluster_at(100));
     let corrupt = backups.add(&cluster_at(105));
     backups.break_checksum(&corrupt);
-    let (_, _, stderr) = backups.run("recover plan backups --output plan.json");
+    let stderr = backups
+        .run("recover plan backups --output plan.json")
+        .stderr;
     assert!(stderr.contains(&corrupt), "{stderr}");
     assert!(stderr.contains(CHECKSUM_MISMATCH), "{stderr}");
 }
@@ -335,9 +334,8 @@ fn checksum_list_may_be_written_by_another_tool() {
         (wrong_name.as_bytes(), 1),
     ] {
         fs::write(&path, sums).unwrap();
-        assert_eq!(
-            backups.exit_status(&format!("backups verify {backup}")),
-            status
-        );
+        backups
+            .run(&format!("backups verify {backup}"))
+            .expect_exit(status);
     }
 }

@@ -12,11 +12,12 @@ use tempfile::TempDir;
 
 use super::selection::{cluster_at, with_corrupt_block};
 use super::{EIGHT_TIB, Verification, cluster_with_snapshots, set_file_len, verify_backup};
-use crate::common::command::command;
+use crate::common::command::{command, run_in};
+use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher};
-use crate::common::state::{read_file_tree, run_in};
+use crate::common::state::read_file_tree;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{file_names, stderr_text};
+use crate::fixtures::command_line::file_names;
 use crate::schemas::assert_matches_schema;
 
 /// An empty working directory and an empty `TMPDIR`.
@@ -53,28 +54,32 @@ fn archive_restores_the_state_and_the_report_goes_to_standard_error() {
     let (dir, state, _) = cluster_with_snapshots();
     let host = Host::new();
     for flags in [&[][..], &["--archive"], &["--quiet"], &["--json"]] {
-        let output = host.backup(&state).args(flags).output().unwrap();
-        let stderr = stderr_text(&output);
-        assert_eq!(output.status.code(), Some(0), "{flags:?}: {stderr}");
+        let output = host
+            .backup(&state)
+            .args(flags)
+            .capture_lossy()
+            .expect_exit(0);
         host.assert_no_files_remain();
         match flags {
-            ["--quiet"] => assert_eq!(stderr, ""),
+            ["--quiet"] => assert_eq!(output.stderr, ""),
             ["--json"] => {
-                let report: Value = serde_json::from_str(&stderr).unwrap();
+                let report: Value = serde_json::from_str(&output.stderr).unwrap();
                 assert_matches_schema("backup", &report);
                 assert_eq!(report["backup"], "-");
             }
-            _ => assert!(stderr.contains("3 servers to standard output"), "{stderr}"),
+            _ => assert!(
+                output.stderr.contains("3 servers to standard output"),
+                "{output}"
+            ),
         }
 
         let archive = dir.path().join("uploaded.tar.zst");
-        fs::write(&archive, &output.stdout).unwrap();
+        fs::write(&archive, &output.stdout_bytes).unwrap();
         assert_eq!(verify_backup(&archive), Verification::CLEAN, "{flags:?}");
     }
 
     let restore = ["restore", "uploaded.tar.zst", "restored", "--force"];
-    let (code, _, stderr) = run_in(dir.path(), &restore);
-    assert_eq!(code, 0, "{stderr}");
+    run_in(dir.path(), &restore).expect_exit(0);
     let mut restored = read_file_tree(&dir.path().join("restored"));
     restored.retain(|path, _| !path.ends_with(".copy.json"));
     assert!(restored == read_file_tree(&state), "{:?}", restored.keys());
@@ -98,10 +103,9 @@ fn failed_backup_writes_nothing_in_any_format() {
             let output = command
                 .args(flags)
                 .args(["--format", format])
-                .output()
-                .unwrap();
-            assert_eq!(output.status.code(), Some(expected_status), "{output:?}");
-            assert!(output.stdout.is_empty(), "{output:?}");
+                .capture()
+                .expect_exit(expected_status);
+            assert!(output.stdout.is_empty(), "{output}");
             host.assert_no_files_remain();
         }
     }
@@ -113,9 +117,8 @@ fn broken_pipe_is_a_failure() {
     let host = Host::new();
     let (reader, writer) = io::pipe().unwrap();
     drop(reader);
-    let output = host.backup(&state).stdout(writer).output().unwrap();
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
-    assert!(!stderr_text(&output).contains("OK"), "{output:?}");
+    let output = host.backup(&state).stdout(writer).capture().expect_exit(2);
+    assert!(!output.stderr.contains("OK"), "{output}");
     host.assert_no_files_remain();
 }
 
@@ -124,8 +127,11 @@ fn broken_pipe_is_a_failure() {
 fn full_destination_is_a_failure() {
     let (_dir, state, _) = cluster_with_snapshots();
     let full = File::options().write(true).open("/dev/full").unwrap();
-    let output = Host::new().backup(&state).stdout(full).output().unwrap();
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    Host::new()
+        .backup(&state)
+        .stdout(full)
+        .capture()
+        .expect_exit(2);
 }
 
 #[test]
@@ -136,11 +142,11 @@ fn stream_that_also_receives_the_report_is_refused() {
     let host = Host::new();
     let mut command = host.backup(&state);
     command.stdout(file.try_clone().unwrap()).stderr(file);
-    assert_eq!(command.status().unwrap().code(), Some(2));
+    command.capture().expect_exit(2);
     assert!(fs::read_to_string(path).unwrap().contains("2>&1"));
 
     command.stdout(Stdio::null()).stderr(Stdio::null());
-    assert!(command.status().unwrap().success());
+    command.capture().expect_exit(0);
 }
 
 #[test]
@@ -148,12 +154,11 @@ fn stream_that_also_receives_the_report_is_refused() {
 fn terminal_is_refused() {
     let (_dir, state, _) = cluster_with_snapshots();
     let line = format!("{PROGRAM} backup {} -", state.display());
-    let output = launcher("script")
+    let screen = launcher("script")
         .args(["-qec", &line, "/dev/null"])
-        .output()
-        .unwrap();
-    let screen = String::from_utf8(output.stdout).unwrap();
-    assert_eq!(output.status.code(), Some(2), "{screen}");
+        .capture()
+        .expect_exit(2)
+        .stdout;
     assert!(screen.contains("terminal"), "{screen}");
 }
 
@@ -162,18 +167,19 @@ fn temporary_directory_needs_space_and_must_be_outside_the_state() {
     let (_dir, state, _) = cluster_with_snapshots();
     let host = Host::new();
     let before = read_file_tree(&state);
-    let inside = host.backup(&state).env("TMPDIR", &state).output().unwrap();
+    let inside = host.backup(&state).env("TMPDIR", &state).capture();
     assert!(read_file_tree(&state) == before);
 
     // A sparse file of 8 TiB uses no disk space, but its copy would.
     set_file_len(&state.join("a/snapshots/1-2-1/state.bin"), EIGHT_TIB);
-    let too_large = host.backup(&state).output().unwrap();
+    let too_large = host.backup(&state).capture();
     host.assert_no_files_remain();
 
     for (output, expected_status) in [(inside, 1), (too_large, 2)] {
-        assert_eq!(output.status.code(), Some(expected_status), "{output:?}");
-        assert!(output.stdout.is_empty(), "{output:?}");
-        assert!(stderr_text(&output).contains("TMPDIR"), "{output:?}");
+        let output = output
+            .expect_exit(expected_status)
+            .expect_in_stderr("TMPDIR");
+        assert!(output.stdout.is_empty(), "{output}");
     }
 }
 
@@ -197,7 +203,6 @@ fn next_backup_removes_the_files_of_a_killed_one() {
     lock.unlock().unwrap();
     assert_eq!(file_names(host.temp_dir.path()).len(), 1);
 
-    let output = host.backup(&state).output().unwrap();
-    assert!(output.status.success(), "{}", stderr_text(&output));
+    host.backup(&state).capture_lossy().expect_exit(0);
     host.assert_no_files_remain();
 }

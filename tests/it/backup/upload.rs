@@ -4,11 +4,12 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Output;
 
 use super::{Verification, set_file_len, verify_backup};
+use crate::common::command::run_in;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{launcher, search_path};
-use crate::common::state::{create_test_cluster, read_file_tree, run_in};
+use crate::common::state::{create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
 
 const RCLONE: &str = r#"#!/bin/sh
@@ -21,13 +22,12 @@ esac
 "#;
 const SSH: &str = "#!/bin/sh\ncd remote && shift && eval \"$*\"\n";
 
-fn run_script(dir: &Path, script: &str) -> Output {
+fn run_script(dir: &Path, script: &str) -> RunOutput {
     launcher("bash")
         .args(["-c", script])
         .current_dir(dir)
         .env("PATH", search_path(&[dir]))
-        .output()
-        .unwrap()
+        .capture()
 }
 
 /// Asserts that `script` uploads a valid backup of `./state`. Once that state is corrupt, the script
@@ -43,8 +43,7 @@ fn assert_uploads_safely(script: &str) {
         fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
     }
 
-    let output = run_script(dir.path(), script);
-    assert!(output.status.success(), "{script}\n{output:?}");
+    run_script(dir.path(), script).expect_exit(0);
     let uploaded = read_file_tree(&remote);
     let names: Vec<&String> = uploaded.keys().collect();
     assert!(
@@ -54,8 +53,7 @@ fn assert_uploads_safely(script: &str) {
     assert_eq!(verify_backup(&remote.join(names[0])), Verification::CLEAN);
 
     set_file_len(&state.join("b/raft-log.db"), 9000);
-    let output = run_script(dir.path(), script);
-    assert_eq!(output.status.code(), Some(1), "{script}\n{output:?}");
+    run_script(dir.path(), script).expect_exit(1);
     let mut after_failure = read_file_tree(&remote);
     after_failure.retain(|name, _| name.ends_with(".tar.zst"));
     assert!(after_failure == uploaded, "{:?}", after_failure.keys());
@@ -64,9 +62,10 @@ fn assert_uploads_safely(script: &str) {
 #[test]
 fn hint_for_a_remote_destination_uploads_safely() {
     for destination in ["offsite:bucket", "host:/backups", "s3://bucket"] {
-        let (code, _, stderr) = run_in(temp_dir().path(), &["backup", "state", destination]);
-        assert_eq!(code, 2, "{stderr}");
-        assert!(stderr.contains("./"), "{stderr}");
+        let stderr = run_in(temp_dir().path(), &["backup", "state", destination])
+            .expect_exit(2)
+            .expect_in_stderr("./")
+            .stderr;
         let commands: Vec<&str> = stderr
             .lines()
             .filter(|line| line.starts_with(' '))

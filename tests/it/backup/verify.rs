@@ -14,7 +14,8 @@ use super::finding_ids::{
 use super::{
     Verification, back_up, cluster_with_snapshots, create_fifo, has_hint_of, verify_backup,
 };
-use crate::common::state::{create_test_cluster, run};
+use crate::common::command::run;
+use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 
 #[test]
@@ -124,12 +125,11 @@ fn fifo_in_a_backup_is_refused_without_blocking() {
     let (_dir, state, backups) = cluster_with_snapshots();
     let directory = back_up(&state, &backups, &[]);
     create_fifo(&directory.join("a/pipe"));
-    let (code, _, stderr) = run(&["backups", "verify", directory.to_str().unwrap()]);
+    let output = run(&["backups", "verify", directory.to_str().unwrap()]).expect_exit(2);
     let expected = Error::Unusual {
         path: directory.join("a/pipe"),
     };
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains(&expected.to_string()), "{code}: {stderr}");
+    assert!(output.stderr.contains(&expected.to_string()), "{output}");
 }
 
 #[test]
@@ -149,13 +149,13 @@ fn archive_that_is_corrupt_at_any_offset_or_truncated_fails() {
         let is_corrupt =
             !zstd::decode_all(corrupted.as_slice()).is_ok_and(|content| content == original);
         fs::write(&archive, corrupted).unwrap();
-        let (code, stdout, stderr) = run(&["backups", "verify", archive.to_str().unwrap()]);
+        let output = run(&["backups", "verify", archive.to_str().unwrap()]);
         assert_eq!(
-            code,
+            output.exit_code(),
             i32::from(is_corrupt),
-            "byte {offset}: {stdout}{stderr}"
+            "byte {offset}: {output}"
         );
-        refused += code;
+        refused += output.exit_code();
         tried += 1;
     }
     assert!(
@@ -165,15 +165,15 @@ fn archive_that_is_corrupt_at_any_offset_or_truncated_fails() {
 
     // Truncate the archive.
     fs::write(&archive, &bytes[..bytes.len() - 3]).unwrap();
-    let (code, _, stderr) = run(&["backups", "verify", archive.to_str().unwrap()]);
+    let output = run(&["backups", "verify", archive.to_str().unwrap()]);
     let expected = Error::Archive {
         path: archive,
         source: std::io::ErrorKind::UnexpectedEof.into(),
     };
-    assert_eq!(code, 1, "truncated: {code}, {stderr}");
+    assert_eq!(output.exit_code(), 1, "truncated: {output}");
     assert!(
-        has_hint_of(&stderr, &expected),
-        "truncated: {code}, {stderr}"
+        has_hint_of(&output.stderr, &expected),
+        "truncated: {output}"
     );
 }
 
@@ -223,17 +223,14 @@ fn archive_packed_by_another_tool_is_refused_with_its_format() {
                 .unwrap()
                 .success()
         );
-        let (code, _, stderr) = run(&["backups", "verify", archive.to_str().unwrap()]);
-        assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains(&reason.to_string()), "{stderr}");
-        assert!(stderr.contains("tar -xf"), "{stderr}");
+        run(&["backups", "verify", archive.to_str().unwrap()])
+            .expect_exit(1)
+            .expect_in_stderr(&reason.to_string())
+            .expect_in_stderr("tar -xf");
     }
 
     // A file that is not an archive at all has its own message.
-    let (code, _, stderr) = run(&["backups", "verify", "/etc/passwd"]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(
-        stderr.contains(&NoBackup::OtherFile.to_string()),
-        "{stderr}"
-    );
+    run(&["backups", "verify", "/etc/passwd"])
+        .expect_exit(1)
+        .expect_in_stderr(&NoBackup::OtherFile.to_string());
 }

@@ -11,7 +11,7 @@ use crate::schemas::assert_matches_schema;
 fn every_backup_gets_one_result_and_the_worst_decides_the_exit_status() {
     let backups = Backups::new();
     let [first, corrupt, last] = [100, 101, 102].map(|head| backups.add(&cluster_at(head)));
-    assert_eq!(backups.exit_status("backups verify backups"), 0);
+    backups.run("backups verify backups").expect_exit(0);
     backups.break_checksum(&corrupt);
     fs::write(
         backups.path("backups", "raft-backup-20200101-000000.tar.zst"),
@@ -29,7 +29,10 @@ fn every_backup_gets_one_result_and_the_worst_decides_the_exit_status() {
         (format!("missing {first}"), 2, &["not_checked", "valid"]),
         (format!("missing {corrupt}"), 1, &["not_checked", "invalid"]),
     ] {
-        let (code, output, _) = backups.run(&format!("backups verify {arguments}"));
+        let output = backups
+            .run(&format!("backups verify {arguments}"))
+            .expect_exit(status)
+            .json();
         assert_matches_schema("backups-verify-many", &output);
         let results: Vec<&str> = output["backups"]
             .as_array()
@@ -37,7 +40,7 @@ fn every_backup_gets_one_result_and_the_worst_decides_the_exit_status() {
             .iter()
             .map(|backup| backup["result"].as_str().unwrap())
             .collect();
-        assert_eq!((code, &results[..]), (status, expected), "{arguments}");
+        assert_eq!(&results[..], expected, "{arguments}");
     }
 
     let text = backups.stdout("backups verify backups");

@@ -5,11 +5,10 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
+use crate::common::output::Capture;
 use crate::common::state::read_file_tree;
-use crate::fixtures::command_line::{
-    file_names, run_line, split_args, stderr_text, stdout_json, stdout_text,
-};
+use crate::fixtures::command_line::{file_names, run_line, split_args};
 use crate::fixtures::sample_state::generate_abc;
 
 const GENERATE: &str = "generate --nodes a.example:1,b.example:1 --server-ids a,b";
@@ -17,26 +16,17 @@ const GENERATE: &str = "generate --nodes a.example:1,b.example:1 --server-ids a,
 /// Returns a directory with the servers a, b and c in `raft-state`, and their backup in `backups`.
 fn state_and_backup() -> TempDir {
     let dir = generate_abc();
-    assert_eq!(exit_code(dir.path(), "backup raft-state backups"), 0);
+    run_line(dir.path(), "backup raft-state backups").expect_exit(0);
     dir
-}
-
-fn exit_code(dir: &Path, line: &str) -> i32 {
-    run_line(dir, line).status.code().unwrap()
 }
 
 /// Asserts that `line` has the same output with `alias` as with `long_form` in place of `{}`.
 fn assert_same_output(dir: &Path, line: &str, alias: &str, long_form: &str, expected_code: i32) {
     let line = line.replace("GENERATE", GENERATE);
-    let with_alias = run_line(dir, &line.replace("{}", alias));
+    let with_alias = run_line(dir, &line.replace("{}", alias)).expect_exit(expected_code);
     let with_long_form = run_line(dir, &line.replace("{}", long_form));
-    let text = format_output(&with_alias);
-    assert_eq!(text, format_output(&with_long_form), "{line}: {alias}");
-    assert_eq!(
-        with_alias.status.code(),
-        Some(expected_code),
-        "{line}: {text}"
-    );
+    let text = with_alias.transcript();
+    assert_eq!(text, with_long_form.transcript(), "{line}: {alias}");
 }
 
 #[test]
@@ -111,7 +101,7 @@ fn alias_equals_its_long_form_if_the_command_fails() {
 fn json_alias_reports_a_usage_error_as_json_where_there_is_no_format() {
     let dir = generate_abc();
     for line in ["log export raft-state/a --json", "--json info raft-state"] {
-        let error = stdout_json(&run_line(dir.path(), line));
+        let error = run_line(dir.path(), line).json();
         assert_eq!(error["error"]["exit_status"], 2, "{line}");
     }
 }
@@ -122,24 +112,23 @@ fn alias_overrides_the_variable_of_its_flag_and_has_none_of_its_own() {
     let output = command(dir.path(), &split_args("log --json --tail 1"))
         .env("OP_CONDUCTOR_INIT_FORMAT", "text")
         .env("OP_CONDUCTOR_INIT_STATE_DIR", "raft-state/a")
-        .output()
-        .unwrap();
-    assert_eq!(stdout_json(&output)["index"], 3);
+        .capture();
+    assert_eq!(output.json()["index"], 3);
 
     let output = command(dir.path(), &split_args("log raft-state/a"))
         .env("OP_CONDUCTOR_INIT_LOG_JSON", "true")
         .env("OP_CONDUCTOR_INIT_LOG_TAIL", "1")
-        .output()
-        .unwrap();
+        .capture();
     let plain = run_line(dir.path(), "log raft-state/a");
-    assert_eq!(stdout_text(&output), stdout_text(&plain));
+    assert_eq!(output.stdout, plain.stdout);
 }
 
 #[test]
 fn yes_answers_the_prompt_of_restore() {
     let dir = state_and_backup();
-    assert_ne!(exit_code(dir.path(), "restore backups restored"), 0);
-    assert_eq!(exit_code(dir.path(), "restore backups restored -y"), 0);
+    let unconfirmed = run_line(dir.path(), "restore backups restored");
+    assert_ne!(unconfirmed.exit_code(), 0, "{unconfirmed}");
+    run_line(dir.path(), "restore backups restored -y").expect_exit(0);
     assert!(dir.path().join("restored/a/raft-log.db").exists());
 }
 
@@ -147,7 +136,7 @@ fn yes_answers_the_prompt_of_restore() {
 fn yes_neither_overwrites_state_nor_overrides_a_safety_check() {
     let dir = state_and_backup();
     let other_cluster = "generate --nodes x:1,y:1,z:1 --server-ids a,b,c --leader b -o other";
-    assert_eq!(exit_code(dir.path(), other_cluster), 0);
+    run_line(dir.path(), other_cluster).expect_exit(0);
     let files = read_file_tree(dir.path());
     for flag in ["-y", "--yes"] {
         for line in [
@@ -156,7 +145,7 @@ fn yes_neither_overwrites_state_nor_overrides_a_safety_check() {
             "restore backups other {}",
         ] {
             let line = line.replace("GENERATE", GENERATE).replace("{}", flag);
-            assert_eq!(exit_code(dir.path(), &line), 1, "{line}");
+            run_line(dir.path(), &line).expect_exit(1);
         }
     }
     assert!(read_file_tree(dir.path()) == files);
@@ -176,8 +165,7 @@ fn o_names_the_output_path() {
         ),
         ("recover apply plan.json -o recovered", "recovered/a"),
     ] {
-        let output = run_line(dir.path(), line);
-        assert!(output.status.success(), "{}", format_output(&output));
+        run_line(dir.path(), line).expect_exit(0);
         assert!(dir.path().join(created).exists(), "{line}");
     }
 }
@@ -191,9 +179,9 @@ fn o_rejects_the_name_of_a_format() {
         "recover plan raft-state -o yaml",
         "info raft-state -o json",
     ] {
-        let output = run_line(dir.path(), line);
-        assert_eq!(output.status.code(), Some(2), "{line}");
-        assert!(stderr_text(&output).contains("--json"), "{line}");
+        run_line(dir.path(), line)
+            .expect_exit(2)
+            .expect_in_stderr("--json");
     }
     assert_eq!(file_names(dir.path()), ["raft-state"]);
 }
@@ -207,13 +195,13 @@ fn backup_list_suggests_backups_list_only_if_it_fails() {
         ("backup verify backups", "backups verify"),
         ("backup prune backups --keep 1", "backups prune"),
     ] {
-        let output = run_line(dir.path(), line);
-        assert_eq!(output.status.code(), Some(2), "{line}");
-        assert!(stderr_text(&output).contains(suggestion), "{line}");
+        run_line(dir.path(), line)
+            .expect_exit(2)
+            .expect_in_stderr(suggestion);
     }
 
     fs::rename(dir.path().join("raft-state"), dir.path().join("list")).unwrap();
-    assert_eq!(exit_code(dir.path(), "backup list more"), 0);
+    run_line(dir.path(), "backup list more").expect_exit(0);
     assert_eq!(file_names(&dir.path().join("more")).len(), 1);
 }
 
@@ -226,8 +214,8 @@ fn unknown_subcommand_suggests_the_one_with_that_job() {
         ("rollback", "'undo'"),
         ("recover raft-state", "plan, apply"),
     ] {
-        let output = run_line(dir.path(), typed);
-        assert_eq!(output.status.code(), Some(2), "{typed}");
-        assert!(stderr_text(&output).contains(suggestion), "{typed}");
+        run_line(dir.path(), typed)
+            .expect_exit(2)
+            .expect_in_stderr(suggestion);
     }
 }

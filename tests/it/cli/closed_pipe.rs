@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
+use crate::common::output::RunOutput;
 use crate::common::program::program;
 use crate::fixtures::sample_state::{generate_three, server_with_log};
 
@@ -18,9 +19,8 @@ fn info_succeeds_if_stdout_is_closed_at_once() {
         .unwrap();
 
     drop(child.stdout.take());
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(0));
-    assert_eq!(String::from_utf8_lossy(&output.stderr), "");
+    let output = RunOutput::from_child(child).expect_exit(0);
+    assert_eq!(output.stderr, "");
 }
 
 #[test]
@@ -43,7 +43,6 @@ fn log_succeeds_if_stdout_is_closed_after_one_line() {
         .unwrap();
     assert!(first_line.starts_with("INDEX"));
 
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(0));
-    assert_eq!(String::from_utf8_lossy(&output.stderr), "");
+    let output = RunOutput::from_child(child).expect_exit(0);
+    assert_eq!(output.stderr, "");
 }

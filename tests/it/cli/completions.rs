@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::common::command::run;
+use crate::common::command::run_in;
 use crate::common::program::launcher;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
@@ -54,8 +54,8 @@ const CASES: [(&str, &[&str]); 10] = [
 fn create_state(dir: &Path) {
     let generate =
         "generate --nodes a:1,b:1 --server-ids a,b --initial-leader a --output-dir state";
-    assert!(run_line(dir, generate).status.success());
-    assert!(run_line(dir, "backup state backups").status.success());
+    run_line(dir, generate).expect_exit(0);
+    run_line(dir, "backup state backups").expect_exit(0);
 
     // A shell that expands this server id creates the file `expanded`.
     fs::create_dir_all(dir.join("state/$(touch expanded)/snapshots/1")).unwrap();
@@ -67,8 +67,7 @@ fn create_state(dir: &Path) {
 /// the completions of each line, followed by a NUL.
 fn assert_completions(shell: &str, script: &mut Command) {
     let dir = temp_dir();
-    let output = run(dir.path(), &["completions", shell]);
-    assert!(output.status.success());
+    let output = run_in(dir.path(), &["completions", shell]).expect_exit(0);
     let file = dir.path().join("_op-conductor-init");
     fs::write(&file, &output.stdout).unwrap();
     create_state(dir.path());

@@ -4,7 +4,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::state::{create_test_cluster, run_in};
+use crate::common::command::run_in;
+use crate::common::state::create_test_cluster;
 use crate::common::{SplitMix, temp_dir};
 
 /// Returns four random fragments that have a special meaning to terminals, shells or GitHub.
@@ -27,17 +28,14 @@ fn random_fragments(random: &mut SplitMix) -> String {
 /// Runs a command, and asserts that its output has no forged line and no unescaped control
 /// sequence.
 fn assert_output_is_escaped(dir: &Path, args: &[&str]) {
-    let (_, stdout, stderr) = run_in(dir, args);
-    for line in stdout.lines().chain(stderr.lines()) {
+    let output = run_in(dir, args);
+    for line in output.stdout.lines().chain(output.stderr.lines()) {
         let is_forged = line.trim_start().starts_with("FORGED")
             || line.trim_start().starts_with("::error title=FORGED");
         let has_control_sequence =
             line.contains("##[") || line.contains(['\u{202e}', '\u{1b}', '\r']);
-        assert!(!is_forged, "{args:?}: {line:?}\n{stdout}{stderr}");
-        assert!(
-            !has_control_sequence,
-            "{args:?}: {line:?}\n{stdout}{stderr}"
-        );
+        assert!(!is_forged, "{args:?}: {line:?}\n{output}");
+        assert!(!has_control_sequence, "{args:?}: {line:?}\n{output}");
     }
 }
 

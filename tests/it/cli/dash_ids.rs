@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::command::format_output;
+use crate::common::command::run_in;
+use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher};
-use crate::common::state::{V3_PAYLOAD_PATH, run_in};
+use crate::common::state::V3_PAYLOAD_PATH;
 use crate::common::temp_dir;
 
 /// The finding that committed entries may be lost.
@@ -26,13 +27,12 @@ fn generate(dir: &Path) {
         "--unsafe-head",
         V3_PAYLOAD_PATH,
     ];
-    let (code, _, stderr) = run_in(dir, &args);
-    assert_eq!(code, 0, "{stderr}");
+    run_in(dir, &args).expect_exit(0);
 }
 
 /// Plans a recovery of the cluster in `dir`, and returns the printed plan.
 fn plan_recovery(dir: &Path) -> String {
-    let (status, stdout, stderr) = run_in(
+    run_in(
         dir,
         &[
             "recover",
@@ -43,24 +43,19 @@ fn plan_recovery(dir: &Path) -> String {
             "--allow",
             ENTRIES_MAY_BE_LOST,
         ],
-    );
-    assert_eq!(status, 0, "{stdout}{stderr}");
-    stdout
+    )
+    .expect_exit(0)
+    .stdout
 }
 
 /// Pastes a printed command into a shell.
 fn run_in_shell(dir: &Path, command: &str) {
     let script = format!("op-conductor-init() {{ \"$0\" \"$@\"; }}\n{command}");
-    let output = launcher("bash")
+    launcher("bash")
         .args(["-c", &script, PROGRAM])
         .current_dir(dir)
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{command}: {}",
-        format_output(&output)
-    );
+        .capture()
+        .expect_exit(0);
 }
 
 #[test]
@@ -104,14 +99,13 @@ fn verify_prints_a_working_command_for_a_server_that_lacks_the_plan() {
     );
     let verify = ["verify", "state", "--expect", "plan.json"];
 
-    let (_, stdout, _) = run_in(dir.path(), &[&verify[..], &["--format", "json"]].concat());
-    let report: serde_json::Value = serde_json::from_str(&stdout).unwrap();
+    let report = run_in(dir.path(), &[&verify[..], &["--format", "json"]].concat()).json();
     for step in report["what_to_do"]["steps"].as_array().unwrap() {
         if let Some(command) = step["command"].as_str() {
             run_in_shell(dir.path(), command);
         }
     }
 
-    let (code, _, stderr) = run_in(dir.path(), &verify);
-    assert_eq!(code, 0, "{report:#}: {stderr}");
+    let output = run_in(dir.path(), &verify);
+    assert_eq!(output.exit_code(), 0, "{report:#}: {output}");
 }

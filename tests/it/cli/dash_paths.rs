@@ -4,10 +4,11 @@ use std::fs::{self, File};
 
 use tempfile::TempDir;
 
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
+use crate::common::output::Capture;
 use crate::common::state::{create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, split_args, stderr_text};
+use crate::fixtures::command_line::{run_line, split_args};
 
 /// Creates a directory with the cluster `state`, its `backups`, and the recovery plan `plan.json`.
 fn working_dir() -> TempDir {
@@ -17,8 +18,7 @@ fn working_dir() -> TempDir {
         "backup state backups",
         "recover plan state --allow RECOVER-001 --output plan.json",
     ] {
-        let output = run_line(dir.path(), line);
-        assert!(output.status.success(), "{}", format_output(&output));
+        run_line(dir.path(), line).expect_exit(0);
     }
     dir
 }
@@ -41,9 +41,9 @@ fn dash_is_refused_as_an_output_and_creates_nothing() {
         "verify state --junit -",
         "status --html -",
     ] {
-        let output = run_line(dir.path(), line);
-        assert_eq!(output.status.code(), Some(2), "{line}");
-        assert!(stderr_text(&output).contains("./-"), "{line}");
+        run_line(dir.path(), line)
+            .expect_exit(2)
+            .expect_in_stderr("./-");
         assert!(read_file_tree(dir.path()) == before, "{line}");
     }
 }
@@ -59,12 +59,11 @@ fn directory_named_dash_is_read_only_with_an_explicit_relative_path() {
         ("backups verify PATH", 1),
         ("restore PATH restored --force", 1),
     ] {
-        let refused = run_line(dir.path(), &line.replace("PATH", "-"));
-        assert_eq!(refused.status.code(), Some(refusal_status), "{line}");
-        assert!(stderr_text(&refused).contains("./-"), "{line}");
+        run_line(dir.path(), &line.replace("PATH", "-"))
+            .expect_exit(refusal_status)
+            .expect_in_stderr("./-");
 
-        let output = run_line(dir.path(), &line.replace("PATH", "./-"));
-        assert!(output.status.success(), "{}", format_output(&output));
+        run_line(dir.path(), &line.replace("PATH", "./-")).expect_exit(0);
     }
 }
 
@@ -84,14 +83,9 @@ fn dash_is_standard_input_for_every_input_file() {
         ("recover apply - --output-dir recovered", "plan.json"),
         ("log import imported/a -", "log.ndjson"),
     ] {
-        let output = command(dir.path(), &split_args(line))
+        command(dir.path(), &split_args(line))
             .stdin(File::open(dir.path().join(input)).unwrap())
-            .output()
-            .unwrap();
-        assert!(
-            output.status.success(),
-            "{line}: {}",
-            format_output(&output)
-        );
+            .capture()
+            .expect_exit(0);
     }
 }

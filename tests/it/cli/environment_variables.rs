@@ -3,8 +3,9 @@
 use insta::assert_snapshot;
 
 use crate::common::command::{THREE_SERVER_FLAGS, command};
+use crate::common::output::Capture;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{file_names, stderr_text, stdout_json};
+use crate::fixtures::command_line::file_names;
 
 #[test]
 fn variables_set_flags() {
@@ -30,8 +31,7 @@ fn variables_set_flags() {
     let mut command = command(dir.path(), &["generate"]);
     let command =
         command.envs(variables.map(|(name, value)| (format!("OP_CONDUCTOR_INIT_{name}"), value)));
-    let output = command.output().unwrap();
-    let report = stdout_json(&output);
+    let report = command.capture().json();
     assert_eq!(report["cluster"]["network"], "mainnet");
     assert_eq!(report["cluster"]["current_term"], 7);
     assert_eq!(report["cluster"]["election"], "open");
@@ -44,17 +44,16 @@ fn variables_set_flags() {
     let command = command
         .env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", "1")
         .env("OP_CONDUCTOR_INIT_OWNER", "x");
-    let stderr = stderr_text(&command.output().unwrap());
+    let stderr = command.capture().stderr;
     assert!(stderr.contains("--owner"), "{stderr}");
     assert!(stderr.contains("\nnote: "), "{stderr}");
     assert!(stderr.contains("OP_CONDUCTOR_INIT_OWNER"), "{stderr}");
 
     // With a valid owner, the dry run takes effect.
-    let output = command
+    let report = command
         .env("OP_CONDUCTOR_INIT_OWNER", "1:1")
-        .output()
-        .unwrap();
-    let report = stdout_json(&output);
+        .capture()
+        .json();
     assert_eq!(report["dry_run"], true);
 }
 
@@ -64,10 +63,9 @@ fn unknown_variable_is_reported() {
     let mut command = command(dir.path(), &["explain", "BOLT-001"]);
     let output = command
         .env("OP_CONDUCTOR_INIT_STATEDIR", "x")
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(0));
-    assert_snapshot!(stderr_text(&output));
+        .capture()
+        .expect_exit(0);
+    assert_snapshot!(output.stderr);
 }
 
 #[test]
@@ -88,8 +86,7 @@ fn empty_variable_counts_as_unset() {
     ] {
         command.env(format!("OP_CONDUCTOR_INIT_{name}"), "");
     }
-    let output = command.output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", stderr_text(&output));
+    command.capture().expect_exit(0);
     assert_eq!(file_names(dir.path()), ["raft-state"]);
 }
 
@@ -102,7 +99,7 @@ fn flag_takes_precedence_over_its_variable() {
     );
     command.env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", "true");
 
-    assert!(command.output().unwrap().status.success());
+    command.capture().expect_exit(0);
     assert_eq!(file_names(dir.path()), ["raft-state"]);
 }
 
@@ -114,16 +111,10 @@ fn boolean_variables_accept_true_false_1_and_0() {
             dir.path(),
             &[&["generate"], &THREE_SERVER_FLAGS[..]].concat(),
         );
-        let output = command
+        command
             .env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", value)
-            .output()
-            .unwrap();
-        assert_eq!(
-            output.status.code(),
-            Some(0),
-            "{value}: {}",
-            stderr_text(&output)
-        );
+            .capture()
+            .expect_exit(0);
         assert_eq!(
             dir.path().join("raft-state").exists(),
             is_written,

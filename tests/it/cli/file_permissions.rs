@@ -7,10 +7,10 @@ use std::path::Path;
 use insta::assert_snapshot;
 
 use crate::common::command::THREE_SERVER_FLAGS;
+use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
-use crate::fixtures::command_line::stderr_text;
 use crate::fixtures::sample_state::run_generate;
 
 /// Returns the uid and the gid of a file.
@@ -58,12 +58,11 @@ fn modes_do_not_depend_on_the_umask() {
             $0 log export --state-dir state/a | $0 log import --state-dir imported/a -",
             THREE_SERVER_FLAGS.join(" ")
         );
-        let output = launcher("sh")
+        launcher("sh")
             .current_dir(dir.path())
             .args(["-c", &script, PROGRAM])
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{}", stderr_text(&output));
+            .capture()
+            .expect_exit(0);
         assert_snapshot!("modes", list_modes(dir.path()));
     }
 }
@@ -73,11 +72,7 @@ fn owner_flag_applies_to_directories_and_files() {
     let dir = temp_dir();
     let current_user = fs::metadata(dir.path()).unwrap();
     let owner = format!("{}:{}", current_user.uid(), current_user.gid());
-    assert!(
-        run_generate(dir.path(), &["--owner", &owner])
-            .status
-            .success()
-    );
+    run_generate(dir.path(), &["--owner", &owner]).expect_exit(0);
 
     // Only root can change the owner. Any other user gets an error, and nothing is left behind.
     let output = run_generate(
@@ -96,7 +91,7 @@ fn owner_flag_applies_to_directories_and_files() {
             assert_eq!(file_owner(&output_dir.join(path)), (12345, 54321), "{path}");
         }
     } else {
-        assert_eq!(output.status.code(), Some(2));
+        output.expect_exit(2);
         assert!(!output_dir.exists());
     }
 }

@@ -4,13 +4,13 @@ use std::fs;
 
 use insta::assert_snapshot;
 
-use crate::common::command::{format_output, run};
+use crate::common::command::run_in;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, stdout_text};
+use crate::fixtures::command_line::run_line;
 
 #[test]
 fn help_lists_the_subcommands_and_the_exit_status() {
-    let help = format_output(&run_line(temp_dir().path(), "--help"));
+    let help = run_line(temp_dir().path(), "--help").transcript();
 
     // The description of `gate` depends on its feature, so the snapshot omits it.
     let gate_line = help.lines().find(|line| line.starts_with("  gate  "));
@@ -28,10 +28,7 @@ fn help_lists_the_subcommands_and_the_exit_status() {
 
 #[test]
 fn help_of_generate_explains_each_flag() {
-    assert_snapshot!(format_output(&run_line(
-        temp_dir().path(),
-        "generate --help"
-    )));
+    assert_snapshot!(run_line(temp_dir().path(), "generate --help").transcript());
 }
 
 #[test]
@@ -65,9 +62,9 @@ fn short_help_fits_on_one_screen() {
         "",
     ];
     for subcommand in subcommands {
-        let output = run_line(dir.path(), &format!("{subcommand} -h"));
-        let text = stdout_text(&output);
-        assert!(output.status.success(), "{subcommand}: {text}");
+        let text = run_line(dir.path(), &format!("{subcommand} -h"))
+            .expect_exit(0)
+            .stdout;
         assert!(
             text.contains("Usage: op-conductor-init"),
             "{subcommand}: {text}"
@@ -95,7 +92,7 @@ fn short_help_has_what_the_runbooks_need() {
             &["--watch", "text (default), json, prometheus"],
         ),
     ] {
-        let text = stdout_text(&run_line(dir.path(), line));
+        let text = run_line(dir.path(), line).stdout;
         for part in parts {
             assert!(text.contains(part), "{part}: {text}");
         }
@@ -124,7 +121,7 @@ fn help_of_each_command_has_examples_and_the_exit_status() {
         "man",
     ];
     for subcommand in subcommands {
-        let help = String::from_utf8(run(dir.path(), &[subcommand, "--help"]).stdout).unwrap();
+        let help = run_in(dir.path(), &[subcommand, "--help"]).stdout;
         for part in ["Examples:", "\nExit status"] {
             assert!(help.contains(part), "{subcommand} --help has no {part:?}");
         }
@@ -134,14 +131,14 @@ fn help_of_each_command_has_examples_and_the_exit_status() {
 #[test]
 fn help_states_the_rule_for_variables_once_and_the_man_page_names_them() {
     let dir = temp_dir();
-    let help = stdout_text(&run_line(dir.path(), "generate --help"));
+    let help = run_line(dir.path(), "generate --help").stdout;
     assert_eq!(
         help.matches("OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>").count(),
         1
     );
     assert_eq!(help.matches("OP_CONDUCTOR_INIT_GENERATE_").count(), 1);
 
-    assert!(run_line(dir.path(), "man --output-dir .").status.success());
+    run_line(dir.path(), "man --output-dir .").expect_exit(0);
     let page = fs::read_to_string(dir.path().join("op-conductor-init-generate.1")).unwrap();
     assert!(page.contains("OP_CONDUCTOR_INIT_GENERATE_PAGE_SIZE"));
 }
@@ -165,7 +162,7 @@ fn help_usage_errors_and_the_reference_show_the_same_usage() {
         "recover apply",
     ] {
         let [short_help, long_help, error] = ["-h", "--help", "--nope"].map(|flag| {
-            let text = format_output(&run_line(dir.path(), &format!("{subcommand} {flag}")));
+            let text = run_line(dir.path(), &format!("{subcommand} {flag}")).transcript();
             let usage = text.lines().find(|line| line.starts_with("Usage: "));
             usage.unwrap().to_owned()
         });
@@ -178,13 +175,12 @@ fn help_usage_errors_and_the_reference_show_the_same_usage() {
 #[cfg(not(feature = "gate"))]
 #[test]
 fn build_without_gate_explains_how_to_enable_it() {
-    let help = run_line(temp_dir().path(), "gate --help");
-    assert!(stdout_text(&help).contains("cargo install --path . --features gate"));
+    run_line(temp_dir().path(), "gate --help")
+        .expect_in_stdout("cargo install --path . --features gate");
 
-    let output = run_line(temp_dir().path(), "gate --state-dir x");
-    assert_eq!(output.status.code(), Some(2));
-    let stderr = String::from_utf8(output.stderr).unwrap();
-    assert!(stderr.contains("--features gate"), "{stderr}");
+    run_line(temp_dir().path(), "gate --state-dir x")
+        .expect_exit(2)
+        .expect_in_stderr("--features gate");
 }
 
 #[test]
@@ -205,7 +201,7 @@ fn help_of_inspection_and_repair_commands_has_examples() {
     ];
 
     let help = subcommands
-        .map(|subcommand| format_output(&run_line(dir.path(), &format!("{subcommand} --help"))))
+        .map(|subcommand| run_line(dir.path(), &format!("{subcommand} --help")).transcript())
         .join("\n");
 
     assert!(help.lines().all(|line| line.len() <= 80), "{help}");
@@ -216,21 +212,12 @@ fn help_of_inspection_and_repair_commands_has_examples() {
 fn completions_and_man_pages_are_generated() {
     let dir = temp_dir();
     for shell in ["bash", "zsh", "fish"] {
-        let output = run(dir.path(), &["completions", shell]);
-        assert!(output.status.success(), "{shell}");
-        assert!(
-            output.stdout.windows(8).any(|window| window == b"generate"),
-            "{shell}"
-        );
+        let output = run_in(dir.path(), &["completions", shell]).expect_exit(0);
+        assert!(output.stdout.contains("generate"), "{shell}");
     }
 
-    assert!(run_line(dir.path(), "man --output-dir .").status.success());
+    run_line(dir.path(), "man --output-dir .").expect_exit(0);
     let page = fs::read_to_string(dir.path().join("op-conductor-init-verify.1")).unwrap();
     assert!(page.contains("state\\-dir"), "{page}");
-    assert_eq!(
-        run_line(dir.path(), "man --output-dir nowhere")
-            .status
-            .code(),
-        Some(2)
-    );
+    run_line(dir.path(), "man --output-dir nowhere").expect_exit(2);
 }

@@ -19,6 +19,7 @@ use insta::assert_snapshot;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher, search_path};
 use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
@@ -75,15 +76,10 @@ impl Workspace {
         };
         fs::create_dir(workspace.path("bin")).unwrap();
         symlink(PROGRAM, workspace.path("bin/oci")).unwrap();
-        let setup = workspace
+        workspace
             .bash(SETUP_SCRIPT, workspace.root.path())
-            .output()
-            .unwrap();
-        assert!(
-            setup.status.success(),
-            "{}",
-            String::from_utf8_lossy(&setup.stderr)
-        );
+            .capture_lossy()
+            .expect_exit(0);
         workspace
     }
 
@@ -125,15 +121,14 @@ impl Workspace {
         let output = bash
             .env("HOME", working_dir.join("home"))
             .env("T", scratch.join("tmp"))
-            .output()
-            .unwrap();
+            .capture_lossy();
 
-        let stdout = mask_paths(&String::from_utf8_lossy(&output.stdout), self.root.path());
-        let stderr = mask_paths(&String::from_utf8_lossy(&output.stderr), self.root.path());
+        let stdout = mask_paths(&output.stdout, self.root.path());
+        let stderr = mask_paths(&output.stderr, self.root.path());
         let mut written_files = read_file_tree(&working_dir);
         written_files.retain(|path, _| !path.ends_with('/'));
         RowResult {
-            status: output.status.code().unwrap(),
+            status: output.exit_code(),
             written_files,
             output: stdout.clone() + &stderr,
             stdout,

@@ -3,15 +3,14 @@
 use std::fs;
 
 use crate::fixtures::cluster::{ABC, Cluster, block};
-use crate::fixtures::command_line::{run_line, stderr_text};
+use crate::fixtures::command_line::run_line;
 
 /// Asserts that `line` fails on a file named `edited` with this content, and mentions `cause`.
 fn assert_refused(cluster: &Cluster, line: &str, content: &str, cause: &str) {
     fs::write(cluster.path().join("edited"), content).unwrap();
-    let output = run_line(cluster.path(), line);
-    let stderr = stderr_text(&output);
-    assert_eq!(output.status.code(), Some(2), "{stderr}");
-    assert!(stderr.contains(cause), "{stderr}");
+    run_line(cluster.path(), line)
+        .expect_exit(2)
+        .expect_in_stderr(cause);
 }
 
 #[test]
@@ -36,11 +35,7 @@ fn plan_with_a_trailing_comma_or_a_misspelled_suffrage() {
     for id in ABC {
         cluster.server(id, 2, ABC, &[(2, block(100))]);
     }
-    assert!(
-        run_line(cluster.path(), "recover plan . --output plan.json")
-            .status
-            .success()
-    );
+    run_line(cluster.path(), "recover plan . --output plan.json").expect_exit(0);
     let plan = fs::read_to_string(cluster.path().join("plan.json")).unwrap();
 
     for (content, cause) in [

@@ -3,7 +3,8 @@
 
 use std::fs;
 
-use crate::common::state::{create_test_cluster, read_file_tree, run_in};
+use crate::common::command::run_in;
+use crate::common::state::{create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
 
 #[test]
@@ -15,8 +16,7 @@ fn every_form_of_a_local_file_url_names_its_path() {
         .enumerate()
     {
         let url = format!("{prefix}{}/my%20backups{number}", dir.path().display());
-        let (status, _, stderr) = run_in(dir.path(), &["backup", "state", &url]);
-        assert_eq!(status, 0, "{url}: {stderr}");
+        run_in(dir.path(), &["backup", "state", &url]).expect_exit(0);
         assert!(
             dir.path().join(format!("my backups{number}")).is_dir(),
             "{url}"
@@ -54,8 +54,7 @@ fn any_other_url_or_remote_path_is_refused_and_creates_nothing() {
             "verify state --junit",
         ] {
             let args: Vec<&str> = line.split(' ').chain([url]).collect();
-            let (code, _, stderr) = run_in(dir.path(), &args);
-            assert_eq!(code, 2, "{args:?}: {stderr}");
+            let stderr = run_in(dir.path(), &args).expect_exit(2).stderr;
             assert!(!stderr.contains("hunter2"), "{args:?}: {stderr}");
         }
     }
@@ -71,10 +70,8 @@ fn directory_named_like_a_url_is_used_only_with_an_explicit_relative_path() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
     fs::create_dir_all(dir.path().join("s3:/bucket")).unwrap();
-    let (code, _, stderr) = run_in(dir.path(), &["backup", "state", "s3://bucket"]);
-    assert_eq!(code, 2, "{stderr}");
-    let (code, _, stderr) = run_in(dir.path(), &["backup", "state", "./s3:/bucket"]);
-    assert_eq!(code, 0, "{stderr}");
+    run_in(dir.path(), &["backup", "state", "s3://bucket"]).expect_exit(2);
+    run_in(dir.path(), &["backup", "state", "./s3:/bucket"]).expect_exit(0);
 }
 
 #[test]
@@ -92,13 +89,12 @@ fn local_name_with_a_colon_is_a_backup_directory() {
         ("./offsite:bucket", false),
         ("op:mainnet", true),
     ] {
-        let (code, _, stderr) = run_in(dir.path(), &["backup", "-q", "state", destination]);
-        assert_eq!(code, 0, "{destination}: {stderr}");
+        let output = run_in(dir.path(), &["backup", "-q", "state", destination]).expect_exit(0);
         assert!(dir.path().join(destination).is_dir(), "{destination}");
         assert_eq!(
-            stderr.contains("warning"),
+            output.stderr.contains("warning"),
             is_ambiguous,
-            "{destination}: {stderr}"
+            "{destination}: {output}"
         );
     }
 }
@@ -112,7 +108,6 @@ fn directory_named_like_a_remote_can_hold_new_files_but_no_new_backup_directory(
         (&["backup", "state", "offsite:bucket/today"][..], 2),
         (&["verify", "state", "--junit", "offsite:bucket/report"], 0),
     ] {
-        let (code, _, stderr) = run_in(dir.path(), args);
-        assert_eq!(code, expected_status, "{args:?}: {stderr}");
+        run_in(dir.path(), args).expect_exit(expected_status);
     }
 }

@@ -2,23 +2,20 @@
 
 use std::fs;
 
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
+use crate::common::output::Capture;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, stderr_text, stdout_text};
+use crate::fixtures::command_line::run_line;
 use crate::fixtures::sample_state::run_generate;
 
-/// The result of [`format_output`] for a command that succeeds and prints nothing.
+/// The transcript of a command that succeeds and prints nothing.
 const SILENT_SUCCESS: &str = "exit 0\n-- stdout\n-- stderr\n";
 
 #[test]
 fn failing_command_prints_only_its_errors_and_result() {
     let dir = temp_dir();
     run_generate(dir.path(), &[]);
-    assert!(
-        run_line(dir.path(), "backup -q raft-state backups")
-            .status
-            .success()
-    );
+    run_line(dir.path(), "backup -q raft-state backups").expect_exit(0);
 
     // Corrupt one server, both in the state and in its backup.
     let backup = fs::read_dir(dir.path().join("backups"))
@@ -37,23 +34,12 @@ fn failing_command_prints_only_its_errors_and_result() {
         "verify raft-state --format json",
         &verify_backup,
     ] {
-        let output = run_line(dir.path(), &format!("{line} -q"));
-        let stderr = stderr_text(&output);
-        assert_eq!(
-            output.status.code(),
-            Some(1),
-            "{line}: {}",
-            format_output(&output)
-        );
-        assert!(
-            output.stdout.is_empty(),
-            "{line}: {}",
-            format_output(&output)
-        );
-        assert!(stderr.contains("error["), "{line}: {stderr}");
-        assert!(stderr.contains("FAILED: "), "{line}: {stderr}");
-        assert!(!stderr.contains("warning["), "{line}: {stderr}");
-        assert!(!stderr.contains("sequencer-3  "), "{line}: {stderr}");
+        let output = run_line(dir.path(), &format!("{line} -q")).expect_exit(1);
+        assert!(output.stdout.is_empty(), "{line}: {output}");
+        assert!(output.stderr.contains("error["), "{line}: {output}");
+        assert!(output.stderr.contains("FAILED: "), "{line}: {output}");
+        assert!(!output.stderr.contains("warning["), "{line}: {output}");
+        assert!(!output.stderr.contains("sequencer-3  "), "{line}: {output}");
     }
 }
 
@@ -61,23 +47,18 @@ fn failing_command_prints_only_its_errors_and_result() {
 fn quiet_keeps_the_exit_status_and_errors() {
     let dir = temp_dir();
     let output = run_generate(dir.path(), &["--quiet", "--nonvoters", "sequencer-3"]);
-    assert_eq!(format_output(&output), SILENT_SUCCESS);
+    assert_eq!(output.transcript(), SILENT_SUCCESS);
     for subcommand in ["verify", "info", "log stats"] {
         let line = format!("{subcommand} -q --state-dir raft-state/sequencer-1");
         assert_eq!(
-            format_output(&run_line(dir.path(), &line)),
+            run_line(dir.path(), &line).transcript(),
             SILENT_SUCCESS,
             "{subcommand}"
         );
     }
 
-    let failed = run_line(dir.path(), "verify -q --state-dir nowhere");
-    assert_eq!(failed.status.code(), Some(2));
-    assert!(
-        stderr_text(&failed).starts_with("error: "),
-        "{}",
-        stderr_text(&failed)
-    );
+    let failed = run_line(dir.path(), "verify -q --state-dir nowhere").expect_exit(2);
+    assert!(failed.stderr.starts_with("error: "), "{failed}");
 }
 
 #[test]
@@ -90,10 +71,10 @@ fn quiet_keeps_the_data_that_a_command_produces() {
         "log raft-state/sequencer-1 --format json",
         "completions bash",
     ] {
-        let data = stdout_text(&run_line(dir.path(), line));
+        let data = run_line(dir.path(), line).stdout;
         assert!(!data.is_empty(), "{line}");
         assert_eq!(
-            format_output(&run_line(dir.path(), &format!("{line} -q"))),
+            run_line(dir.path(), &format!("{line} -q")).transcript(),
             format!("exit 0\n-- stdout\n{data}-- stderr\n"),
             "{line}"
         );
@@ -106,12 +87,8 @@ fn quiet_keeps_the_metrics() {
     run_generate(dir.path(), &[]);
     run_line(dir.path(), "backup raft-state backups");
     for subcommand in ["backups list backups", "backups verify backups", "status"] {
-        let output = run_line(dir.path(), &format!("{subcommand} -q --format prometheus"));
-        assert!(
-            stdout_text(&output).contains("\n# TYPE op_conductor_init_"),
-            "{subcommand}: {}",
-            format_output(&output)
-        );
+        run_line(dir.path(), &format!("{subcommand} -q --format prometheus"))
+            .expect_in_stdout("\n# TYPE op_conductor_init_");
     }
 }
 
@@ -119,6 +96,6 @@ fn quiet_keeps_the_metrics() {
 fn quiet_omits_the_note_about_op_cdtr_variables() {
     let dir = temp_dir();
     let mut command = command(dir.path(), &["explain", "BOLT-001", "--quiet"]);
-    let output = command.env("OP_CDTR_NODES", "a:1").output().unwrap();
-    assert_eq!(format_output(&output), SILENT_SUCCESS);
+    let output = command.env("OP_CDTR_NODES", "a:1").capture();
+    assert_eq!(output.transcript(), SILENT_SUCCESS);
 }

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
 
-use crate::common::command::{format_output, run};
+use crate::common::command::run_in;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, stderr_text};
+use crate::fixtures::command_line::run_line;
 use crate::fixtures::sample_state::generate_three_with_head;
 
 /// The metadata that changes if a file is modified or replaced.
@@ -60,9 +60,9 @@ fn directory_without_state_is_an_error_and_nothing_is_created() {
     let dir = temp_dir();
     for subcommand in ["info", "verify"] {
         for path in ["nowhere", "."] {
-            let output = run(dir.path(), &[subcommand, "--state-dir", path]);
-            assert_eq!(output.status.code(), Some(2), "{subcommand} {path}");
-            assert!(stderr_text(&output).contains(path), "{subcommand} {path}");
+            run_in(dir.path(), &[subcommand, "--state-dir", path])
+                .expect_exit(2)
+                .expect_in_stderr(path);
         }
     }
     assert_eq!(metadata_tree(dir.path()), BTreeMap::new());
@@ -82,13 +82,7 @@ fn info_and_verify_change_nothing_and_wait_for_no_lock() {
             "raft-state/sequencer-1",
             "raft-state/sequencer-1/",
         ] {
-            assert_eq!(
-                run(dir.path(), &[subcommand, "--state-dir", path])
-                    .status
-                    .code(),
-                Some(0),
-                "{subcommand} {path}"
-            );
+            run_in(dir.path(), &[subcommand, "--state-dir", path]).expect_exit(0);
         }
     }
 
@@ -126,7 +120,7 @@ fn no_read_only_command_changes_anything_or_waits_for_a_lock() {
 
     for line in READ_ONLY_COMMANDS {
         let output = run_line(dir.path(), line);
-        let text = format_output(&output);
+        let text = output.transcript();
         assert!(
             matches!(output.status.code(), Some(0 | 1)),
             "{line}: {text}"

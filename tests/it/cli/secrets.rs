@@ -3,8 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
 use crate::common::http_server::{Response, serve};
+use crate::common::output::Capture;
 use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 
@@ -26,9 +27,8 @@ fn assert_hidden(dir: &Path, secret: &str, line: &str, extra: &[&str]) {
     for format in ["text", "json"] {
         let output = command(dir, &args)
             .env("OP_CONDUCTOR_INIT_FORMAT", format)
-            .output()
-            .unwrap();
-        let text = format_output(&output);
+            .capture();
+        let text = output.transcript();
         assert!(
             matches!(output.status.code(), Some(1 | 2)),
             "{args:?}: {text}"
@@ -88,13 +88,8 @@ fn reports_of_a_failed_run_have_no_secret() {
     ];
     let output = command(dir.path(), &args)
         .env("GITHUB_STEP_SUMMARY", "summary")
-        .output()
-        .unwrap();
-    assert!(
-        !format_output(&output).contains("SECRET"),
-        "{}",
-        format_output(&output)
-    );
+        .capture();
+    assert!(!output.transcript().contains("SECRET"), "{output}");
     for name in ["junit", "html", "summary"] {
         assert!(
             !fs::read_to_string(dir.path().join(name))
@@ -134,14 +129,9 @@ fn syntax_error_does_not_quote_the_line() {
     assert_hidden(dir.path(), "SECRET", "generate --members config.toml", &[]);
     let output = command(dir.path(), &["info", "."])
         .env("OP_CONDUCTOR_INIT_CONFIG", "config.toml")
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(2), "{}", format_output(&output));
-    assert!(
-        !format_output(&output).contains("SECRET"),
-        "{}",
-        format_output(&output)
-    );
+        .capture()
+        .expect_exit(2);
+    assert!(!output.transcript().contains("SECRET"), "{output}");
 }
 
 #[test]

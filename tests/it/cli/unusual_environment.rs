@@ -5,9 +5,10 @@ use std::ffi::OsStr;
 use std::net::TcpListener;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
@@ -21,11 +22,10 @@ fn command_line(dir: &Path, line: &str) -> Command {
 
 /// Runs a command in which every attempt to start a thread fails, because no stack of that size can
 /// be mapped.
-fn run_without_threads(dir: &Path, line: &str) -> Output {
+fn run_without_threads(dir: &Path, line: &str) -> RunOutput {
     command_line(dir, line)
         .env("RUST_MIN_STACK", UNMAPPABLE_STACK_LEN.to_string())
-        .output()
-        .unwrap()
+        .capture()
 }
 
 /// Returns the URL of a server that closes every connection without a response.
@@ -44,13 +44,9 @@ fn start_unresponsive_server() -> String {
 fn non_utf8_variable_changes_no_exit_status() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
-    assert!(
-        command_line(dir.path(), "backup state backups")
-            .output()
-            .unwrap()
-            .status
-            .success()
-    );
+    command_line(dir.path(), "backup state backups")
+        .capture()
+        .expect_exit(0);
     let latin1 = OsStr::from_bytes(b"caf\xe9");
     for (line, expected_status) in [
         ("verify state", 0),
@@ -59,29 +55,19 @@ fn non_utf8_variable_changes_no_exit_status() {
         ("recover plan state", 1),
         ("restore backups new --dry-run", 0),
     ] {
-        let baseline = command_line(dir.path(), line).output().unwrap();
-        assert_eq!(
-            baseline.status.code(),
-            Some(expected_status),
-            "{line}: {}",
-            format_output(&baseline)
-        );
+        command_line(dir.path(), line)
+            .capture()
+            .expect_exit(expected_status);
 
         let variables = [
             (OsStr::new("X"), latin1),
             (latin1, OsStr::new("x")),
             (OsStr::new("OP_CONDUCTOR_X"), latin1),
         ];
-        let output = command_line(dir.path(), line)
+        command_line(dir.path(), line)
             .envs(variables)
-            .output()
-            .unwrap();
-        assert_eq!(
-            output.status.code(),
-            Some(expected_status),
-            "{line}: {}",
-            format_output(&output)
-        );
+            .capture()
+            .expect_exit(expected_status);
     }
 }
 
@@ -96,8 +82,7 @@ fn execution_client_is_queried_without_threads() {
             "generate --nodes a:1 --server-ids a --initial-leader a --dry-run --execution-rpc \
              {url}"
         );
-        let output = run_without_threads(dir.path(), &line);
-        assert!(output.status.success(), "{}", format_output(&output));
+        run_without_threads(dir.path(), &line).expect_exit(0);
     }
 }
 
@@ -113,21 +98,11 @@ fn unreachable_servers_give_the_same_exit_status_without_threads() {
         // `generate` refuses, because no peer can confirm that the cluster has never run.
         (format!("{generate} --peer-rpc {url}"), 1),
     ] {
-        let baseline = command_line(dir.path(), &line).output().unwrap();
-        assert_eq!(
-            baseline.status.code(),
-            Some(expected_status),
-            "{line}: {}",
-            format_output(&baseline)
-        );
+        command_line(dir.path(), &line)
+            .capture()
+            .expect_exit(expected_status);
 
-        let output = run_without_threads(dir.path(), &line);
-        assert_eq!(
-            output.status.code(),
-            Some(expected_status),
-            "{line}: {}",
-            format_output(&output)
-        );
+        run_without_threads(dir.path(), &line).expect_exit(expected_status);
     }
 }
 
@@ -141,18 +116,16 @@ fn local_server_is_checked_without_threads() {
     verify
         .env("OP_CONDUCTOR_RAFT_SERVER_ID", "a")
         .env("OP_CONDUCTOR_RAFT_STORAGE_DIR", dir.path().join("state"));
-    let output = verify
+    let report = verify
         .env("RUST_MIN_STACK", UNMAPPABLE_STACK_LEN.to_string())
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(1), "{}", format_output(&output));
-    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        .capture()
+        .expect_exit(1)
+        .json();
     assert!(!report["live"].as_array().unwrap().is_empty(), "{report}");
 }
 
 #[cfg(feature = "gate")]
 #[test]
 fn gate_is_inconclusive_without_threads() {
-    let output = run_without_threads(temp_dir().path(), "gate --state-dir missing");
-    assert_eq!(output.status.code(), Some(2), "{}", format_output(&output));
+    run_without_threads(temp_dir().path(), "gate --state-dir missing").expect_exit(2);
 }

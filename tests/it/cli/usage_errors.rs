@@ -2,16 +2,16 @@
 
 use insta::assert_snapshot;
 
-use crate::common::command::{format_output, run};
+use crate::common::command::run_in;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{file_names, run_line, split_args, stderr_text, stdout_json};
+use crate::fixtures::command_line::{file_names, run_line, split_args};
 use crate::fixtures::sample_state::{generate_abc, run_generate};
 
 #[test]
 fn all_errors_in_the_member_list_are_reported_together() {
     let args = split_args("generate --nodes a:0,a --server-ids x,../y,X --initial-leader z");
     let dir = temp_dir();
-    assert_snapshot!(format_output(&run(dir.path(), &args)));
+    assert_snapshot!(run_in(dir.path(), &args).transcript());
     assert_eq!(file_names(dir.path()), Vec::<String>::new());
 }
 
@@ -19,12 +19,10 @@ fn all_errors_in_the_member_list_are_reported_together() {
 fn unknown_server_in_only_is_a_usage_error() {
     let dir = temp_dir();
     for dry_run in ["--dry-run=false", "--dry-run"] {
-        let output = run_generate(dir.path(), &["--only", "sequencer-4", dry_run]);
-        assert_eq!(output.status.code(), Some(2));
+        let output = run_generate(dir.path(), &["--only", "sequencer-4", dry_run]).expect_exit(2);
         assert!(
-            stderr_text(&output).starts_with("error: --only: \"sequencer-4\""),
-            "{}",
-            stderr_text(&output)
+            output.stderr.starts_with("error: --only: \"sequencer-4\""),
+            "{output}"
         );
     }
     assert_eq!(file_names(dir.path()), Vec::<String>::new());
@@ -43,39 +41,32 @@ fn invalid_flag_values_are_usage_errors() {
         ["--initial-term", "18446744073709551615"],
         ["--force=perhaps", "--dry-run"],
     ] {
-        let output = run_generate(temp_dir().path(), &args);
-        assert_eq!(output.status.code(), Some(2), "{args:?}");
-        assert!(stderr_text(&output).starts_with("error: "), "{args:?}");
+        let output = run_generate(temp_dir().path(), &args).expect_exit(2);
+        assert!(output.stderr.starts_with("error: "), "{args:?}");
     }
 }
 
 #[test]
 fn missing_required_flags_are_listed() {
-    let output = run_line(temp_dir().path(), "generate");
-    assert_eq!(output.status.code(), Some(2));
+    let output = run_line(temp_dir().path(), "generate").expect_exit(2);
     for flag in ["--nodes", "--server-ids", "--initial-leader"] {
-        assert!(stderr_text(&output).contains(flag), "{flag}");
+        assert!(output.stderr.contains(flag), "{flag}");
     }
 }
 
 #[test]
 fn hidden_flags_are_not_suggested_for_an_unknown_flag() {
     for flag in ["--log.levels", "--log.colour"] {
-        let output = run(temp_dir().path(), &["info", flag]);
-        assert_eq!(output.status.code(), Some(2));
-        assert!(
-            !stderr_text(&output).contains("similar"),
-            "{}",
-            stderr_text(&output)
-        );
+        let output = run_in(temp_dir().path(), &["info", flag]).expect_exit(2);
+        assert!(!output.stderr.contains("similar"), "{output}");
     }
 }
 
 #[test]
 fn unsupported_op_cdtr_command_is_reported_as_json() {
-    let output = run_line(temp_dir().path(), "raft edit unsafehead --format json");
-    assert_eq!(output.status.code(), Some(2));
-    let report = stdout_json(&output);
+    let report = run_line(temp_dir().path(), "raft edit unsafehead --format json")
+        .expect_exit(2)
+        .json();
     assert_eq!(report["error"]["exit_status"], 2);
 }
 
@@ -94,7 +85,7 @@ fn inspection_commands_name_the_invalid_path_or_argument() {
     ];
     assert_snapshot!(
         cases
-            .map(|args| format!("{args:?}\n{}", format_output(&run(dir.path(), args))))
+            .map(|args| format!("{args:?}\n{}", run_in(dir.path(), args).transcript()))
             .join("\n")
     );
 }

@@ -10,6 +10,7 @@ use super::access::{ACCESS_FAULTS, AccessFault, GATEWAY_FAILURES, disturb_gatewa
 use super::faults::{generate_world, inject_faults};
 use super::harm::{Harm, find_harm};
 use super::run::{Run, Violation, elements, label, run_program};
+use crate::common::output::Capture;
 use crate::common::program::program;
 use crate::common::simulated_cluster::{
     Block, Call, Failure, Interference, Layout, Liveness, Process, SimulatedCluster, World,
@@ -69,8 +70,8 @@ const MAX_WITNESS_LAG_MS: u64 = 1_000;
 
 /// Whether the program has `--witness`, which older releases lack.
 static HAS_WITNESS_FLAG: LazyLock<bool> = LazyLock::new(|| {
-    let help = program().args(["handover", "--help"]).output().unwrap();
-    String::from_utf8_lossy(&help.stdout).contains("--witness")
+    let help = program().args(["handover", "--help"]).capture();
+    help.stdout.contains("--witness")
 });
 
 /// The servers that the arguments name.
@@ -143,13 +144,14 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
     cluster.state().world.max_producer_count = 0;
     let before = cluster.state().world.clone();
     run.log_world(&before);
-    let (exit_status, report) = run_program(run, &cluster, &args)?;
+    let output = run_program(run, &cluster, &args)?;
+    let exit_status = output.exit_code();
     let state = cluster.state();
     let outcome = Outcome {
         before,
         after: state.world.clone(),
         exit_status,
-        report,
+        report: output.json(),
         has_call_failed: reached_count.load(Ordering::Relaxed)
             > passed_count.load(Ordering::Relaxed),
     };
@@ -375,12 +377,12 @@ fn disturb_gossip_at_switch(
 
 /// Runs a dry run, checks that it changes nothing, and returns its exit status.
 fn run_dry(run: &mut Run, cluster: &SimulatedCluster, args: &[String]) -> Result<i32, Violation> {
-    let (exit_status, report) =
-        run_program(run, cluster, &[args, &["--dry-run".to_owned()]].concat())?;
+    let output = run_program(run, cluster, &[args, &["--dry-run".to_owned()]].concat())?;
+    let exit_status = output.exit_code();
     run.count("dry run exit status", exit_status);
     run.log(format!(
         "dry run: exit {exit_status}: {}",
-        report["error"]["message"]
+        output.json()["error"]["message"]
     ));
     let state = cluster.state();
     for call in &state.calls {

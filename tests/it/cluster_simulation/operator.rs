@@ -13,6 +13,7 @@ use super::runbooks::{
     discard_invalid_blocks, replay_blocks, resolve_fork, return_to_raft, start_manually,
 };
 use super::truth::produces_steadily;
+use crate::common::output::Capture;
 use crate::common::program::launcher;
 use crate::common::simulated_cluster::{Call, Process, SimulatedCluster, World};
 
@@ -117,13 +118,12 @@ fn read_command(command: &str, cluster: &SimulatedCluster) -> Result<Vec<Change>
     let script = command.replace("op-conductor-init member ", "member ");
     let output = launcher("/bin/sh")
         .args(["-c", &format!("{FAKE_PROGRAMS}\n{script}")])
-        .output()
-        .unwrap();
+        .capture();
     if !output.status.success() {
         return Err(Violation::safety("command does not run", command));
     }
     let mut changes = Vec::new();
-    for line in String::from_utf8_lossy(&output.stderr).split_terminator('\x0c') {
+    for line in output.stderr.split_terminator('\x0c') {
         if let Some(seconds) = line.strip_prefix("sleep ") {
             let duration_ms = seconds.parse::<u64>().unwrap() * 1_000;
             changes.push(Change::Sleep { duration_ms });

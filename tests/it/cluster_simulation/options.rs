@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use super::run::Run;
+use crate::common::output::Capture;
 use crate::common::program::program;
 use crate::common::simulated_cluster::{Liveness, World};
 
@@ -80,9 +81,7 @@ impl Options {
 
 /// Returns whether `status` has a flag, which an older release may lack.
 fn has_flag(flag: &str) -> bool {
-    static HELP: LazyLock<String> = LazyLock::new(|| {
-        let output = program().args(["status", "--help"]).output().unwrap();
-        String::from_utf8(output.stdout).unwrap()
-    });
+    static HELP: LazyLock<String> =
+        LazyLock::new(|| program().args(["status", "--help"]).capture().stdout);
     HELP.contains(flag)
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::common::SplitMix;
+use crate::common::output::RunOutput;
 use crate::common::program::program;
 use crate::common::simulated_cluster::{Health, Liveness, SimulatedCluster, World};
 
@@ -138,13 +139,12 @@ impl Run {
     }
 }
 
-/// Runs the program, and returns its exit status and its JSON output. The time of the world passes
-/// only meanwhile.
+/// Runs the program with JSON output. The time of the world passes only meanwhile.
 pub(super) fn run_program(
     run: &Run,
     cluster: &SimulatedCluster,
     args: &[String],
-) -> Result<(i32, Value), Violation> {
+) -> Result<RunOutput, Violation> {
     cluster.state().calls.clear();
     let mut command = program();
     command.args(args).arg("--format=json");
@@ -159,9 +159,16 @@ pub(super) fn run_program(
     let request_delay = cluster.state().max_host_delay;
     run.host_delay
         .set(run.host_delay.get().max(thread_delay).max(request_delay));
-    match (output.status.code(), serde_json::from_slice(&output.stdout)) {
-        (Some(exit_status @ 0..=2), Ok(json)) => Ok((exit_status, json)),
-        _ => Err(Violation::safety("no JSON result", format!("{output:?}"))),
+    require_json_result(RunOutput::new(&command, output))
+}
+
+/// Returns `output` if the program exited with a documented status and printed JSON.
+pub(super) fn require_json_result(output: RunOutput) -> Result<RunOutput, Violation> {
+    let is_json = serde_json::from_str::<Value>(&output.stdout).is_ok();
+    if is_json && matches!(output.status.code(), Some(0..=2)) {
+        Ok(output)
+    } else {
+        Err(Violation::safety("no JSON result", output))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Checks that the program reads the state directories of a simulated cluster as they are meant.
 
+use crate::common::command::run;
 use crate::common::simulated_cluster::{Layout, SimulatedCluster, World};
-use crate::common::state::run;
 
 #[test]
 fn rotation_after_a_power_cut_pushes_the_blocks_out_of_the_state_directory() {
@@ -20,17 +20,14 @@ fn rotation_after_a_power_cut_pushes_the_blocks_out_of_the_state_directory() {
     let dir = cluster.state_dir(1);
     let dir = dir.to_str().unwrap();
 
-    let (exit_status, log, stderr) = run(&["log", dir, "--format=json"]);
-    assert_eq!(exit_status, 0, "{stderr}");
+    let log = run(&["log", dir, "--format=json"]).expect_exit(0).stdout;
     assert!(log.contains(&lost.hash()), "{log}");
 
     for server in servers {
         cluster.state().world.boot(server);
     }
     cluster.state().world.advance(60_000);
-    let (exit_status, log, stderr) = run(&["log", dir, "--format=json"]);
-    assert_eq!(exit_status, 0, "{stderr}");
+    let log = run(&["log", dir, "--format=json"]).expect_exit(0).stdout;
     assert!(!log.contains(&lost.hash()), "{log}");
-    let (_, info, _) = run(&["info", dir, "--format=json"]);
-    assert!(info.contains(&head.hash()), "{info}");
+    run(&["info", dir, "--format=json"]).expect_in_stdout(&head.hash());
 }

@@ -78,14 +78,14 @@ fn observe<'a>(
 ) -> Result<Observation<'a>, Violation> {
     let args = [access.args.clone(), options.to_args()].concat();
     let (history, result) = History::record(cluster, timeline, || run_program(run, cluster, &args));
-    let (exit_status, json) = result?;
+    let output = result?;
     let observation = Observation {
         access,
         options,
         history,
         was_host_slow: run.was_host_slow(),
-        exit_status,
-        report: json["live"][0].clone(),
+        exit_status: output.exit_code(),
+        report: output.json()["live"][0].clone(),
         member_changes: OnceCell::new(),
     };
     observation.log(run);

@@ -6,10 +6,9 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use insta::assert_snapshot;
 
-use crate::common::command::format_output;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::Cluster;
-use crate::fixtures::command_line::{file_names, stderr_text, stdout_text, transcript};
+use crate::fixtures::command_line::{file_names, transcript};
 use crate::fixtures::sample_state::run_generate;
 use crate::replace::journal_identity;
 
@@ -17,7 +16,7 @@ use crate::replace::journal_identity;
 fn identical_state_is_accepted_and_reported() {
     let dir = temp_dir();
     run_generate(dir.path(), &[]);
-    let again = format_output(&run_generate(dir.path(), &[]));
+    let again = run_generate(dir.path(), &[]).transcript();
     assert_snapshot!(again);
 }
 
@@ -26,10 +25,7 @@ fn different_state_is_refused_with_the_list_of_files() {
     let dir = temp_dir();
     run_generate(dir.path(), &[]);
     fs::write(dir.path().join("raft-state/sequencer-3/raft-log.db"), "x").unwrap();
-    assert_snapshot!(format_output(&run_generate(
-        dir.path(),
-        &["--network", "other"]
-    )));
+    assert_snapshot!(run_generate(dir.path(), &["--network", "other"]).transcript());
 }
 
 #[test]
@@ -37,13 +33,9 @@ fn unreadable_cluster_json_is_an_error_instead_of_a_refusal() {
     let dir = temp_dir();
     fs::create_dir(dir.path().join("raft-state")).unwrap();
     symlink("cluster.json", dir.path().join("raft-state/cluster.json")).unwrap();
-    let output = run_generate(dir.path(), &[]);
-    assert_eq!(output.status.code(), Some(2));
-    assert!(
-        stderr_text(&output).contains("./raft-state/cluster.json: "),
-        "{}",
-        stderr_text(&output)
-    );
+    run_generate(dir.path(), &[])
+        .expect_exit(2)
+        .expect_in_stderr("./raft-state/cluster.json: ");
 }
 
 #[test]
@@ -54,14 +46,14 @@ fn force_keeps_the_replaced_state_and_leaves_other_directories() {
     fs::create_dir(state.join("sequencer-9")).unwrap();
 
     let output = run_generate(dir.path(), &["--force", "--initial-term", "5"]);
-    let note = stderr_text(&output);
+    let note = output.stderr;
     assert!(note.starts_with("note: "), "{note}");
     assert!(note.contains("sequencer-9"), "{note}");
     assert!(note.lines().count() == 1, "{note}");
 
     // The last line is the command that restores the replaced state.
-    let stdout = stdout_text(&output);
-    let point = stdout
+    let point = output
+        .stdout
         .lines()
         .last()
         .unwrap()
@@ -99,14 +91,12 @@ fn interrupted_replacement_counts_as_complete_but_a_refusal_leaves_it() {
     fs::write(staging_dir.join("journal.json"), journal.to_string()).unwrap();
 
     // A refusal does not complete the replacement.
-    assert_snapshot!(format_output(&run_generate(dir.path(), &[])));
+    assert_snapshot!(run_generate(dir.path(), &[]).transcript());
     assert_eq!(file_names(&state), [".op-conductor-init-x"]);
 
     // `--force` completes the replacement first.
-    let forced = run_generate(dir.path(), &["--force"]);
-    assert_eq!(forced.status.code(), Some(0));
-    let stderr = stderr_text(&forced);
-    assert_snapshot!(stderr.lines().next().unwrap());
+    let forced = run_generate(dir.path(), &["--force"]).expect_exit(0);
+    assert_snapshot!(forced.stderr.lines().next().unwrap());
     assert!(staging_dir.symlink_metadata().is_err());
 }
 

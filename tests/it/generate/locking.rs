@@ -6,7 +6,7 @@ use std::{fs, thread};
 
 use insta::assert_snapshot;
 
-use crate::common::command::{THREE_SERVER_FLAGS, command, format_output};
+use crate::common::command::{THREE_SERVER_FLAGS, command};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::file_names;
 use crate::fixtures::sample_state::run_generate;
@@ -22,7 +22,7 @@ fn running_server_is_reported_and_nothing_is_replaced() {
         dir.path(),
         &["--force", "--initial-term", "5", "--lock-timeout", "60ms"],
     );
-    assert_snapshot!(format_output(&output));
+    assert_snapshot!(output.transcript());
     assert_eq!(file_names(&dir.path().join("raft-state")).len(), 4);
 }
 
@@ -32,10 +32,7 @@ fn locked_output_directory_is_reported_after_the_timeout() {
     fs::create_dir(dir.path().join("raft-state")).unwrap();
     let locked_dir = File::open(dir.path().join("raft-state")).unwrap();
     locked_dir.lock().unwrap();
-    assert_snapshot!(format_output(&run_generate(
-        dir.path(),
-        &["--lock-timeout", "0s"]
-    )));
+    assert_snapshot!(run_generate(dir.path(), &["--lock-timeout", "0s"]).transcript());
 }
 
 #[test]

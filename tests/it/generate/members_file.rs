@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::state::{read_file_tree, run_in};
+use crate::common::command::run_in;
+use crate::common::output::RunOutput;
+use crate::common::state::read_file_tree;
 use crate::common::temp_dir;
 
 /// The members as flags. The three files below describe the same members.
@@ -32,27 +34,23 @@ const CONFIG: &str = "[networks.one]\nsequencers = ['a', 'b', 'c']\n[networks.tw
                       true\n[sequencers.c]\nraft_addr = 'c.x:1'\nvoting = \
                       false\n[sequencers.d]\nraft_addr = 'd.x:1'\nvoting = true\n";
 
-/// Runs `generate` into the directory `output`, and returns its exit status and stderr.
-fn generate(dir: &Path, output: &str, flags: &[&str]) -> (i32, String) {
-    let (code, _, stderr) = run_in(
+/// Runs `generate` into the directory `output`.
+fn generate(dir: &Path, output: &str, flags: &[&str]) -> RunOutput {
+    run_in(
         dir,
         &[&["generate", "--output-dir", output], flags].concat(),
-    );
-    (code, stderr)
+    )
 }
 
 #[test]
 fn every_file_format_generates_the_same_state_as_flags() {
     let dir = temp_dir();
-    assert_eq!(
-        generate(
-            dir.path(),
-            "flags",
-            &[&MEMBER_FLAGS[..], &["--network", "one"]].concat()
-        )
-        .0,
-        0
-    );
+    generate(
+        dir.path(),
+        "flags",
+        &[&MEMBER_FLAGS[..], &["--network", "one"]].concat(),
+    )
+    .expect_exit(0);
     let expected = read_file_tree(&dir.path().join("flags"));
     for (name, text) in [
         ("peers.json", PEERS),
@@ -68,8 +66,7 @@ fn every_file_format_generates_the_same_state_as_flags() {
             "--initial-leader",
             "a",
         ];
-        let (code, stderr) = generate(dir.path(), &format!("of-{name}"), &flags);
-        assert_eq!(code, 0, "{name}: {stderr}");
+        generate(dir.path(), &format!("of-{name}"), &flags).expect_exit(0);
         assert!(
             read_file_tree(&dir.path().join(format!("of-{name}"))) == expected,
             "{name}"
@@ -88,19 +85,13 @@ fn cluster_json_alone_reproduces_the_state() {
         "--network",
         "one",
     ];
-    assert_eq!(
-        generate(
-            dir.path(),
-            "first",
-            &[&MEMBER_FLAGS[..], &extra_flags].concat()
-        )
-        .0,
-        0
-    );
-    assert_eq!(
-        generate(dir.path(), "second", &["--members", "first/cluster.json"]).0,
-        0
-    );
+    generate(
+        dir.path(),
+        "first",
+        &[&MEMBER_FLAGS[..], &extra_flags].concat(),
+    )
+    .expect_exit(0);
+    generate(dir.path(), "second", &["--members", "first/cluster.json"]).expect_exit(0);
     assert!(
         read_file_tree(&dir.path().join("first")) == read_file_tree(&dir.path().join("second"))
     );
@@ -111,20 +102,14 @@ fn flags_override_the_file() {
     let dir = temp_dir();
     let extra_flags = ["--initial-leader", "b", "--nonvoters", "a"];
     let flags = ["--nodes", "a.x:1,b.x:1,c.x:1", "--server-ids", "a,b,c"];
-    assert_eq!(
-        generate(dir.path(), "flags", &[&flags[..], &extra_flags].concat()).0,
-        0
-    );
+    generate(dir.path(), "flags", &[&flags[..], &extra_flags].concat()).expect_exit(0);
     fs::write(dir.path().join("peers.json"), PEERS).unwrap();
-    assert_eq!(
-        generate(
-            dir.path(),
-            "file",
-            &[&["--members", "peers.json"][..], &extra_flags].concat()
-        )
-        .0,
-        0
-    );
+    generate(
+        dir.path(),
+        "file",
+        &[&["--members", "peers.json"][..], &extra_flags].concat(),
+    )
+    .expect_exit(0);
     assert!(read_file_tree(&dir.path().join("flags")) == read_file_tree(&dir.path().join("file")));
 }
 
@@ -148,9 +133,9 @@ fn missing_or_invalid_choices_are_usage_errors() {
             "x",
         ],
     ] {
-        let (code, stderr) = generate(dir.path(), "new", &[&members[..], extra_flags].concat());
-        assert_eq!(code, 2, "{extra_flags:?}: {stderr}");
-        errors += &stderr;
+        let output =
+            generate(dir.path(), "new", &[&members[..], extra_flags].concat()).expect_exit(2);
+        errors += &output.stderr;
     }
 
     insta::assert_snapshot!(errors);

@@ -3,7 +3,7 @@
 use op_conductor_init::head::{BlockId, Endpoint, Source, load};
 use serde_json::{Value, json};
 
-use crate::common::state::run;
+use crate::common::command::run;
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_rpc_server;
 
@@ -70,8 +70,9 @@ fn assert_refused(flag: &str, source: &str) {
         source,
     ];
     for extra_args in [&[][..], &["--no-hash-check"]] {
-        let (code, _, stderr) = run(&[&command[..], extra_args].concat());
-        assert_eq!(code, 2, "{stderr}");
+        let stderr = run(&[&command[..], extra_args].concat())
+            .expect_exit(2)
+            .stderr;
         assert!(
             stderr.contains("transaction 1 ") && stderr.contains("hint: "),
             "{stderr}"

@@ -3,16 +3,16 @@
 use std::fs;
 use std::io::Write;
 use std::path::Path;
-use std::process::Output;
 use std::sync::Mutex;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::common::http_server::{Response, serve, serve_tls};
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::program;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{split_args, stderr_text, stdout_text};
+use crate::fixtures::command_line::split_args;
 
 const PAYLOAD_VECTORS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload");
 
@@ -20,13 +20,13 @@ const TLS_VECTORS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/tl
 const BLOCK_100_HASH: &str = "0xe3ce35f52438d7c1d40f27a23745c2e694d07a2a4f2dc074b9682f41e339f96d";
 
 /// Runs `generate --dry-run` for one server, with additional arguments and environment variables.
-fn dry_run(args: &[&str], variables: &[(&str, &str)]) -> Output {
+fn dry_run(args: &[&str], variables: &[(&str, &str)]) -> RunOutput {
     let mut command = program();
     command.envs(variables.iter().copied());
     command.args(split_args(
         "generate --dry-run --nodes a:1 --server-ids a --initial-leader a",
     ));
-    command.args(args).output().unwrap()
+    command.args(args).capture()
 }
 
 fn read_vector(name: &str) -> String {
@@ -95,10 +95,11 @@ fn encoded_variants(line: &str) -> [(&'static str, Vec<u8>); 4] {
 /// Returns the error of a request to a host that does not exist. The error names the proxy, if one
 /// was used.
 fn connection_error(variables: &[(&str, &str)]) -> String {
-    stderr_text(&dry_run(
+    dry_run(
         &["--execution-rpc", "http://client.invalid:8545"],
         variables,
-    ))
+    )
+    .stderr
 }
 
 /// No server would ever start sequencing if the stored head were not the latest block.
@@ -118,9 +119,9 @@ fn head_of_a_chain_that_is_producing_blocks_is_refused() {
             recent_block(99, now),
             recent_block(next_head, now),
         ]);
-        let output = dry_run(&["--execution-rpc", &url, "--no-hash-check"], &[]);
-        let error = stderr_text(&output);
-        assert_eq!(output.status.code(), Some(status), "{error}");
+        let error = dry_run(&["--execution-rpc", &url, "--no-hash-check"], &[])
+            .expect_exit(status)
+            .stderr;
         assert_eq!(
             error.contains("block 101") && error.contains("block 100"),
             is_producing_blocks,
@@ -135,33 +136,29 @@ fn head_of_a_chain_that_is_producing_blocks_is_refused() {
 
     // A block that is selected explicitly is accepted.
     let url = serve_blocks(vec![recent_block(100, now)]);
-    let output = dry_run(
+    dry_run(
         &["--execution-rpc", &url, "--no-hash-check", "--block", "100"],
         &[],
-    );
-    assert!(output.status.success(), " {}", stderr_text(&output));
+    )
+    .expect_exit(0);
 }
 
 #[test]
 fn proxy_is_used_for_remote_hosts_but_not_for_loopback() {
-    let output = dry_run(
+    dry_run(
         &[
             "--execution-rpc",
             &serve_blocks(vec![read_vector("v3.block.json")]),
         ],
         &[("HTTP_PROXY", "http://127.0.0.1:1")],
-    );
-    assert!(
-        stdout_text(&output).contains(BLOCK_100_HASH),
-        "{}",
-        stderr_text(&output)
-    );
+    )
+    .expect_in_stdout(BLOCK_100_HASH);
 
-    let remote = dry_run(
+    let error = dry_run(
         &["--execution-rpc", "http://192.0.2.1/key"],
         &[("HTTP_PROXY", "http://u:p@127.0.0.1:1")],
-    );
-    let error = stderr_text(&remote);
+    )
+    .stderr;
     assert!(error.contains("http://192.0.2.1/..."), "{error}");
     assert!(error.contains("http://127.0.0.1:1"), "{error}");
 }
@@ -178,12 +175,12 @@ fn hash_check_cannot_be_disabled_by_a_variable() {
     .unwrap();
     let path = path.to_str().unwrap();
 
-    let refused = dry_run(
+    let error = dry_run(
         &["--unsafe-head", path],
         &[("OP_CONDUCTOR_INIT_NO_HASH_CHECK", "true")],
-    );
-    assert_eq!(refused.status.code(), Some(2));
-    let error = stderr_text(&refused);
+    )
+    .expect_exit(2)
+    .stderr;
     assert!(
         error.contains(&format!("\nerror: --unsafe-head {path}: ")),
         "{error}"
@@ -195,17 +192,13 @@ fn hash_check_cannot_be_disabled_by_a_variable() {
     assert!(error.contains("--no-hash-check"), "{error}");
 
     // Only the flag disables the check.
-    assert!(
-        dry_run(&["--unsafe-head", path, "--no-hash-check"], &[])
-            .status
-            .success()
-    );
+    dry_run(&["--unsafe-head", path, "--no-hash-check"], &[]).expect_exit(0);
 }
 
 #[test]
 fn invalid_header_is_not_shown_in_the_error() {
     for header in ["secret", "se cret: secret", "A: sec\nret"] {
-        let output = dry_run(
+        let error = dry_run(
             &[
                 "--execution-rpc",
                 "http://127.0.0.1:1",
@@ -215,9 +208,9 @@ fn invalid_header_is_not_shown_in_the_error() {
                 header,
             ],
             &[],
-        );
-        let error = stderr_text(&output);
-        assert_eq!(output.status.code(), Some(2), "{error}");
+        )
+        .expect_exit(2)
+        .stderr;
         assert!(
             error.starts_with("error: --rpc-header: header 2"),
             "{error}"
@@ -236,12 +229,8 @@ fn url_and_headers_can_be_read_from_files() {
         format!("{}\n", serve_blocks(vec![read_vector("v3.block.json")])),
     );
     let headers = file_argument(&dir, "headers", "\nX-Key: secret\nX-Other: secret\n");
-    let output = dry_run(&["--execution-rpc", &url, "--rpc-header", &headers], &[]);
-    assert!(
-        stdout_text(&output).contains(BLOCK_100_HASH),
-        "{}",
-        stderr_text(&output)
-    );
+    dry_run(&["--execution-rpc", &url, "--rpc-header", &headers], &[])
+        .expect_in_stdout(BLOCK_100_HASH);
 
     // The file may be compressed or have another encoding.
     for (name, bytes) in encoded_variants(&format!(
@@ -250,11 +239,7 @@ fn url_and_headers_can_be_read_from_files() {
     )) {
         let url = file_argument(&dir, name, bytes);
         let output = dry_run(&["--execution-rpc", &url], &[]);
-        assert!(
-            stdout_text(&output).contains(BLOCK_100_HASH),
-            "{name}: {}",
-            stderr_text(&output)
-        );
+        assert!(output.stdout.contains(BLOCK_100_HASH), "{name}: {output}");
     }
 
     // An invalid file is reported without its content.
@@ -282,9 +267,9 @@ fn url_and_headers_can_be_read_from_files() {
         } else {
             &[]
         };
-        let output = dry_run(&[&[flag, &value], other_flags].concat(), &[]);
-        let error = stderr_text(&output);
-        assert_eq!(output.status.code(), Some(2), "{error}");
+        let error = dry_run(&[&[flag, &value], other_flags].concat(), &[])
+            .expect_exit(2)
+            .stderr;
         assert!(error.contains(expected), "{error}");
         assert!(!error.contains("secret"), "{error}");
     }
@@ -295,9 +280,9 @@ fn block_or_header_without_an_execution_client_is_a_usage_error() {
     let file = format!("{PAYLOAD_VECTORS}/v3.ssz");
     for extra in [["--block", "5"], ["--rpc-header", "A: b"]] {
         for source in [&["--unsafe-head", &file][..], &[]] {
-            let output = dry_run(&[source, &extra].concat(), &[]);
-            assert_eq!(output.status.code(), Some(2));
-            let error = stderr_text(&output);
+            let error = dry_run(&[source, &extra].concat(), &[])
+                .expect_exit(2)
+                .stderr;
             let related_flag = if source.is_empty() {
                 "--execution-rpc"
             } else {
@@ -309,14 +294,11 @@ fn block_or_header_without_an_execution_client_is_a_usage_error() {
     }
 
     // An empty variable does not count as `--block`.
-    assert!(
-        dry_run(
-            &["--unsafe-head", &file],
-            &[("OP_CONDUCTOR_INIT_GENERATE_BLOCK", "")]
-        )
-        .status
-        .success()
-    );
+    dry_run(
+        &["--unsafe-head", &file],
+        &[("OP_CONDUCTOR_INIT_GENERATE_BLOCK", "")],
+    )
+    .expect_exit(0);
 }
 
 #[test]
@@ -328,15 +310,17 @@ fn block_that_op_conductor_cannot_store_completely_is_accepted_with_a_warning() 
                 &format!("{PAYLOAD_VECTORS}/v3-isthmus.{extension}"),
             ],
             &[],
+        )
+        .expect_exit(0);
+        assert!(
+            output.stderr.starts_with("warning: "),
+            "{extension}: {output}"
         );
-        let stderr = stderr_text(&output);
-        assert!(output.status.success(), "{extension}: {stderr}");
-        assert!(stderr.starts_with("warning: "), "{extension}: {stderr}");
     }
 }
 
 /// Runs `generate --dry-run` with `document` as the file of the unsafe head.
-fn dry_run_with_json(document: &Value) -> Output {
+fn dry_run_with_json(document: &Value) -> RunOutput {
     let dir = temp_dir();
     let path = dir.path().join("head.json");
     fs::write(&path, document.to_string()).unwrap();
@@ -352,31 +336,28 @@ fn read_json_vector(name: &str) -> Value {
 
 #[test]
 fn block_in_the_output_of_cast_is_read() {
-    let output = dry_run_with_json(&json!({
+    dry_run_with_json(&json!({
         "schema_version": 1,
         "success": true,
         "data": read_json_vector("v3.block.json"),
         "errors": [],
         "warnings": [],
-    }));
-    assert!(stdout_text(&output).contains(BLOCK_100_HASH), "{output:?}");
+    }))
+    .expect_in_stdout(BLOCK_100_HASH);
 }
 
 #[test]
 fn failure_of_cast_is_refused_with_its_reason() {
     for data in [Value::Null, read_json_vector("v3.block.json")] {
-        let output = dry_run_with_json(&json!({
+        dry_run_with_json(&json!({
             "schema_version": 1,
             "success": false,
             "data": data,
             "errors": [{"level": "error", "code": "cast.error", "message": "block 7 not found"}],
             "warnings": [],
-        }));
-        assert_eq!(output.status.code(), Some(2), "{output:?}");
-        assert!(
-            stderr_text(&output).contains("block 7 not found"),
-            "{output:?}"
-        );
+        }))
+        .expect_exit(2)
+        .expect_in_stderr("block 7 not found");
     }
 }
 
@@ -391,10 +372,10 @@ fn payload_with_empty_withdrawals_root(block: &str) -> Value {
 #[test]
 fn empty_withdrawals_root_in_a_payload_is_the_same_as_none() {
     for block in ["v3", "v3-isthmus"] {
-        let with_root = dry_run_with_json(&payload_with_empty_withdrawals_root(block));
+        let with_root =
+            dry_run_with_json(&payload_with_empty_withdrawals_root(block)).expect_exit(0);
         let without_root = dry_run_with_json(&read_json_vector(&format!("{block}.engine.json")));
-        assert!(with_root.status.success(), "{block}: {with_root:?}");
-        assert_eq!(with_root, without_root, "{block}");
+        assert_eq!(with_root.transcript(), without_root.transcript(), "{block}");
     }
 }
 
@@ -404,8 +385,7 @@ fn modified_payload_with_an_empty_withdrawals_root_is_refused() {
     other_gas["executionPayload"]["gasUsed"] = json!("0x1");
     let other_root = payload_with_empty_withdrawals_root("v4");
     for payload in [other_gas, other_root] {
-        let output = dry_run_with_json(&payload);
-        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        dry_run_with_json(&payload).expect_exit(2);
     }
 }
 
@@ -434,16 +414,12 @@ fn https_trusts_the_authority_in_ssl_cert_file() {
     let url = serve_block_over_tls();
     let args = ["--execution-rpc", url.as_str()];
 
-    let trusted = dry_run(
+    dry_run(
         &args,
         &[("SSL_CERT_FILE", &format!("{TLS_VECTORS}/ca.pem"))],
-    );
-    assert!(
-        stdout_text(&trusted).contains(BLOCK_100_HASH),
-        "{}",
-        stderr_text(&trusted)
-    );
+    )
+    .expect_in_stdout(BLOCK_100_HASH);
 
-    let error = stderr_text(&dry_run(&args, &[]));
+    let error = dry_run(&args, &[]).stderr;
     assert!(error.contains("UnknownIssuer"), "{error}");
 }

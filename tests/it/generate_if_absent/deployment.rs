@@ -3,9 +3,9 @@
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::Output;
 
 use super::{Volume, read_files};
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::launcher;
 use crate::common::state::V3_PAYLOAD_PATH;
 
@@ -39,7 +39,7 @@ fn state_env_for(volume: &Volume, peers_file: &Path) -> String {
 }
 
 /// Runs the unit's `ExecStartPre` command with `config_dir` in place of /etc/op-conductor.
-fn run_exec_start_pre(config_dir: &Path) -> Output {
+fn run_exec_start_pre(config_dir: &Path) -> RunOutput {
     let unit = read_deploy_file("systemd/op-conductor.service");
     let script = unit
         .lines()
@@ -49,7 +49,7 @@ fn run_exec_start_pre(config_dir: &Path) -> Output {
         })
         .unwrap();
     let script = script.replace("/etc/op-conductor", config_dir.to_str().unwrap());
-    launcher("/bin/sh").args(["-c", &script]).output().unwrap()
+    launcher("/bin/sh").args(["-c", &script]).capture()
 }
 
 /// The test uses the shipped files, and changes only the paths and the peers.
@@ -65,7 +65,7 @@ fn systemd_unit_generates_the_state_once_from_its_variables() {
 
     // Without the first-start file, it is unknown whether the cluster has run.
     fs::write(&state_env, &text).unwrap();
-    assert_eq!(run_exec_start_pre(config_dir.path()).status.code(), Some(1));
+    run_exec_start_pre(config_dir.path()).expect_exit(1);
     assert!(read_files(&volume.data()).is_empty());
 
     // With that file, an unquoted list from which the shell would drop peers is still refused.
@@ -93,17 +93,13 @@ fn systemd_unit_generates_the_state_once_from_its_variables() {
 
     // The first start generates the state.
     fs::write(&state_env, &text).unwrap();
-    let first = run_exec_start_pre(config_dir.path());
-    assert!(first.status.success(), "{first:?}");
-    assert!(
-        volume.path("sequencer-1/raft-log.db").is_file(),
-        "{first:?}"
-    );
+    let first = run_exec_start_pre(config_dir.path()).expect_exit(0);
+    assert!(volume.path("sequencer-1/raft-log.db").is_file(), "{first}");
 
     // Later starts keep it.
     let state = read_files(&volume.data());
     fs::remove_file(config_dir.path().join("first-start")).unwrap();
-    assert!(run_exec_start_pre(config_dir.path()).status.success());
+    run_exec_start_pre(config_dir.path()).expect_exit(0);
     assert!(read_files(&volume.data()) == state);
 }
 

@@ -16,9 +16,12 @@ use crate::common::state::append_log_entry;
 fn dangling_link_is_not_treated_as_absent_state() {
     let volume = Volume::new();
     symlink("../disk", volume.path("a")).unwrap();
-    let (code, output) = volume.start("a", &["--first-start"]);
-    assert_ne!(code, 0, "{output}");
-    assert!(output.contains("following the link"), "{output}");
+    let output = volume.start("a", &["--first-start"]);
+    assert_ne!(output.exit_code(), 0, "{output}");
+    assert!(
+        output.single_line().contains("following the link"),
+        "{output}"
+    );
     assert!(volume.path("a").is_symlink());
     assert!(!volume.dir.path().join("disk").exists());
 }
@@ -27,9 +30,9 @@ fn dangling_link_is_not_treated_as_absent_state() {
 fn unreadable_neighbor_prevents_generation() {
     let volume = Volume::new();
     symlink("b", volume.path("b")).unwrap();
-    let (code, output) = volume.start("a", &["--first-start"]);
-    assert_ne!(code, 0, "{output}");
-    assert!(output.contains("(os error"), "{output}");
+    let output = volume.start("a", &["--first-start"]);
+    assert_ne!(output.exit_code(), 0, "{output}");
+    assert!(output.single_line().contains("(os error"), "{output}");
     assert!(!volume.path("a").exists());
 }
 
@@ -38,7 +41,7 @@ fn running_server_is_read_without_its_locks() {
     let volume = Volume::new();
     volume.add_used_member("a");
     let _locks = lock(&[StateDir::new(volume.path("a"))], Duration::ZERO).unwrap();
-    let (_, output) = volume.start("a", &[]);
+    let output = volume.start("a", &[]).single_line();
     assert_snapshot!(volume.without_path(&output));
     assert_eq!(volume.start_json("a", &[])["outcome"], "kept");
 }
@@ -55,7 +58,9 @@ fn concurrent_containers_generate_the_state_once() {
             .map(|thread| thread.join().unwrap())
             .collect()
     });
-    assert!(results.iter().all(|(code, _)| *code == 0), "{results:?}");
+    for output in results {
+        output.expect_exit(0);
+    }
     assert_eq!(fs::read_dir(volume.data()).unwrap().count(), 2);
 }
 
@@ -69,8 +74,7 @@ fn order_and_spelling_of_members_do_not_matter() {
         "--server-ids",
         "c,a,b",
     ];
-    let (code, output) = volume.start("a", &flags);
-    assert_eq!(code, 0, "{output}");
+    let output = volume.start("a", &flags).expect_exit(0).single_line();
     assert!(output.starts_with("OK: "), "{output}");
     assert_eq!(volume.start_json("a", &flags)["outcome"], "kept");
 }
@@ -79,8 +83,10 @@ fn order_and_spelling_of_members_do_not_matter() {
 fn generated_neighbor_does_not_prevent_generation() {
     let volume = Volume::new();
     volume.generate(&["--only", "a"]);
-    let (code, output) = volume.start("b", &["--first-start"]);
-    assert_eq!(code, 0, "{output}");
+    let output = volume
+        .start("b", &["--first-start"])
+        .expect_exit(0)
+        .single_line();
     assert!(volume.path("b").join("raft-log.db").exists(), "{output}");
 }
 
@@ -89,8 +95,7 @@ fn invalid_id_is_not_used_as_a_path() {
     let volume = Volume::new();
     volume.add_used_member("b");
     for id in ["", "../data/b", "."] {
-        let (code, output) = volume.start(id, &[]);
-        assert_eq!(code, 2, "{id:?}: {output}");
+        let output = volume.start(id, &[]).expect_exit(2).single_line();
         assert!(output.contains("--only"), "{id:?}: {output}");
     }
 }
@@ -100,8 +105,7 @@ fn generated_state_of_the_leader_is_refused_for_another_server() {
     let volume = Volume::new();
     volume.generate(&["--only", "a"]);
     fs::rename(volume.path("a"), volume.path("b")).unwrap();
-    let (code, output) = volume.start("b", &[]);
-    assert_eq!(code, 1, "{output}");
+    let output = volume.start("b", &[]).expect_exit(1).single_line();
     assert_snapshot!(volume.without_path(&output));
 
     // An initial leader that is not the first member recognizes its own state.
@@ -110,8 +114,7 @@ fn generated_state_of_the_leader_is_refused_for_another_server() {
         &["--initial-leader", "b", "--first-start"][..],
         &["--initial-leader", "b"],
     ] {
-        let (code, output) = volume.start("b", extra_flags);
-        assert_eq!(code, 0, "{output}");
+        volume.start("b", extra_flags).expect_exit(0);
     }
 }
 
@@ -119,8 +122,7 @@ fn generated_state_of_the_leader_is_refused_for_another_server() {
 /// Returns whether the output warns that the state was generated from other flags.
 fn warns_of_other_flags(volume: &Volume, leader: &str) -> bool {
     let flags = ["--initial-leader", leader];
-    let (code, output) = volume.start("a", &flags);
-    assert_eq!(code, 0, "{output}");
+    let output = volume.start("a", &flags).expect_exit(0).single_line();
     assert_eq!(volume.start_json("a", &flags)["outcome"], "kept");
     output.starts_with("WARNING: ") && output.contains("--first-start")
 }
@@ -150,7 +152,7 @@ fn first_start_on_used_state_prints_the_command_that_clears_the_marker() {
     volume.generate(&[]);
     let command = r#"kubectl patch configmap op-conductor-first-start --patch '{"data":{"first-start":"false"}}'"#;
 
-    let (_, output) = volume.start("a", &["--first-start"]);
+    let output = volume.start("a", &["--first-start"]).single_line();
     assert!(!output.contains(command), "no server has run yet");
 
     // An entry that a leader has appended marks the state as used.
@@ -163,6 +165,6 @@ fn first_start_on_used_state_prints_the_command_that_clears_the_marker() {
         LogType::Noop,
         None,
     );
-    let (_, output) = volume.start("a", &["--first-start"]);
+    let output = volume.start("a", &["--first-start"]).single_line();
     assert!(output.contains(command), "{output}");
 }

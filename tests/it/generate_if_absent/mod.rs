@@ -14,10 +14,11 @@ use op_conductor_init::raft::LogType;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::state::{FileTree, read_file_tree, run};
+use crate::common::command::run;
+use crate::common::output::RunOutput;
+use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, noop};
-use crate::restore::single_line;
 
 const ABC: &[&str] = &["a", "b", "c"];
 
@@ -62,18 +63,18 @@ impl Volume {
     /// Runs a plain `generate` on the volume, and asserts that it succeeds.
     #[track_caller]
     fn generate(&self, extra_flags: &[&str]) {
-        let (code, _, stderr) = run(&[
+        run(&[
             &GENERATE_ARGS[..],
             &["--output-dir", self.data().to_str().unwrap()],
             extra_flags,
         ]
-        .concat());
-        assert_eq!(code, 0, "{stderr}");
+        .concat())
+        .expect_exit(0);
     }
 
-    /// Runs the init container of server `only`, and returns its exit status and all its output on
-    /// one line. A flag in `extra_flags` overrides the same flag in [`GENERATE_ARGS`].
-    fn start(&self, only: &str, extra_flags: &[&str]) -> (i32, String) {
+    /// Runs the init container of server `only`. A flag in `extra_flags` overrides the same flag in
+    /// [`GENERATE_ARGS`].
+    fn start(&self, only: &str, extra_flags: &[&str]) -> RunOutput {
         let defaults = GENERATE_ARGS[1..]
             .chunks(2)
             .filter(|flag| !extra_flags.contains(&flag[0]))
@@ -88,14 +89,13 @@ impl Volume {
             "--only",
             only,
         ];
-        let (code, stdout, stderr) = run(&[&base[..], &container_flags, extra_flags].concat());
-        (code, single_line(&(stdout + &stderr)))
+        run(&[&base[..], &container_flags, extra_flags].concat())
     }
 
     /// Runs the init container, which must succeed, and returns its JSON output.
     fn start_json(&self, only: &str, extra_flags: &[&str]) -> Value {
-        let (code, output) = self.start(only, &[extra_flags, &["--format", "json"]].concat());
-        assert_eq!(code, 0, "{output}");
+        let flags = [extra_flags, &["--format", "json"]].concat();
+        let output = self.start(only, &flags).expect_exit(0).single_line();
         serde_json::from_str(&output).unwrap()
     }
 

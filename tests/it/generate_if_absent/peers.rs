@@ -43,15 +43,17 @@ fn lost_volume_stays_empty_while_another_server_is_the_leader() {
     let unreachable = "http://127.0.0.1:1";
     for first_start in [&["--first-start"][..], &[]] {
         let volume = Volume::new();
-        let (code, output) = volume.start(
-            "a",
-            &[
-                &["--peer-rpc", unreachable, "--peer-rpc", &url],
-                first_start,
-            ]
-            .concat(),
-        );
-        assert_eq!(code, 0, "{output}");
+        let output = volume
+            .start(
+                "a",
+                &[
+                    &["--peer-rpc", unreachable, "--peer-rpc", &url],
+                    first_start,
+                ]
+                .concat(),
+            )
+            .expect_exit(0)
+            .single_line();
         assert_snapshot!("lost_volume", output.replace(&url, "URL"));
         assert!(read_files(&volume.data()).is_empty());
     }
@@ -62,14 +64,16 @@ fn new_member_gets_no_state_but_the_rpc_call_that_adds_it() {
     let url = start_mock_conductor(ABC, &["b"]);
     for extra_flags in [&FOUR_SERVERS[..], &[]] {
         let volume = Volume::new();
-        let (code, output) = volume.start("d", &[&["--peer-rpc", &url], extra_flags].concat());
+        let output = volume
+            .start("d", &[&["--peer-rpc", &url], extra_flags].concat())
+            .expect_exit(0)
+            .single_line();
         let address = if extra_flags.is_empty() {
             "<host:port>"
         } else {
             "d.example:50050"
         };
         let call = format!("\"d\", \"{address}\", 0");
-        assert_eq!(code, 0, "{output}");
         assert!(output.contains("conductor_addServerAsVoter"), "{output}");
         assert!(output.contains(&call), "{output}");
         assert!(read_files(&volume.data()).is_empty());
@@ -95,8 +99,10 @@ fn only_a_sole_member_without_peers_is_generated_without_first_start() {
         (&alone, 0),
     ] {
         let volume = Volume::new();
-        let (actual_code, output) = volume.start("a", flags);
-        assert_eq!(actual_code, expected_code, "{output}");
+        let output = volume
+            .start("a", flags)
+            .expect_exit(expected_code)
+            .single_line();
         assert_eq!(volume.path("a").exists(), expected_code == 0, "{output}");
     }
 }
@@ -105,15 +111,15 @@ fn only_a_sole_member_without_peers_is_generated_without_first_start() {
 fn first_start_is_required_if_all_peers_are_down() {
     let volume = Volume::new();
     let peers = ["--peer-rpc", "http://127.0.0.1:1,http://127.0.0.1:2"];
-    let (code, output) = volume.start("a", &peers);
-    assert_eq!(code, 1, "{output}");
+    let output = volume.start("a", &peers).expect_exit(1).single_line();
     assert!(output.contains("--first-start"), "{output}");
     assert!(output.contains("recover --help"), "{output}");
     assert!(read_files(&volume.data()).is_empty());
 
     // With the flag, the operator confirms that the cluster has never run.
-    let (code, output) = volume.start("a", &[&peers[..], &["--first-start"]].concat());
-    assert_eq!(code, 0, "{output}");
+    volume
+        .start("a", &[&peers[..], &["--first-start"]].concat())
+        .expect_exit(0);
     assert!(volume.path("a/raft-log.db").is_file());
 }
 
@@ -122,17 +128,19 @@ fn first_start_is_required_if_all_peers_are_down() {
 fn unresponsive_peer_prevents_generation() {
     let url = format!("http://{}", serve(|_| Response::Hang));
     let volume = Volume::new();
-    let (code, output) = volume.start(
-        "a",
-        &[
-            "--first-start",
-            "--peer-rpc",
-            "http://127.0.0.1:1",
-            "--peer-rpc",
-            &url,
-        ],
-    );
-    assert_eq!(code, 1, "{output}");
+    let output = volume
+        .start(
+            "a",
+            &[
+                "--first-start",
+                "--peer-rpc",
+                "http://127.0.0.1:1",
+                "--peer-rpc",
+                &url,
+            ],
+        )
+        .expect_exit(1)
+        .single_line();
     assert!(output.contains(&url), "{output}");
     assert!(output.contains("no_proxy"), "{output}");
     assert!(read_files(&volume.data()).is_empty());
@@ -142,8 +150,10 @@ fn unresponsive_peer_prevents_generation() {
 fn peers_without_a_leader_allow_a_first_start_and_are_otherwise_polled() {
     let url = start_mock_conductor(ABC, &[NO_LEADER]);
     let volume = Volume::new();
-    let (code, output) = volume.start("a", &["--peer-rpc", &url, "--first-start"]);
-    assert_eq!(code, 0, "{output}");
+    let output = volume
+        .start("a", &["--peer-rpc", &url, "--first-start"])
+        .expect_exit(0)
+        .single_line();
     assert!(volume.path("a/raft-log.db").is_file(), "{output}");
 
     // Without `--first-start`, the command waits for the election to end.
@@ -155,11 +165,13 @@ fn peers_without_a_leader_allow_a_first_start_and_are_otherwise_polled() {
 #[test]
 fn missing_peer_directories_are_reported_at_a_first_start() {
     let volume = Volume::new();
-    let (code, output) = volume.start(
-        "a",
-        &["--first-start", "--peer-state", "/nowhere/B;/nowhere/C"],
-    );
-    assert_eq!(code, 0, "{output}");
+    let output = volume
+        .start(
+            "a",
+            &["--first-start", "--peer-state", "/nowhere/B;/nowhere/C"],
+        )
+        .expect_exit(0)
+        .single_line();
     assert!(volume.path("a/raft-log.db").is_file(), "{output}");
     assert!(output.contains("note: --peer-state: "));
     assert!(output.contains("/nowhere/B:"));
@@ -173,14 +185,16 @@ fn used_state_in_a_peer_directory_prevents_generation() {
     let peer_dir = other.data();
     let peer = ["--peer-state", peer_dir.to_str().unwrap()];
 
-    let (code, _) = volume.start("a", &peer);
-    assert_eq!(code, 1, "an empty directory proves nothing");
+    // An empty directory proves nothing.
+    volume.start("a", &peer).expect_exit(1);
 
     other.add_used_member("b");
-    let (code, output) = volume.start("a", &[&peer[..], &["--first-start"]].concat());
 
     // Without a leader, an empty server must not be the one that completes a quorum.
-    assert_eq!(code, 1, "{output}");
+    let output = volume
+        .start("a", &[&peer[..], &["--first-start"]].concat())
+        .expect_exit(1)
+        .single_line();
     assert!(
         output.contains(other.path("b").to_str().unwrap()),
         "{output}"
@@ -195,11 +209,13 @@ fn unreadable_state_in_a_peer_directory_prevents_generation() {
     other.generate(&["--only", "b"]);
     fs::write(other.path("b/raft-log.db"), "").unwrap();
     let peers = other.data();
-    let (code, output) = volume.start(
-        "a",
-        &["--first-start", "--peer-state", peers.to_str().unwrap()],
-    );
-    assert_eq!(code, 1, "{output}");
+    let output = volume
+        .start(
+            "a",
+            &["--first-start", "--peer-state", peers.to_str().unwrap()],
+        )
+        .expect_exit(1)
+        .single_line();
     assert!(
         output.contains(other.path("b").to_str().unwrap()),
         "{output}"

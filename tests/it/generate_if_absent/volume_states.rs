@@ -466,17 +466,21 @@ fn each_volume_state_has_the_expected_outcome_and_output() {
         let volume = Volume::new();
         prepare(&volume);
         let before = read_files(volume.dir.path());
-        let (code, output) = volume.start("a", flags);
+        let result = volume.start("a", flags);
+        let code = result.exit_code();
+        let output = result.single_line();
         let is_unchanged = read_files(volume.dir.path()) == before;
 
         // Generated state must also be recognized at the next start.
         let is_expected = match expected {
             Outcome::Generated => {
-                let (second_code, second_output) = volume.start("a", flags);
+                let second = volume.start("a", flags);
                 code == 0
                     && volume.path("a/raft-log.db").is_file()
-                    && second_code == 0
-                    && second_output.contains(volume.path("a").to_str().unwrap())
+                    && second.exit_code() == 0
+                    && second
+                        .single_line()
+                        .contains(volume.path("a").to_str().unwrap())
             }
             Outcome::Kept => code == 0 && is_unchanged,
             Outcome::Refused => code == 1 && is_unchanged && output.contains("hint: "),

@@ -15,10 +15,9 @@ use super::{
     assert_handover_completes, cause_of_unwitnessed_rollback, commands_in, run_handover,
     run_program,
 };
-use crate::common::command::format_output;
+use crate::common::output::Capture;
 use crate::common::program::launcher;
 use crate::common::simulated_cluster::Failure;
-use crate::fixtures::command_line::stderr_text;
 
 pub(super) const SHORT_TIMEOUTS: Timeouts = Timeouts {
     takeover: SHORT_TIMEOUT,
@@ -159,27 +158,28 @@ fn interruption_before_the_confirmation_rolls_back() {
 #[test]
 fn error_shows_both_heads_and_the_commands_to_go_back() {
     let network = network_with_lagging_old_node(Role::Leader);
-    let output = run_program(&network.handover_args());
-    let stderr = stderr_text(&output);
-    assert_eq!(output.status.code(), Some(2), "{stderr}");
-    let error_line = stderr.lines().find(|line| line.starts_with("error:"));
+    let output = run_program(&network.handover_args()).expect_exit(2);
+    let error_line = output
+        .stderr
+        .lines()
+        .find(|line| line.starts_with("error:"));
     assert!(
         error_line.is_some_and(|line| line.contains("block 50") && line.contains("block 1000")),
-        "{stderr}"
+        "{output}"
     );
 
-    let commands = commands_in(&stderr);
+    let commands = commands_in(&output.stderr);
     let expected = [
         (Role::Conductor, "conductor_pause"),
         (Role::Follower, "conductor_pause"),
         (Role::Leader, "admin_stopSequencer"),
         (Role::Single, "admin_startSequencer"),
     ];
-    assert_eq!(commands.len(), expected.len(), "{stderr}");
+    assert_eq!(commands.len(), expected.len(), "{output}");
     for (command, (role, method)) in commands.iter().zip(expected) {
         assert!(
             command.contains(method) && command.contains(network.url(role)),
-            "{stderr}"
+            "{output}"
         );
     }
 }
@@ -189,12 +189,13 @@ fn error_shows_both_heads_and_the_commands_to_go_back() {
 fn commands_to_go_back_work_as_pasted() {
     let network = network_with_lagging_old_node(Role::Leader);
     network.state().make_cluster_active();
-    let stderr = stderr_text(&run_program(&network.handover_args()));
+    let stderr = run_program(&network.handover_args()).stderr;
 
     let script = commands_in(&stderr).concat();
-    let output = launcher("sh").args(["-ec", &script]).output().unwrap();
-
-    assert!(output.status.success(), "{}", format_output(&output));
+    launcher("sh")
+        .args(["-ec", &script])
+        .capture()
+        .expect_exit(0);
     assert_eq!(network.active_sequencers(), [Role::Single]);
     assert_eq!(network.state().starts(), [(Role::Single, 1000)]);
     assert!(!network.state().had_two_sequencers());
@@ -303,7 +304,7 @@ fn quiet_rollback_names_the_blocks_that_it_abandons() {
     let network = Network::with(|state| state.node(Role::Leader).flags.has_signing_key = false);
     let mut args = network.handover_args();
     args.push("--quiet".to_owned());
-    let stderr = stderr_text(&run_program(&args));
+    let stderr = run_program(&args).stderr;
     let (_, parent) = *network.state().starts().last().unwrap();
     assert!(
         stderr.contains(&format!("blocks {} to", parent + 1)) && stderr.contains("still publish"),

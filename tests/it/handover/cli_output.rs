@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::network::{FROM_ARG, Role, TO_ARG};
 use super::{Network, run_program};
 use crate::common::command::command;
+use crate::common::output::RunOutput;
 use crate::common::program::empty_dir;
-use crate::fixtures::command_line::{stderr_text, stdout_json, stdout_text};
 use crate::schemas::assert_matches_schema;
 
 /// Replaces each run of whitespace with one space.
@@ -22,7 +22,7 @@ fn collapse_whitespace(text: &str) -> String {
 
 /// Runs the program, and returns the hint of its error.
 fn error_hint(args: &[String]) -> String {
-    let stderr = stderr_text(&run_program(args));
+    let stderr = run_program(args).stderr;
     let (_, hint) = stderr.split_once("hint: ").unwrap();
     hint.to_owned()
 }
@@ -36,15 +36,7 @@ fn run_with_json(network: &Network, extra_args: &[&str], expected_status: i32) -
             .chain(extra_args)
             .map(ToString::to_string),
     );
-    let output = run_program(&args);
-    assert_eq!(
-        output.status.code(),
-        Some(expected_status),
-        "{}",
-        stderr_text(&output)
-    );
-
-    let json = stdout_json(&output);
+    let json = run_program(&args).expect_exit(expected_status).json();
     assert_matches_schema("handover", &json);
     json
 }
@@ -71,7 +63,7 @@ fn error_reports_the_current_sequencing_status() {
         .state()
         .answer(Role::Conductor, "conductor_sequencerHealthy", true.into());
 
-    let stderr = stderr_text(&run_program(&network.handover_args()));
+    let stderr = run_program(&network.handover_args()).stderr;
 
     // The error line has the operating system's message, and the width of the table depends on the
     // ports.
@@ -118,9 +110,8 @@ fn handover_to_the_active_sequencer_succeeds_and_mentions_the_flags() {
     let dry_run_args = [&args[..], &["--dry-run".to_owned()]].concat();
 
     for args in [dry_run_args, args] {
-        let output = run_program(&args);
-        let stdout = collapse_whitespace(&stdout_text(&output));
-        assert_eq!(output.status.code(), Some(0), "{stdout}");
+        let output = run_program(&args).expect_exit(0);
+        let stdout = collapse_whitespace(&output.stdout);
         assert!(
             stdout.starts_with("OK:") && stdout.contains("--from") && stdout.contains("--to"),
             "{stdout}"
@@ -138,7 +129,7 @@ fn success_warns_of_a_halt_only_if_the_new_cluster_has_no_spare_voter() {
         if is_complete {
             args.push(network.flag("follower", Role::ThirdConductor));
         }
-        let stdout = collapse_whitespace(&stdout_text(&run_program(&args)));
+        let stdout = collapse_whitespace(&run_program(&args).stdout);
         assert!(stdout.contains("--sequencer.stopped"), "{stdout}");
         assert_eq!(stdout.contains("chain halts"), !is_complete, "{stdout}");
     }
@@ -150,15 +141,13 @@ fn progress_names_each_server_on_stderr_unless_the_run_is_quiet() {
     for flag in ["--format=text", "--format=json", "--quiet"] {
         let mut args = network.handover_args();
         args.extend(["--dry-run", "--timeout=60s", flag].map(str::to_owned));
-        let output = run_program(&args);
-        let stderr = stderr_text(&output);
-        assert_eq!(output.status.code(), Some(0), "{stderr}");
+        let output = run_program(&args).expect_exit(0);
         if flag == "--quiet" {
-            assert_eq!(stderr, "");
+            assert_eq!(output.stderr, "");
         } else {
             assert!(
-                network.urls.iter().all(|url| stderr.contains(url)),
-                "{stderr}"
+                network.urls.iter().all(|url| output.stderr.contains(url)),
+                "{output}"
             );
         }
     }
@@ -207,16 +196,16 @@ fn ctrl_c_leaves_the_old_sequencer_active() {
     )
     .unwrap();
 
-    let output = child.wait_with_output().unwrap();
-    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(130), "{stderr}");
+    let output = RunOutput::from_child(child).expect_exit(130);
     let expected = Error::Kept {
         url: network.url(Role::Single).to_owned(),
         cause: Box::new(Cause::Interrupted),
     };
     assert!(
-        stderr.contains(expected.to_string().lines().next().unwrap()),
-        "{stderr}"
+        output
+            .stderr
+            .contains(expected.to_string().lines().next().unwrap()),
+        "{output}"
     );
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }

@@ -1,20 +1,24 @@
 //! Tests of `handover` behind a gateway, which has errors of its own and secrets in its URLs.
 
-use std::process::{Command, Output};
+use std::process::Command;
 
 use op_conductor_init::handover::{Error, dry_run};
 
 use super::network::{FROM_ARG, InjectedFault, Role, RpcCall, TO_ARG};
 use super::{LONG_TIMEOUT, Network, commands_in, run_handover, run_program};
+use crate::common::output::{Capture, RunOutput};
 use crate::common::simulated_cluster::Failure;
-use crate::fixtures::command_line::{stderr_text, stdout_json, stdout_text};
 
 /// A stand-in for curl that prints its arguments.
 const PRINT_ARGUMENTS: &str = r#"printf '%s\n' "$@""#;
 
 /// Runs the first `curl` command in `stderr` with these variables. The shell command `curl_stand_in`
 /// runs in place of curl.
-fn run_suggested_command(stderr: &str, curl_stand_in: &str, variables: &[(&str, &str)]) -> Output {
+fn run_suggested_command(
+    stderr: &str,
+    curl_stand_in: &str,
+    variables: &[(&str, &str)],
+) -> RunOutput {
     let commands = commands_in(stderr);
     let command = commands.first().expect(stderr);
     Command::new("/bin/sh")
@@ -22,8 +26,7 @@ fn run_suggested_command(stderr: &str, curl_stand_in: &str, variables: &[(&str, 
         .env_clear()
         .env("PATH", std::env::var_os("PATH").unwrap())
         .envs(variables.iter().copied())
-        .output()
-        .unwrap()
+        .capture()
 }
 
 #[test]
@@ -35,14 +38,14 @@ fn emergency_command_reads_the_url_and_the_headers_from_variables() {
         let mut args = network.handover_args();
         args[FROM_ARG].clone_from(&url);
         args.extend(["--rpc-header".to_owned(), "X-Key: header-s3cret".to_owned()]);
-        let stderr = stderr_text(&run_program(&args));
+        let stderr = run_program(&args).stderr;
         assert!(!stderr.contains("s3cret"), "{stderr}");
 
         let variables = [
             ("FROM_URL", url.as_str()),
             ("RPC_HEADER_1", "X-Key: header-s3cret"),
         ];
-        let arguments = stdout_text(&run_suggested_command(&stderr, PRINT_ARGUMENTS, &variables));
+        let arguments = run_suggested_command(&stderr, PRINT_ARGUMENTS, &variables).stdout;
         assert!(
             arguments.contains("\n-H\nX-Key: header-s3cret\n"),
             "{stderr}"
@@ -65,7 +68,7 @@ fn emergency_command_reads_the_url_and_the_headers_from_variables() {
 #[test]
 fn emergency_command_fails_unless_the_call_has_a_result() {
     let network = Network::with(|state| state.set_active([true; 2]));
-    let stderr = stderr_text(&run_program(&network.handover_args()));
+    let stderr = run_program(&network.handover_args()).stderr;
     for (response, expected) in [
         (r#"{"id":1,"result":"0x01"}"#, true),
         (r#"{"id":1,"error":{"code":-32000,"message":"no"}}"#, false),
@@ -80,7 +83,7 @@ fn emergency_command_fails_unless_the_call_has_a_result() {
 fn error_of_a_gateway_is_shown_with_its_status_and_its_message() {
     let fault = Failure::GatewayError("500 Internal Server Error");
     let network = Network::with(|state| state.gateway(Role::Leader.process()).outage = Some(fault));
-    let stderr = stderr_text(&run_program(&network.handover_args()));
+    let stderr = run_program(&network.handover_args()).stderr;
     assert!(
         stderr.contains("500: no backends available") && !stderr.contains("--rpc.enable-admin"),
         "{stderr}"
@@ -143,7 +146,7 @@ fn op_nodes_behind_one_gateway_are_distinguished_by_their_flags() {
     args[FROM_ARG] = format!("{gateway}/first");
     args[TO_ARG] = format!("{gateway}/second");
 
-    let stderr = stderr_text(&run_program(&args));
+    let stderr = run_program(&args).stderr;
 
     assert!(
         stderr.contains(&format!("{gateway}/... (--from) and {gateway}/... (--to)")),
@@ -191,10 +194,7 @@ fn execution_client_behind_a_method_filter_is_listed_as_not_checked() {
     let mut args = network.handover_args();
     args.extend(["--format=json", "--timeout=60s"].map(str::to_owned));
 
-    let output = run_program(&args);
-
-    assert_eq!(output.status.code(), Some(0), "{}", stderr_text(&output));
-    let report = stdout_json(&output);
+    let report = run_program(&args).expect_exit(0).json();
     let steps = report["steps"].as_array().unwrap();
     for role in [Role::Conductor, Role::Follower] {
         assert!(

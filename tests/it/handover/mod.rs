@@ -15,7 +15,6 @@ mod two_clusters;
 mod witnesses;
 
 use std::collections::BTreeMap;
-use std::process::Output;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
@@ -28,7 +27,7 @@ use op_conductor_init::handover::{
 };
 
 use crate::common::command::run;
-use crate::common::program::empty_dir;
+use crate::common::output::RunOutput;
 use crate::common::simulated_cluster::Failure;
 
 /// The name under which the programs in tests/released/library, which are never edited, import the
@@ -148,9 +147,9 @@ fn cause_of_unwitnessed_rollback(error: &Error) -> &Cause {
 }
 
 /// Runs the program with the given arguments.
-fn run_program(args: &[String]) -> Output {
+fn run_program(args: &[String]) -> RunOutput {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    run(empty_dir(), &args)
+    run(&args)
 }
 
 /// Returns the `curl` commands in a message. Each has several lines, and ends with its filter.

@@ -6,7 +6,6 @@ use super::chain_progress::run_failing_handover;
 use super::network::Role;
 use super::{LONG_TIMEOUT, Network, run_handover, run_program};
 use crate::common::simulated_cluster::Failure;
-use crate::fixtures::command_line::{stderr_text, stdout_json};
 
 /// The errors for `rpc_modules` of kona-node, and of a gateway that allows few methods.
 const MODULES_ERRORS: [&str; 2] = ["Method not found", "rpc method is not whitelisted"];
@@ -62,7 +61,7 @@ fn dry_run_warns_only_if_the_new_node_cannot_be_fenced() {
     ] {
         let mut args = network.handover_args();
         args.extend(["--dry-run", "--format=json", "--timeout=60s"].map(str::to_owned));
-        let report = stdout_json(&run_program(&args));
+        let report = run_program(&args).json();
         let steps = report["steps"].as_array().unwrap();
         assert_eq!(steps.iter().any(|step| step["what"] == "warning"), expected);
     }
@@ -136,7 +135,7 @@ fn hint_for_kona_node_in_validator_mode_names_the_mode() {
         "200 OK",
         "Method not found",
     );
-    let stderr = stderr_text(&run_program(&network.handover_args()));
+    let stderr = run_program(&network.handover_args()).stderr;
     assert!(
         stderr.contains("--mode=Sequencer") && !stderr.contains("unreachable"),
         "{stderr}"

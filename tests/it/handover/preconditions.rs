@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use super::network::{CONDUCTOR_ARG, FOLLOWER_ARG, FROM_ARG, NetworkState, Role, RpcCall, TO_ARG};
 use super::{LONG_TIMEOUT, Network, SHORT_TIMEOUT, run_handover, run_program};
 use crate::common::simulated_cluster::Block;
-use crate::fixtures::command_line::stderr_text;
 
 /// Asserts that a handover and its dry run are refused with `expected_hint` after `change`, without
 /// starting or stopping a sequencer. Returns the error.
@@ -142,10 +141,9 @@ fn assert_duplicate_is_refused(
         url.replace("127.0.0.1", "[::1]"),
     ] {
         args[duplicate_arg] = spelling;
-        let output = run_program(&args);
-        assert_eq!(output.status.code(), Some(1), "{args:?}");
-        let stderr = stderr_text(&output);
-        assert!(stderr.contains(&expected.hint().unwrap()), "{stderr}");
+        run_program(&args)
+            .expect_exit(1)
+            .expect_in_stderr(&expected.hint().unwrap());
     }
 }
 
@@ -308,5 +306,5 @@ fn absurd_block_time_is_an_error() {
             state.answer(role, "optimism_rollupConfig", rollup_config(0, u64::MAX));
         }
     });
-    assert_eq!(run_program(&network.handover_args()).status.code(), Some(2));
+    run_program(&network.handover_args()).expect_exit(2);
 }

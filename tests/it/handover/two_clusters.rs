@@ -1,15 +1,13 @@
 //! Tests of a handover between two clusters that have the same member ids and Raft addresses.
 
-use std::process::Output;
-
 use serde_json::json;
 
 use super::network::Role;
 use super::{Network, run_program};
-use crate::fixtures::command_line::{stderr_text, stdout_text};
+use crate::common::output::RunOutput;
 
 /// Runs a handover between two such clusters, and passes the old op-conductor with `flag`.
-fn hand_over_with(flag: &str) -> (Network, Output) {
+fn hand_over_with(flag: &str) -> (Network, RunOutput) {
     let network = Network::with_two_clusters();
     let members = json!({"servers": [{"id": "x", "addr": "x:1", "suffrage": 0}], "version": 1});
     for role in [Role::Conductor, Role::Follower, Role::OldConductor] {
@@ -30,9 +28,7 @@ fn hand_over_with(flag: &str) -> (Network, Output) {
 #[test]
 fn clusters_with_the_same_members_are_refused_without_old_conductor() {
     let (network, output) = hand_over_with("--follower");
-    let stderr = stderr_text(&output);
-    assert_eq!(output.status.code(), Some(1), "{stderr}");
-    assert!(stderr.contains("--old-conductor"), "{stderr}");
+    output.expect_exit(1).expect_in_stderr("--old-conductor");
     assert_eq!(network.active_sequencers(), [Role::Single]);
     assert_eq!(network.state().old_conductor_paused(), Some(false));
 }
@@ -40,8 +36,7 @@ fn clusters_with_the_same_members_are_refused_without_old_conductor() {
 #[test]
 fn old_conductor_distinguishes_clusters_with_the_same_members() {
     let (network, output) = hand_over_with("--old-conductor");
-    assert_eq!(output.status.code(), Some(0), "{}", stderr_text(&output));
-    assert!(stdout_text(&output).contains("--paused"));
+    output.expect_exit(0).expect_in_stdout("--paused");
     assert_eq!(network.active_sequencers(), [Role::Leader]);
 
     let state = network.state();

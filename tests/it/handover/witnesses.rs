@@ -17,10 +17,10 @@ use super::{
     LONG_TIMEOUT, Network, Termination, Terminator, assert_handover_completes,
     cause_of_unwitnessed_rollback, commands_in, run_program,
 };
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{empty_dir, launcher};
 use crate::common::simulated_cluster::{Block, Failure};
-use crate::fixtures::command_line::{stderr_text, stdout_json};
 use crate::schemas::assert_matches_schema;
 
 fn third_node(network: &Network) -> [OpNode; 1] {
@@ -70,10 +70,9 @@ fn handover_is_not_rolled_back_if_a_witness_has_the_new_blocks() {
 
     // The second run finds the new sequencer active already.
     for _ in 0..2 {
-        let output = run_program(&args);
-        assert_eq!(output.status.code(), Some(2), "{}", format_output(&output));
+        let output = run_program(&args).expect_exit(2);
         assert_eq!(network.active_sequencers(), [Role::Leader]);
-        let report = stdout_json(&output);
+        let report = output.json();
         assert_matches_schema("handover", &report);
         // A start on the old op-node's present head would fork the chain.
         let commands = commands_in(report["error"]["hint"].as_str().unwrap());
@@ -92,12 +91,12 @@ fn commands_to_go_back_keep_the_blocks_of_the_witness() {
         run_failing_handover_with_witnesses(&network, &third_node(&network), |_, _| {});
     let [stop, start] = commands_in(&error.hint().unwrap()).try_into().unwrap();
 
-    let output = launcher("sh").args(["-c", &stop]).output().unwrap();
-    let last_hash = stdout_json(&output)["result"].as_str().unwrap().to_owned();
+    let output = launcher("sh").args(["-c", &stop]).capture();
+    let last_hash = output.json()["result"].as_str().unwrap().to_owned();
     let start = start.replace("LAST_HASH", &last_hash);
     for has_caught_up in [false, true] {
-        let output = launcher("sh").args(["-c", &start]).output().unwrap();
-        assert_eq!(output.status.success(), has_caught_up, "{output:?}");
+        let output = launcher("sh").args(["-c", &start]).capture();
+        assert_eq!(output.status.success(), has_caught_up, "{output}");
         let mut state = network.state();
         state.node(Role::Single).lag_ms = 0;
         state.world.gossip();
@@ -108,10 +107,9 @@ fn commands_to_go_back_keep_the_blocks_of_the_witness() {
 #[test]
 fn rollback_without_a_witness_exits_2_and_refers_to_the_fork_runbook() {
     let network = network_with_late_old_node();
-    let output = run_program(&network.handover_args());
-    let stderr = stderr_text(&output);
-    assert_eq!(output.status.code(), Some(2), "{stderr}");
-    assert!(stderr.contains("Resolve a fork"), "{stderr}");
+    run_program(&network.handover_args())
+        .expect_exit(2)
+        .expect_in_stderr("Resolve a fork");
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }
 
@@ -130,8 +128,7 @@ fn interrupted_rollback_without_a_witness_exits_2() {
     }
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
 
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(2), "{}", stderr_text(&output));
+    RunOutput::from_child(child).expect_exit(2);
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }
 

@@ -4,10 +4,9 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use crate::common::command::{command, format_output};
-use crate::fixtures::command_line::{
-    file_names, run_line, split_args, stderr_text, stdout_json, stdout_text,
-};
+use crate::common::command::command;
+use crate::common::output::Capture;
+use crate::fixtures::command_line::{file_names, run_line, split_args};
 use crate::fixtures::files::first_path_in;
 use crate::fixtures::sample_state::generate_abc;
 
@@ -16,8 +15,7 @@ use crate::fixtures::sample_state::generate_abc;
 fn state_and_archives() -> TempDir {
     let dir = generate_abc();
     for (source, name) in [("raft-state", "all"), ("raft-state/a", "a")] {
-        let output = run_line(dir.path(), &format!("backup {source} {name} --archive"));
-        assert!(output.status.success(), "{}", format_output(&output));
+        run_line(dir.path(), &format!("backup {source} {name} --archive")).expect_exit(0);
         let archive = dir.path().join(format!("{name}.tar.zst"));
         fs::copy(first_path_in(dir.path().join(name)), archive).unwrap();
     }
@@ -27,22 +25,17 @@ fn state_and_archives() -> TempDir {
 #[test]
 fn log_of_a_backup_equals_that_of_the_server() {
     let dir = state_and_archives();
-    assert!(
-        run_line(dir.path(), "backup raft-state/a plain")
-            .status
-            .success()
-    );
+    run_line(dir.path(), "backup raft-state/a plain").expect_exit(0);
     for line in [
         "log {} --tail 2",
         "log export {}",
         "log search {} --block 100",
         "log stats {}",
     ] {
-        let expected = stdout_text(&run_line(dir.path(), &line.replace("{}", "raft-state/a")));
+        let expected = run_line(dir.path(), &line.replace("{}", "raft-state/a")).stdout;
         for path in ["a.tar.zst", "all.tar.zst/a", "a", "plain"] {
-            let output = run_line(dir.path(), &line.replace("{}", path));
-            assert!(output.status.success(), "{}", format_output(&output));
-            assert_eq!(stdout_text(&output), expected, "{line}: {path}");
+            let output = run_line(dir.path(), &line.replace("{}", path)).expect_exit(0);
+            assert_eq!(output.stdout, expected, "{line}: {path}");
         }
     }
 }
@@ -51,26 +44,26 @@ fn log_of_a_backup_equals_that_of_the_server() {
 fn diff_compares_an_archive_with_a_server() {
     let dir = state_and_archives();
     for (server, code) in [("a", 0), ("b", 1)] {
-        let output = run_line(
+        run_line(
             dir.path(),
             &format!("log diff all.tar.zst/a raft-state/{server}"),
-        );
-        assert_eq!(output.status.code(), Some(code));
-        assert!(stdout_text(&output).contains("all.tar.zst/a"));
+        )
+        .expect_exit(code)
+        .expect_in_stdout("all.tar.zst/a");
     }
 }
 
 #[test]
 fn info_shows_the_servers_of_an_archive_under_its_path() {
     let dir = state_and_archives();
-    let servers = stdout_json(&run_line(dir.path(), "info raft-state --json"));
-    let archived = stdout_json(&run_line(dir.path(), "info all.tar.zst --json"));
+    let servers = run_line(dir.path(), "info raft-state --json").json();
+    let archived = run_line(dir.path(), "info all.tar.zst --json").json();
     let expected = servers.to_string().replace("raft-state/", "all.tar.zst/");
     assert_eq!(archived.to_string(), expected);
 
-    let latest = stdout_json(&run_line(dir.path(), "info all --json"));
+    let latest = run_line(dir.path(), "info all --json").json();
     assert_eq!(latest["nodes"].as_array().unwrap().len(), 3);
-    let single = stdout_json(&run_line(dir.path(), "info all.tar.zst/b --json"));
+    let single = run_line(dir.path(), "info all.tar.zst/b --json").json();
     assert_eq!(single["nodes"][0]["path"], "all.tar.zst/b");
 }
 
@@ -94,13 +87,11 @@ fn failure_names_the_archive_and_leaves_no_temporary_copy() {
         ("log search cut.tar.zst --block 100", "cut.tar.zst"),
         ("log diff a.tar.zst cut.tar.zst", "cut.tar.zst"),
     ] {
-        let output = command(dir.path(), &split_args(line))
+        command(dir.path(), &split_args(line))
             .env("TMPDIR", &temp)
-            .output()
-            .unwrap();
-        let stderr = stderr_text(&output);
-        assert_eq!(output.status.code(), Some(2), "{line}: {stderr}");
-        assert!(stderr.contains(named), "{line}: {stderr}");
+            .capture()
+            .expect_exit(2)
+            .expect_in_stderr(named);
         assert_eq!(file_names(&temp), [""; 0], "{line}");
     }
 }

@@ -2,7 +2,6 @@
 
 use insta::assert_snapshot;
 
-use crate::common::command::format_output;
 use crate::fixtures::command_line::run_line;
 use crate::fixtures::sample_state::server_with_log;
 
@@ -11,5 +10,5 @@ fn cut_prints_its_result_first() {
     let dir = server_with_log(9, 10);
     let unchanged = run_line(dir.path(), "log cut node --after 9");
     let refused = run_line(dir.path(), "log cut node --after 5");
-    assert_snapshot!(format_output(&unchanged) + "\n" + &format_output(&refused));
+    assert_snapshot!(unchanged.transcript() + "\n" + &refused.transcript());
 }

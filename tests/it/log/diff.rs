@@ -5,26 +5,23 @@ use std::fs;
 use insta::assert_snapshot;
 use serde_json::Value;
 
-use crate::common::command::{format_output, run};
-use crate::common::state::{add_snapshot, create_test_cluster, run_in};
+use crate::common::command::run_in;
+use crate::common::state::{add_snapshot, create_test_cluster};
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, split_args, stderr_text, stdout_json};
+use crate::fixtures::command_line::{run_line, split_args};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, write_log};
 
 #[test]
 fn diff_names_the_first_index_that_differs() {
     let dir = generate_abc();
-    assert_snapshot!(format_output(&run_line(
-        dir.path(),
-        "log diff raft-state/a raft-state/b"
-    )));
+    assert_snapshot!(run_line(dir.path(), "log diff raft-state/a raft-state/b").transcript());
 
     let same = run_line(
         dir.path(),
         "log diff raft-state/a raft-state/a --format json",
-    );
-    assert_eq!(same.status.code(), Some(0));
-    let same = stdout_json(&same);
+    )
+    .expect_exit(0)
+    .json();
     assert_eq!(same["equal"]["last_index"], 3);
     assert_eq!(same["differs"], Value::Null);
 }
@@ -41,44 +38,34 @@ fn gap_in_one_log_is_not_a_difference_but_fails_a_full_export() {
     );
 
     // Without a snapshot that covers it, the gap is an error.
-    assert_eq!(
-        run_line(dir.path(), "log diff node holed").status.code(),
-        Some(2),
-        "no snapshot has them"
-    );
+    run_line(dir.path(), "log diff node holed").expect_exit(2);
 
     // With a snapshot, the logs are equal in either order.
     let gap_end_index = 30;
     let gap_end_term = 3;
     add_snapshot(&dir.path().join("holed"), gap_end_index, gap_end_term);
     for order in [["node", "holed"], ["holed", "node"]] {
-        let output = run(
+        let report = run_in(
             dir.path(),
             &[&["log", "diff", "--format", "json"], &order[..]].concat(),
-        );
-        assert_eq!(output.status.code(), Some(0), "{}", format_output(&output));
-        let report = stdout_json(&output);
+        )
+        .expect_exit(0)
+        .json();
         assert_eq!(report["only_in_one"], 20, "{report}");
         assert_eq!(report["differs"], Value::Null, "{report}");
     }
     assert_snapshot!(
         "diff_with_gap",
-        format_output(&run_line(dir.path(), "log diff node holed"))
+        run_line(dir.path(), "log diff node holed").transcript()
     );
 
     // An export across the gap fails, but the range after the gap can be exported.
     fs::remove_dir_all(dir.path().join("holed/snapshots")).unwrap();
-    let output = run_line(dir.path(), "log export --state-dir holed");
-    assert_eq!(output.status.code(), Some(2));
-    let line_count = output.stdout.iter().filter(|byte| **byte == b'\n').count();
+    let output = run_line(dir.path(), "log export --state-dir holed").expect_exit(2);
+    let line_count = output.stdout.matches('\n').count();
     assert_eq!(line_count, 20, "the entries on both sides of the gap");
-    assert_snapshot!("export_with_gap", stderr_text(&output));
-    assert_eq!(
-        run_line(dir.path(), "log export --state-dir holed 31..")
-            .status
-            .code(),
-        Some(0)
-    );
+    assert_snapshot!("export_with_gap", output.stderr);
+    run_line(dir.path(), "log export --state-dir holed 31..").expect_exit(0);
 }
 
 #[test]
@@ -86,13 +73,10 @@ fn logs_that_differ_at_their_first_index_are_not_called_disjoint() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
     let generate = "generate --nodes x:1 --server-ids x --initial-leader x --output-dir other";
-    let (code, _, stderr) = run_in(dir.path(), &split_args(generate));
-    assert_eq!(code, 0, "{stderr}");
+    run_in(dir.path(), &split_args(generate)).expect_exit(0);
 
-    let (status, stdout, _) = run_in(dir.path(), &["log", "diff", "state/a", "other/x"]);
-
-    assert_eq!(status, 1);
-    assert_snapshot!(stdout);
+    let output = run_in(dir.path(), &["log", "diff", "state/a", "other/x"]).expect_exit(1);
+    assert_snapshot!(output.stdout);
 }
 
 #[test]
@@ -100,7 +84,6 @@ fn logs_without_a_common_index_are_inconclusive() {
     let dir = server_with_log(10, 10);
     fs::create_dir(dir.path().join("later")).unwrap();
     write_log(&dir.path().join("later/raft-log.db"), 31..=40, 10);
-    let output = run_line(dir.path(), "log diff node later --format json");
-    assert_eq!(output.status.code(), Some(2));
-    assert_eq!(stdout_json(&output).get("equal"), Some(&Value::Null));
+    let output = run_line(dir.path(), "log diff node later --format json").expect_exit(2);
+    assert_eq!(output.json().get("equal"), Some(&Value::Null));
 }

@@ -6,14 +6,14 @@ use insta::assert_snapshot;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::command::{format_output, run};
+use crate::common::command::run_in;
 use crate::common::state::V3_PAYLOAD_PATH;
-use crate::fixtures::command_line::{run_line, split_args, stderr_text, stdout_text, transcript};
+use crate::fixtures::command_line::{run_line, split_args, transcript};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, used_cluster};
 
 /// Returns whether `log diff` finds the log in `imported_dir` equal to that of server b.
 fn equals_original(dir: &TempDir, imported_dir: &str) -> bool {
-    run(dir.path(), &["log", "diff", "raft-state/b", imported_dir])
+    run_in(dir.path(), &["log", "diff", "raft-state/b", imported_dir])
         .status
         .success()
 }
@@ -23,10 +23,7 @@ fn import_recreates_the_exported_log() {
     let dir = generate_abc();
     let export = run_line(dir.path(), "log export --state-dir raft-state/b");
     fs::write(dir.path().join("log.ndjson"), &export.stdout).unwrap();
-    assert_snapshot!(format_output(&run_line(
-        dir.path(),
-        "log import --state-dir new/b log.ndjson"
-    )));
+    assert_snapshot!(run_line(dir.path(), "log import --state-dir new/b log.ndjson").transcript());
 
     assert!(equals_original(&dir, "new/b"));
 
@@ -39,14 +36,11 @@ fn import_recreates_the_exported_log() {
         fs::read(dir.path().join("blocks/2.ssz")).unwrap(),
         fs::read(V3_PAYLOAD_PATH).unwrap()
     );
-    let mut lines: Vec<&str> = std::str::from_utf8(&with_files.stdout)
-        .unwrap()
-        .lines()
-        .collect();
+    let mut lines: Vec<&str> = with_files.stdout.lines().collect();
     lines.reverse();
     fs::write(dir.path().join("log.ndjson"), lines.join("\n")).unwrap();
     let import = split_args("log import --state-dir new/c log.ndjson --payloads blocks");
-    assert_snapshot!(format_output(&run(dir.path(), &import)));
+    assert_snapshot!(run_in(dir.path(), &import).transcript());
     assert!(equals_original(&dir, "new/c"));
 
     let entry_count = fs::read_dir(dir.path().join("new")).unwrap().count();
@@ -56,9 +50,7 @@ fn import_recreates_the_exported_log() {
 #[test]
 fn import_of_invalid_input_fails_and_leaves_nothing() {
     let dir = generate_abc();
-    let lines =
-        String::from_utf8(run_line(dir.path(), "log export --state-dir raft-state/b").stdout)
-            .unwrap();
+    let lines = run_line(dir.path(), "log export --state-dir raft-state/b").stdout;
     fs::write(dir.path().join("twice.ndjson"), lines.repeat(2)).unwrap();
     fs::write(
         dir.path().join("gap.ndjson"),
@@ -68,20 +60,17 @@ fn import_of_invalid_input_fails_and_leaves_nothing() {
     fs::write(dir.path().join("text.ndjson"), "no entry\n").unwrap();
 
     let outputs = ["twice.ndjson", "gap.ndjson", "text.ndjson", "absent.ndjson"].map(|file| {
-        format_output(&run(
-            dir.path(),
-            &["log", "import", "--state-dir", "new/b", file],
-        ))
+        run_in(dir.path(), &["log", "import", "--state-dir", "new/b", file]).transcript()
     });
     assert_snapshot!(outputs.join("\n"));
     assert!(!dir.path().join("new").exists());
 
     // An existing log is not overwritten.
-    let refused = run_line(
+    run_line(
         dir.path(),
         "log import --state-dir raft-state/b twice.ndjson",
-    );
-    assert_eq!(refused.status.code(), Some(1));
+    )
+    .expect_exit(1);
 }
 
 #[test]
@@ -90,7 +79,7 @@ fn export_of_a_range_contains_only_that_range() {
     let exported = run_line(dir.path(), "log export --state-dir node 5..7");
 
     let mut indexes = Vec::new();
-    for line in stdout_text(&exported).lines() {
+    for line in exported.stdout.lines() {
         let entry: Value = serde_json::from_str(line).unwrap();
         indexes.push(entry["index"].as_u64().unwrap());
     }
@@ -114,12 +103,11 @@ fn corrupt_meta_page_is_reported_and_no_older_state_is_exported() {
     bytes[meta_offset..meta_offset + PAGE_SIZE].fill(0);
     fs::write(&log, bytes).unwrap();
 
-    let output = run_line(dir.path(), "log export --state-dir node");
-    assert_eq!(output.status.code(), Some(2), "{}", format_output(&output));
-    assert!(output.stdout.is_empty(), "{}", format_output(&output));
-    assert_snapshot!("export_with_corrupt_meta_page", format_output(&output));
+    let output = run_line(dir.path(), "log export --state-dir node").expect_exit(2);
+    assert!(output.stdout.is_empty(), "{output}");
+    assert_snapshot!("export_with_corrupt_meta_page", output.transcript());
     let output = run_line(dir.path(), "log --state-dir node");
-    assert_snapshot!("log_with_corrupt_meta_page", format_output(&output));
+    assert_snapshot!("log_with_corrupt_meta_page", output.transcript());
 }
 
 /// The entry at fault was already written when a later line with a lower index revealed the error.
@@ -131,12 +119,11 @@ fn import_error_names_the_line_of_the_entry() {
     fs::write(dir.path().join("log.ndjson"), lines.concat()).unwrap();
 
     let output = run_line(dir.path(), "log import --state-dir new/b log.ndjson");
-    let stderr = stderr_text(&output);
-    let numbers: Vec<&str> = stderr.matches(char::is_numeric).collect();
+    let numbers: Vec<&str> = output.stderr.matches(char::is_numeric).collect();
     assert_eq!(
         numbers,
         ["1", "8", "2", "3"],
-        "line, index, term and previous term: {stderr}"
+        "line, index, term and previous term: {output}"
     );
 }
 
@@ -144,10 +131,7 @@ fn import_error_names_the_line_of_the_entry() {
 fn import_reports_what_a_partial_log_needs() {
     let cluster = used_cluster([9, 3, 3]);
     let exported = run_line(cluster.path(), "log export --state-dir a 4..");
-    let mut lines: Vec<&str> = std::str::from_utf8(&exported.stdout)
-        .unwrap()
-        .lines()
-        .collect();
+    let mut lines: Vec<&str> = exported.stdout.lines().collect();
     lines.swap(1, 2);
     fs::write(cluster.path().join("log.ndjson"), lines.join("\n")).unwrap();
     fs::write(cluster.path().join("bad.ndjson"), "{}").unwrap();

@@ -7,37 +7,29 @@ use op_conductor_init::state::dir::LOG_FILE;
 use tempfile::TempDir;
 
 use super::listed_indexes;
-use crate::common::command::format_output;
 use crate::common::state::{V3_PAYLOAD, append_log_entry, put_store_value};
 use crate::fixtures::cluster::patched;
-use crate::fixtures::command_line::{run_line, stderr_text, stdout_text, transcript};
+use crate::fixtures::command_line::{run_line, transcript};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, used_cluster};
 
 #[test]
 fn log_shows_entries_as_a_table() {
     let dir = generate_abc();
-    assert_snapshot!(format_output(&run_line(
-        dir.path(),
-        "log --state-dir raft-state/a"
-    )));
+    assert_snapshot!(run_line(dir.path(), "log --state-dir raft-state/a").transcript());
 }
 
 #[test]
 fn json_output_has_one_object_per_line() {
     let dir = generate_abc();
-    assert_snapshot!(format_output(&run_line(
-        dir.path(),
-        "log --state-dir raft-state/a --format json"
-    )));
+    assert_snapshot!(
+        run_line(dir.path(), "log --state-dir raft-state/a --format json").transcript()
+    );
 }
 
 #[test]
 fn log_shows_a_payload_in_full() {
     let dir = generate_abc();
-    assert_snapshot!(format_output(&run_line(
-        dir.path(),
-        "log --state-dir raft-state/a 2 --payload"
-    )));
+    assert_snapshot!(run_line(dir.path(), "log --state-dir raft-state/a 2 --payload").transcript());
 }
 
 /// Returns the indexes that `log` lists for the server `node` with the given arguments.
@@ -65,10 +57,10 @@ fn empty_selection_prints_a_message_instead_of_a_table() {
     let dir = generate_abc();
     let [list, search] = ["log", "log search"]
         .map(|name| run_line(dir.path(), &format!("{name} raft-state/a --block 999999")));
-    assert_eq!(list.status.code(), Some(0));
-    assert_eq!(stdout_text(&list), "");
-    assert_ne!(stderr_text(&list), "");
-    assert_eq!(stderr_text(&list), stderr_text(&search));
+    assert_eq!(list.exit_code(), 0, "{list}");
+    assert_eq!(list.stdout, "");
+    assert_ne!(list.stderr, "");
+    assert_eq!(list.stderr, search.stderr);
 }
 
 #[test]
@@ -80,7 +72,7 @@ fn row_of_a_block_fits_80_columns_on_a_long_chain() {
     let log = dir.path().join("raft-state/a").join(LOG_FILE);
     append_log_entry(&log, 987_654_321, 1005, LogType::Command, Some(&payload));
 
-    let table = stdout_text(&run_line(dir.path(), "log raft-state/a 987654321"));
+    let table = run_line(dir.path(), "log raft-state/a 987654321").stdout;
     assert!(table.contains("123456789"), "{table}");
     assert!(table.lines().all(|row| row.len() <= 80), "{table}");
 }

@@ -1,19 +1,17 @@
 //! Tests of `log search`.
 
-use std::process::Output;
-
 use insta::assert_snapshot;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::listed_indexes;
-use crate::common::command::format_output;
+use crate::common::output::RunOutput;
 use crate::fixtures::cluster::{ABC, Cluster, block};
-use crate::fixtures::command_line::{run_line, stderr_text, stdout_text};
+use crate::fixtures::command_line::run_line;
 use crate::fixtures::sample_state::{generate_abc, server_with_log, write_head_snapshot};
 
 /// Runs `log search` on server a.
-fn search(dir: &TempDir, flags: &str) -> Output {
+fn search(dir: &TempDir, flags: &str) -> RunOutput {
     run_line(
         dir.path(),
         &format!("log search --state-dir raft-state/a {flags}"),
@@ -36,14 +34,11 @@ fn search_finds_matching_entries_and_reports_no_match() {
 
     let limited = search(&dir, "--type configuration --most 1");
     assert_eq!(listed_indexes(&limited), [1]);
-    assert!(
-        stderr_text(&limited).contains("--most"),
-        "the limit is reported"
-    );
+    assert!(limited.stderr.contains("--most"), "the limit is reported");
     assert!(search(&dir, "--type configuration").stderr.is_empty());
 
-    assert_snapshot!(format_output(&search(&dir, "--block 99")));
-    assert_eq!(search(&dir, "").status.code(), Some(2));
+    assert_snapshot!(search(&dir, "--block 99").transcript());
+    search(&dir, "").expect_exit(2);
 }
 
 #[test]
@@ -51,14 +46,14 @@ fn search_falls_back_to_the_snapshot() {
     let dir = server_with_log(3, 10);
     write_head_snapshot(&dir.path().join("node"));
     let output = run_line(dir.path(), "log search --state-dir node --block 100");
-    assert_snapshot!(format_output(&output));
+    assert_snapshot!(output.transcript());
 }
 
 /// Returns the numbers of the blocks that `--block QUERY` finds on server a.
 fn find_blocks(cluster: &Cluster, query: &str) -> Vec<u64> {
     let line = format!("log search --state-dir a --format json --block {query}");
     let mut numbers = Vec::new();
-    for line in stdout_text(&run_line(cluster.path(), &line)).lines() {
+    for line in run_line(cluster.path(), &line).stdout.lines() {
         let entry: Value = serde_json::from_str(line).unwrap();
         numbers.push(entry["block"]["number"].as_u64().unwrap());
     }

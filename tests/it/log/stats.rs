@@ -2,7 +2,6 @@
 
 use insta::assert_snapshot;
 
-use crate::common::command::format_output;
 use crate::fixtures::cluster::{ABC, Cluster, block, noops};
 use crate::fixtures::command_line::{run_line, transcript};
 use crate::fixtures::sample_state::server_with_log;
@@ -18,7 +17,7 @@ fn mask_hours_until_full(text: &str) -> String {
 #[test]
 fn stats_counts_by_type_and_term() {
     let dir = server_with_log(25, 10);
-    let text = format_output(&run_line(dir.path(), "log stats --state-dir node"));
+    let text = run_line(dir.path(), "log stats --state-dir node").transcript();
     assert_snapshot!(mask_hours_until_full(&text));
 }
 

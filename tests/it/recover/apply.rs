@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM};
 use op_conductor_init::state::dir::STABLE_FILE;
-use serde_json::Value;
 
 use super::{LATER_TERM, NOT_PLANNED_STATE, StoppedCluster};
+use crate::common::command::run;
 use crate::common::program::program;
-use crate::common::state::{put_store_value, read_file_tree, run};
+use crate::common::state::{put_store_value, read_file_tree};
 
 #[test]
 fn apply_warns_about_neighbors_that_keep_their_old_state() {
     let stopped = StoppedCluster::new();
     let plan = stopped.path("plan.json");
-    let (code, stdout, stderr) =
-        stopped.run(&["recover", "plan", stopped.state_dir(), "--output", &plan]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    stopped
+        .run(&["recover", "plan", stopped.state_dir(), "--output", &plan])
+        .expect_exit(0);
 
     // Leave only the state that the host of `b` has.
     fs::remove_dir_all(stopped.server("a")).unwrap();
@@ -32,15 +32,13 @@ fn apply_warns_about_neighbors_that_keep_their_old_state() {
         stopped.state_dir(),
         "--only",
     ];
-    let (code, _, stderr) = run(&[&apply_only[..], &["a"]].concat());
-    assert_eq!(code, 0, "{stderr}");
-    assert!(stderr.starts_with("warning:"), "{stderr}");
-    assert!(stderr.contains(" b."), "{stderr}");
+    let output = run(&[&apply_only[..], &["a"]].concat()).expect_exit(0);
+    assert!(output.stderr.starts_with("warning:"), "{output}");
+    assert!(output.stderr.contains(" b."), "{output}");
 
     // Once `b` is recovered too, no neighbor has its old state.
-    let (code, _, stderr) = run(&[&apply_only[..], &["b"]].concat());
-    assert_eq!(code, 0, "{stderr}");
-    assert!(!stderr.contains("warning:"), "{stderr}");
+    let output = run(&[&apply_only[..], &["b"]].concat()).expect_exit(0);
+    assert!(!output.stderr.contains("warning:"), "{output}");
 }
 
 #[test]
@@ -58,7 +56,7 @@ fn server_that_ran_after_planning_needs_a_new_plan() {
     let state = stopped.state_dir();
 
     // The plan is refused for `b`, whose term has advanced.
-    let (code, _, stderr) = run(&[
+    run(&[
         "recover",
         "apply",
         &plan,
@@ -66,18 +64,15 @@ fn server_that_ran_after_planning_needs_a_new_plan() {
         state,
         "--only",
         "b",
-    ]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(
-        stderr.contains("op-conductor-init recover plan "),
-        "{stderr}"
-    );
+    ])
+    .expect_exit(1)
+    .expect_in_stderr("op-conductor-init recover plan ");
     assert_eq!(read_file_tree(&stopped.state), before);
 
     // `verify` reports the mismatch too.
-    let (code, stdout, _) = run(&["verify", "--state-dir", state, "--expect", &plan]);
-    assert_eq!(code, 1, "{stdout}");
-    assert!(stdout.contains(NOT_PLANNED_STATE), "{stdout}");
+    run(&["verify", "--state-dir", state, "--expect", &plan])
+        .expect_exit(1)
+        .expect_in_stdout(NOT_PLANNED_STATE);
 }
 
 #[test]
@@ -85,9 +80,8 @@ fn verify_suggests_apply_for_servers_without_the_planned_state() {
     let stopped = StoppedCluster::new();
     let plan = stopped.path("plan.json");
     let state = stopped.state_dir();
-    let (code, _, stderr) = run(&["recover", "plan", state, "--remove", "b", "--output", &plan]);
-    assert_eq!(code, 0, "{stderr}");
-    let (code, _, stderr) = run(&[
+    run(&["recover", "plan", state, "--remove", "b", "--output", &plan]).expect_exit(0);
+    run(&[
         "recover",
         "apply",
         &plan,
@@ -95,21 +89,22 @@ fn verify_suggests_apply_for_servers_without_the_planned_state() {
         state,
         "--only",
         "a",
-    ]);
-    assert_eq!(code, 0, "{stderr}");
+    ])
+    .expect_exit(0);
 
     // Server `c` still needs the plan, and the removed server `b` must be moved away.
-    let (code, stdout, _) = stopped.run(&[
-        "verify",
-        "--state-dir",
-        state,
-        "--expect",
-        &plan,
-        "--format",
-        "json",
-    ]);
-    assert_eq!(code, 1);
-    let report: Value = serde_json::from_str(&stdout).unwrap();
+    let report = stopped
+        .run(&[
+            "verify",
+            "--state-dir",
+            state,
+            "--expect",
+            &plan,
+            "--format",
+            "json",
+        ])
+        .expect_exit(1)
+        .json();
     let steps = report["what_to_do"]["steps"].as_array().unwrap();
     let commands: Vec<&str> = steps
         .iter()
@@ -157,10 +152,10 @@ fn killed_apply_is_finished_by_the_next_one() {
         killed_count += usize::from(!child.wait().unwrap().success());
 
         // The next invocation completes the recovery.
-        let (code, _, stderr) = run(&["recover", "apply", &plan, "--state-dir", state]);
-        assert_eq!(code, 0, "after {step}: {stderr}");
-        let (code, stdout, _) = run(&["verify", "--state-dir", state, "--expect", &plan]);
-        assert_eq!(code, 0, "after {step}: {stdout}");
+        let output = run(&["recover", "apply", &plan, "--state-dir", state]);
+        assert_eq!(output.exit_code(), 0, "after {step}: {output}");
+        let output = run(&["verify", "--state-dir", state, "--expect", &plan]);
+        assert_eq!(output.exit_code(), 0, "after {step}: {output}");
         fs::remove_dir_all(state).unwrap();
     }
     assert!(

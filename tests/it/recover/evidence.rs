@@ -15,11 +15,13 @@ use super::{
     CHECKSUM_MISMATCH, ENTRIES_MAY_BE_LOST, HEAD_REPLACED, LATER_TERM, LEADER_TERM,
     LOST_SERVERS_MAY_RETURN, NOT_PLANNED_STATE, ORIGIN_UNKNOWN,
 };
+use crate::common::output::RunOutput;
 use crate::common::state::{
     V3_PAYLOAD, V3_PAYLOAD_PATH, append_log_entry, create_test_cluster, put_store_value,
-    read_file_tree, run_in, write_file_tree,
+    read_file_tree, write_file_tree,
 };
 use crate::common::temp_dir;
+use crate::fixtures::command_line::run_line;
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
 
@@ -60,20 +62,14 @@ impl Workspace {
         );
     }
 
-    /// Runs a command line, and returns its exit status and JSON output.
-    fn run(&self, line: &str) -> (i32, Value) {
-        let args: Vec<&str> = line.split(' ').chain(["--format", "json"]).collect();
-        let (status, stdout, stderr) = run_in(self.dir.path(), &args);
-        let output = serde_json::from_str(&stdout)
-            .unwrap_or_else(|error| panic!("{line}: {error}: {stderr}"));
-        (status, output)
+    /// Runs a command line with JSON output.
+    fn run(&self, line: &str) -> RunOutput {
+        run_line(self.dir.path(), &format!("{line} --format json")).expect_json()
     }
 
     #[track_caller]
     fn succeed(&self, line: &str) -> Value {
-        let (status, output) = self.run(line);
-        assert_eq!(status, 0, "{line}: {output:#}");
-        output
+        self.run(line).expect_exit(0).json()
     }
 
     /// Backs up `state`, and renames the backup to `saved` so that its name is no clue.
@@ -107,9 +103,11 @@ impl Workspace {
     /// Asserts that no server of `inputs` counts toward the quorum.
     #[track_caller]
     fn assert_only_copies(&self, inputs: &str) {
-        let (status, output) = self.run(&format!("recover plan {inputs}"));
+        let output = self
+            .run(&format!("recover plan {inputs}"))
+            .expect_exit(1)
+            .json();
         let coverage = &output["plan"]["coverage"];
-        assert_eq!(status, 1, "{inputs}");
         assert_eq!(coverage["covered"], false, "{inputs}");
         assert_eq!(coverage["counted"], json!([]), "{inputs}");
         assert_eq!(output["refused_by"][0], ENTRIES_MAY_BE_LOST, "{inputs}");
@@ -126,11 +124,13 @@ impl Workspace {
     fn assert_not_applied(&self, plan: &str) {
         let before = read_file_tree(&self.path("state"));
         for id in SERVERS {
-            let (status, output) = self.run(&format!("recover apply {plan} state --only {id}"));
-            assert_eq!(status, 1, "{plan}, {id}: {output:#}");
-            let (status, output) = self.run(&format!("verify state/{id} --expect {plan}"));
+            self.run(&format!("recover apply {plan} state --only {id}"))
+                .expect_exit(1);
+            let output = self
+                .run(&format!("verify state/{id} --expect {plan}"))
+                .expect_exit(1)
+                .json();
             let ids = values(&output["findings"], "id");
-            assert_eq!(status, 1, "{plan}, {id}: {ids:?}");
             assert!(ids.contains(&NOT_PLANNED_STATE), "{plan}, {id}: {ids:?}");
         }
         assert!(
@@ -331,7 +331,7 @@ fn a_changed_backup_is_detected_however_it_is_passed() {
     );
     workspace.succeed("recover collect saved --output facts.json");
     for inputs in ["saved", "saved/a saved/b saved/c", "facts.json"] {
-        let (_, output) = workspace.run(&format!("recover plan {inputs}"));
+        let output = workspace.run(&format!("recover plan {inputs}")).json();
         let mut damage = Vec::new();
         for input in output["plan"]["inputs"].as_array().unwrap() {
             damage.push((
@@ -511,13 +511,13 @@ fn facts_give_the_same_plan_after_all_their_prose_is_rewritten() {
 
     // Plan before and after one copy of the facts is reworded, and compare all but the prose.
     let line = "recover plan state/a facts.json other.json";
-    let (status, mut expected) = workspace.run(line);
+    let result = workspace.run(line);
+    let mut expected = result.json();
     let mut facts = workspace.read_json("other.json");
     assert!(reword(&mut facts, "", "not here") >= 2, "{facts:#}");
     workspace.write_json("other.json", &facts);
-    let (reworded_status, mut reworded) = workspace.run(line);
+    let mut reworded = workspace.run(line).expect_exit(result.exit_code()).json();
     reword(&mut expected, "", "");
     reword(&mut reworded, "", "");
-    assert_eq!(reworded_status, status);
     assert_eq!(reworded, expected);
 }

@@ -5,9 +5,10 @@ use std::net::TcpListener;
 use serde_json::json;
 
 use super::*;
-use crate::common::command::command;
+use crate::common::command::{command, run_in};
 use crate::common::log_corruption::corrupt_block;
-use crate::common::state::run_in;
+use crate::common::output::{Capture, RunOutput};
+use crate::fixtures::command_line::run_line;
 use crate::fixtures::execution_client::start_rpc_server;
 
 const CLIENT_BEHIND: &str = "RECOVER-007";
@@ -106,24 +107,20 @@ impl StoppedCluster {
         }
     }
 
-    /// Runs `recover` with these arguments, and returns its exit status and its JSON output.
-    fn recover(&self, arguments: &str) -> (i32, Value) {
+    /// Runs `recover` with these arguments and JSON output.
+    fn recover(&self, arguments: &str) -> RunOutput {
         let line = format!("recover {arguments} --format json");
-        let (code, stdout, stderr) = run_in(self.dir.path(), &line.split(' ').collect::<Vec<_>>());
-        (code, serde_json::from_str(&stdout).expect(&stderr))
+        run_line(self.dir.path(), &line).expect_json()
     }
 
     /// Plans from all directories, and checks that their collected files give the same verdict.
     fn plan_both_ways(&self) -> Value {
         for id in ["a", "b", "c"] {
-            assert_eq!(
-                self.recover(&format!("collect state/{id} --output {id}.json"))
-                    .0,
-                0
-            );
+            self.recover(&format!("collect state/{id} --output {id}.json"))
+                .expect_exit(0);
         }
-        let (_, direct) = self.recover("plan state");
-        let (_, collected) = self.recover("plan a.json b.json c.json");
+        let direct = self.recover("plan state").json();
+        let collected = self.recover("plan a.json b.json c.json").json();
         for key in ["/refused_by", "/plan/head/hash", "/plan/coverage/covered"] {
             assert_eq!(direct.pointer(key), collected.pointer(key), "{key}");
         }
@@ -151,7 +148,9 @@ fn older_copy_does_not_count_beside_the_corrupt_disk() {
     cluster.store_blocks("b", &main_branch(102));
     fs::remove_file(cluster.state.join("b").join(STABLE_FILE)).unwrap();
 
-    let (_, output) = cluster.recover(&format!("plan state/b state/c {}", copy.server("b")));
+    let output = cluster
+        .recover(&format!("plan state/b state/c {}", copy.server("b")))
+        .json();
     assert_eq!(output["plan"]["coverage"]["counted"], json!(["c"]));
 }
 
@@ -205,8 +204,12 @@ fn order_of_two_equally_long_logs_of_one_server_does_not_matter() {
     corrupt_block(&copy.state.join("b").join(LOG_FILE), &blocks[1].encode());
 
     let altered = copy.server("b");
-    let (_, first) = cluster.recover(&format!("plan state/a state/b {altered}"));
-    let (_, second) = cluster.recover(&format!("plan state/a {altered} state/b"));
+    let first = cluster
+        .recover(&format!("plan state/a state/b {altered}"))
+        .json();
+    let second = cluster
+        .recover(&format!("plan state/a {altered} state/b"))
+        .json();
     assert_eq!(first["refused_by"], second["refused_by"]);
 }
 
@@ -217,7 +220,9 @@ fn head_from_a_stale_term_is_refused() {
     cluster.elect_without_a();
 
     for flags in ["", " --head highest"] {
-        let (_, output) = cluster.recover(&format!("plan state/a state/b{flags}"));
+        let output = cluster
+            .recover(&format!("plan state/a state/b{flags}"))
+            .json();
         assert_eq!(severity(&output, HEAD_REPLACED), Some("error"), "{flags}");
     }
 }
@@ -229,7 +234,7 @@ fn higher_head_on_another_branch_is_refused() {
     let client = format!("--execution-rpc {}", start_client(other_branch(150)));
 
     for flag in ["--unsafe-head head", &client] {
-        let (_, output) = cluster.recover(&format!("plan state {flag}"));
+        let output = cluster.recover(&format!("plan state {flag}")).json();
         assert_eq!(output["refused_by"], json!([HEAD_REPLACED]));
         assert_eq!(output["plan"]["coverage"]["covered"], false);
     }
@@ -240,32 +245,34 @@ fn head_of_unknown_ancestry_is_accepted_without_a_promise() {
     let cluster = StoppedCluster::new();
     fs::write(cluster.path("head"), main_branch(110)[10].encode()).unwrap();
 
-    let (code, output) = cluster.recover("plan state --unsafe-head head");
-    assert_eq!((code, severity(&output, NOT_CHECKED)), (0, Some("warning")));
+    let output = cluster
+        .recover("plan state --unsafe-head head")
+        .expect_exit(0)
+        .json();
+    assert_eq!(severity(&output, NOT_CHECKED), Some("warning"));
     assert_eq!(output["plan"]["coverage"]["covered"], false);
 }
 
 #[test]
 fn backup_of_a_missing_member_keeps_the_index_margin() {
     let cluster = StoppedCluster::new();
-    assert_eq!(
-        run_in(cluster.dir.path(), &["backup", "state/c", "backups"]).0,
-        0
-    );
-    let (_, without) = cluster.recover("plan state/a state/b");
-    let (_, with) = cluster.recover("plan state/a state/b backups");
+    run_in(cluster.dir.path(), &["backup", "state/c", "backups"]).expect_exit(0);
+    let without = cluster.recover("plan state/a state/b").json();
+    let with = cluster.recover("plan state/a state/b backups").json();
     assert_eq!(with["plan"]["index"], without["plan"]["index"]);
 }
 
 #[test]
 fn highest_client_gives_the_head_and_the_leader() {
-    let (code, output) = StoppedCluster::new().recover(&format!(
-        "plan state --execution-rpc a={},b={} --execution-rpc c={}",
-        start_client(main_branch(101)),
-        start_dead_client(),
-        start_client(main_branch(108)),
-    ));
-    assert_eq!(code, 0, "{output}");
+    let output = StoppedCluster::new()
+        .recover(&format!(
+            "plan state --execution-rpc a={},b={} --execution-rpc c={}",
+            start_client(main_branch(101)),
+            start_dead_client(),
+            start_client(main_branch(108)),
+        ))
+        .expect_exit(0)
+        .json();
     assert_eq!(output["plan"]["head"]["number"], 108);
     assert_eq!(output["plan"]["leader"], "c");
     let statuses = [0, 1, 2].map(|row| output["clients"][row]["status"].clone());
@@ -279,7 +286,9 @@ fn plan_is_refused_if_no_client_can_start() {
         cluster.store_blocks(id, &main_branch(105));
     }
     let client = start_client(main_branch(101));
-    let (_, output) = cluster.recover(&format!("plan state --execution-rpc a={client}"));
+    let output = cluster
+        .recover(&format!("plan state --execution-rpc a={client}"))
+        .json();
     assert_eq!(output["refused_by"], json!([CLIENT_BEHIND]));
     assert_eq!(output["plan"]["head"]["number"], 105);
 }
@@ -291,14 +300,16 @@ fn operator_chooses_the_branch_of_a_fork() {
     let other = start_client(other_branch(109));
     let plan = format!("plan state --execution-rpc a={main},b={other}");
     assert_eq!(
-        cluster.recover(&plan).1["refused_by"],
+        cluster.recover(&plan).json()["refused_by"],
         json!([CLIENT_BLOCKS_DISCARDED])
     );
 
-    let (code, output) = cluster.recover(&format!(
-        "{plan} --execution-rpc {other} --allow {CLIENT_BLOCKS_DISCARDED},{HEAD_REPLACED}"
-    ));
-    assert_eq!(code, 0, "{output}");
+    let output = cluster
+        .recover(&format!(
+            "{plan} --execution-rpc {other} --allow {CLIENT_BLOCKS_DISCARDED},{HEAD_REPLACED}"
+        ))
+        .expect_exit(0)
+        .json();
     assert_eq!(output["plan"]["head"]["number"], 109);
     assert_eq!(output["plan"]["leader"], "b");
 }
@@ -313,13 +324,9 @@ fn dead_bare_url_second_bare_url_and_unknown_id_are_errors() {
         (format!("d={url}"), 2),
         (format!("{url}/?key=one,two"), 0),
     ] {
-        assert_eq!(
-            cluster
-                .recover(&format!("plan state --execution-rpc {value}"))
-                .0,
-            expected,
-            "{value}"
-        );
+        cluster
+            .recover(&format!("plan state --execution-rpc {value}"))
+            .expect_exit(expected);
     }
 }
 
@@ -344,7 +351,7 @@ fn op_nodes_of_the_same_chain_are_checked_and_do_not_change_the_members() {
         }
         fs::write(cluster.path("config.toml"), config).unwrap();
 
-        let (_, output) = cluster.recover("plan state --op-nodes config.toml");
+        let output = cluster.recover("plan state --op-nodes config.toml").json();
         assert_eq!(output["refused_by"], refused_by, "{output}");
         assert_eq!(output["plan"]["members"], output["plan"]["members_before"]);
     }
@@ -355,12 +362,9 @@ fn apply_refuses_to_discard_the_blocks_of_the_local_client() {
     let cluster = StoppedCluster::new();
     // Loopback addresses keep the search for a leader on this host.
     let members = "--set a=127.0.0.1:1,b=127.0.0.1:2,c=127.0.0.1:3";
-    assert_eq!(
-        cluster
-            .recover(&format!("plan state --output plan.json {members}"))
-            .0,
-        0
-    );
+    cluster
+        .recover(&format!("plan state --output plan.json {members}"))
+        .expect_exit(0);
     fs::remove_dir_all(cluster.server("a")).unwrap();
     let client = start_client(main_branch(107));
 
@@ -370,7 +374,7 @@ fn apply_refuses_to_discard_the_blocks_of_the_local_client() {
         (&["--allow", CLIENT_BLOCKS_DISCARDED], 0),
         (&[], 0),
     ] {
-        let output = command(
+        command(
             cluster.dir.path(),
             &["recover", "apply", "plan.json", "state", "--only", "a"],
         )
@@ -379,9 +383,8 @@ fn apply_refuses_to_discard_the_blocks_of_the_local_client() {
         .env("OP_CONDUCTOR_RAFT_STORAGE_DIR", &cluster.state)
         .env("OP_CONDUCTOR_RPC_PORT", "1")
         .env("OP_CONDUCTOR_EXECUTION_RPC", &client)
-        .output()
-        .unwrap();
-        assert_eq!(output.status.code(), Some(expected), "{output:?}");
+        .capture()
+        .expect_exit(expected);
         assert_eq!(fs::exists(cluster.server("a")).unwrap(), expected == 0);
     }
 }
@@ -390,14 +393,18 @@ fn apply_refuses_to_discard_the_blocks_of_the_local_client() {
 fn apply_warns_about_clients_that_are_behind_or_down() {
     let cluster = StoppedCluster::new();
     cluster.store_blocks("a", &main_branch(102));
-    assert_eq!(cluster.recover("plan state --output plan.json").0, 0);
+    cluster
+        .recover("plan state --output plan.json")
+        .expect_exit(0);
     let dead = start_dead_client();
     let apply = "apply plan.json state --execution-rpc";
-    assert_eq!(cluster.recover(&format!("{apply} {dead}")).0, 2);
+    cluster.recover(&format!("{apply} {dead}")).expect_exit(2);
 
     let behind = start_client(main_branch(100));
-    let (code, output) = cluster.recover(&format!("{apply} a={behind},b={dead}"));
-    assert_eq!(code, 0);
+    let output = cluster
+        .recover(&format!("{apply} a={behind},b={dead}"))
+        .expect_exit(0)
+        .json();
     assert_eq!(severity(&output, CLIENT_BEHIND), Some("warning"));
     assert_eq!(severity(&output, NOT_CHECKED), Some("warning"));
 }
@@ -409,12 +416,9 @@ fn reorg_in_a_log_is_not_undone_silently() {
     cluster.store_blocks("a", &with_reorg);
     cluster.store_blocks("b", &main_branch(104));
     let outdated = start_client(main_branch(104));
-    assert_eq!(
-        cluster
-            .recover(&format!("plan state --execution-rpc c={outdated}"))
-            .0,
-        2
-    );
+    cluster
+        .recover(&format!("plan state --execution-rpc c={outdated}"))
+        .expect_exit(2);
 
     // Now the source is a server that lacks the reorg.
     fs::remove_file(cluster.state.join("a").join(STABLE_FILE)).unwrap();

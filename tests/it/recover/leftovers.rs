@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::kept_blocks::{severity, start_dead_client};
 use super::*;
+use crate::common::command::run;
 
 #[test]
 fn named_file_that_may_hold_state_is_an_error_and_a_text_file_is_listed() {
@@ -13,14 +14,17 @@ fn named_file_that_may_hold_state_is_an_error_and_a_text_file_is_listed() {
     let file = cluster.path("b.tar.gz");
     for content in [&b"\x1f\x8b\x08 compressed"[..], b"", b"\0\0\0\0"] {
         fs::write(&file, content).unwrap();
-        let (code, _, stderr) = cluster.run(&["recover", "plan", cluster.state_dir(), &file]);
-        assert_eq!(code, 2, "{stderr}");
-        assert!(stderr.contains("DIR/b.tar.gz"), "{stderr}");
+        cluster
+            .run(&["recover", "plan", cluster.state_dir(), &file])
+            .expect_exit(2)
+            .expect_in_stderr("DIR/b.tar.gz");
     }
 
     fs::write(&file, "notes").unwrap();
-    let (code, output) = run_json(&["recover", "plan", cluster.state_dir(), &file]);
-    assert_eq!((code, &output["ignored_files"]), (0, &json!([file])));
+    let output = run_json(&["recover", "plan", cluster.state_dir(), &file])
+        .expect_exit(0)
+        .json();
+    assert_eq!(output["ignored_files"], json!([file]));
 }
 
 #[test]
@@ -29,7 +33,7 @@ fn silent_clients_refuse_a_plan_only_without_a_quorum() {
     let client = format!("a={}", start_dead_client());
     let refusals = |input: &str, allowed: &str| {
         let flags = ["--execution-rpc", &client, "--allow", allowed];
-        run_json(&[&["recover", "plan", input], &flags[..]].concat()).1["refused_by"].clone()
+        run_json(&[&["recover", "plan", input], &flags[..]].concat()).json()["refused_by"].clone()
     };
     let survivor = cluster.server("a");
     assert_eq!(refusals(cluster.state_dir(), "RECOVER-001"), json!([]));
@@ -47,7 +51,7 @@ fn silent_clients_refuse_a_plan_only_without_a_quorum() {
 fn input_that_is_no_member_is_reported() {
     let cluster = StoppedCluster::new();
     fs::rename(cluster.server("c"), cluster.server("d")).unwrap();
-    let (_, output) = run_json(&["recover", "plan", cluster.state_dir()]);
+    let output = run_json(&["recover", "plan", cluster.state_dir()]).json();
     assert_eq!(severity(&output, "RECOVER-019"), Some("warning"));
 }
 
@@ -59,31 +63,32 @@ fn undo_point_that_cannot_be_opened_is_reported_as_not_checked() {
     // A loop of links fails for root too.
     symlink(LOG_FILE, old_dir.join(LOG_FILE)).unwrap();
     for command in [&["verify"][..], &["recover", "plan"]] {
-        let (code, output) = run_json(&[command, &[cluster.state_dir()]].concat());
-        assert_eq!(
-            (code, severity(&output, "NODE-037")),
-            (0, Some("note")),
-            "{output}"
-        );
+        let output = run_json(&[command, &[cluster.state_dir()]].concat())
+            .expect_exit(0)
+            .json();
+        assert_eq!(severity(&output, "NODE-037"), Some("note"), "{output}");
     }
 }
 
 #[test]
 fn unpacked_backup_becomes_live_state_once_a_block_is_committed_on_it() {
     let cluster = StoppedCluster::new();
-    let (_, output) = run_json(&["backup", cluster.state_dir(), &cluster.path("backups")]);
+    let output = run_json(&["backup", cluster.state_dir(), &cluster.path("backups")]).json();
     fs::remove_dir_all(&cluster.state).unwrap();
     fs::rename(output["backup"].as_str().unwrap(), &cluster.state).unwrap();
     let plan = ["recover", "plan", cluster.state_dir()];
     let verify = ["verify", cluster.state_dir()];
-    assert_eq!(run_json(&plan).1["plan"]["coverage"]["counted"], json!([]));
-    assert_eq!(severity(&run_json(&verify).1, "NODE-038"), None);
+    assert_eq!(
+        run_json(&plan).json()["plan"]["coverage"]["counted"],
+        json!([])
+    );
+    assert_eq!(severity(&run_json(&verify).json(), "NODE-038"), None);
 
     for id in ["a", "b"] {
         let log = cluster.state.join(id).join(LOG_FILE);
         append_log_entry(&log, 6, LEADER_TERM, LogType::Noop, None);
     }
-    let counted = &run_json(&plan).1["plan"]["coverage"]["counted"];
+    let counted = &run_json(&plan).json()["plan"]["coverage"]["counted"];
     assert_eq!(
         *counted,
         json!([]),
@@ -97,15 +102,17 @@ fn unpacked_backup_becomes_live_state_once_a_block_is_committed_on_it() {
         append_log_entry(&log, 7, LEADER_TERM, LogType::Command, Some(&block));
     }
     assert_eq!(
-        run_json(&plan).1["plan"]["coverage"]["counted"],
+        run_json(&plan).json()["plan"]["coverage"]["counted"],
         json!(["a", "b"])
     );
-    assert_eq!(severity(&run_json(&verify).1, "NODE-038"), Some("warning"));
-    let (code, _, stderr) = run(&["compact", cluster.state_dir(), "--in-place"]);
-    assert_eq!(code, 1);
+    assert_eq!(
+        severity(&run_json(&verify).json(), "NODE-038"),
+        Some("warning")
+    );
+    let output = run(&["compact", cluster.state_dir(), "--in-place"]).expect_exit(1);
     assert!(
-        stderr.contains("manifest.json") && stderr.contains("SHA256SUMS"),
-        "{stderr}"
+        output.stderr.contains("manifest.json") && output.stderr.contains("SHA256SUMS"),
+        "{output}"
     );
 }
 
@@ -120,6 +127,5 @@ fn server_of_a_fork_without_bolt_files_is_not_left_out_of_a_backup() {
     for name in ["CURRENT", "MANIFEST-000001"] {
         fs::write(dir.join("pebble").join(name), "MANIFEST-000001\n").unwrap();
     }
-    let (code, _, stderr) = run(&["backup", cluster.state_dir(), &cluster.path("backups")]);
-    assert_eq!(code, 1, "{stderr}");
+    run(&["backup", cluster.state_dir(), &cluster.path("backups")]).expect_exit(1);
 }

@@ -18,9 +18,9 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::state::{
-    V3_PAYLOAD, append_log_entry, create_test_cluster, put_store_value, run,
-};
+use crate::common::command::run;
+use crate::common::output::RunOutput;
+use crate::common::state::{V3_PAYLOAD, append_log_entry, create_test_cluster, put_store_value};
 use crate::common::temp_dir;
 
 /// The finding that committed entries may be lost.
@@ -100,16 +100,17 @@ impl StoppedCluster {
     }
 
     /// Runs a command, and replaces the temporary directory in its output with `DIR`.
-    fn run(&self, args: &[&str]) -> (i32, String, String) {
-        let (code, stdout, stderr) = run(args);
+    fn run(&self, args: &[&str]) -> RunOutput {
         let dir = self.dir.path().to_str().unwrap();
-        (code, stdout.replace(dir, "DIR"), stderr.replace(dir, "DIR"))
+        let mut output = run(args);
+        output.stdout = output.stdout.replace(dir, "DIR");
+        output.stderr = output.stderr.replace(dir, "DIR");
+        output
     }
 
     /// Runs a command like [`Self::run`], and returns only its standard output.
     fn stdout(&self, args: &[&str]) -> String {
-        let (_, stdout, _) = self.run(args);
-        stdout
+        self.run(args).stdout
     }
 
     /// Writes a plan from `inputs` to plan.json, and returns its content.
@@ -120,17 +121,12 @@ impl StoppedCluster {
             .into_iter()
             .chain(inputs)
             .collect();
-        let (code, _, stderr) = run(&args);
-        assert_eq!(code, 0, "{stderr}");
+        run(&args).expect_exit(0);
         serde_json::from_slice(&fs::read(&plan).unwrap()).unwrap()
     }
 }
 
-/// Runs a command with `--format json`, and returns its exit status and output.
-fn run_json(args: &[&str]) -> (i32, Value) {
-    let (code, stdout, stderr) = run(&[args, &["--format", "json"]].concat());
-    (
-        code,
-        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}")),
-    )
+/// Runs a command with `--format json`.
+fn run_json(args: &[&str]) -> RunOutput {
+    run(&[args, &["--format", "json"]].concat()).expect_json()
 }

@@ -2,18 +2,19 @@
 
 use std::fs;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{StoppedCluster, run_json};
-use crate::common::state::{read_file_tree, run};
+use crate::common::command::run;
+use crate::common::state::read_file_tree;
 use crate::schemas::assert_matches_schema;
 
 #[test]
 fn help_explains_the_recovery_from_a_lost_quorum() {
-    insta::assert_snapshot!(run(&["recover", "--help"]).1);
-    insta::assert_snapshot!(run(&["recover", "plan", "--help"]).1);
-    insta::assert_snapshot!(run(&["recover", "apply", "--help"]).1);
-    insta::assert_snapshot!(run(&["recover", "collect", "--help"]).1);
+    insta::assert_snapshot!(run(&["recover", "--help"]).stdout);
+    insta::assert_snapshot!(run(&["recover", "plan", "--help"]).stdout);
+    insta::assert_snapshot!(run(&["recover", "apply", "--help"]).stdout);
+    insta::assert_snapshot!(run(&["recover", "collect", "--help"]).stdout);
 }
 
 #[test]
@@ -33,16 +34,15 @@ fn cluster_is_recovered_from_two_of_three_servers() {
         "--output",
         &plan,
     ];
-    let (code, stdout, stderr) = stopped.run(&args);
-    assert_eq!(code, 0);
-    assert_eq!(stderr, "");
-    insta::assert_snapshot!(stdout);
+    let output = stopped.run(&args).expect_exit(0);
+    assert_eq!(output.stderr, "");
+    insta::assert_snapshot!(output.stdout);
 
     // Apply the plan to each server, including the lost one.
     fs::remove_dir_all(stopped.server("b")).unwrap();
     let state = stopped.state_dir();
     for id in ["a", "b", "c"] {
-        let (code, output) = run_json(&[
+        let output = run_json(&[
             "recover",
             "apply",
             &plan,
@@ -50,29 +50,33 @@ fn cluster_is_recovered_from_two_of_three_servers() {
             state,
             "--only",
             id,
-        ]);
-        assert_eq!(code, 0);
+        ])
+        .expect_exit(0)
+        .json();
         assert_eq!(output["servers"], json!([{"id": id, "change": "written"}]));
     }
 
     // The result matches the plan.
-    let (code, stdout, _) = stopped.run(&[
-        "verify",
-        "--state-dir",
-        state,
-        "--expect",
-        &plan,
-        "--fail-on",
-        "warning",
-    ]);
-    assert_eq!(code, 0, "{stdout}");
+    let stdout = stopped
+        .run(&[
+            "verify",
+            "--state-dir",
+            state,
+            "--expect",
+            &plan,
+            "--fail-on",
+            "warning",
+        ])
+        .expect_exit(0)
+        .stdout;
     insta::assert_snapshot!(stdout);
     insta::assert_snapshot!(stopped.stdout(&info));
 
     // Applying the plan again changes nothing.
-    let (code, output) = run_json(&["recover", "apply", &plan, "--state-dir", state]);
+    let output = run_json(&["recover", "apply", &plan, "--state-dir", state])
+        .expect_exit(0)
+        .json();
     let unchanged = ["a", "b", "c"].map(|id| json!({"id": id, "change": "unchanged"}));
-    assert_eq!(code, 0);
     assert_eq!(output["servers"], json!(unchanged));
 }
 
@@ -107,10 +111,10 @@ fn plan_matches_its_schema_and_planning_changes_nothing() {
     ]);
     assert_matches_schema("recover-plan-file", &plan);
     assert_eq!(read_file_tree(&stopped.state), before);
-    let (code, stdout, _) = run(&["recover", "plan", stopped.state_dir(), "--format", "json"]);
-    let output: Value = serde_json::from_str(&stdout).unwrap();
+    let output = run(&["recover", "plan", stopped.state_dir(), "--format", "json"])
+        .expect_exit(0)
+        .json();
     assert_matches_schema("recover-plan", &output);
-    assert_eq!(code, 0);
     assert_eq!(output["status"], "planned");
     assert_eq!(output["plan"]["servers"], plan["servers"]);
 }
@@ -123,17 +127,18 @@ fn every_json_output_matches_its_schema() {
     let facts = stopped.path("b.json");
 
     // One server is not a quorum, so this plan is refused.
-    let (_, refused) = run_json(&["recover", "plan", &stopped.server("c"), "--output", &plan]);
+    let refused = run_json(&["recover", "plan", &stopped.server("c"), "--output", &plan]).json();
     assert_matches_schema("recover-plan", &refused);
     assert_eq!(refused["status"], "refused");
 
-    let (_, collected) = run_json(&[
+    let collected = run_json(&[
         "recover",
         "collect",
         &stopped.server("b"),
         "--output",
         &facts,
-    ]);
+    ])
+    .json();
     assert_matches_schema("recover-collect", &collected);
 
     // The first `apply` writes the state, and the second finds it unchanged.
@@ -149,9 +154,9 @@ fn every_json_output_matches_its_schema() {
         "--state-dir",
         stopped.state_dir(),
     ];
-    let (_, written) = run_json(&apply);
+    let written = run_json(&apply).json();
     assert_matches_schema("recover-apply", &written);
-    let (_, unchanged) = run_json(&apply);
+    let unchanged = run_json(&apply).json();
     assert_matches_schema("recover-apply", &unchanged);
 }
 
@@ -159,9 +164,9 @@ fn every_json_output_matches_its_schema() {
 fn salvaged_input_is_not_called_a_backup() {
     let cluster = StoppedCluster::new();
     let salvaged = cluster.path("rescued");
-    let (code, _, stderr) =
-        cluster.run(&["salvage", &cluster.server("a"), "--output-dir", &salvaged]);
-    assert_eq!(code, 0, "{stderr}");
+    cluster
+        .run(&["salvage", &cluster.server("a"), "--output-dir", &salvaged])
+        .expect_exit(0);
 
     let text = cluster.stdout(&[
         "recover",

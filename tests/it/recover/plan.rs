@@ -14,19 +14,18 @@ use super::{
     ENTRIES_MAY_BE_LOST, HEAD_REPLACED, LEADER_TERM, LOST_SERVERS_MAY_RETURN, SERVER_RUNNING,
     SOURCE_CORRUPT, StoppedCluster, run_json,
 };
-use crate::common::state::{
-    V3_PAYLOAD, V3_PAYLOAD_PATH, append_log_entry, create_test_cluster, run,
-};
+use crate::common::command::run;
+use crate::common::state::{V3_PAYLOAD, V3_PAYLOAD_PATH, append_log_entry, create_test_cluster};
 use crate::common::temp_dir;
 
 #[test]
 fn plan_from_one_of_three_servers_is_refused_with_the_possible_loss() {
     let stopped = StoppedCluster::new();
     let plan = stopped.path("plan.json");
-    let (code, stdout, stderr) =
-        stopped.run(&["recover", "plan", &stopped.server("c"), "--output", &plan]);
-    assert_eq!(code, 1);
-    insta::assert_snapshot!(stdout + "--\n" + &stderr);
+    let output = stopped
+        .run(&["recover", "plan", &stopped.server("c"), "--output", &plan])
+        .expect_exit(1);
+    insta::assert_snapshot!(output.stdout + "--\n" + &output.stderr);
     assert!(!Path::new(&plan).exists());
 
     // The refusal can be overridden, with ids in any case.
@@ -34,7 +33,7 @@ fn plan_from_one_of_three_servers_is_refused_with_the_possible_loss() {
         "{},{LOST_SERVERS_MAY_RETURN}",
         ENTRIES_MAY_BE_LOST.to_lowercase()
     );
-    let (code, _, stderr) = run(&[
+    run(&[
         "recover",
         "plan",
         &stopped.server("c"),
@@ -42,23 +41,24 @@ fn plan_from_one_of_three_servers_is_refused_with_the_possible_loss() {
         &plan,
         "--allow",
         &allow,
-    ]);
-    assert_eq!(code, 0, "{stderr}");
+    ])
+    .expect_exit(0);
 }
 
 #[test]
 fn server_may_be_given_by_its_database_files() {
     let stopped = StoppedCluster::new();
     let files = [LOG_FILE, STABLE_FILE].map(|name| format!("{}/{name}", stopped.server("b")));
-    let (code, stdout, stderr) = stopped.run(&[
-        "recover",
-        "plan",
-        &stopped.server("a"),
-        &files[0],
-        &files[1],
-    ]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    assert!(stderr.is_empty(), "{stdout}{stderr}");
+    let output = stopped
+        .run(&[
+            "recover",
+            "plan",
+            &stopped.server("a"),
+            &files[0],
+            &files[1],
+        ])
+        .expect_exit(0);
+    assert!(output.stderr.is_empty(), "{output}");
 }
 
 #[test]
@@ -66,21 +66,23 @@ fn salvaged_server_does_not_count_toward_the_quorum() {
     let stopped = StoppedCluster::new();
     let plan = stopped.path("plan.json");
     let out = stopped.path("out");
-    let (code, stdout, stderr) = run(&[
+    // Nothing was lost.
+    run(&[
         "salvage",
         "--state-dir",
         &stopped.server("c"),
         "--output-dir",
         &out,
-    ]);
-    assert_eq!(code, 0, "nothing was lost: {stdout}{stderr}");
+    ])
+    .expect_exit(0);
     let intact = stopped.server("a");
 
     // A mark that cannot be read has the same effect.
     fs::write(stopped.state.join("b/salvage.json"), "{").unwrap();
     for salvaged in [&stopped.path("out/c"), &stopped.server("b")] {
-        let (code, output) = run_json(&["recover", "plan", &intact, salvaged, "--output", &plan]);
-        assert_eq!(code, 1);
+        let output = run_json(&["recover", "plan", &intact, salvaged, "--output", &plan])
+            .expect_exit(1)
+            .json();
         assert_eq!(output["plan"]["coverage"]["counted"], json!(["a"]));
     }
 }
@@ -92,16 +94,16 @@ fn existing_plan_is_not_overwritten_by_a_different_one() {
     stopped.plan(&[stopped.server("b"), stopped.server("a")]);
     let plan = stopped.path("plan.json");
     let before = fs::read(&plan).unwrap();
-    let (code, _, stderr) = run(&[
+    run(&[
         "recover",
         "plan",
         &stopped.server("a"),
         &stopped.server("c"),
         "--output",
         &plan,
-    ]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains(&plan), "{stderr}");
+    ])
+    .expect_exit(1)
+    .expect_in_stderr(&plan);
     assert_eq!(fs::read(&plan).unwrap(), before);
 }
 
@@ -117,14 +119,15 @@ fn encode_with_byte_order_mark(text: &str) -> [Vec<u8>; 3] {
 fn collected_facts_and_backups_are_accepted_as_inputs() {
     let stopped = StoppedCluster::new();
     let facts = stopped.path("b.json");
-    let (code, stdout, stderr) = stopped.run(&[
-        "recover",
-        "collect",
-        &stopped.server("b"),
-        "--output",
-        &facts,
-    ]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    stopped
+        .run(&[
+            "recover",
+            "collect",
+            &stopped.server("b"),
+            "--output",
+            &facts,
+        ])
+        .expect_exit(0);
     let backups = stopped.path("backups");
     run(&[
         "backup",
@@ -175,31 +178,35 @@ fn invalid_input_is_named_in_the_error() {
     let stopped = StoppedCluster::new();
     let file = stopped.path("file");
     fs::write(&file, "hello").unwrap();
-    let (code, _, stderr) = stopped.run(&["recover", "plan", &file]);
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains("DIR/file"), "{stderr}");
+    stopped
+        .run(&["recover", "plan", &file])
+        .expect_exit(2)
+        .expect_in_stderr("DIR/file");
 
     // An empty directory is named too, and so is an empty backup inside it.
     let empty = stopped.path("empty");
     fs::create_dir(&empty).unwrap();
-    let (code, _, stderr) = stopped.run(&["recover", "plan", &empty]);
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains("DIR/empty"), "{stderr}");
+    stopped
+        .run(&["recover", "plan", &empty])
+        .expect_exit(2)
+        .expect_in_stderr("DIR/empty");
     fs::create_dir(stopped.dir.path().join("empty/raft-backup-20260101-000000")).unwrap();
-    let (_, _, stderr) = stopped.run(&["recover", "plan", &empty]);
+    let stderr = stopped.run(&["recover", "plan", &empty]).stderr;
     assert!(stderr.contains("DIR/empty"), "{stderr}");
     assert!(stderr.contains("raft-backup-20260101-000000"), "{stderr}");
 
     // `recover apply` names a file that is not a plan.
-    let (code, _, stderr) = stopped.run(&["recover", "apply", &file, "--state-dir", "."]);
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains("DIR/file"), "{stderr}");
+    stopped
+        .run(&["recover", "apply", &file, "--state-dir", "."])
+        .expect_exit(2)
+        .expect_in_stderr("DIR/file");
 }
 
 /// Returns the checks that refuse a plan from these two servers.
 fn refusals(servers: &[String; 2]) -> Value {
-    let (code, output) = run_json(&["recover", "plan", &servers[0], &servers[1]]);
-    assert_eq!(code, 1, "{output}");
+    let output = run_json(&["recover", "plan", &servers[0], &servers[1]])
+        .expect_exit(1)
+        .json();
     output["refused_by"].clone()
 }
 
@@ -268,10 +275,11 @@ fn file_with_a_later_format_version_is_refused_with_the_release_that_wrote_it() 
         ["recover", "plan", &facts, "--quiet"],
         ["recover", "apply", &plan, "--state-dir=."],
     ] {
-        let (code, _, stderr) = stopped.run(&args);
-        assert_eq!(code, 2, "{args:?}: {stderr}");
-        assert!(stderr.contains("version 2"), "{args:?}: {stderr}");
-        assert!(stderr.contains(release), "{args:?}: {stderr}");
+        stopped
+            .run(&args)
+            .expect_exit(2)
+            .expect_in_stderr("version 2")
+            .expect_in_stderr(release);
     }
 }
 
@@ -293,22 +301,24 @@ fn flags_change_the_members_leader_and_head() {
         "--initial-leader",
         "d",
     ];
-    let (code, stdout, stderr) = stopped.run(
-        &[
+    let stdout = stopped
+        .run(
             &[
-                "recover",
-                "plan",
-                state,
-                "--unsafe-head",
-                &head,
-                "--allow",
-                HEAD_REPLACED,
-            ],
-            &flags[..],
-        ]
-        .concat(),
-    );
-    assert_eq!(code, 0, "{stderr}");
+                &[
+                    "recover",
+                    "plan",
+                    state,
+                    "--unsafe-head",
+                    &head,
+                    "--allow",
+                    HEAD_REPLACED,
+                ],
+                &flags[..],
+            ]
+            .concat(),
+        )
+        .expect_exit(0)
+        .stdout;
     insta::assert_snapshot!(stdout);
 }
 
@@ -317,14 +327,14 @@ fn plan_for_freshly_generated_state_suggests_generate() {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());
 
-    let (code, stdout, stderr) = run(&[
+    run(&[
         "recover",
         "plan",
         state.join("a").to_str().unwrap(),
         "--unsafe-head",
         V3_PAYLOAD_PATH,
-    ]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(stdout.contains(ENTRIES_MAY_BE_LOST), "{stdout}");
-    assert!(stdout.contains("`generate`"), "{stdout}");
+    ])
+    .expect_exit(1)
+    .expect_in_stdout(ENTRIES_MAY_BE_LOST)
+    .expect_in_stdout("`generate`");
 }

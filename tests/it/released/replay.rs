@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use tempfile::NamedTempFile;
 
 use super::conductor::{self, Chain};
+use crate::common::output::Capture;
 use crate::common::program::launcher;
 use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
@@ -47,9 +48,9 @@ pub(super) fn replay_line(program: &str, archive: &[u8], line: &str) -> LineResu
 
     let mut result = LineResult::default();
     for text in mocks.insert_urls(line).split(" && ") {
-        let output = parse_command(program, dir.path(), text).output().unwrap();
+        let output = parse_command(program, dir.path(), text).capture_lossy();
         let stderr = normalize_output(&output.stderr, dir.path(), &mocks);
-        result.status = output.status.code().unwrap();
+        result.status = output.exit_code();
         result.stdout = mask_timestamps(&normalize_output(&output.stdout, dir.path(), &mocks));
         stderr
             .lines()
@@ -67,8 +68,8 @@ pub(super) fn replay_line(program: &str, archive: &[u8], line: &str) -> LineResu
 
 /// Removes the temporary directory from the output, and replaces the URL of each mock with its
 /// placeholder.
-fn normalize_output(output: &[u8], dir: &Path, mocks: &Mocks) -> String {
-    let mut text = String::from_utf8_lossy(output).replace(dir.to_str().unwrap(), "");
+fn normalize_output(output: &str, dir: &Path, mocks: &Mocks) -> String {
+    let mut text = output.replace(dir.to_str().unwrap(), "");
     for (placeholder, url) in &mocks.urls {
         text = text.replace(url, placeholder);
     }

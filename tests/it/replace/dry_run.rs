@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{Fixture, assert_unchanged, stage_interrupted_replacement};
 use crate::common::state::{put_store_value, read_file_tree};
-use crate::restore::run_line;
+use crate::fixtures::command_line::run_line;
 
 const COMMANDS: [&str; 7] = [
     "compact state --in-place --discard-replaced",
@@ -28,15 +28,16 @@ fn compare_runs(fixture: &Fixture, line: &str) -> i32 {
     let dir = fixture.dir.path();
     let files = read_file_tree(dir);
     let had_output = dir.join("out").exists();
-    let (text_code, _, _) = run_line(dir, &format!("{line} --dry-run"));
-    let (dry_code, dry_json, _) = run_line(dir, &format!("{line} --dry-run --format json"));
+    let dry_text = run_line(dir, &format!("{line} --dry-run"));
+    let dry_json = run_line(dir, &format!("{line} --dry-run --format json"));
     assert_unchanged(dir, &files);
     assert_eq!(dir.join("out").exists(), had_output, "{line}");
 
-    let (code, real_json, stderr) = run_line(dir, &format!("{line} --format json"));
-    assert_eq!([text_code, dry_code], [code; 2], "{line}: {stderr}");
-    let dry: Value = serde_json::from_str(&dry_json).unwrap();
-    let mut expected: Value = serde_json::from_str(&real_json).unwrap();
+    let real_json = run_line(dir, &format!("{line} --format json"));
+    let code = real_json.exit_code();
+    dry_text.expect_exit(code);
+    let dry = dry_json.expect_exit(code).json();
+    let mut expected = real_json.json();
     if expected.get("error").is_none() {
         assert_eq!(expected["dry_run"], false, "{line}");
         expected["dry_run"] = true.into();
@@ -93,7 +94,9 @@ fn dry_run_reports_state_that_changed_since_the_plan() {
 #[test]
 fn dry_run_reports_an_output_that_exists() {
     let codes = compare_all(|fixture| {
-        assert_eq!(fixture.generate(&fixture.path("out/put"), &[]).0, 0);
+        fixture
+            .generate(&fixture.path("out/put"), &[])
+            .expect_exit(0);
     });
     assert_eq!(codes, [0, 1, 0, 1, 0, 0, 1]);
 }
@@ -113,8 +116,7 @@ fn dry_run_leaves_an_interrupted_replacement_unfinished() {
         "recover apply plan.json state",
         "recover apply plan.json state --only b",
     ] {
-        let (code, _, stderr) = run_line(dir, &format!("{line} --dry-run"));
-        assert_eq!(code, 2, "{line}: {stderr}");
+        run_line(dir, &format!("{line} --dry-run")).expect_exit(2);
         assert_unchanged(dir, &files);
     }
 }

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 use super::{Fixture, assert_unchanged};
 use crate::backup::set_file_len;
-use crate::common::state::{add_snapshot, read_file_tree, run};
+use crate::common::command::run;
+use crate::common::state::{add_snapshot, read_file_tree};
 use crate::restore::restore;
 
 /// The finding that the restore would roll back the term.
@@ -62,17 +63,18 @@ fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
     let backup = fixture.back_up(&fixture.state);
     for (case, corrupt) in CORRUPTIONS {
         let state = fixture.path(&case.replace(' ', "-"));
-        let (code, _, stderr) = fixture.generate(&state, &["--initial-term", "50"]);
-        assert_eq!(code, 0, "{stderr}");
+        fixture
+            .generate(&state, &["--initial-term", "50"])
+            .expect_exit(0);
         for id in ["a", "b", "c"] {
             corrupt(&state.join(id));
         }
         let before = read_file_tree(&state);
 
         // The restore is refused, and the plan shows the current state as unknown.
-        let (code, stdout, stderr) = restore(&backup, &state, &["--force", "--format", "json"]);
-        assert_eq!(code, 1, "{case}: {stderr}");
-        let plan: Value = serde_json::from_str(&stdout).unwrap();
+        let output = restore(&backup, &state, &["--force", "--format", "json"]);
+        assert_eq!(output.exit_code(), 1, "{case}: {output}");
+        let plan = output.json();
         assert!(
             plan["plan"]["refused_by"]
                 .as_array()
@@ -92,18 +94,18 @@ fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
         ];
         let allow: Vec<&str> = guards.iter().flat_map(|id| ["--allow", id]).collect();
         for mode in ["--dry-run", "--force"] {
-            let (code, _, stderr) = restore(
+            restore(
                 &backup,
                 &state,
                 &[&[mode, "--discard-replaced"], &allow[..]].concat(),
-            );
-            assert_eq!(code, 1, "{stderr}");
+            )
+            .expect_exit(1);
             assert!(read_file_tree(&state) == before, "{case}");
         }
 
         // The restore succeeds if the unreadable state is kept.
-        let (code, _, stderr) = restore(&backup, &state, &[&["--force"], &allow[..]].concat());
-        assert_eq!(code, 0, "{case}: {stderr}");
+        let output = restore(&backup, &state, &[&["--force"], &allow[..]].concat());
+        assert_eq!(output.exit_code(), 0, "{case}: {output}");
     }
 }
 
@@ -113,9 +115,10 @@ fn generate_describes_the_used_state_that_it_would_replace() {
     add_snapshot(&fixture.state.join("b"), 2, 1);
     let before = read_file_tree(&fixture.state);
     for flags in [&[][..], &["--dry-run"]] {
-        let (code, _, stderr) =
-            fixture.generate(&fixture.state, &[&["--initial-term", "9"], flags].concat());
-        assert_eq!(code, 1, "{stderr}");
+        let stderr = fixture
+            .generate(&fixture.state, &[&["--initial-term", "9"], flags].concat())
+            .expect_exit(1)
+            .stderr;
         assert!(describes_used_state(&stderr), "{stderr}");
         assert!(
             !stderr.contains("--force"),
@@ -134,14 +137,15 @@ fn generate_describes_the_used_state_that_it_would_replace() {
         "x",
     ];
     let output = ["generate", "--output-dir", fixture.state.to_str().unwrap()];
-    let (code, _, stderr) = run(&[&output[..], &nodes].concat());
-    assert_eq!(code, 1, "{stderr}");
+    let stderr = run(&[&output[..], &nodes].concat()).expect_exit(1).stderr;
     assert!(describes_used_state(&stderr), "{stderr}");
     assert!(!stderr.contains("--force"), "{stderr}");
 
     // With `--force`, the state is still described.
-    let (code, _, stderr) = fixture.generate(&fixture.state, &["--initial-term", "9", "--force"]);
-    assert_eq!(code, 0, "{stderr}");
+    let stderr = fixture
+        .generate(&fixture.state, &["--initial-term", "9", "--force"])
+        .expect_exit(0)
+        .stderr;
     assert!(describes_used_state(&stderr), "{stderr}");
 }
 
@@ -150,20 +154,25 @@ fn generate_describes_the_used_state_that_it_would_replace() {
 fn single_server_is_not_generated_next_to_used_servers() {
     let fixture = Fixture::new();
     add_snapshot(&fixture.state.join("b"), 2, 1);
-    let (code, _, stderr) = fixture.generate(&fixture.state, &["--only", "a"]);
-    assert_eq!(code, 0, "an existing server is left unchanged: {stderr}");
+    // An existing server is left unchanged.
+    fixture
+        .generate(&fixture.state, &["--only", "a"])
+        .expect_exit(0);
 
     // A missing server must be re-added through the leader, unless `--force` is given.
     fs::remove_dir_all(fixture.state.join("a")).unwrap();
     let before = read_file_tree(&fixture.state);
-    let (code, _, stderr) = fixture.generate(&fixture.state, &["--only", "a"]);
-    assert_eq!(code, 1, "{stderr}");
+    let stderr = fixture
+        .generate(&fixture.state, &["--only", "a"])
+        .expect_exit(1)
+        .stderr;
     assert!(describes_used_state(&stderr), "{stderr}");
     assert!(stderr.contains("conductor_addServerAsVoter"), "{stderr}");
     assert!(!stderr.contains("--force"), "{stderr}");
     assert_unchanged(&fixture.state, &before);
-    let (code, _, stderr) = fixture.generate(&fixture.state, &["--only", "a", "--force"]);
-    assert_eq!(code, 0, "{stderr}");
+    fixture
+        .generate(&fixture.state, &["--only", "a", "--force"])
+        .expect_exit(0);
 }
 
 #[test]
@@ -175,8 +184,7 @@ fn force_is_not_suggested_if_only_snapshots_remain() {
             fs::remove_file(fixture.state.join(id).join(name)).unwrap();
         }
     }
-    let (code, _, stderr) = fixture.generate(&fixture.state, &[]);
-    assert_eq!(code, 1, "{stderr}");
+    let stderr = fixture.generate(&fixture.state, &[]).expect_exit(1).stderr;
     assert!(!stderr.contains("--force"), "{stderr}");
 }
 
@@ -187,11 +195,10 @@ fn restore_of_the_clusters_own_backup_may_change_an_address() {
 
     // Only one host has moved.
     let renames = ["--rename-address", "a.example:50050=a.new:50050"];
-    let (code, stdout, stderr) = fixture.restore(&backup, &[&["--force"], &renames[..]].concat());
-    assert_eq!(
-        code, 0,
-        "a vote for the old address counts as the same vote: {stdout}{stderr}"
-    );
+    // A vote for the old address counts as the same vote.
+    fixture
+        .restore(&backup, &[&["--force"], &renames[..]].concat())
+        .expect_exit(0);
 }
 
 #[test]
@@ -221,12 +228,10 @@ fn renames_are_validated_like_the_names_of_a_new_cluster() {
         invalid_addresses.map(|address| ("--rename-address", format!("a.example:50050={address}")));
 
     for (flag, rename) in id_renames.into_iter().chain(address_renames) {
-        let (code, _, stderr) = restore(&backup, &target, &["--force", flag, &rename]);
-        assert_eq!(code, 1, "{rename:?}: {stderr}");
+        restore(&backup, &target, &["--force", flag, &rename]).expect_exit(1);
         assert!(!target.exists(), "{rename:?}");
     }
 
     // A valid id is accepted.
-    let (code, _, stderr) = restore(&backup, &target, &["--force", "--rename-server", "a=A1"]);
-    assert_eq!(code, 0, "{stderr}");
+    restore(&backup, &target, &["--force", "--rename-server", "a=A1"]).expect_exit(0);
 }

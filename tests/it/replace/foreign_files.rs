@@ -35,8 +35,9 @@ fn compact_in_place_replaces_only_the_databases() {
     let log_inode = inode(&log);
     let stable_inode = inode(&stable);
 
-    let (code, _, stderr) = fixture.compact(&["--in-place", "--discard-replaced"]);
-    assert_eq!(code, 0, "{stderr}");
+    fixture
+        .compact(&["--in-place", "--discard-replaced"])
+        .expect_exit(0);
 
     // Only the databases are new files, and they keep their mode.
     assert_eq!(others.each_ref().map(|path| inode(path)), other_inodes);
@@ -70,8 +71,10 @@ fn foreign_files_are_neither_discarded_nor_restored() {
     // Add foreign files to the state, and restore over it.
     fs::write(fixture.state.join("a/jwt.hex"), "key").unwrap();
     fs::create_dir(fixture.state.join("a/keys")).unwrap();
-    let (code, _, stderr) = fixture.restore(&backup, &["--force", "--discard-replaced"]);
-    assert_eq!(code, 0, "{stderr}");
+    let stderr = fixture
+        .restore(&backup, &["--force", "--discard-replaced"])
+        .expect_exit(0)
+        .stderr;
     assert!(has_note_about(&stderr, "a/helper"), "{stderr}");
     assert!(stderr.contains("a/jwt.hex"), "{stderr}");
     assert!(!fixture.state.join("a/helper").exists());
@@ -105,9 +108,9 @@ fn foreign_files_that_are_moved_away_are_reported() {
     let restored = fixture.restore(&backup, &["--force"]);
     fs::write(&key, "key").unwrap();
     let generated = fixture.generate(&fixture.state, &["--force", "--initial-term", "90"]);
-    for (code, stdout, stderr) in [restored, generated] {
-        assert_eq!(code, 0, "{stderr}");
-        assert!((stdout + &stderr).contains("a/jwt.hex"), "{stderr}");
+    for output in [restored, generated] {
+        let text = output.expect_exit(0).text();
+        assert!(text.contains("a/jwt.hex"), "{text}");
     }
 }
 
@@ -116,8 +119,7 @@ fn directories_that_a_restore_leaves_in_place_are_reported() {
     let fixture = Fixture::new();
     let backup = fixture.back_up(&fixture.newer);
     fs::create_dir(fixture.state.join("d")).unwrap();
-    let (code, stdout, stderr) = fixture.restore(&backup, &["--force"]);
-    assert_eq!(code, 0, "{stderr}");
+    let output = fixture.restore(&backup, &["--force"]).expect_exit(0);
     assert!(fixture.state.join("d").is_dir());
-    assert!(has_note_about(&stderr, "d"), "{stdout}{stderr}");
+    assert!(has_note_about(&output.stderr, "d"), "{output}");
 }

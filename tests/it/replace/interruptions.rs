@@ -14,8 +14,9 @@ use op_conductor_init::state::{StateDir, lock};
 use super::{Fixture, assert_unchanged, error_line, has_note_about, stage_interrupted_replacement};
 use crate::backup::run_backup;
 use crate::common::ProgressCallback;
+use crate::common::command::run;
 use crate::common::program::{PROGRAM, launcher};
-use crate::common::state::{put_store_value, read_file_tree, run};
+use crate::common::state::{put_store_value, read_file_tree};
 
 /// The exit status of a process that SIGINT (signal 2) has ended.
 const EXIT_ON_SIGINT: i32 = 128 + 2;
@@ -35,8 +36,10 @@ fn replacement_with_missing_files_is_refused_with_a_command_that_resolves_it() {
 
     // The interrupted replacement can be neither finished nor rolled back.
     let before = read_file_tree(&fixture.state);
-    let (code, _, stderr) = fixture.generate(&fixture.state, &["--force"]);
-    assert_eq!(code, 1, "{stderr}");
+    let stderr = fixture
+        .generate(&fixture.state, &["--force"])
+        .expect_exit(1)
+        .stderr;
     assert!(read_file_tree(&fixture.state) == before);
     assert_snapshot!(stderr.replace(fixture.state.to_str().unwrap(), "state"));
 
@@ -48,8 +51,9 @@ fn replacement_with_missing_files_is_refused_with_a_command_that_resolves_it() {
         .unwrap();
     let status = Command::new("sh").args(["-c", command]).status().unwrap();
     assert!(status.success(), "{command}");
-    let (code, _, stderr) = fixture.generate(&fixture.state, &["--force"]);
-    assert_eq!(code, 0, "{stderr}");
+    fixture
+        .generate(&fixture.state, &["--force"])
+        .expect_exit(0);
     assert!(
         fixture
             .state
@@ -77,20 +81,22 @@ fn dry_runs_and_refusals_leave_an_interrupted_replacement_unfinished() {
 
     // Each command checks the state as it will be once the replacement is finished.
     let before = read_file_tree(&fixture.state);
-    for (code, _, stderr) in [
+    for output in [
         fixture.restore(&older, &["--node", "a", "--dry-run"]),
         fixture.restore(&older, &["--node", "a", "--force"]),
         fixture.generate(&fixture.state, &["--initial-term", "7"]),
         fixture.generate(&fixture.state, &["--initial-term", "7", "--dry-run"]),
         fixture.apply_recovery(&plan),
     ] {
-        assert_eq!(code, 1, "{stderr}");
-        assert!(read_file_tree(&fixture.state) == before, "{stderr}");
+        let output = output.expect_exit(1);
+        assert!(read_file_tree(&fixture.state) == before, "{output}");
     }
 
     // A command that is not refused finishes the replacement.
-    let (code, _, stderr) = fixture.restore(&fixture.back_up(&fixture.newer), &["--force"]);
-    assert_eq!(code, 0, "{stderr}");
+    let stderr = fixture
+        .restore(&fixture.back_up(&fixture.newer), &["--force"])
+        .expect_exit(0)
+        .stderr;
     assert!(has_note_about(&stderr, "a"), "{stderr}");
     assert!(
         fs::read(fixture.state.join("a/raft-stable.db")).unwrap()
@@ -112,9 +118,9 @@ fn interrupted_replacement_in_a_linked_directory_is_finished_first() {
         &["recover", "apply", &plan, "--only", "a"],
     ] {
         stage_interrupted_replacement(&disk, &[("raft-log.db", &disk.join("raft-log.db"))]);
-        let (code, _, stderr) =
-            run(&[command, &["--state-dir", server.to_str().unwrap()]].concat());
-        assert_eq!(code, 0, "{stderr}");
+        let stderr = run(&[command, &["--state-dir", server.to_str().unwrap()]].concat())
+            .expect_exit(0)
+            .stderr;
         assert!(has_note_about(&stderr, "raft-log.db"), "{stderr}");
     }
 }
@@ -132,8 +138,7 @@ fn half_replaced_server_is_checked_after_the_replacement_is_finished() {
         "--output-dir",
         planned.to_str().unwrap(),
     ];
-    let (code, _, stderr) = run(&flags);
-    assert_eq!(code, 0, "{stderr}");
+    run(&flags).expect_exit(0);
 
     // Stage the planned files, and swap only the log into place.
     let server = fixture.state.join("a");
@@ -156,7 +161,7 @@ fn half_replaced_server_is_checked_after_the_replacement_is_finished() {
     }
 
     // Once the replacement is finished, the server already matches the plan.
-    let (code, stdout, stderr) = run(&[
+    let output = run(&[
         "recover",
         "apply",
         &plan,
@@ -164,13 +169,13 @@ fn half_replaced_server_is_checked_after_the_replacement_is_finished() {
         "a",
         "--state-dir",
         server.to_str().unwrap(),
-    ]);
-    assert_eq!(code, 0, "{stderr}");
+    ])
+    .expect_exit(0);
     assert!(
-        has_note_about(&stderr, "raft-log.db, raft-stable.db, snapshots"),
-        "{stderr}"
+        has_note_about(&output.stderr, "raft-log.db, raft-stable.db, snapshots"),
+        "{output}"
     );
-    assert!(stdout.contains("unchanged"), "{stdout}");
+    assert!(output.stdout.contains("unchanged"), "{output}");
 }
 
 #[test]
@@ -203,14 +208,13 @@ fn compact_of_corrupt_state_leaves_an_interrupted_replacement_unfinished() {
     let intact = fs::read(&log).unwrap();
     fs::write(&log, vec![7; 40_000]).unwrap();
     let before = read_file_tree(&fixture.state);
-    let (code, _, stderr) = fixture.compact(&["--in-place"]);
-    assert_ne!(code, 0, "{stderr}");
+    let output = fixture.compact(&["--in-place"]);
+    assert_ne!(output.exit_code(), 0, "{output}");
     assert_unchanged(&fixture.state, &before);
 
     // Once the log is intact, the replacement is finished.
     fs::write(&log, intact).unwrap();
-    let (code, _, stderr) = fixture.compact(&["--in-place"]);
-    assert_eq!(code, 0, "{stderr}");
+    let stderr = fixture.compact(&["--in-place"]).expect_exit(0).stderr;
     assert!(has_note_about(&stderr, "a"), "{stderr}");
 }
 
@@ -251,8 +255,7 @@ fn command_killed_after_its_swap_is_cleaned_up_by_the_same_command() {
 
         // The command refuses to overwrite that output, but finishes the cleanup.
         let before = read_file_tree(&created);
-        let (code, _, stderr) = run(&command);
-        assert_eq!(code, 1, "{stderr}");
+        let stderr = run(&command).expect_exit(1).stderr;
         errors.push(error_line(&stderr, &fixture));
         assert!(read_file_tree(&created) == before);
         assert_eq!(
@@ -284,21 +287,21 @@ fn interrupted_replacement_of_a_running_server_is_not_finished() {
         "--state-dir",
         server.to_str().unwrap(),
     ];
-    let (code, _, stderr) = run(&compact_args);
-    assert_eq!(code, 1, "{stderr}");
+    run(&compact_args).expect_exit(1);
     assert_unchanged(&fixture.state, &before);
     drop(locks);
 
     // Commands on the parent directory also detect the staging directory, and no backup copies it.
-    for (code, _, stderr) in [
+    for output in [
         fixture.compact(&["--in-place"]),
         fixture.generate(&fixture.state, &["--initial-term", "50", "--force"]),
         fixture.restore(&backup, &["--force"]),
         run_backup(&server, &fixture.path("backups"), &[]),
         run_backup(&fixture.state, &fixture.path("backups"), &[]),
     ] {
-        assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains("a/.op-conductor-init-dead"), "{stderr}");
+        output
+            .expect_exit(1)
+            .expect_in_stderr("a/.op-conductor-init-dead");
         assert_unchanged(&fixture.state, &before);
     }
 }

@@ -18,7 +18,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::backup::back_up;
-use crate::common::state::{FileTree, V3_PAYLOAD_PATH, create_test_cluster, read_file_tree, run};
+use crate::common::command::run;
+use crate::common::output::RunOutput;
+use crate::common::state::{FileTree, V3_PAYLOAD_PATH, create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
 use crate::restore::restore;
 
@@ -54,8 +56,9 @@ impl Fixture {
         let state = create_test_cluster(dir.path());
         let newer = dir.path().join("newer");
         let fixture = Fixture { dir, state, newer };
-        let (code, _, stderr) = fixture.generate(&fixture.newer, &["--initial-term", "50"]);
-        assert_eq!(code, 0, "{stderr}");
+        fixture
+            .generate(&fixture.newer, &["--initial-term", "50"])
+            .expect_exit(0);
         fixture
     }
 
@@ -68,7 +71,7 @@ impl Fixture {
         back_up(source, &self.path("backups"), &[])
     }
 
-    fn generate(&self, output_dir: &Path, flags: &[&str]) -> (i32, String, String) {
+    fn generate(&self, output_dir: &Path, flags: &[&str]) -> RunOutput {
         run(&[
             &["generate"],
             &CLUSTER_FLAGS[..],
@@ -78,7 +81,7 @@ impl Fixture {
         .concat())
     }
 
-    fn restore(&self, backup: &Path, flags: &[&str]) -> (i32, String, String) {
+    fn restore(&self, backup: &Path, flags: &[&str]) -> RunOutput {
         restore(backup, &self.state, flags)
     }
 
@@ -94,12 +97,11 @@ impl Fixture {
             "--output",
             &plan,
         ];
-        let (code, _, stderr) = run(&[&args[..], &["--unsafe-head", V3_PAYLOAD_PATH]].concat());
-        assert_eq!(code, 0, "{stderr}");
+        run(&[&args[..], &["--unsafe-head", V3_PAYLOAD_PATH]].concat()).expect_exit(0);
         plan
     }
 
-    fn apply_recovery(&self, plan: &str) -> (i32, String, String) {
+    fn apply_recovery(&self, plan: &str) -> RunOutput {
         run(&[
             "recover",
             "apply",
@@ -109,7 +111,7 @@ impl Fixture {
         ])
     }
 
-    fn compact(&self, flags: &[&str]) -> (i32, String, String) {
+    fn compact(&self, flags: &[&str]) -> RunOutput {
         run(&[
             &["compact", "--state-dir", self.state.to_str().unwrap()],
             flags,

@@ -6,7 +6,8 @@ use insta::assert_snapshot;
 
 use super::{CLUSTER_FLAGS, Fixture, assert_unchanged, error_line};
 use crate::backup::run_backup;
-use crate::common::state::{read_file_tree, run};
+use crate::common::command::run;
+use crate::common::state::read_file_tree;
 use crate::restore::restore;
 
 #[test]
@@ -19,11 +20,10 @@ fn output_inside_a_server_directory_is_refused_through_any_path() {
         "state/x/../a/out",
         "state/a",
     ] {
-        let (code, _, stderr) =
-            fixture.compact(&["--output-dir", fixture.path(output).to_str().unwrap()]);
-        assert_eq!(code, 1, "{output}: {stderr}");
-        let (code, _, stderr) = run_backup(&fixture.state.join("a"), &fixture.path(output), &[]);
-        assert_eq!(code, 1, "{output}: {stderr}");
+        fixture
+            .compact(&["--output-dir", fixture.path(output).to_str().unwrap()])
+            .expect_exit(1);
+        run_backup(&fixture.state.join("a"), &fixture.path(output), &[]).expect_exit(1);
     }
     assert_unchanged(&fixture.state, &before);
 }
@@ -58,9 +58,8 @@ fn server_directory_is_refused_as_the_output_directory() {
         ["compact", "--state-dir", &state, "--output-dir", &server_b],
     ];
     let mut errors = Vec::new();
-    for (code, _, stderr) in [generate].into_iter().chain(others.map(|args| run(&args))) {
-        assert_eq!(code, 1, "{stderr}");
-        errors.push(error_line(&stderr, &fixture));
+    for output in [generate].into_iter().chain(others.map(|args| run(&args))) {
+        errors.push(error_line(&output.expect_exit(1).stderr, &fixture));
     }
     assert_snapshot!(errors.join("\n"));
     assert_eq!(read_file_tree(fixture.dir.path()), before);
@@ -72,15 +71,14 @@ fn backup_is_not_restored_into_itself() {
     let backup = fixture.back_up(&fixture.state);
     let before = read_file_tree(&backup);
     for target in [backup.clone(), backup.join("a")] {
-        let (code, _, stderr) = restore(&backup, &target, &["--force", "--node", "a"]);
-        assert_eq!(code, 1, "{stderr}");
+        let output = restore(&backup, &target, &["--force", "--node", "a"]).expect_exit(1);
         let expected = [&backup, &target]
             .map(|path| op_conductor_init::restore::Error::IntoBackup { path: path.clone() });
         assert!(
             expected
                 .iter()
-                .any(|error| stderr.contains(&error.to_string())),
-            "{stderr}"
+                .any(|error| output.stderr.contains(&error.to_string())),
+            "{output}"
         );
     }
     assert!(read_file_tree(&backup) == before);
@@ -103,8 +101,7 @@ fn backup_is_never_modified_in_place() {
         ]
         .concat(),
     ] {
-        let (code, _, stderr) = run(&arguments);
-        assert_eq!(code, 1, "{arguments:?}: {stderr}");
+        let stderr = run(&arguments).expect_exit(1).stderr;
         errors.push(error_line(&stderr.replace(&backup_dir, "BACKUP"), &fixture));
         assert_eq!(read_file_tree(&backup), before, "{arguments:?}");
     }

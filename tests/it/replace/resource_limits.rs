@@ -2,12 +2,12 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::Output;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::{CLUSTER_FLAGS, Fixture, assert_unchanged};
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{PROGRAM, launcher, program};
 use crate::common::state::read_file_tree;
 use crate::common::temp_dir;
@@ -24,13 +24,11 @@ fn restore_without_enough_free_space_is_refused_before_copying() {
     document["files"][0]["size"] = json!(1_u64 << 60);
     fs::write(&manifest, document.to_string()).unwrap();
     let before = read_file_tree(&fixture.state);
-    let (code, stdout, stderr) = fixture.restore(&backup, &["--force"]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains(NOT_ENOUGH_SPACE), "{stdout}{stderr}");
-    assert!(
-        stdout.contains(&format!("error[{NOT_ENOUGH_SPACE}]")),
-        "{stdout}{stderr}"
-    );
+    fixture
+        .restore(&backup, &["--force"])
+        .expect_exit(1)
+        .expect_in_stderr(NOT_ENOUGH_SPACE)
+        .expect_in_stdout(&format!("error[{NOT_ENOUGH_SPACE}]"));
     assert_unchanged(&fixture.state, &before);
 }
 
@@ -48,13 +46,12 @@ fn file_size_limit_is_an_error_and_leaves_nothing_behind() {
         "9",
         "--force",
     ]);
-    let output = command
+    command
         .args(CLUSTER_FLAGS)
         .arg("--output-dir")
         .arg(&fixture.state)
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
+        .capture()
+        .expect_exit(2);
     assert_unchanged(&fixture.state, &before);
 }
 
@@ -70,34 +67,27 @@ fn completed_work_is_reported_on_stderr_if_stdout_is_full() {
             fixture.state.to_str().unwrap(),
         ])
         .stdout(File::options().write(true).open("/dev/full").unwrap())
-        .output()
-        .unwrap();
-    let stderr = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(2));
-    assert_snapshot!(stderr);
+        .capture()
+        .expect_exit(2);
+    assert_snapshot!(output.stderr);
 }
 
 /// Runs the program in `dir` after the shell command `ulimit` has set a resource limit.
-fn run_with_limit(dir: &Path, ulimit: &str, args: &[&str]) -> Output {
+fn run_with_limit(dir: &Path, ulimit: &str, args: &[&str]) -> RunOutput {
     launcher("sh")
         .current_dir(dir)
         .args(["-c", &format!("{ulimit} && exec \"$0\" \"$@\"")])
         .arg(PROGRAM)
         .args(args)
-        .output()
-        .unwrap()
+        .capture()
 }
 
 /// Runs the program with a soft limit of 64 open files, asserts that it succeeds, and returns its
 /// standard output.
 fn succeed_with_soft_limit(dir: &Path, args: &[&str]) -> String {
-    let output = run_with_limit(dir, "ulimit -Sn 64", args);
-    assert!(
-        output.status.success(),
-        "{args:?}: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    String::from_utf8(output.stdout).unwrap()
+    run_with_limit(dir, "ulimit -Sn 64", args)
+        .expect_exit(0)
+        .stdout
 }
 
 /// During the swap, the logs of 40 servers are locked, which leaves 24 of 64 descriptors for
@@ -157,17 +147,13 @@ fn soft_limit_on_open_files_is_raised_and_the_hard_limit_is_reported() {
     );
 
     // A hard limit cannot be raised, so the error names it.
-    let refused = run_with_limit(
+    run_with_limit(
         dir.path(),
         "ulimit -n 64",
         &["compact", "--in-place", "--state-dir", "state"],
-    );
-    assert_eq!(refused.status.code(), Some(2));
-    assert!(
-        String::from_utf8(refused.stderr)
-            .unwrap()
-            .contains("ulimit -n")
-    );
+    )
+    .expect_exit(2)
+    .expect_in_stderr("ulimit -n");
     succeed_with_soft_limit(
         dir.path(),
         &["compact", "--in-place", "--state-dir", "state"],

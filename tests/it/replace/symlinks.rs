@@ -9,7 +9,9 @@ use op_conductor_init::durable;
 
 use super::{Fixture, assert_unchanged, error_line};
 use crate::backup::run_backup;
-use crate::common::state::{add_snapshot, read_file_tree, run};
+use crate::common::command::run;
+use crate::common::output::RunOutput;
+use crate::common::state::{add_snapshot, read_file_tree};
 use crate::restore::restore;
 
 /// The finding that only part of a used cluster would be restored.
@@ -31,23 +33,21 @@ fn linked_server_directory_is_refused_or_stays_a_link() {
     // Commands on the parent directory would replace the link, so they are refused.
     let state_before = read_file_tree(&fixture.state);
     let disk_before = read_file_tree(&fixture.path("disk"));
-    for (code, _, stderr) in [
+    for output in [
         fixture.generate(&fixture.state, &["--initial-term", "50", "--force"]),
         fixture.restore(&backup, &["--force"]),
         fixture.compact(&["--in-place"]),
     ] {
-        assert_eq!(code, 1, "{stderr}");
-        assert!(
-            stderr.contains(&symlink_error(fixture.state.join("b"))),
-            "{stderr}"
-        );
+        output
+            .expect_exit(1)
+            .expect_in_stderr(&symlink_error(fixture.state.join("b")));
         assert_unchanged(&fixture.state, &state_before);
         assert_unchanged(&fixture.path("disk"), &disk_before);
     }
 
     // Commands on the link itself change the files in its target.
     let server = fixture.state.join("b");
-    for (code, _, stderr) in [
+    for output in [
         run(&[
             "compact",
             "--in-place",
@@ -61,7 +61,7 @@ fn linked_server_directory_is_refused_or_stays_a_link() {
             &["--force", "--node", "b", "--allow", PARTIAL_RESTORE],
         ),
     ] {
-        assert_eq!(code, 0, "{stderr}");
+        output.expect_exit(0);
         assert!(server.is_symlink());
     }
 
@@ -96,9 +96,10 @@ fn replacement_is_refused_if_a_server_has_linked_files() {
             // Compaction replaces only the databases, so linked snapshots do not affect it.
             results.push(fixture.compact(&["--in-place"]));
         }
-        for (code, _, stderr) in results {
-            assert_eq!(code, 1, "{stderr}");
-            assert!(stderr.contains(&symlink_error(link.clone())), "{stderr}");
+        for output in results {
+            output
+                .expect_exit(1)
+                .expect_in_stderr(&symlink_error(link.clone()));
             assert_unchanged(&fixture.state, &state_before);
             assert_unchanged(&fixture.path("disk"), &disk_before);
         }
@@ -125,9 +126,9 @@ fn backup_follows_no_link_to_a_foreign_file() {
         fixture.state.join("a/snapshots/1-2-1/note"),
     )
     .unwrap();
-    let (code, _, stderr) = run_backup(&fixture.state, &fixture.path("backups"), &[]);
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains("snapshots/1-2-1/note"), "{stderr}");
+    run_backup(&fixture.state, &fixture.path("backups"), &[])
+        .expect_exit(2)
+        .expect_in_stderr("snapshots/1-2-1/note");
 }
 
 #[test]
@@ -141,20 +142,19 @@ fn output_inside_a_linked_snapshots_directory_is_refused() {
     let output = fixture.path("disk/1-2-3/output");
 
     let mut errors = Vec::new();
-    for (code, _, stderr) in [
+    for result in [
         run_backup(&fixture.state, &output, &[]),
         fixture.compact(&["--output-dir", output.to_str().unwrap()]),
     ] {
-        assert_eq!(code, 1, "{stderr}");
-        errors.push(error_line(&stderr, &fixture));
+        errors.push(error_line(&result.expect_exit(1).stderr, &fixture));
         assert!(!output.exists());
     }
     assert_snapshot!(errors.join("\n"));
 
     // Another output directory works, and the inner link is not copied.
-    let (code, _, stderr) =
-        fixture.compact(&["--output-dir", fixture.path("compacted").to_str().unwrap()]);
-    assert_eq!(code, 0, "{stderr}");
+    fixture
+        .compact(&["--output-dir", fixture.path("compacted").to_str().unwrap()])
+        .expect_exit(0);
     assert_eq!(
         fs::read_dir(fixture.path("compacted/a/snapshots/1-2-3"))
             .unwrap()
@@ -163,16 +163,15 @@ fn output_inside_a_linked_snapshots_directory_is_refused() {
     );
 }
 
-/// Runs `verify` with a JUnit report at `report`, and returns its exit status.
-fn verify_with_report(state: &Path, report: &Path) -> i32 {
-    let (code, _, _) = run(&[
+/// Runs `verify` with a JUnit report at `report`.
+fn verify_with_report(state: &Path, report: &Path) -> RunOutput {
+    run(&[
         "verify",
         "--state-dir",
         state.to_str().unwrap(),
         "--junit",
         report.to_str().unwrap(),
-    ]);
-    code
+    ])
 }
 
 #[test]
@@ -185,17 +184,11 @@ fn output_file_replaces_a_link_and_not_its_target() {
     )
     .unwrap();
 
-    assert_eq!(
-        verify_with_report(&fixture.state, &fixture.path("report.xml")),
-        0
-    );
+    verify_with_report(&fixture.state, &fixture.path("report.xml")).expect_exit(0);
     assert!(!fixture.path("report.xml").is_symlink());
 
     // A report cannot overwrite a database directly either.
-    assert_eq!(
-        verify_with_report(&fixture.state, &fixture.state.join("a/raft-log.db")),
-        2
-    );
+    verify_with_report(&fixture.state, &fixture.state.join("a/raft-log.db")).expect_exit(2);
 
     // The same holds for manual pages.
     fs::create_dir(fixture.path("man")).unwrap();
@@ -204,8 +197,7 @@ fn output_file_replaces_a_link_and_not_its_target() {
         fixture.path("man/op-conductor-init.1"),
     )
     .unwrap();
-    let (code, _, stderr) = run(&["man", "--output-dir", fixture.path("man").to_str().unwrap()]);
-    assert_eq!(code, 0, "{stderr}");
+    run(&["man", "--output-dir", fixture.path("man").to_str().unwrap()]).expect_exit(0);
     assert_unchanged(&fixture.state, &before);
 }
 
@@ -214,7 +206,8 @@ fn compacted_copy_does_not_omit_snapshots_on_an_unmounted_volume() {
     let fixture = Fixture::new();
     symlink("unmounted", fixture.state.join("a/snapshots")).unwrap();
     let output = fixture.path("compacted");
-    let (code, _, stderr) = fixture.compact(&["--output-dir", output.to_str().unwrap()]);
-    assert_eq!(code, 2, "{stderr}");
+    fixture
+        .compact(&["--output-dir", output.to_str().unwrap()])
+        .expect_exit(2);
     assert!(!output.exists());
 }

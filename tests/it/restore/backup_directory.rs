@@ -2,38 +2,31 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Output;
-
-use serde_json::Value;
 
 use super::finding_ids::{COMMITTED_ENTRIES_AT_RISK, LOST_SERVERS_MAY_RETURN};
 use super::{ABC, Fixture, GENERATED_TERM, read_state, restore, run_suggested_command};
 use crate::backup::back_up;
 use crate::backup::finding_ids::CHECKSUM_MISMATCH;
-use crate::common::command::command;
-use crate::common::state::run_in;
+use crate::common::command::{command, run_in};
+use crate::common::output::{Capture, RunOutput};
 
 #[test]
 fn output_names_the_backup_that_was_chosen() {
     let fixture = Fixture::new();
-    let (code, stdout, stderr) = restore(
+    restore(
         fixture.backup.parent().unwrap(),
         &fixture.state,
         &["--dry-run"],
-    );
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    assert!(
-        stdout.contains(fixture.backup.to_str().unwrap()),
-        "{stdout}{stderr}"
-    );
+    )
+    .expect_exit(0)
+    .expect_in_stdout(fixture.backup.to_str().unwrap());
 }
 
 /// Runs `restore latest` with the backup directory set by its environment variable.
-fn restore_latest(dir: &Path, args: &[&str]) -> Output {
+fn restore_latest(dir: &Path, args: &[&str]) -> RunOutput {
     command(dir, &[&["restore", "latest", "--force"], args].concat())
         .env("OP_CONDUCTOR_INIT_BACKUP_DIR", "backups")
-        .output()
-        .unwrap()
+        .capture()
 }
 
 #[test]
@@ -47,30 +40,21 @@ fn newest_valid_backup_is_restored() {
     }
     let newer_backup = back_up(&fixture.state, &backups, &[]);
     let new_state = read_state(&fixture.state);
-    let (code, stdout, stderr) = run_in(dir, &["restore", "backups", "first", "--force"]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    assert!(
-        read_state(&dir.join("first")) == new_state,
-        "{stdout}{stderr}"
-    );
+    let output = run_in(dir, &["restore", "backups", "first", "--force"]).expect_exit(0);
+    assert!(read_state(&dir.join("first")) == new_state, "{output}");
 
     // If the newest backup is corrupt, the previous one is restored.
     fs::write(newer_backup.join("b/raft-stable.db"), "").unwrap();
     let output = restore_latest(dir, &["second"]);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(stderr.contains(CHECKSUM_MISMATCH), "{stderr}");
-    assert!(read_state(&dir.join("second")) == old_state, "{stderr}");
+    assert!(output.stderr.contains(CHECKSUM_MISMATCH), "{output}");
+    assert!(read_state(&dir.join("second")) == old_state, "{output}");
 
     // `latest` needs both a target and the backup directory.
-    assert_eq!(
-        restore_latest(dir, &[]).status.code(),
-        Some(2),
-        "no directory is guessed"
-    );
+    restore_latest(dir, &[]).expect_exit(2);
     assert!(!dir.join("latest").exists(), "no directory is guessed");
-    let (code, _, stderr) = run_in(dir, &["restore", "latest", "third", "--force"]);
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains("OP_CONDUCTOR_INIT_BACKUP_DIR"), "{stderr}");
+    run_in(dir, &["restore", "latest", "third", "--force"])
+        .expect_exit(2)
+        .expect_in_stderr("OP_CONDUCTOR_INIT_BACKUP_DIR");
 }
 
 #[test]
@@ -84,40 +68,38 @@ fn per_host_backups_are_never_restored_together() {
 
     // The refusal suggests a recovery from the newest backup of each server.
     for source in [&per_host, &newest[1]] {
-        let (code, stdout, stderr) = restore(source, &dir.join("new"), &["--force"]);
-        assert_eq!(code, 1, "{stdout}{stderr}");
-        assert!(!dir.join("new/b").exists(), "{stdout}{stderr}");
+        let output = restore(source, &dir.join("new"), &["--force"]).expect_exit(1);
+        assert!(!dir.join("new/b").exists(), "{output}");
         let [a, b, c] = newest.each_ref().map(|path| path.display());
         let suggestion = format!(
             "op-conductor-init recover plan {c} {b} {a} --execution-rpc \"$CLIENTS\" --output plan.json\n"
         );
-        let first_hint = stderr.split("hint: if the backups").next().unwrap();
-        assert!(first_hint.ends_with(&suggestion), "{stderr}");
+        let first_hint = output.stderr.split("hint: if the backups").next().unwrap();
+        assert!(first_hint.ends_with(&suggestion), "{output}");
         assert_eq!(
-            stderr.contains("`explain GUARD-005`"),
+            output.stderr.contains("`explain GUARD-005`"),
             source != &per_host,
-            "{stderr}"
+            "{output}"
         );
     }
 
     // That command, and a plan from the directory, both start from the longest log.
-    let (_, _, stderr) = restore(&per_host, &dir.join("new"), &["--force"]);
+    let stderr = restore(&per_host, &dir.join("new"), &["--force"]).stderr;
     let stderr = stderr.replace(" --execution-rpc \"$CLIENTS\"", "");
     let risks = [COMMITTED_ENTRIES_AT_RISK, LOST_SERVERS_MAY_RETURN].join(",");
     let allow = ["--allow", &risks, "--format", "json"];
     let plan_from_directory = [&["recover", "plan", "each"][..], &allow].concat();
-    for (code, stdout, stderr) in [
+    for output in [
         run_suggested_command(dir, &stderr, &allow),
         run_in(dir, &plan_from_directory),
     ] {
-        let output: Value = serde_json::from_str(&stdout).unwrap();
-        let base = &output["plan"]["base"];
-        assert_eq!(code, 0, "{stdout}{stderr}");
-        assert_eq!(base["id"], "a", "{stdout}{stderr}");
-        assert_eq!(base["index"], 4, "{stdout}{stderr}");
+        let report = output.expect_exit(0).json();
+        let base = &report["plan"]["base"];
+        assert_eq!(base["id"], "a", "{report:#}");
+        assert_eq!(base["index"], 4, "{report:#}");
     }
-    let (_, text, _) = run_in(dir, &["recover", "plan", "each", "--allow", &risks]);
-    assert!(text.contains("recover apply plan-2.json"), "{text}");
+    run_in(dir, &["recover", "plan", "each", "--allow", &risks])
+        .expect_in_stdout("recover apply plan-2.json");
 }
 
 #[test]
@@ -128,21 +110,18 @@ fn latest_complete_backup_is_offered_if_a_later_one_is_partial() {
     fs::write(corrupt.join("c/raft-stable.db"), "").unwrap();
     fixture.back_up_server_b();
 
-    let (code, _, stderr) = restore(&fixture.backups(), &dir.join("new"), &["--force"]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains("recover plan"), "{stderr}");
-    let (code, stdout, stderr) = run_suggested_command(dir, &stderr, &["--force"]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    assert!(
-        stdout.contains(fixture.backup.to_str().unwrap()),
-        "{stdout}"
-    );
+    let stderr = restore(&fixture.backups(), &dir.join("new"), &["--force"])
+        .expect_exit(1)
+        .expect_in_stderr("recover plan")
+        .stderr;
+    run_suggested_command(dir, &stderr, &["--force"])
+        .expect_exit(0)
+        .expect_in_stdout(fixture.backup.to_str().unwrap());
 }
 
 /// Returns the conditional recovery command that `verify` suggests for the backups in `dir`/each.
 fn suggested_recovery(dir: &Path) -> String {
-    let (_, stdout, _) = run_in(dir, &["verify", "each", "--format", "json"]);
-    let output: Value = serde_json::from_str(&stdout).unwrap();
+    let output = run_in(dir, &["verify", "each", "--format", "json"]).json();
     let steps = output["what_to_do"]["steps"].as_array().unwrap();
     steps
         .iter()

@@ -4,10 +4,10 @@ use std::io::{Read, Write};
 use std::process::Stdio;
 
 use op_conductor_init::raft::LogType;
-use serde_json::Value;
 
 use super::finding_ids::LOG_ROLLBACK;
 use super::{Fixture, numbers_in, restore};
+use crate::common::output::RunOutput;
 use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{add_snapshot, append_log_entry, read_file_tree};
 use crate::fixtures::cluster::block;
@@ -17,9 +17,7 @@ use crate::fixtures::cluster::block;
 fn plan_lists_the_files_that_the_restore_removes() {
     let fixture = Fixture::new();
     add_snapshot(&fixture.state.join("a"), 3, 1);
-    let (code, stdout, stderr) = fixture.restore(&["--dry-run", "--format", "json"]);
-    let plan: Value =
-        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{code}: {error}: {stderr}"));
+    let plan = fixture.restore(&["--dry-run", "--format", "json"]).json();
     let files = plan["plan"]["files"].as_array().unwrap();
     let removed: Vec<&str> = files
         .iter()
@@ -38,8 +36,7 @@ fn dry_run_shows_the_plan_and_changes_nothing() {
     let fixture = Fixture::new();
     fixture.set_stable("a", "Other", b"x");
     let before = read_file_tree(&fixture.state);
-    let (code, stdout, stderr) = fixture.restore(&["--dry-run"]);
-    assert_eq!(code, 0, "{stderr}");
+    let stdout = fixture.restore(&["--dry-run"]).expect_exit(0).stdout;
     for text in ["a/raft-stable.db", "c/raft-log.db", "\na  ", "1004"] {
         assert!(stdout.contains(text), "{text}: {stdout}");
     }
@@ -47,7 +44,7 @@ fn dry_run_shows_the_plan_and_changes_nothing() {
 
     // A missing target directory is not created either.
     let nowhere = fixture.dir.path().join("nowhere/x");
-    assert_eq!(restore(&fixture.backup, &nowhere, &["--dry-run"]).0, 0);
+    restore(&fixture.backup, &nowhere, &["--dry-run"]).expect_exit(0);
     assert!(!nowhere.parent().unwrap().exists());
 }
 
@@ -55,22 +52,24 @@ fn dry_run_shows_the_plan_and_changes_nothing() {
 fn restore_without_a_terminal_needs_force() {
     let fixture = Fixture::new();
     let before = read_file_tree(&fixture.state);
-    let (code, _, stderr) = fixture.restore(&[]);
-    assert_eq!(code, 1);
-    assert!(stderr.contains("--force"), "{stderr}");
-    assert!(stderr.contains("--dry-run"), "{stderr}");
+    fixture
+        .restore(&[])
+        .expect_exit(1)
+        .expect_in_stderr("--force")
+        .expect_in_stderr("--dry-run");
     assert!(read_file_tree(&fixture.state) == before);
 }
 
 /// Runs a restore on a terminal, and types `input` at the prompt. An empty `input` ends the input
-/// instead. Returns the exit status and everything that the terminal showed.
-fn restore_on_terminal(fixture: &Fixture, input: &str, flags: &str) -> (i32, String) {
+/// instead. The `stdout` of the result is everything that the terminal showed.
+fn restore_on_terminal(fixture: &Fixture, input: &str, flags: &str) -> RunOutput {
     let line = format!(
         "{PROGRAM} restore --backup-dir {} --state-dir {} {flags}",
         fixture.backup.display(),
         fixture.state.display()
     );
-    let mut child = launcher("script")
+    let mut script = launcher("script");
+    let mut child = script
         .args(["-qec", &line, "/dev/null"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -91,10 +90,9 @@ fn restore_on_terminal(fixture: &Fixture, input: &str, flags: &str) -> (i32, Str
     stdin.write_all(typed.as_bytes()).unwrap();
     stdout.read_to_end(&mut screen).unwrap();
     drop(stdin);
-    (
-        child.wait().unwrap().code().unwrap(),
-        String::from_utf8_lossy(&screen).into_owned(),
-    )
+    let mut output = child.wait_with_output().unwrap();
+    output.stdout = screen;
+    RunOutput::new(&script, output).expect_no_signal()
 }
 
 #[test]
@@ -104,15 +102,16 @@ fn only_yes_confirms_the_prompt() {
     fixture.set_stable("a", "Other", b"x");
     let before = read_file_tree(&fixture.state);
     for input in ["n\n", "\n", "yess\n", ""] {
-        let (code, screen) = restore_on_terminal(&fixture, input, "");
-        assert_eq!(code, 1, "{input:?}: {screen}");
+        let screen = restore_on_terminal(&fixture, input, "")
+            .expect_exit(1)
+            .stdout;
         assert!(!screen.contains("error:"), "{input:?}: {screen}");
         assert!(!screen.contains("OK:"), "{input:?}: {screen}");
         assert!(read_file_tree(&fixture.state) == before, "{input:?}");
     }
-    let (_, screen) = restore_on_terminal(&fixture, "n\n", "--format json");
-    assert!(screen.contains("\"status\": \"declined\""), "{screen}");
-    assert_eq!(restore_on_terminal(&fixture, "y\n", "").0, 0);
+    restore_on_terminal(&fixture, "n\n", "--format json")
+        .expect_in_stdout("\"status\": \"declined\"");
+    restore_on_terminal(&fixture, "y\n", "").expect_exit(0);
     assert!(read_file_tree(&fixture.state) != before);
 }
 
@@ -127,7 +126,7 @@ fn prompt_names_the_current_and_the_restored_block() {
         LogType::Command,
         Some(&block(105).1),
     );
-    let (_, screen) = restore_on_terminal(&fixture, "n\n", &format!("--allow {LOG_ROLLBACK}"));
+    let screen = restore_on_terminal(&fixture, "n\n", &format!("--allow {LOG_ROLLBACK}")).stdout;
     let prompt = screen.lines().find(|line| line.contains("[y/N]")).unwrap();
     assert_eq!(numbers_in(prompt), [3, 105, 100], "{screen}");
 }

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use super::finding_ids::PARTIAL_RESTORE;
 use super::{Fixture, kept_directory, read_state, restore};
 use crate::backup::{back_up, permission_bits};
-use crate::common::state::{COPY_MARK, add_snapshot, read_file_tree, run};
+use crate::common::command::run;
+use crate::common::state::{COPY_MARK, add_snapshot, read_file_tree};
 use crate::salvage::finding_ids::SALVAGE_MARK;
 
 #[test]
@@ -24,36 +25,34 @@ fn directory_and_archive_restore_the_same_files() {
         // Restore over state that lacks a server and has a foreign file.
         fs::remove_dir_all(fixture.state.join("a")).unwrap();
         fs::write(fixture.state.join("b/foreign"), "x").unwrap();
-        let (code, stdout, stderr) = fixture.restore(&["--force"]);
-        assert_eq!(code, 0, "{stdout}{stderr}");
+        fixture.restore(&["--force"]).expect_exit(0);
         assert!(read_state(&fixture.state) == before);
 
         // Restore into a new directory.
         let elsewhere = fixture.dir.path().join("new/state");
-        let (code, stdout, stderr) = restore(&fixture.backup, &elsewhere, &["--force"]);
-        assert_eq!(code, 0, "{stdout}{stderr}");
+        restore(&fixture.backup, &elsewhere, &["--force"]).expect_exit(0);
         let mut files = read_file_tree(&elsewhere);
         files.retain(|path, _| !path.ends_with(COPY_MARK));
         assert!(files == before, "a new directory has no replaced state");
         assert_eq!(permission_bits(&elsewhere.join("a")), 0o755);
         assert_eq!(permission_bits(&elsewhere.join("a/raft-log.db")), 0o600);
         assert_eq!(permission_bits(&elsewhere.join("a/snapshots")), 0o755);
-        let (code, stdout, _) = run(&["verify", "--state-dir", elsewhere.to_str().unwrap()]);
-        assert_eq!(code, 0, "{stdout}");
+        run(&["verify", "--state-dir", elsewhere.to_str().unwrap()]).expect_exit(0);
     }
 }
 
 #[test]
 fn replaced_state_is_kept_unless_it_is_discarded() {
     let fixture = Fixture::new();
-    let (code, stdout, _) = fixture.restore(&["--force"]);
-    assert_eq!(code, 0);
+    let stdout = fixture.restore(&["--force"]).expect_exit(0).stdout;
     let kept = kept_directory(&stdout);
     assert!(kept.join("a/raft-log.db").is_file(), "{stdout}");
 
     // With `--discard-replaced`, no hidden directory remains.
     fs::remove_dir_all(kept).unwrap();
-    assert_eq!(fixture.restore(&["--force", "--discard-replaced"]).0, 0);
+    fixture
+        .restore(&["--force", "--discard-replaced"])
+        .expect_exit(0);
     assert!(
         !read_file_tree(&fixture.state)
             .keys()
@@ -69,12 +68,11 @@ fn foreign_files_in_a_backup_are_reported_and_not_restored() {
         fs::write(fixture.state.join(id).join("snapshots/1-2-1/notes"), "").unwrap();
     }
     let backup = back_up(&fixture.state, &fixture.backups(), &[]);
-    let (code, _, stderr) = restore(&backup, &fixture.state, &["--force", "--node", "a"]);
-    let note = stderr.lines().find(|line| line.contains("notes"));
-    assert_eq!(code, 0, "{stderr}");
+    let output = restore(&backup, &fixture.state, &["--force", "--node", "a"]).expect_exit(0);
+    let note = output.stderr.lines().find(|line| line.contains("notes"));
     assert!(
         note.is_some_and(|line| line.ends_with(": a/snapshots/1-2-1/notes")),
-        "{stderr}"
+        "{output}"
     );
     assert!(!fixture.state.join("a/snapshots/1-2-1/notes").exists());
 }
@@ -90,12 +88,12 @@ fn restore_into_a_linked_directory_removes_snapshots_that_the_backup_lacks() {
     add_snapshot(&server, 2, 1);
     fs::rename(&server, &volume).unwrap();
     symlink(&volume, &server).unwrap();
-    let (code, _, stderr) = restore(
+    restore(
         &backup,
         &server,
         &["--force", "--node", "a", "--allow", PARTIAL_RESTORE],
-    );
-    assert_eq!(code, 0, "{stderr}");
+    )
+    .expect_exit(0);
     assert_eq!(fs::read_dir(volume.join("snapshots")).unwrap().count(), 0);
 }
 
@@ -132,13 +130,13 @@ fn go_backup_restored_into_a_linked_directory_leaves_no_snapshots_or_salvage_mar
     symlink(&disk, &server).unwrap();
 
     // Restore through the link.
-    let (code, stdout, stderr) = restore(
+    restore(
         &go_backup,
         &server,
         &["--force", "--allow", PARTIAL_RESTORE],
-    );
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    let (_, stdout, _) = run(&["verify", "--state-dir", server.to_str().unwrap()]);
+    )
+    .expect_exit(0);
+    let stdout = run(&["verify", "--state-dir", server.to_str().unwrap()]).stdout;
     assert!(
         !stdout.contains(SALVAGE_MARK),
         "the salvage mark must be gone: {stdout}"
@@ -159,8 +157,7 @@ fn next_restore_removes_the_staging_directory_of_an_interrupted_one() {
     let stage = fixture.state.join(".op-conductor-init-dead");
     fs::create_dir_all(stage.join("new/a")).unwrap();
     fs::set_permissions(&stage, Permissions::from_mode(0o700)).unwrap();
-    let (code, _, stderr) = fixture.restore(&["--force"]);
-    assert_eq!(code, 0, "{stderr}");
+    fixture.restore(&["--force"]).expect_exit(0);
     assert!(!stage.exists());
     assert!(read_state(&fixture.state) == before);
 }
@@ -182,8 +179,7 @@ fn owner(path: &Path) -> Owner {
 /// Restores `backup` into the new directory `target`, and returns the path of the log of server
 /// `a`.
 fn restore_and_locate_log(backup: &Path, target: &Path, flags: &[&str]) -> PathBuf {
-    let (code, _, stderr) = restore(backup, target, &[&["--force"], flags].concat());
-    assert_eq!(code, 0, "{stderr}");
+    restore(backup, target, &[&["--force"], flags].concat()).expect_exit(0);
     target.join("a/raft-log.db")
 }
 
@@ -243,8 +239,7 @@ fn restored_files_get_the_owner_of_the_state_that_they_replace() {
         )
         .unwrap();
     }
-    let (code, _, stderr) = fixture.restore(&["--force"]);
-    assert_eq!(code, 0, "{stderr}");
+    let stderr = fixture.restore(&["--force"]).expect_exit(0).stderr;
     assert_eq!(owner(&fixture.state.join("a")), SERVICE_USER);
     assert_eq!(owner(&fixture.state.join("a/raft-log.db")), SERVICE_USER);
     assert_eq!(owner(&fixture.state.join("b/raft-log.db")), ROOT);
@@ -263,8 +258,7 @@ fn restored_files_get_the_owner_of_the_state_that_they_replace() {
         Some(SERVICE_USER.gid),
     )
     .unwrap();
-    let (code, _, stderr) = fixture.restore(&["--force"]);
-    assert_eq!(code, 0, "{stderr}");
+    let stderr = fixture.restore(&["--force"]).expect_exit(0).stderr;
     assert_eq!(
         owner(&fixture.state.join("b/raft-log.db")),
         SERVICE_USER,

@@ -8,10 +8,11 @@ use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{ABC, run_line, undo_command};
+use super::{ABC, undo_command};
 use crate::common::state::{COPY_MARK, append_log_entry, put_store_value};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{block_chain, identical_servers};
+use crate::fixtures::command_line::run_line;
 use crate::fixtures::files::first_path_in;
 
 /// Returns a directory with three servers in `state`, whose logs end at index 4, and their backup.
@@ -19,21 +20,13 @@ fn backed_up_cluster() -> TempDir {
     let dir = temp_dir();
     let cluster = identical_servers(&block_chain(2));
     fs::rename(cluster.path(), dir.path().join("state")).unwrap();
-    succeed(dir.path(), "backup state backups");
+    run_line(dir.path(), "backup state backups").expect_exit(0);
     dir
-}
-
-#[track_caller]
-fn succeed(dir: &Path, line: &str) -> String {
-    let (code, stdout, stderr) = run_line(dir, line);
-    assert_eq!(code, 0, "{line}: {stdout}{stderr}");
-    stdout
 }
 
 /// Returns the servers of `inputs` that count toward the quorum.
 fn counted(dir: &Path, inputs: &str) -> Value {
-    let (_, stdout, stderr) = run_line(dir, &format!("recover plan {inputs} --format json"));
-    let output: Value = serde_json::from_str(&stdout).expect(&stderr);
+    let output = run_line(dir, &format!("recover plan {inputs} --format json")).json();
     output["plan"]["coverage"]["counted"].clone()
 }
 
@@ -45,9 +38,9 @@ fn receive_entry(server: &Path) {
 fn restored_server_counts_only_after_it_has_received_an_entry() {
     let temp = backed_up_cluster();
     let dir = temp.path();
-    succeed(dir, "restore backups new --force");
+    run_line(dir, "restore backups new --force").expect_exit(0);
     assert_eq!(counted(dir, "new"), json!([]));
-    succeed(dir, "recover collect new/a --output a.json");
+    run_line(dir, "recover collect new/a --output a.json").expect_exit(0);
     assert_eq!(counted(dir, "a.json state/b"), json!(["b"]));
 
     // A server that starts without a quorum only raises its term.
@@ -70,7 +63,7 @@ fn restored_server_counts_only_after_it_has_received_an_entry() {
 fn rewriting_a_copy_does_not_make_it_count() {
     let temp = backed_up_cluster();
     let dir = temp.path();
-    succeed(dir, "restore backups new --force");
+    run_line(dir, "restore backups new --force").expect_exit(0);
     let backup = first_path_in(dir.join("backups"));
     for (line, output) in [
         ("compact new --in-place --discard-replaced", "new"),
@@ -82,7 +75,7 @@ fn rewriting_a_copy_does_not_make_it_count() {
             "third",
         ),
     ] {
-        succeed(dir, line);
+        run_line(dir, line).expect_exit(0);
         assert_eq!(counted(dir, output), json!([]), "{line}");
     }
 }
@@ -97,16 +90,19 @@ fn undo_brings_back_an_original_only_if_the_server_has_not_run() {
             symlink("../volume", dir.join("state/a")).unwrap();
         }
         for (has_run, expected) in [(false, json!(ABC)), (true, json!(["b", "c"]))] {
-            let stdout = succeed(dir, "restore backups state/a --node a --force");
+            let stdout = run_line(dir, "restore backups state/a --node a --force")
+                .expect_exit(0)
+                .stdout;
             assert_eq!(counted(dir, "state"), json!(["b", "c"]));
             if has_run {
                 receive_entry(&dir.join("state/a"));
             }
             let (_, undo) = undo_command(&stdout).split_once(' ').unwrap();
-            succeed(
+            run_line(
                 dir,
                 &format!("{undo} --force --discard-replaced --allow GUARD-004,GUARD-005"),
-            );
+            )
+            .expect_exit(0);
             assert_eq!(counted(dir, "state"), expected);
         }
     }
@@ -118,9 +114,9 @@ fn mark_is_invisible_to_other_commands() {
     let dir = temp.path();
     let generate =
         "generate --server-ids a,b,c --nodes a:1,b:1,c:1 --initial-leader a --output-dir";
-    succeed(dir, &format!("{generate} state"));
-    succeed(dir, "backup state backups");
-    succeed(dir, "restore backups new --force");
+    run_line(dir, &format!("{generate} state")).expect_exit(0);
+    run_line(dir, "backup state backups").expect_exit(0);
+    run_line(dir, "restore backups new --force").expect_exit(0);
     assert!(dir.join("new/a").join(COPY_MARK).is_file());
     for line in [
         "verify new",
@@ -130,8 +126,7 @@ fn mark_is_invisible_to_other_commands() {
         "restore backups new --force",
         "restore backups new --force --discard-replaced",
     ] {
-        let (code, stdout, stderr) = run_line(dir, line);
-        let output = stdout + &stderr;
-        assert!(code == 0 && !output.contains(COPY_MARK), "{line}: {output}");
+        let output = run_line(dir, line).expect_exit(0).text();
+        assert!(!output.contains(COPY_MARK), "{line}: {output}");
     }
 }

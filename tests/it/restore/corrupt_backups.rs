@@ -39,13 +39,13 @@ fn corruption_of_any_file_is_refused_and_changes_nothing() {
                 Some(corrupted) => fs::write(&path, corrupted).unwrap(),
                 None => fs::remove_file(&path).unwrap(),
             }
-            let (code, stdout, stderr) = fixture.restore(&["--force"]);
+            let output = fixture.restore(&["--force"]);
             // The manifest has the hashes too, so a backup without the checksum list is valid.
             let is_accepted = name == "SHA256SUMS" && kind == "removed";
             assert_eq!(
-                code,
+                output.exit_code(),
                 i32::from(!is_accepted),
-                "{name} {kind}: {stdout}{stderr}"
+                "{name} {kind}: {output}"
             );
             if is_accepted {
                 fs::remove_dir_all(&fixture.state).unwrap();
@@ -85,13 +85,13 @@ fn backup_without_any_database_is_refused() {
     }
     fs::remove_dir_all(single.join("b/snapshots")).unwrap();
     let before = read_file_tree(&fixture.state);
-    let (code, stdout, stderr) = restore(
+    let plan = restore(
         &single,
         &fixture.state.join("b"),
         &["--force", "--format", "json"],
-    );
-    let plan: Value =
-        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"));
+    )
+    .expect_exit(1)
+    .json();
     assert!(
         plan["plan"]["refused_by"]
             .as_array()
@@ -99,7 +99,6 @@ fn backup_without_any_database_is_refused() {
             .contains(&BACKUP_INVALID.into()),
         "{plan:#}"
     );
-    assert_eq!(code, 1);
     assert!(read_file_tree(&fixture.state) == before);
 }
 
@@ -108,12 +107,10 @@ fn backup_without_any_database_is_refused() {
 fn corrupt_backup_is_refused_as_corrupt_when_servers_are_renamed() {
     let fixture = Fixture::new();
     fs::write(fixture.backup.join("a/raft-log.db"), b"x").unwrap();
-    let (code, stdout, stderr) = fixture.restore(&["--force", "--rename-server", "a=x"]);
-    assert_eq!(code, 1, "{stdout}{stderr}");
-    assert!(
-        format!("{stdout}{stderr}").contains(CHECKSUM_MISMATCH),
-        "{stdout}{stderr}"
-    );
+    let output = fixture
+        .restore(&["--force", "--rename-server", "a=x"])
+        .expect_exit(1);
+    assert!(output.text().contains(CHECKSUM_MISMATCH), "{output}");
 }
 
 #[test]
@@ -121,9 +118,9 @@ fn gzip_archive_is_refused_with_the_command_that_unpacks_it() {
     let fixture = Fixture::new();
     let packed = fixture.dir.path().join("raft-backup.tar.gz");
     fs::write(&packed, b"\x1f\x8b\x08\x00").unwrap();
-    let (code, _, stderr) = restore(&packed, &fixture.state, &["--force"]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains("tar -xf"), "{code}: {stderr}");
+    restore(&packed, &fixture.state, &["--force"])
+        .expect_exit(1)
+        .expect_in_stderr("tar -xf");
 }
 
 /// Creates a backup in the format of the Go tool. The databases of `server` are copied to
@@ -186,13 +183,13 @@ fn backup_of_the_go_tool_is_restored_with_a_warning_unless_its_log_has_a_gap() {
 
     // Both layouts are restored.
     for backup in [&of_cluster, &of_server] {
-        let (code, stdout, stderr) = restore(
+        restore(
             backup,
             &fixture.state,
             &["--force", "--node", "a", "--allow", PARTIAL_RESTORE],
-        );
-        assert_eq!(code, 0, "{stdout}{stderr}");
-        assert!(stdout.contains(MADE_BY_GO_TOOL), "{stdout}");
+        )
+        .expect_exit(0)
+        .expect_in_stdout(MADE_BY_GO_TOOL);
         let after = read_state(&fixture.state.join("a"));
         assert_eq!(after["raft-log.db"], before["raft-log.db"]);
         assert!(

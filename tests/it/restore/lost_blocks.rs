@@ -12,8 +12,9 @@ use tempfile::TempDir;
 use super::finding_ids::{CURRENT_STATE_UNREADABLE, LOG_ROLLBACK, PARTIAL_RESTORE};
 use super::{ABC, numbers_in, restore};
 use crate::backup::back_up;
+use crate::common::command::run;
 use crate::common::state::{
-    append_log_entry, create_test_cluster, read_file_tree, run, write_file_tree,
+    append_log_entry, create_test_cluster, read_file_tree, write_file_tree,
 };
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
@@ -31,8 +32,7 @@ fn long_backup(blocks: &[Entry]) -> TempDir {
 
 fn dry_run(backup: &Path, state: &Path, flags: &[&str]) -> Value {
     let flags = [&["--dry-run", "--format", "json"], flags].concat();
-    let (_, stdout, stderr) = restore(backup, state, &flags);
-    let output: Value = serde_json::from_str(&stdout).expect(&stderr);
+    let output = restore(backup, state, &flags).json();
     output["plan"].clone()
 }
 
@@ -54,9 +54,9 @@ fn assert_names_blocks(plan: &Value, severity: &str, numbers: &[u64]) {
 
 /// Restores a backup, and returns the directory that keeps the old state.
 fn replace(backup: &Path, state: &Path) -> PathBuf {
-    let (code, stdout, stderr) = restore(backup, state, &["--force", "--format", "json"]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    let output: Value = serde_json::from_str(&stdout).unwrap();
+    let output = restore(backup, state, &["--force", "--format", "json"])
+        .expect_exit(0)
+        .json();
     output["replaced"].as_str().unwrap().into()
 }
 
@@ -218,29 +218,25 @@ fn replaced_directory_is_never_a_destination() {
     // A shell pattern matches two or three directories.
     let paths = kept.each_ref().map(|path| path.to_str().unwrap());
     for matches in [&paths[..2], &paths] {
-        let (code, _, stderr) = run(&[&["restore"], matches, &["--force"]].concat());
-        assert_eq!(code, 1, "{stderr}");
+        let output = run(&[&["restore"], matches, &["--force"]].concat()).expect_exit(1);
         let latest = kept[2].file_name().unwrap().to_str().unwrap();
-        assert!(stderr.contains(latest), "{stderr}");
+        assert!(output.stderr.contains(latest), "{output}");
     }
     let state = current.path().to_str().unwrap();
-    assert_eq!(
-        run(&[
-            "restore",
-            paths[0],
-            paths[1],
-            "--state-dir",
-            state,
-            "--force"
-        ])
-        .0,
-        2
-    );
+    run(&[
+        "restore",
+        paths[0],
+        paths[1],
+        "--state-dir",
+        state,
+        "--force",
+    ])
+    .expect_exit(2);
 
     let links = temp_dir();
     symlink(&kept[0], links.path().join("link")).unwrap();
     for destination in [kept[0].join("new"), links.path().join("link")] {
-        assert_eq!(restore(backup.path(), &destination, &["--force"]).0, 1);
+        restore(backup.path(), &destination, &["--force"]).expect_exit(1);
     }
     assert!(read_file_tree(current.path()) == before);
 }

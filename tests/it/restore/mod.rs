@@ -27,8 +27,10 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::backup::back_up;
+use crate::common::command::{run, run_in};
+use crate::common::output::RunOutput;
 use crate::common::state::{
-    COPY_MARK, FileTree, add_snapshot, create_test_cluster, read_file_tree, run, run_in,
+    COPY_MARK, FileTree, add_snapshot, create_test_cluster, read_file_tree,
 };
 use crate::common::temp_dir;
 
@@ -73,7 +75,7 @@ impl Fixture {
     }
 
     /// Restores the fixture's backup over its state.
-    fn restore(&self, flags: &[&str]) -> (i32, String, String) {
+    fn restore(&self, flags: &[&str]) -> RunOutput {
         restore(&self.backup, &self.state, flags)
     }
 
@@ -122,8 +124,8 @@ fn put_in_place(path: &Path, bucket: &[u8], key: &[u8], value: &[u8]) {
     tx.commit().unwrap();
 }
 
-/// Runs `restore`, and returns its exit status, standard output and standard error.
-pub(crate) fn restore(backup: &Path, state: &Path, flags: &[&str]) -> (i32, String, String) {
+/// Runs `restore` from `backup` into `state`.
+pub(crate) fn restore(backup: &Path, state: &Path, flags: &[&str]) -> RunOutput {
     let args = [
         "restore",
         "--backup-dir",
@@ -134,14 +136,9 @@ pub(crate) fn restore(backup: &Path, state: &Path, flags: &[&str]) -> (i32, Stri
     run(&[&args[..], flags].concat())
 }
 
-/// Runs a command line whose arguments are separated by single spaces.
-pub(crate) fn run_line(dir: &Path, line: &str) -> (i32, String, String) {
-    run_in(dir, &line.split(' ').collect::<Vec<_>>())
-}
-
 /// Runs the last command that `output` suggests, with `flags` added and without the placeholder
 /// for an execution client.
-fn run_suggested_command(dir: &Path, output: &str, flags: &[&str]) -> (i32, String, String) {
+fn run_suggested_command(dir: &Path, output: &str, flags: &[&str]) -> RunOutput {
     let line = output
         .lines()
         .rfind(|line| line.trim().starts_with("op-conductor-init "))
@@ -171,11 +168,10 @@ fn assert_refused_until_allowed(fixture: &Fixture, flags: &[&str], guards: &[&st
 
     // The restore is refused and changes nothing.
     let before = read_file_tree(&fixture.state);
-    let (code, stdout, stderr) =
-        fixture.restore(&[&["--force", "--format", "json"][..], flags].concat());
-    assert_eq!(code, 1, "{stdout}{stderr}");
-    let output: Value =
-        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"));
+    let output = fixture
+        .restore(&[&["--force", "--format", "json"][..], flags].concat())
+        .expect_exit(1)
+        .json();
     assert_eq!(output["plan"]["refused_by"], json!(guards), "{output:#}");
     assert_severity(&output, guards, "error");
     assert!(
@@ -185,24 +181,21 @@ fn assert_refused_until_allowed(fixture: &Fixture, flags: &[&str], guards: &[&st
 
     // Allowing all checks but one is not enough.
     let allow_all: Vec<&str> = guards.iter().flat_map(|id| ["--allow", id]).collect();
-    for (position, guard) in guards.iter().enumerate() {
+    for position in 0..guards.len() {
         let mut allow_others = allow_all.clone();
         allow_others.drain(2 * position..2 * position + 2);
-        assert_eq!(
-            fixture.restore(&[&forced[..], &allow_others].concat()).0,
-            1,
-            "{guard} needs its own --allow"
-        );
+        fixture
+            .restore(&[&forced[..], &allow_others].concat())
+            .expect_exit(1);
     }
 
     // Allowed checks become warnings.
     let allowed = [forced, allow_all].concat();
-    let (code, stdout, stderr) =
-        fixture.restore(&[&allowed[..], &["--dry-run", "--format", "json"]].concat());
-    assert_eq!(code, 0, "{stderr}");
-    assert_severity(&serde_json::from_str(&stdout).unwrap(), guards, "warning");
-    let (code, _, stderr) = fixture.restore(&allowed);
-    assert_eq!(code, 0, "{stderr}");
+    let output = fixture
+        .restore(&[&allowed[..], &["--dry-run", "--format", "json"]].concat())
+        .expect_exit(0);
+    assert_severity(&output.json(), guards, "warning");
+    fixture.restore(&allowed).expect_exit(0);
 }
 
 /// Asserts that the plan in `output` has findings of `guards`, and that all have this severity.

@@ -10,19 +10,20 @@ use serde_json::{Value, json};
 use super::finding_ids::OTHER_CLUSTER;
 use super::{Fixture, restore};
 use crate::backup::back_up;
-use crate::common::state::{append_log_entry, read_file_tree, run};
+use crate::common::command::run;
+use crate::common::state::{append_log_entry, read_file_tree};
 use crate::common::temp_dir;
 
 /// Asserts that the configuration, vote and snapshot of a server have the new ids and addresses.
 fn assert_renamed(server: &Path) {
-    let (_, stdout, _) = run(&[
+    let info = run(&[
         "info",
         "--format",
         "json",
         "--state-dir",
         server.to_str().unwrap(),
-    ]);
-    let info: Value = serde_json::from_str(&stdout).unwrap();
+    ])
+    .json();
     let members = info["nodes"][0]["configuration"]["servers"]
         .as_array()
         .unwrap();
@@ -53,23 +54,23 @@ fn new_names_replace_the_old_ones_everywhere() {
             "--rename-address",
             "c.example:50050=c.example:50050",
         ];
-        let (code, stdout, stderr) = restore(
+        restore(
             &fixture.backup,
             &target,
             &[&["--force"][..], &renames].concat(),
-        );
-        assert_eq!(code, 0, "{stdout}{stderr}");
+        )
+        .expect_exit(0);
 
         // The renamed cluster is healthy.
-        let (code, stdout, _) = run(&[
+        let report = run(&[
             "verify",
             "--state-dir",
             target.to_str().unwrap(),
             "--format",
             "json",
-        ]);
-        let report: Value = serde_json::from_str(&stdout).unwrap();
-        assert_eq!(code, 0, "{report:#}");
+        ])
+        .expect_exit(0)
+        .json();
         assert_eq!(report["next_leaders"], json!(["x"]), "{report:#}");
         assert!(
             report["findings"].as_array().unwrap().is_empty(),
@@ -86,7 +87,7 @@ fn new_names_replace_the_old_ones_everywhere() {
 fn renames_accumulate_and_each_server_gets_only_one() {
     let fixture = Fixture::new();
     let target = fixture.dir.path().join("new");
-    let (code, _, stderr) = restore(
+    let stderr = restore(
         &fixture.backup,
         &target,
         &[
@@ -96,23 +97,25 @@ fn renames_accumulate_and_each_server_gets_only_one() {
             "--rename-server",
             "c=z",
         ],
-    );
-    assert_eq!(code, 0);
+    )
+    .expect_exit(0)
+    .stderr;
     assert_eq!(stderr, "");
     assert!(["x", "y", "z"].iter().all(|id| target.join(id).is_dir()));
 
     // Two new names for one server are an error.
-    let (code, _, stderr) = restore(
+    let stderr = restore(
         &fixture.backup,
         &target,
         &["--force", "--rename-server", "a=x,a=y"],
-    );
+    )
+    .expect_exit(1)
+    .stderr;
     let expected = Error::RenamedTwice {
         name: "a".to_owned(),
         first: "x".to_owned(),
         second: "y".to_owned(),
     };
-    assert_eq!(code, 1, "{stderr}");
     assert!(stderr.contains(&expected.to_string()), "{stderr}");
 }
 
@@ -123,12 +126,13 @@ fn rename_works_without_cluster_json() {
     fs::remove_file(fixture.state.join("cluster.json")).unwrap();
     fixture.backup = back_up(&fixture.state, &fixture.backups(), &[]);
     let target = fixture.dir.path().join("renamed");
-    let (code, _, stderr) = restore(
+    let stderr = restore(
         &fixture.backup,
         &target,
         &["--force", "--rename-server", "a=x"],
-    );
-    assert_eq!(code, 0, "{stderr}");
+    )
+    .expect_exit(0)
+    .stderr;
     assert!(target.join("x").is_dir(), "{stderr}");
 }
 
@@ -138,33 +142,31 @@ fn rename_of_a_single_server_or_with_invalid_names_is_refused() {
     let before = read_file_tree(&fixture.state);
 
     // A single server cannot be renamed without the other members.
-    let (code, _, stderr) = fixture.restore(&["--force", "--node", "a", "--rename-server", "a=x"]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(
-        stderr.contains(
+    fixture
+        .restore(&["--force", "--node", "a", "--rename-server", "a=x"])
+        .expect_exit(1)
+        .expect_in_stderr(
             Error::RenameAlone {
-                missing: Vec::new()
+                missing: Vec::new(),
             }
             .hint()
-            .unwrap()
-        ),
-        "{stderr}"
-    );
+            .unwrap(),
+        );
 
     // The old name must exist, and the new name must be unique and not empty.
-    assert_eq!(fixture.restore(&["--force", "--rename-server", "z=x"]).0, 2);
-    assert_eq!(
-        fixture
-            .restore(&["--force", "--rename-address", "z:1=x:1"])
-            .0,
-        2
-    );
-    assert_eq!(
-        fixture.restore(&["--force", "--rename-server", "a=b"]).0,
-        1,
-        "two servers would have one id"
-    );
-    assert_eq!(fixture.restore(&["--force", "--rename-server", "a="]).0, 2);
+    fixture
+        .restore(&["--force", "--rename-server", "z=x"])
+        .expect_exit(2);
+    fixture
+        .restore(&["--force", "--rename-address", "z:1=x:1"])
+        .expect_exit(2);
+    // Two servers would have one id.
+    fixture
+        .restore(&["--force", "--rename-server", "a=b"])
+        .expect_exit(1);
+    fixture
+        .restore(&["--force", "--rename-server", "a="])
+        .expect_exit(2);
     assert!(read_file_tree(&fixture.state) == before);
 }
 
@@ -184,15 +186,12 @@ fn suggested_renames_restore_a_backup_over_another_cluster() {
         "--initial-leader",
         "x",
     ];
-    assert_eq!(
-        run(&[
-            &["generate", "--output-dir", state.to_str().unwrap()],
-            &nodes[..]
-        ]
-        .concat())
-        .0,
-        0
-    );
+    run(&[
+        &["generate", "--output-dir", state.to_str().unwrap()],
+        &nodes[..],
+    ]
+    .concat())
+    .expect_exit(0);
     for id in ["x", "y", "z"] {
         append_log_entry(
             &state.join(id).join("raft-log.db"),
@@ -204,11 +203,11 @@ fn suggested_renames_restore_a_backup_over_another_cluster() {
     }
 
     // The restore is refused, and its last line suggests the renames.
-    let (code, stdout, stderr) = restore(&fixture.backup, &state, &["--force"]);
-    assert_eq!(code, 1, "{stdout}{stderr}");
-    assert!(stderr.contains(OTHER_CLUSTER), "{stdout}{stderr}");
-    assert_eq!(stderr.matches("GUARD-").count(), 1, "{stdout}{stderr}");
-    let proposed = stderr.lines().last().unwrap().trim();
+    let output = restore(&fixture.backup, &state, &["--force"])
+        .expect_exit(1)
+        .expect_in_stderr(OTHER_CLUSTER);
+    assert_eq!(output.stderr.matches("GUARD-").count(), 1, "{output}");
+    let proposed = output.stderr.lines().last().unwrap().trim();
     assert!(
         proposed
             .contains(" --rename-server a=x,b=y,c=z --rename-address a.example:50050=x.stage:1,"),
@@ -217,10 +216,6 @@ fn suggested_renames_restore_a_backup_over_another_cluster() {
 
     // The suggested command works.
     let args: Vec<&str> = proposed.split(' ').skip(1).chain(["--force"]).collect();
-    let (code, stdout, stderr) = run(&args);
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    assert_eq!(
-        run(&["verify", "--state-dir", state.to_str().unwrap()]).0,
-        0
-    );
+    run(&args).expect_exit(0);
+    run(&["verify", "--state-dir", state.to_str().unwrap()]).expect_exit(0);
 }

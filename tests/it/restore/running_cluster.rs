@@ -15,8 +15,9 @@ use serde_json::{Value, json};
 use super::ABC;
 use super::finding_ids::{CLUSTER_HAS_LEADER, COMMITTED_ENTRIES_AT_RISK};
 use crate::backup::back_up;
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
 use crate::common::http_server::{Request, Response, exchange, serve_connections};
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::launcher;
 use crate::common::state::{V3_PAYLOAD_PATH, read_file_tree};
 use crate::common::temp_dir;
@@ -105,24 +106,12 @@ impl Host<'_> {
         ]
     }
 
-    /// Runs a command line that must succeed.
-    #[track_caller]
-    fn run_ok(&self, line: &str) {
-        let (code, output) = self.run(line);
-        assert_eq!(code, 0, "{line}: {output}");
-    }
-
-    /// Runs a command line with op-conductor's environment variables. Returns its exit status, and
-    /// its standard output followed by its standard error.
-    fn run(&self, line: &str) -> (i32, String) {
-        let output = command(self.dir, &line.split(' ').collect::<Vec<_>>())
+    /// Runs a command line with op-conductor's environment variables.
+    fn run(&self, line: &str) -> RunOutput {
+        command(self.dir, &line.split(' ').collect::<Vec<_>>())
             .envs(self.conductor_variables())
-            .output()
-            .unwrap();
-        (
-            output.status.code().unwrap(),
-            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
-        )
+            .capture()
+            .expect_no_signal()
     }
 }
 
@@ -143,17 +132,20 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
         "generate --nodes {nodes} --server-ids a,b,c --initial-leader a --unsafe-head \
          {V3_PAYLOAD_PATH} --output-dir state"
     );
-    host.run_ok(&generate);
-    host.run_ok("backup state backups");
-    host.run_ok("restore backups copy --force");
-    host.run_ok(&format!("{generate} --if-absent --only a"));
+    host.run(&generate).expect_exit(0);
+    host.run("backup state backups").expect_exit(0);
+    host.run("restore backups copy --force").expect_exit(0);
+    host.run(&format!("{generate} --if-absent --only a"))
+        .expect_exit(0);
     assert_eq!(mock.connection_count.load(Ordering::SeqCst), 0);
 
     // Planning only prints a warning.
-    let (code, output) = host.run(&format!(
-        "recover plan state --output plan.json --allow {COMMITTED_ENTRIES_AT_RISK}"
-    ));
-    assert_eq!(code, 0, "{output}");
+    let output = host
+        .run(&format!(
+            "recover plan state --output plan.json --allow {COMMITTED_ENTRIES_AT_RISK}"
+        ))
+        .expect_exit(0)
+        .text();
     assert!(output.starts_with("WARNING"), "{output}");
     assert!(output.contains(CLUSTER_HAS_LEADER), "{output}");
 
@@ -162,8 +154,7 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
     let restore = "restore backups state --force";
     let apply = "recover apply plan.json --state-dir state --only a";
     for line in [restore, apply] {
-        let (code, output) = host.run(line);
-        assert_eq!(code, 1, "{output}");
+        let output = host.run(line).expect_exit(1).text();
         assert!(
             output.contains(&format!("error[{CLUSTER_HAS_LEADER}]")),
             "{output}"
@@ -175,12 +166,13 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
     }
 
     // The check can be overridden, and does not apply to state that already matches the plan.
-    host.run_ok(&format!("{apply} --allow {CLUSTER_HAS_LEADER}"));
-    host.run_ok(apply);
+    host.run(&format!("{apply} --allow {CLUSTER_HAS_LEADER}"))
+        .expect_exit(0);
+    host.run(apply).expect_exit(0);
 
     // Without local state, the members are read from the backup.
     fs::remove_dir_all(dir.join("state")).unwrap();
-    let (_, output) = host.run(restore);
+    let output = host.run(restore).text();
     assert!(
         output.contains(&format!("error[{CLUSTER_HAS_LEADER}]")),
         "{output}"
@@ -188,7 +180,7 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
 
     // Without a leader, the restore succeeds.
     mock.has_leader.store(false, Ordering::SeqCst);
-    host.run_ok(restore);
+    host.run(restore).expect_exit(0);
 }
 
 /// The library finds the local op-conductor in the environment of its own process, so this test
@@ -221,13 +213,14 @@ fn count_library_connections(enabled_option: &str) -> usize {
         dir: temp.path(),
         rpc_port,
     };
-    host.run_ok(&format!(
+    host.run(&format!(
         "generate --nodes {} --server-ids a,b,c --initial-leader a --unsafe-head \
          {V3_PAYLOAD_PATH} --output-dir state",
         mock.addresses.join(",")
-    ));
+    ))
+    .expect_exit(0);
 
-    let output = launcher(env::current_exe().unwrap())
+    launcher(env::current_exe().unwrap())
         .arg("library_sends_no_request_unless_an_option_asks_for_it")
         .current_dir(host.dir)
         .envs(host.conductor_variables())
@@ -236,13 +229,8 @@ fn count_library_connections(enabled_option: &str) -> usize {
             format!("http://{}", mock.addresses[0]),
         )
         .env(ENABLED_OPTION_VARIABLE, enabled_option)
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{enabled_option}: {}",
-        format_output(&output)
-    );
+        .capture()
+        .expect_exit(0);
     mock.connection_count.load(Ordering::SeqCst)
 }
 

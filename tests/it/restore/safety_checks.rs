@@ -8,7 +8,7 @@ use std::time::Duration;
 use op_conductor_init::raft::{LAST_VOTE_CAND, LogType};
 use op_conductor_init::restore::Error;
 use op_conductor_init::state::{StateDir, lock};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::finding_ids::{
     DIRECTORY_NAME_MISMATCH, LOG_ROLLBACK, OTHER_CLUSTER, PARTIAL_RESTORE, SERVER_RUNNING,
@@ -19,7 +19,8 @@ use super::{
     single_line,
 };
 use crate::backup::back_up;
-use crate::common::state::{append_log_entry, create_test_cluster, run, run_in};
+use crate::common::command::{run, run_in};
+use crate::common::state::{append_log_entry, create_test_cluster};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, block, block_chain, identical_servers, members};
 
@@ -43,12 +44,11 @@ fn process_that_holds_a_deleted_database_open_is_refused_and_named() {
         .spawn()
         .unwrap();
     fs::remove_dir_all(fixture.state.join("b")).unwrap();
-    let (code, stdout, _) = restore(&fixture.backup, &fixture.state, &["--force"]);
+    let output = restore(&fixture.backup, &fixture.state, &["--force"]);
     holder.kill().and_then(|()| holder.wait()).unwrap();
     let process = format!("{} (sleep)", holder.id());
-    assert_eq!(code, 1, "{stdout}");
-    assert!(stdout.contains(SERVER_RUNNING), "{stdout}");
-    assert!(single_line(&stdout).contains(&process), "{stdout}");
+    let output = output.expect_exit(1).expect_in_stdout(SERVER_RUNNING);
+    assert!(single_line(&output.stdout).contains(&process), "{output}");
 }
 
 #[test]
@@ -56,15 +56,12 @@ fn refusal_for_a_running_server_never_suggests_allow() {
     let fixture = Fixture::new();
     let _locks = lock(&[StateDir::new(fixture.state.join("b"))], Duration::ZERO).unwrap();
     let state = fixture.state.to_str().unwrap();
-    for (code, stdout, stderr) in [
+    for output in [
         fixture.restore(&["--force", "--lock-timeout", "10ms"]),
         run(&["recover", "plan", state]),
     ] {
-        assert_eq!(code, 1, "{stdout}{stderr}");
-        assert!(
-            !format!("{stdout}{stderr}").contains("--allow"),
-            "{stdout}{stderr}"
-        );
+        let text = output.expect_exit(1).text();
+        assert!(!text.contains("--allow"), "{text}");
     }
 }
 
@@ -78,8 +75,7 @@ fn freshly_generated_state_does_not_block_a_restore() {
         used.server(id, 7, &ABC, &[(7, block(100))]);
     }
     let backup = back_up(used.0.path(), &dir.path().join("backups"), &[]);
-    let (code, _, stderr) = restore(&backup, &create_test_cluster(dir.path()), &["--force"]);
-    assert_eq!(code, 0, "{stderr}");
+    restore(&backup, &create_test_cluster(dir.path()), &["--force"]).expect_exit(0);
 }
 
 #[test]
@@ -109,8 +105,7 @@ fn all_members_may_go_back_by_an_election_but_not_by_another_entry() {
     fixture.set_term("b", LATER_TERM);
     fixture.set_vote_term("b", LATER_TERM);
     fixture.append_noop("b", 4, LATER_TERM);
-    let (code, stdout, stderr) = fixture.restore(&["--dry-run"]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    fixture.restore(&["--dry-run"]).expect_exit(0);
 
     let log = fixture.state.join("b/raft-log.db");
     append_log_entry(&log, 5, LATER_TERM, LogType::Barrier, None);
@@ -133,11 +128,9 @@ fn members_of_a_recovery_are_not_discarded_like_an_election() {
         plan,
     ];
     for command in [&planning[..], &["recover", "apply", plan, state]] {
-        let (code, stdout, stderr) = run(command);
-        assert_eq!(code, 0, "{stdout}{stderr}");
+        run(command).expect_exit(0);
     }
-    let (code, stdout, stderr) = fixture.restore(&["--dry-run"]);
-    assert_eq!(code, 1, "{stdout}{stderr}");
+    fixture.restore(&["--dry-run"]).expect_exit(1);
 }
 
 #[test]
@@ -179,24 +172,19 @@ fn single_server_may_be_restored_alone_only_if_the_cluster_never_ran() {
         }
 
         // A server that has not changed since the backup may always be restored.
-        let (code, stdout, stderr) = restore(&backup, &state, &["--force", "--node", "a"]);
-        assert_eq!(code, 0, "{stdout}{stderr}");
+        restore(&backup, &state, &["--force", "--node", "a"]).expect_exit(0);
 
         // A server that has newer entries may not.
         append_log_entry(&state.join("a/raft-log.db"), 5, 4, LogType::Noop, None);
-        let (code, stdout, _) = restore(&backup, &state, &["--force", "--node", "a"]);
-        assert_eq!(code, 1, "{stdout}");
-        assert!(stdout.contains(PARTIAL_RESTORE), "{stdout}");
+        restore(&backup, &state, &["--force", "--node", "a"])
+            .expect_exit(1)
+            .expect_in_stdout(PARTIAL_RESTORE);
 
         // Without any current state, the backup decides.
         fs::remove_dir_all(&state).unwrap();
-        let (code, stdout, stderr) = restore(&backup, &state, &["--force", "--node", "a"]);
-        assert_eq!(code, i32::from(has_run), "{stdout}{stderr}");
-        assert_eq!(
-            stdout.contains(PARTIAL_RESTORE),
-            has_run,
-            "{stdout}{stderr}"
-        );
+        let output =
+            restore(&backup, &state, &["--force", "--node", "a"]).expect_exit(i32::from(has_run));
+        assert_eq!(output.stdout.contains(PARTIAL_RESTORE), has_run, "{output}");
     }
 }
 
@@ -211,23 +199,23 @@ fn single_server_of_a_used_cluster_is_refused() {
 fn directory_named_after_another_server_is_refused() {
     let fixture = Fixture::new();
     let other = fixture.dir.path().join("other");
-    let (code, stdout, stderr) = restore(
+    restore(
         &fixture.backup,
         &other.join("x"),
         &["--force", "--node", "a", "--format", "json"],
-    );
-    assert_eq!(code, 1, "{stdout}{stderr}");
+    )
+    .expect_exit(1);
 
     // A backup of a single server is refused only because its peers are unknown.
     let single = back_up(&fixture.state.join("a"), &fixture.backups(), &[]);
-    let (code, stdout, _) = restore(&single, &other.join("x"), &["--force", "--format", "json"]);
-    let plan: Value = serde_json::from_str(&stdout).unwrap();
+    let plan = restore(&single, &other.join("x"), &["--force", "--format", "json"])
+        .expect_exit(1)
+        .json();
     assert_eq!(
         plan["plan"]["refused_by"],
         json!([PARTIAL_RESTORE]),
         "{plan:#}"
     );
-    assert_eq!(code, 1);
     assert!(!other.exists());
 
     // If that is allowed, the server gets a subdirectory.
@@ -239,7 +227,7 @@ fn directory_named_after_another_server_is_refused() {
         "--allow",
         &lower_case_id,
     ];
-    assert_eq!(restore(&single, &other.join("x"), &allow).0, 0);
+    restore(&single, &other.join("x"), &allow).expect_exit(0);
     assert!(
         other.join("x/a/raft-log.db").is_file(),
         "x is not a server id, so it is the parent directory"
@@ -247,28 +235,28 @@ fn directory_named_after_another_server_is_refused() {
 
     // A target that holds state is a server directory, so its name must match.
     fs::rename(other.join("x/a"), other.join("y")).unwrap();
-    let (code, stdout, _) = restore(&single, &other.join("y"), &["--force"]);
+    let stdout = restore(&single, &other.join("y"), &["--force"])
+        .expect_exit(1)
+        .stdout;
     let text = single_line(&stdout);
-    assert_eq!(code, 1, "{stdout}");
     assert!(
         text.contains(&format!("error[{DIRECTORY_NAME_MISMATCH}]: y:")),
         "{stdout}"
     );
     assert!(text.contains("\"y\""), "{stdout}");
     assert!(text.contains("\"a\""), "{stdout}");
-    assert_eq!(restore(&single, &other.join("y"), &allow).0, 0);
+    restore(&single, &other.join("y"), &allow).expect_exit(0);
 }
 
 /// Returns the ids of the safety checks that refuse a dry run of a restore over the fixture's
 /// state.
 fn refusals(fixture: &Fixture, backup: &Path, flags: &[&str]) -> Vec<String> {
-    let (_, stdout, stderr) = restore(
+    let output = restore(
         backup,
         &fixture.state,
         &[&["--dry-run", "--format", "json"], flags].concat(),
-    );
-    let output: Value =
-        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"));
+    )
+    .json();
     serde_json::from_value(output["plan"]["refused_by"].clone()).unwrap()
 }
 
@@ -305,13 +293,13 @@ fn backup_of_another_cluster_with_the_same_ids_is_refused() {
         nodes,
         "--output-dir",
     ];
-    assert_eq!(run(&[&args[..], &[state.to_str().unwrap()]].concat()).0, 0);
+    run(&[&args[..], &[state.to_str().unwrap()]].concat()).expect_exit(0);
     let other = back_up(&state, &staging.path().join("backups"), &[]);
 
     // The addresses show that the clusters differ.
     assert!(is_refused_as_foreign(&fixture, &other, &[]));
     assert!(is_refused_as_foreign(&fixture, &other, &["--node", "a"]));
-    let (_, stdout, _) = restore(&other, &fixture.state, &["--dry-run"]);
+    let stdout = restore(&other, &fixture.state, &["--dry-run"]).stdout;
     let text = single_line(&stdout);
     assert!(
         text.contains(&format!("error[{OTHER_CLUSTER}]")),
@@ -358,7 +346,7 @@ fn members_removed_before_the_backup_do_not_block_a_full_restore() {
     }
     let backup = back_up(&fixture.state, &fixture.backups(), &[]);
     let flags = ["--dry-run", "--rename-server", "a=x,b=y,c=z"];
-    let (_, _, stderr) = restore(&backup, &fixture.dir.path().join("new"), &flags);
+    let stderr = restore(&backup, &fixture.dir.path().join("new"), &flags).stderr;
     assert!(
         !stderr.contains(
             Error::RenameAlone {
@@ -408,25 +396,21 @@ fn rollback_to_an_older_block_is_reported_once_and_ends_with_the_next_command() 
     }
 
     // The refusal is short, names both blocks, and does not suggest `--allow`.
-    let (code, stdout, stderr) = restore(&backup, state, &["--force"]);
-    let text = single_line(&stdout);
-    assert_eq!(code, 1, "{stdout}");
-    assert_eq!(stdout.matches("GUARD-").count(), 1, "{stdout}");
+    let output = restore(&backup, state, &["--force"]).expect_exit(1);
+    let text = single_line(&output.stdout);
+    assert_eq!(output.stdout.matches("GUARD-").count(), 1, "{output}");
     let (_, finding) = text
         .split_once(&format!("error[{LOG_ROLLBACK}]: "))
         .unwrap();
-    assert!(finding.contains("a, b, c"), "{stdout}");
-    assert_eq!(numbers_in(finding), [101, 100], "{stdout}");
-    assert!(stdout.starts_with("REFUSED:"), "{stdout}");
-    assert!(stdout.lines().count() < 20, "{stdout}");
-    assert!(
-        !format!("{stdout}{stderr}").contains("--allow"),
-        "{stdout}{stderr}"
-    );
+    assert!(finding.contains("a, b, c"), "{output}");
+    assert_eq!(numbers_in(finding), [101, 100], "{output}");
+    assert!(output.stdout.starts_with("REFUSED:"), "{output}");
+    assert!(output.stdout.lines().count() < 20, "{output}");
+    assert!(!output.text().contains("--allow"), "{output}");
 
     let dir = state.to_str().unwrap();
     assert_eq!(
-        last_line(&stderr),
+        last_line(&output.stderr),
         format!("op-conductor-init verify {dir} --execution-rpc URL")
     );
 
@@ -434,7 +418,7 @@ fn rollback_to_an_older_block_is_reported_once_and_ends_with_the_next_command() 
     for id in ["a", "b"] {
         fs::remove_file(state.join(id).join("raft-stable.db")).unwrap();
     }
-    let (_, _, stderr) = restore(&backup, state, &["--force"]);
+    let stderr = restore(&backup, state, &["--force"]).stderr;
     assert_eq!(
         last_line(&stderr),
         format!(
@@ -446,7 +430,7 @@ fn rollback_to_an_older_block_is_reported_once_and_ends_with_the_next_command() 
     for id in ABC {
         fs::write(state.join(id).join("raft-log.db"), "").unwrap();
     }
-    let (_, _, stderr) = restore(&backup, state, &["--force"]);
+    let stderr = restore(&backup, state, &["--force"]).stderr;
     let backup = backup.to_str().unwrap();
     assert_eq!(
         last_line(&stderr),
@@ -460,16 +444,12 @@ fn rollback_to_an_older_block_is_reported_once_and_ends_with_the_next_command() 
 fn recovery_plan_for_other_state_is_refused_with_the_next_command() {
     let fixture = Fixture::new();
     let dir = fixture.dir.path();
-    assert_eq!(
-        run_in(dir, &["recover", "plan", "state", "--output", "plan.json"]).0,
-        0
-    );
+    run_in(dir, &["recover", "plan", "state", "--output", "plan.json"]).expect_exit(0);
     let apply = ["recover", "apply", "plan.json", "state"];
 
     // A server has advanced since the plan was made.
     fixture.append_noop("a", 4, GENERATED_TERM);
-    let (code, _, stderr) = run_in(dir, &apply);
-    assert_eq!(code, 1, "{stderr}");
+    let stderr = run_in(dir, &apply).expect_exit(1).stderr;
     assert!(
         stderr.ends_with("plan state --execution-rpc \"$CLIENTS\" --output plan-2.json\n"),
         "{stderr}"
@@ -477,8 +457,7 @@ fn recovery_plan_for_other_state_is_refused_with_the_next_command() {
 
     // A server has become unreadable.
     fs::write(fixture.state.join("a/raft-log.db"), "noise").unwrap();
-    let (code, _, stderr) = run_in(dir, &apply);
-    assert_eq!(code, 1, "{stderr}");
+    let stderr = run_in(dir, &apply).expect_exit(1).stderr;
     assert!(
         stderr.ends_with("\n  mv state/a state/.a-old\n"),
         "{stderr}"
@@ -486,5 +465,5 @@ fn recovery_plan_for_other_state_is_refused_with_the_next_command() {
 
     // The suggested command solves that.
     fs::rename(fixture.state.join("a"), fixture.state.join(".a-old")).unwrap();
-    assert_eq!(run_in(dir, &apply).0, 0);
+    run_in(dir, &apply).expect_exit(0);
 }

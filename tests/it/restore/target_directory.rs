@@ -23,12 +23,12 @@ fn single_server_is_restored_next_to_others_with_or_without_cluster_json() {
 
     // The other servers may have newer entries than the backup.
     let allow = ["--allow", LOG_ROLLBACK, "--allow", PARTIAL_RESTORE];
-    let (code, _, stderr) = restore(
+    restore(
         &backup,
         &fixture.state,
         &[&["--force"][..], &allow].concat(),
-    );
-    assert_eq!(code, 0, "{stderr}");
+    )
+    .expect_exit(0);
     let mut after = read_state(&fixture.state);
     assert!(after.contains_key("b/raft-log.db"));
     after.retain(|path, _| !path.starts_with("b/") && path != "cluster.json");
@@ -38,12 +38,12 @@ fn single_server_is_restored_next_to_others_with_or_without_cluster_json() {
     for id in ["a", "b", "c"] {
         fs::remove_dir_all(fixture.state.join(id)).unwrap();
     }
-    let (code, _, stderr) = restore(
+    restore(
         &backup,
         &fixture.state,
         &[&["--force"][..], &allow].concat(),
-    );
-    assert_eq!(code, 0, "{stderr}");
+    )
+    .expect_exit(0);
     assert!(fixture.state.join("b/raft-log.db").is_file());
 }
 
@@ -128,8 +128,7 @@ fn single_server_is_restored_to_its_directory_however_the_target_is_given() {
             fs::remove_file(written.join("raft-stable.db")).unwrap();
         }
         let node = node.map_or(vec![], |id| vec!["--node", id]);
-        let (code, stdout, stderr) = restore(backup, target, &[&flags[..], &node].concat());
-        assert_eq!(code, 0, "{target:?}: {stdout}{stderr}");
+        restore(backup, target, &[&flags[..], &node].concat()).expect_exit(0);
         fs::remove_file(written.join(COPY_MARK)).unwrap();
         assert!(
             read_file_tree(written) == expected,
@@ -145,9 +144,7 @@ fn empty_directory_named_after_the_server_is_its_own() {
     let single = fixture.back_up_server_b();
     let server = fixture.dir.path().join("new/b");
     fs::create_dir_all(&server).unwrap();
-    let (code, stdout, stderr) =
-        restore(&single, &server, &["--force", "--allow", PARTIAL_RESTORE]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    restore(&single, &server, &["--force", "--allow", PARTIAL_RESTORE]).expect_exit(0);
     assert!(server.join("raft-log.db").is_file());
 }
 
@@ -155,17 +152,14 @@ fn empty_directory_named_after_the_server_is_its_own() {
 fn several_servers_are_not_restored_into_the_directory_of_one() {
     let fixture = Fixture::new();
     let before = read_file_tree(&fixture.state);
-    let (code, _, stderr) = restore(&fixture.backup, &fixture.state.join("a"), &["--force"]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(
-        stderr.contains(
+    restore(&fixture.backup, &fixture.state.join("a"), &["--force"])
+        .expect_exit(1)
+        .expect_in_stderr(
             &Error::OneDirectory {
-                path: fixture.state.join("a")
+                path: fixture.state.join("a"),
             }
-            .to_string()
-        ),
-        "{stderr}"
-    );
+            .to_string(),
+        );
     assert!(read_file_tree(&fixture.state) == before);
 }
 
@@ -181,12 +175,9 @@ fn backup_inside_the_target_is_refused() {
         ])
         .status();
     assert!(copied.unwrap().success());
-    let (code, _, stderr) = restore(&inside, &fixture.state, &["--force"]);
-    assert_eq!(code, 1);
-    assert!(
-        stderr.contains(&Error::Inside { backup: inside }.to_string()),
-        "{stderr}"
-    );
+    restore(&inside, &fixture.state, &["--force"])
+        .expect_exit(1)
+        .expect_in_stderr(&Error::Inside { backup: inside }.to_string());
 }
 
 #[test]
@@ -195,9 +186,12 @@ fn target_inside_a_server_directory_is_refused() {
     let single = fixture.back_up_server_b();
     let inside = fixture.state.join("b/snapshots");
     let before = read_file_tree(&fixture.state);
-    let (code, _, stderr) = restore(&single, &inside, &["--force", "--allow", PARTIAL_RESTORE]);
-    assert_eq!(code, 1, "{stderr}");
-    insta::assert_snapshot!(stderr.replace(fixture.state.to_str().unwrap(), "state"));
+    let output = restore(&single, &inside, &["--force", "--allow", PARTIAL_RESTORE]).expect_exit(1);
+    insta::assert_snapshot!(
+        output
+            .stderr
+            .replace(fixture.state.to_str().unwrap(), "state")
+    );
     assert_eq!(read_file_tree(&fixture.state), before);
 }
 
@@ -209,10 +203,10 @@ fn directory_that_cannot_be_inspected_is_not_treated_as_the_servers_own() {
     let state = fixture.dir.path().join("b");
     fs::create_dir(&state).unwrap();
     symlink("a", state.join("a")).unwrap();
-    let (code, stdout, stderr) = restore(&single, &state, &["--force"]);
-    assert_eq!(code, 2, "{stdout}{stderr}");
-    assert!(stderr.contains("b/a"), "{code}: {stdout}{stderr}");
-    assert!(stderr.contains("os error"), "{code}: {stdout}{stderr}");
+    restore(&single, &state, &["--force"])
+        .expect_exit(2)
+        .expect_in_stderr("b/a")
+        .expect_in_stderr("os error");
     assert!(state.join("a").is_symlink());
 }
 
@@ -221,8 +215,9 @@ fn locked_target_is_refused_after_the_lock_timeout() {
     let fixture = Fixture::new();
     let directory_lock = File::open(&fixture.state).unwrap();
     directory_lock.lock().unwrap();
-    let (code, _, stderr) = fixture.restore(&["--force", "--lock-timeout", "10ms"]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains("10ms"), "{code}: {stderr}");
-    assert!(stderr.contains("--lock-timeout"), "{code}: {stderr}");
+    fixture
+        .restore(&["--force", "--lock-timeout", "10ms"])
+        .expect_exit(1)
+        .expect_in_stderr("10ms")
+        .expect_in_stderr("--lock-timeout");
 }

@@ -10,11 +10,13 @@ use op_conductor_init::state::dir::LOG_FILE;
 
 use super::finding_ids::{BACKUP_INVALID, LOG_ROLLBACK, TERM_ROLLBACK};
 use super::{
-    ABC, Fixture, GENERATED_TERM, kept_directory, read_state, restore, run_line,
-    run_suggested_command, undo_command,
+    ABC, Fixture, GENERATED_TERM, kept_directory, read_state, restore, run_suggested_command,
+    undo_command,
 };
 use crate::backup::back_up;
-use crate::common::state::{FileTree, create_test_cluster, read_file_tree, run_in};
+use crate::common::command::run_in;
+use crate::common::state::{FileTree, create_test_cluster, read_file_tree};
+use crate::fixtures::command_line::run_line;
 use crate::salvage::finding_ids::CUT_MAY_LOSE_COMMITS;
 
 /// Reads the state without the hidden entries at any level.
@@ -27,18 +29,17 @@ fn read_visible_state(directory: &Path) -> FileTree {
 /// Asserts that a command changes the state, and that the undo command it prints reverts that.
 fn assert_undone(fixture: &Fixture, line: &str, before: &FileTree) {
     let dir = fixture.dir.path();
-    let (code, stdout, stderr) = run_line(dir, line);
-    assert_eq!(code, 0, "{line}: {stdout}{stderr}");
+    let output = run_line(dir, line).expect_exit(0);
     assert!(
         *before != read_visible_state(&fixture.state),
-        "{line}: {stdout}{stderr}"
+        "{line}: {output}"
     );
 
-    let (code, stdout, stderr) = run_suggested_command(dir, undo_command(&stdout), &["--force"]);
-    assert_eq!(code, 0, "{line}: {stdout}{stderr}");
+    let output = run_suggested_command(dir, undo_command(&output.stdout), &["--force"]);
+    assert_eq!(output.exit_code(), 0, "{line}: {output}");
     assert!(
         *before == read_visible_state(&fixture.state),
-        "{line}: {stdout}{stderr}"
+        "{line}: {output}"
     );
 }
 
@@ -46,7 +47,7 @@ fn assert_undone(fixture: &Fixture, line: &str, before: &FileTree) {
 fn replace_state(dir: &Path, line: &str) -> String {
     // File times are coarse, and each replacement must be later than the previous change.
     std::thread::sleep(Duration::from_millis(20));
-    undo_command(&run_line(dir, line).1).to_owned()
+    undo_command(&run_line(dir, line).stdout).to_owned()
 }
 
 #[test]
@@ -57,10 +58,7 @@ fn printed_command_undoes_the_replacement_of_server_directories() {
         fixture.set_term(id, 2_000);
     }
     let before = read_state(&fixture.state);
-    assert_eq!(
-        run_in(dir, &["recover", "plan", "state", "--output", "plan.json"]).0,
-        0
-    );
+    run_in(dir, &["recover", "plan", "state", "--output", "plan.json"]).expect_exit(0);
 
     for line in [
         &format!("restore backups state --force --allow {TERM_ROLLBACK}"),
@@ -101,14 +99,14 @@ fn undo_after_later_replacements_is_refused_only_if_it_loses_something() {
     // A second replacement alone does not prevent the undo of the first.
     let first_undo = replace_state(dir, "compact state/b --in-place");
     replace_state(dir, "salvage state/b --in-place");
-    assert_eq!(run_suggested_command(dir, &first_undo, &["--dry-run"]).0, 0);
+    run_suggested_command(dir, &first_undo, &["--dry-run"]).expect_exit(0);
 
     // A higher term does, even if another replacement follows.
     fixture.set_term("b", 2_000);
     replace_state(dir, "compact state/b --in-place");
-    let (code, stdout, stderr) = run_suggested_command(dir, &first_undo, &["--dry-run"]);
-    assert_eq!(code, 1, "{stdout}{stderr}");
-    assert!(stderr.contains(TERM_ROLLBACK), "{stdout}{stderr}");
+    run_suggested_command(dir, &first_undo, &["--dry-run"])
+        .expect_exit(1)
+        .expect_in_stderr(TERM_ROLLBACK);
 }
 
 #[test]
@@ -128,11 +126,11 @@ fn undo_removes_the_snapshots_of_the_restored_state() {
     // Restore that backup over generated state, which has no snapshots, and undo the restore.
     fs::remove_dir_all(&fixture.state).unwrap();
     let before = read_state(&create_test_cluster(fixture.dir.path()));
-    let (code, restored, stderr) = restore(&longer, &fixture.state, &["--force"]);
-    assert_eq!(code, 0, "{restored}{stderr}");
-    let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    assert!(before == read_state(&fixture.state), "{stdout}{stderr}");
+    let restored = restore(&longer, &fixture.state, &["--force"])
+        .expect_exit(0)
+        .stdout;
+    let output = run_suggested_command(fixture.dir.path(), &restored, &["--force"]).expect_exit(0);
+    assert!(before == read_state(&fixture.state), "{output}");
 }
 
 #[test]
@@ -141,7 +139,9 @@ fn undo_is_refused_once_the_new_state_has_been_used() {
     for id in ABC {
         fixture.set_term(id, 2_000);
     }
-    let (_, restored, _) = fixture.restore(&["--force", "--allow", TERM_ROLLBACK]);
+    let restored = fixture
+        .restore(&["--force", "--allow", TERM_ROLLBACK])
+        .stdout;
 
     // The new state stays behind the old one, so a comparison of the two would show no loss.
     fixture.set_stable("b", LAST_VOTE_CAND, b"b.example:50050");
@@ -151,13 +151,11 @@ fn undo_is_refused_once_the_new_state_has_been_used() {
         .set_modified(later)
         .unwrap();
     let before = read_file_tree(&fixture.state);
-    let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
-    assert_eq!(code, 1, "{stdout}{stderr}");
-    assert!(
-        stdout.contains(&format!("error[{LOG_ROLLBACK}]")),
-        "{stdout}{stderr}"
-    );
-    assert!(stdout.contains(" b "), "{stdout}{stderr}");
+    let stderr = run_suggested_command(fixture.dir.path(), &restored, &["--force"])
+        .expect_exit(1)
+        .expect_in_stdout(&format!("error[{LOG_ROLLBACK}]"))
+        .expect_in_stdout(" b ")
+        .stderr;
     assert!(read_file_tree(&fixture.state) == before, "{stderr}");
     assert!(!stderr.contains("--allow"), "{stderr}");
 }
@@ -165,10 +163,10 @@ fn undo_is_refused_once_the_new_state_has_been_used() {
 #[test]
 fn undo_is_refused_if_the_kept_state_lacks_a_database() {
     let fixture = Fixture::new();
-    let (_, restored, _) = fixture.restore(&["--force"]);
+    let restored = fixture.restore(&["--force"]).stdout;
     let kept = &kept_directory(&restored);
     fs::remove_file(kept.join("b/raft-stable.db")).unwrap();
-    let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
-    assert_eq!(code, 1, "{stdout}{stderr}");
-    assert!(stderr.contains(BACKUP_INVALID), "{stdout}{stderr}");
+    run_suggested_command(fixture.dir.path(), &restored, &["--force"])
+        .expect_exit(1)
+        .expect_in_stderr(BACKUP_INVALID);
 }

@@ -9,24 +9,20 @@ use op_conductor_init::state::dir::LOG_FILE;
 use serde_json::{Value, json};
 
 use super::finding_ids::{LOG_ROLLBACK, TERM_ROLLBACK};
-use super::{ABC, Fixture, GENERATED_TERM, LATER_TERM, read_state, run_line};
+use super::{ABC, Fixture, GENERATED_TERM, LATER_TERM, read_state};
 use crate::common::state::{V3_PAYLOAD, add_snapshot, append_log_entry, read_file_tree};
 use crate::common::temp_dir;
+use crate::fixtures::command_line::run_line;
 use crate::schemas::assert_matches_schema;
 
 const GENERATE: &str =
     "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force";
 
-fn succeed(dir: &Path, line: &str) -> String {
-    let (code, stdout, stderr) = run_line(dir, line);
-    assert_eq!(code, 0, "{line}: {stdout}{stderr}");
-    stdout
-}
-
 /// Returns the undo points that `undo` lists for `arguments`.
 fn list_points(dir: &Path, arguments: &str) -> Vec<Value> {
-    let stdout = succeed(dir, &format!("undo {arguments} --format json"));
-    let output: Value = serde_json::from_str(&stdout).unwrap();
+    let output = run_line(dir, &format!("undo {arguments} --format json"))
+        .expect_exit(0)
+        .json();
     assert_matches_schema("undo", &output);
     output["points"].as_array().unwrap().clone()
 }
@@ -48,7 +44,7 @@ fn points_are_listed_in_order_with_their_command_and_head() {
     let dir = fixture.dir.path();
     assert!(list_points(dir, "state").is_empty());
 
-    succeed(dir, "compact state --in-place");
+    run_line(dir, "compact state --in-place").expect_exit(0);
     let next_block = Envelope::decode(V3_PAYLOAD).unwrap().child().unwrap();
     append_log_entry(
         &fixture.state.join("b").join(LOG_FILE),
@@ -57,9 +53,9 @@ fn points_are_listed_in_order_with_their_command_and_head() {
         LogType::Command,
         Some(&next_block.encode()),
     );
-    succeed(dir, "log cut state/b --after 3 --allow CUT-001");
-    succeed(dir, GENERATE);
-    succeed(dir, "salvage state/c --in-place");
+    run_line(dir, "log cut state/b --after 3 --allow CUT-001").expect_exit(0);
+    run_line(dir, GENERATE).expect_exit(0);
+    run_line(dir, "salvage state/c --in-place").expect_exit(0);
 
     let before = read_file_tree(dir);
     let points = list_points(dir, "state");
@@ -78,7 +74,7 @@ fn points_are_listed_in_order_with_their_command_and_head() {
     assert_eq!(values_of(&points, "/problems"), json!([[], [], [], []]));
     assert!(points.iter().all(|point| point["time"].is_string()));
 
-    let text = succeed(dir, "undo state");
+    let text = run_line(dir, "undo state").expect_exit(0).stdout;
     assert!(points.iter().all(|point| text.contains(name_of(point))));
     assert_eq!(list_points(dir, "state --node a").len(), 2);
     assert!(read_file_tree(dir) == before, "listing changes nothing");
@@ -88,10 +84,10 @@ fn points_are_listed_in_order_with_their_command_and_head() {
 fn head_includes_the_snapshots_that_were_not_replaced_but_no_later_ones() {
     let dir = temp_dir();
     let dir = dir.path();
-    succeed(dir, GENERATE);
-    succeed(dir, "compact state/a --in-place");
+    run_line(dir, GENERATE).expect_exit(0);
+    run_line(dir, "compact state/a --in-place").expect_exit(0);
     add_snapshot(&dir.join("state/a"), 2, 2);
-    succeed(dir, "compact state/a --in-place");
+    run_line(dir, "compact state/a --in-place").expect_exit(0);
 
     let heads = values_of(&list_points(dir, "state"), "/unsafe_head/number");
     assert_eq!(heads, json!([null, 100]));
@@ -102,7 +98,7 @@ fn only_an_explicit_point_is_restored() {
     let fixture = Fixture::new();
     let dir = fixture.dir.path();
     let original = read_state(&fixture.state);
-    succeed(dir, GENERATE);
+    run_line(dir, GENERATE).expect_exit(0);
     let point = name_of(&list_points(dir, "state")[0]).to_owned();
 
     let before = read_file_tree(dir);
@@ -119,12 +115,11 @@ fn only_an_explicit_point_is_restored() {
         (format!("undo state .replaced-{point} --dry-run"), 0),
         (format!("undo state state/.replaced-{point} --dry-run"), 0),
     ] {
-        let (code, stdout, stderr) = run_line(dir, &line);
-        assert_eq!(code, expected_code, "{line}: {stdout}{stderr}");
+        run_line(dir, &line).expect_exit(expected_code);
         assert!(read_file_tree(dir) == before, "{line}");
     }
 
-    succeed(dir, &format!("undo state {point} --force"));
+    run_line(dir, &format!("undo state {point} --force")).expect_exit(0);
     assert!(read_state(&fixture.state) == original);
     let commands = values_of(&list_points(dir, "state"), "/command");
     assert_eq!(commands, json!(["generate", "undo"]));
@@ -134,7 +129,7 @@ fn only_an_explicit_point_is_restored() {
 fn undo_has_the_safety_checks_of_restore() {
     let fixture = Fixture::new();
     let dir = fixture.dir.path();
-    succeed(dir, "compact state --in-place");
+    run_line(dir, "compact state --in-place").expect_exit(0);
     let point = name_of(&list_points(dir, "state")[0]).to_owned();
     for id in ABC {
         fixture.set_term(id, LATER_TERM);
@@ -145,29 +140,30 @@ fn undo_has_the_safety_checks_of_restore() {
         dir,
         &format!("restore state/.replaced-{point} --force --format json"),
     );
-    assert_eq!(undo, restore);
-    let output: Value = serde_json::from_str(&undo.1).unwrap();
+    assert_eq!(undo.transcript(), restore.transcript());
+    let output = undo.json();
     assert_eq!(
         output["plan"]["refused_by"],
         json!([TERM_ROLLBACK, LOG_ROLLBACK])
     );
-    succeed(
+    run_line(
         dir,
         &format!("undo state {point} --force --allow {TERM_ROLLBACK},{LOG_ROLLBACK}"),
-    );
+    )
+    .expect_exit(0);
 }
 
 #[test]
 fn directory_of_one_server_selects_that_server() {
     let fixture = Fixture::new();
     let dir = fixture.dir.path();
-    succeed(dir, "compact state --in-place");
-    succeed(dir, "salvage state/b --in-place");
+    run_line(dir, "compact state --in-place").expect_exit(0);
+    run_line(dir, "salvage state/b --in-place").expect_exit(0);
 
     let points = list_points(dir, "state/a");
     assert_eq!(values_of(&points, "/servers"), json!([["a"]]));
     let line = format!("undo state/a {} --force --format json", name_of(&points[0]));
-    let output: Value = serde_json::from_str(&succeed(dir, &line)).unwrap();
+    let output = run_line(dir, &line).expect_exit(0).json();
     let restored = output["plan"]["nodes"].as_array().unwrap();
     assert_eq!(values_of(restored, "/id"), json!(["a"]));
 }
@@ -180,12 +176,12 @@ fn point_inside_a_server_directory_is_found_from_the_parent() {
     fs::rename(fixture.state.join("b"), dir.join("volume")).unwrap();
     std::os::unix::fs::symlink("../volume", fixture.state.join("b")).unwrap();
     let original = read_state(&dir.join("volume"));
-    succeed(dir, "compact state/b --in-place");
+    run_line(dir, "compact state/b --in-place").expect_exit(0);
 
     let points = list_points(dir, "state");
     assert_eq!(values_of(&points, "/servers"), json!([["b"]]));
     assert_eq!(values_of(&points, "/unsafe_head/number"), json!([100]));
-    succeed(dir, &format!("undo state {} --force", name_of(&points[0])));
+    run_line(dir, &format!("undo state {} --force", name_of(&points[0]))).expect_exit(0);
     assert!(read_state(&dir.join("volume")) == original);
 }
 
@@ -194,7 +190,7 @@ fn old_and_broken_records_are_listed() {
     let fixture = Fixture::new();
     let dir = fixture.dir.path();
     for _ in 0..4 {
-        succeed(dir, "compact state --in-place");
+        run_line(dir, "compact state --in-place").expect_exit(0);
     }
     let records: Vec<_> = list_points(dir, "state")
         .iter()

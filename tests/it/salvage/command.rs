@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use op_conductor_init::bolt::{BulkWriter, Reader};
 use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET, LogType};
-use serde_json::Value;
 use tempfile::TempDir;
 
 use super::finding_ids::{
@@ -15,9 +14,11 @@ use super::finding_ids::{
     SNAPSHOT_REBUILT,
 };
 use crate::backup::permission_bits;
-use crate::common::state::{add_snapshot, append_log_entry, create_test_cluster, run};
+use crate::common::command::run;
+use crate::common::output::RunOutput;
+use crate::common::state::{add_snapshot, append_log_entry, create_test_cluster};
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, stdout_json};
+use crate::fixtures::command_line::run_line;
 use crate::fixtures::sample_state::server_with_log;
 
 const PAGE_SIZE: usize = 4096;
@@ -28,8 +29,8 @@ fn zero_newer_meta_page(log: &mut [u8]) {
 }
 
 /// Creates a cluster in `state`, corrupts the log of server `a`, and salvages it into `out`.
-/// Returns the directory that holds both, and the exit status of `salvage`.
-fn salvage_corrupt_log(corrupt: impl FnOnce(&mut [u8])) -> (TempDir, i32) {
+/// Returns the directory that holds both, and the result of `salvage`.
+fn salvage_corrupt_log(corrupt: impl FnOnce(&mut [u8])) -> (TempDir, RunOutput) {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());
     let log = state.join("a/raft-log.db");
@@ -37,15 +38,15 @@ fn salvage_corrupt_log(corrupt: impl FnOnce(&mut [u8])) -> (TempDir, i32) {
     corrupt(&mut bytes);
     fs::write(log, bytes).unwrap();
     let out = dir.path().join("out");
-    let (code, _, stderr) = run(&[
+    let output = run(&[
         "salvage",
         "--state-dir",
         &path_string(&state, "a"),
         "--output-dir",
         out.to_str().unwrap(),
     ]);
-    assert_eq!(stderr, "");
-    (dir, code)
+    assert_eq!(output.stderr, "");
+    (dir, output)
 }
 
 fn path_string(dir: &Path, name: &str) -> String {
@@ -62,14 +63,14 @@ fn install_salvaged_server(dir: &TempDir) -> PathBuf {
 
 /// Returns the severity with which `verify` reports the salvage mark, or `None` if it reports none.
 fn severity_of_mark(state: &Path) -> Option<String> {
-    let (_, stdout, _) = run(&[
+    let report = run(&[
         "verify",
         "--format",
         "json",
         "--state-dir",
         state.to_str().unwrap(),
-    ]);
-    let report: Value = serde_json::from_str(&stdout).unwrap();
+    ])
+    .json();
     let findings = report["findings"].as_array().unwrap();
     let mark = findings
         .iter()
@@ -89,8 +90,8 @@ fn zero_freelist(path: &Path) -> Vec<u8> {
 
 #[test]
 fn state_with_possible_loss_fails_verify_and_is_not_backed_up() {
-    let (dir, code) = salvage_corrupt_log(zero_newer_meta_page);
-    assert_eq!(code, 1);
+    let (dir, output) = salvage_corrupt_log(zero_newer_meta_page);
+    output.expect_exit(1);
     let state = install_salvaged_server(&dir);
     assert_eq!(severity_of_mark(&state).as_deref(), Some("error"));
 
@@ -100,15 +101,15 @@ fn state_with_possible_loss_fails_verify_and_is_not_backed_up() {
         "raft-boltdb uses this mode"
     );
     let backups = path_string(dir.path(), "backups");
-    let (code, _, stderr) = run(&[
+    run(&[
         "backup",
         "--state-dir",
         state.to_str().unwrap(),
         "--backup-dir",
         &backups,
-    ]);
-    assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains(SALVAGE_MARK), "{code}: {stderr}");
+    ])
+    .expect_exit(1)
+    .expect_in_stderr(SALVAGE_MARK);
 }
 
 #[test]
@@ -125,10 +126,8 @@ fn missing_database_is_reported_and_replaced_by_an_empty_one() {
             &path_string(&state, "a"),
             "--output-dir",
         ];
-        let (code, stdout, stderr) =
-            run(&[&salvage[..], &[&path_string(dir.path(), out)]].concat());
-        assert_eq!(code, 1, "{stderr}");
-        let salvaged: Value = serde_json::from_str(&stdout).unwrap();
+        let output = run(&[&salvage[..], &[&path_string(dir.path(), out)]].concat()).expect_exit(1);
+        let salvaged = output.json();
         let doubts = salvaged["doubts"].as_array().unwrap();
 
         assert!(
@@ -136,7 +135,7 @@ fn missing_database_is_reported_and_replaced_by_an_empty_one() {
                 .iter()
                 .any(|doubt| doubt["id"] == LAST_TRANSACTION_UNKNOWN
                     && doubt["place"]["file"] == file),
-            "{stdout}"
+            "{output}"
         );
         fs::rename(dir.path().join(file), state.join("a").join(file)).unwrap();
     }
@@ -157,15 +156,15 @@ fn salvaged_state_can_be_salvaged_again() {
     let (dir, _) = salvage_corrupt_log(zero_newer_meta_page);
     let state = install_salvaged_server(&dir);
     let again = path_string(dir.path(), "again");
-    let (code, stdout, stderr) = run(&[
+    let output = run(&[
         "salvage",
         "--state-dir",
         &path_string(&state, "a"),
         "--output-dir",
         &again,
-    ]);
-    assert_eq!(code, 1, "{stdout}");
-    assert_eq!(stderr, "", "{stdout}");
+    ])
+    .expect_exit(1);
+    assert_eq!(output.stderr, "", "{output}");
     assert_eq!(
         severity_of_mark(Path::new(&again)).as_deref(),
         Some("error")
@@ -175,34 +174,34 @@ fn salvaged_state_can_be_salvaged_again() {
 #[test]
 fn possible_loss_is_still_reported_by_a_second_salvage() {
     let (dir, _) = salvage_corrupt_log(zero_newer_meta_page);
-    let (code, stdout, _) = run(&[
+    run(&[
         "salvage",
         "--state-dir",
         &path_string(dir.path(), "out/a"),
         "--in-place",
-    ]);
-    assert_eq!(code, 1, "{stdout}");
-    assert!(stdout.contains(ALREADY_SALVAGED), "{stdout}");
+    ])
+    .expect_exit(1)
+    .expect_in_stdout(ALREADY_SALVAGED);
 }
 
 #[test]
 fn mark_survives_backup_and_restore() {
     // Corrupt the older meta page, which loses nothing.
-    let (dir, code) = salvage_corrupt_log(|log| log[40] ^= 1);
-    assert_eq!(code, 0);
+    let (dir, output) = salvage_corrupt_log(|log| log[40] ^= 1);
+    output.expect_exit(0);
     let state = install_salvaged_server(&dir);
     assert_eq!(severity_of_mark(&state).as_deref(), Some("note"));
 
     // Back the state up, and restore it elsewhere.
     let backups = path_string(dir.path(), "backups");
-    let (code, _, stderr) = run(&[
+    run(&[
         "backup",
         "--state-dir",
         state.to_str().unwrap(),
         "--backup-dir",
         &backups,
-    ]);
-    assert_eq!(code, 0, "{stderr}");
+    ])
+    .expect_exit(0);
     let backup = fs::read_dir(&backups)
         .unwrap()
         .next()
@@ -218,8 +217,7 @@ fn mark_survives_backup_and_restore() {
         "--state-dir",
         &restored,
     ];
-    let (code, _, stderr) = run(&restore);
-    assert_eq!(code, 0, "{stderr}");
+    run(&restore).expect_exit(0);
     assert_eq!(
         severity_of_mark(Path::new(&restored)).as_deref(),
         Some("note")
@@ -233,25 +231,21 @@ fn salvage_in_place_repairs_the_databases_and_keeps_the_old_ones() {
     let log = state.join("a/raft-log.db");
     let corrupt_log = zero_freelist(&log);
     let verify = ["verify", "--state-dir", state.to_str().unwrap()];
-    assert_eq!(run(&verify).0, 1);
+    run(&verify).expect_exit(1);
 
     // The freelist holds no data, so nothing is lost and the state gets no mark.
-    let (code, stdout, stderr) = run(&[
+    let output = run(&[
         "salvage",
         "--in-place",
         "--format",
         "json",
         "--state-dir",
         &path_string(&state, "a"),
-    ]);
-    assert_eq!(code, 0, "{stdout}");
-    assert_eq!(stderr, "", "{stdout}");
-    assert_eq!(
-        serde_json::from_str::<Value>(&stdout).unwrap()["nothing_lost"],
-        true,
-        "{stdout}"
-    );
-    assert_eq!(run(&verify).0, 0);
+    ])
+    .expect_exit(0);
+    assert_eq!(output.stderr, "", "{output}");
+    assert_eq!(output.json()["nothing_lost"], true, "{output}");
+    run(&verify).expect_exit(0);
     assert_eq!(severity_of_mark(&state), None);
 
     // The corrupt log is kept.
@@ -292,13 +286,12 @@ fn older_meta_page_rolls_back_the_log_and_keeps_the_vote() {
         "--output-dir",
         &out,
     ];
-    let (code, stdout, stderr) = run(&args);
-    assert_eq!(code, 1);
-    assert_eq!(stderr, "");
+    let output = run(&args).expect_exit(1);
+    assert_eq!(output.stderr, "");
 
     // The appended entry is gone, and the generated vote is unchanged.
     let generated_vote_term = 1004;
-    let output: Value = serde_json::from_str(&stdout).unwrap();
+    let output = output.json();
     assert_eq!(output["entries"][0]["last_index"], 3);
     assert_eq!(output["vote"]["term"], generated_vote_term);
 
@@ -327,17 +320,17 @@ fn salvage_with_empty_snapshot_file(file: &str, edit_log: impl FnOnce(&Path)) ->
     fs::write(node.join(&path), "").unwrap();
 
     // Salvage in place does not repair snapshots.
-    let (code, stdout, _) = run(&[
+    run(&[
         "salvage",
         "--state-dir",
         node.to_str().unwrap(),
         "--in-place",
-    ]);
-    assert_eq!(code, 1, "{stdout}");
-    assert!(stdout.contains(SNAPSHOT_NOT_REBUILT), "{stdout}");
+    ])
+    .expect_exit(1)
+    .expect_in_stdout(SNAPSHOT_NOT_REBUILT);
 
     let out = path_string(dir.path(), "out");
-    let (code, stdout, _) = run(&[
+    let output = run(&[
         "salvage",
         "--state-dir",
         node.to_str().unwrap(),
@@ -345,15 +338,15 @@ fn salvage_with_empty_snapshot_file(file: &str, edit_log: impl FnOnce(&Path)) ->
         &out,
     ]);
     assert!(
-        stdout.contains(if code == 0 {
+        output.stdout.contains(if output.exit_code() == 0 {
             SNAPSHOT_REBUILT
         } else {
             SNAPSHOT_NOT_REBUILT
         }),
-        "{stdout}"
+        "{output}"
     );
     SnapshotSalvage {
-        code,
+        code: output.exit_code(),
         original,
         salvaged: fs::read(dir.path().join("out/a").join(path)).ok(),
     }
@@ -388,13 +381,13 @@ fn linked_directory_is_salvaged_in_place() {
     fs::rename(&server, &disk).unwrap();
     symlink(&disk, &server).unwrap();
     zero_freelist(&disk.join("raft-log.db"));
-    let (code, stdout, stderr) = run(&[
+    run(&[
         "salvage",
         "--in-place",
         "--state-dir",
         server.to_str().unwrap(),
-    ]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    ])
+    .expect_exit(0);
     let log = fs::read(disk.join("raft-log.db")).unwrap();
     assert_eq!(
         Reader::open(&log[..]).unwrap().check().unwrap().problems,
@@ -418,10 +411,7 @@ fn corrupt_entry_that_the_snapshot_covers_is_reported() {
     bytes[offset + 8] = 0xc1;
     fs::write(log, bytes).unwrap();
 
-    let report = stdout_json(&run_line(
-        dir.path(),
-        "salvage node --output-dir out --format json",
-    ));
+    let report = run_line(dir.path(), "salvage node --output-dir out --format json").json();
     assert_eq!(report["entries"][0]["first_index"], 21, "{report}");
     assert_eq!(report["damage"][0]["id"], "RAFT-002", "{report}");
 }

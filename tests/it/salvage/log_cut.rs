@@ -8,7 +8,8 @@ use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET, LogType};
 use op_conductor_init::state::entries::Entries;
 
 use super::finding_ids::CUT_MAY_LOSE_COMMITS;
-use crate::common::state::{append_log_entry, create_test_cluster, read_file_tree, run};
+use crate::common::command::run;
+use crate::common::state::{append_log_entry, create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
 
 /// Reads the index and the encoded bytes of every entry in the log of a server.
@@ -43,14 +44,12 @@ fn cut_needs_an_override_and_keeps_earlier_entries_unchanged() {
     ];
 
     // The cut is refused, because the later entries may be committed.
-    let (code, stdout, stderr) = run(&cut);
-    assert_eq!(code, 1);
-    assert!((stdout + &stderr).contains(CUT_MAY_LOSE_COMMITS));
+    let output = run(&cut).expect_exit(1);
+    assert!(output.text().contains(CUT_MAY_LOSE_COMMITS));
     assert!(read_file_tree(&server) == before);
 
     // If it is allowed, the result is a valid log, and the stable store is unchanged.
-    let (code, stdout, stderr) = run(&[&cut[..], &["--allow", CUT_MAY_LOSE_COMMITS]].concat());
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    run(&[&cut[..], &["--allow", CUT_MAY_LOSE_COMMITS]].concat()).expect_exit(0);
     assert_eq!(read_entries(&server), all[..5]);
     let reader = Reader::open(File::open(&log).unwrap()).unwrap();
     assert_eq!(reader.check().unwrap().problems, []);

@@ -6,10 +6,11 @@ use insta::assert_snapshot;
 
 use super::test_cluster::TestCluster;
 use super::{assert_state, run_json};
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
+use crate::common::output::Capture;
 use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, split_args, stdout_json, stdout_text};
+use crate::fixtures::command_line::{run_line, split_args};
 
 #[test]
 fn invalid_and_inapplicable_arguments_are_refused_before_any_request() {
@@ -51,22 +52,12 @@ fn invalid_and_inapplicable_arguments_are_refused_before_any_request() {
         "status state --format prometheus",
         "status state --rpc-header X-Key:secret",
     ] {
-        let output = run_line(dir.path(), &line.replace("URL", url));
-        let text = format_output(&output);
-        assert!(
-            output.status.code() == Some(2) && !text.contains("secret"),
-            "{line}: {text}"
-        );
-        transcript += &format!("$ {line}\n{}\n", String::from_utf8_lossy(&output.stderr));
+        let output = run_line(dir.path(), &line.replace("URL", url)).expect_exit(2);
+        assert!(!output.transcript().contains("secret"), "{output}");
+        transcript += &format!("$ {line}\n{}\n", output.stderr);
     }
     for flags in ["--members config.toml", "--network main"] {
-        assert_eq!(
-            run_line(dir.path(), &format!("status {url} {flags}"))
-                .status
-                .code(),
-            Some(2),
-            "{flags}"
-        );
+        run_line(dir.path(), &format!("status {url} {flags}")).expect_exit(2);
     }
     assert_eq!(servers.calls(), []);
     assert_snapshot!(transcript);
@@ -76,9 +67,10 @@ fn invalid_and_inapplicable_arguments_are_refused_before_any_request() {
 fn url_without_a_scheme_is_refused_without_its_query() {
     let dir = temp_dir();
     for argument in ["127.0.0.1:8547?key=secret", "127.0.0.1:8547?key=secret:1"] {
-        let output = command(dir.path(), &["status", argument]).output().unwrap();
-        let text = format_output(&output);
-        assert_eq!(output.status.code(), Some(2), "{text}");
+        let text = command(dir.path(), &["status", argument])
+            .capture()
+            .expect_exit(2)
+            .transcript();
         assert!(!text.contains("secret"), "{text}");
     }
 }
@@ -95,10 +87,7 @@ fn directory_is_checked_as_by_verify() {
         "--expect state/missing.json",
     ] {
         let [status, verify] = ["status", "verify"].map(|subcommand| {
-            format_output(&run_line(
-                dir.path(),
-                &format!("{subcommand} state {flags}"),
-            ))
+            run_line(dir.path(), &format!("{subcommand} state {flags}")).transcript()
         });
         assert_eq!(status, verify, "{flags}");
     }
@@ -114,27 +103,19 @@ fn settings_of_verify_apply_unless_status_has_its_own() {
         ("OP_CONDUCTOR_INIT_VERIFY_FORMAT", "json"),
         ("OP_CONDUCTOR_INIT_FOR", "v0.9.4"),
     ]);
-    assert_eq!(
-        stdout_json(&status.output().unwrap())["checked_for"]["release"],
-        "v0.9.4"
-    );
+    assert_eq!(status.capture().json()["checked_for"]["release"], "v0.9.4");
 
-    let output = status
+    status
         .env("OP_CONDUCTOR_INIT_STATUS_FORMAT", "text")
-        .output()
-        .unwrap();
-    assert!(
-        stdout_text(&output).contains("servers checked"),
-        "{}",
-        format_output(&output)
-    );
+        .capture()
+        .expect_in_stdout("servers checked");
 }
 
 #[test]
 fn settings_for_findings_do_not_prevent_a_check_by_url() {
     let servers = TestCluster::start();
     let dir = temp_dir();
-    let output = command(
+    command(
         dir.path(),
         &split_args(&format!("status {}", servers.urls())),
     )
@@ -142,9 +123,8 @@ fn settings_for_findings_do_not_prevent_a_check_by_url() {
         ("OP_CONDUCTOR_INIT_VERIFY_IGNORE", "PAY-002"),
         ("OP_CONDUCTOR_INIT_VERIFY_FAIL_ON", "warning"),
     ])
-    .output()
-    .unwrap();
-    assert!(output.status.success(), "{}", format_output(&output));
+    .capture()
+    .expect_exit(0);
 }
 
 #[test]
@@ -155,7 +135,7 @@ fn headers_are_sent_and_never_printed() {
     fs::write(dir.path().join("config.toml"), servers.ops_config()).unwrap();
     fs::write(dir.path().join("headers"), "X-Key: hunter2\n").unwrap();
 
-    let refused = format_output(&run_line(dir.path(), &format!("status {}", servers.urls())));
+    let refused = run_line(dir.path(), &format!("status {}", servers.urls())).transcript();
     assert!(
         refused.starts_with("exit 2") && refused.contains("401"),
         "{refused}"

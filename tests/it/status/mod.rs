@@ -13,22 +13,20 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::common::command::format_output;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, stdout_json};
+use crate::fixtures::command_line::run_line;
 use crate::schemas::assert_matches_schema;
 
 /// Runs a command line in `dir` with `--format json`, checks the output against its schema and the
 /// exit status, and returns the output.
 fn run_json(dir: &Path, line: &str) -> Value {
     let output = run_line(dir, &format!("{line} --format json"));
-    let json = stdout_json(&output);
+    let json = output.json();
     assert_matches_schema("verify", &json);
     assert_eq!(
         json["live"][0]["exit_status"],
-        output.status.code().unwrap(),
-        "{}",
-        format_output(&output)
+        output.exit_code(),
+        "{output}"
     );
     json
 }

@@ -6,11 +6,11 @@ use serde_json::json;
 
 use super::test_cluster::{ClosedPort, IDS, TestCluster};
 use super::{run_json, status};
-use crate::common::command::format_output;
+use crate::common::output::Capture;
 use crate::common::program::launcher;
 use crate::common::promtool::assert_metrics_serve_alert_group;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, stdout_json, stdout_text};
+use crate::fixtures::command_line::run_line;
 
 #[test]
 fn json_of_a_healthy_cluster_says_nothing_else() {
@@ -45,12 +45,9 @@ fn reports_are_written() {
             "status {} --junit report.xml --html report.html",
             servers.urls()
         ),
-    );
-    assert!(
-        output.status.success() && stdout_text(&output).starts_with("HEALTHY: "),
-        "{}",
-        format_output(&output)
-    );
+    )
+    .expect_exit(0);
+    assert!(output.stdout.starts_with("HEALTHY: "), "{output}");
     assert!(
         fs::read_to_string(dir.path().join("report.xml"))
             .unwrap()
@@ -69,9 +66,9 @@ fn url_that_refuses_the_connection_gets_a_hint() {
     let output = run_line(
         temp_dir().path(),
         &format!("status {} --format json", port.url()),
-    );
-    assert_eq!(output.status.code(), Some(2));
-    assert!(stdout_json(&output)["error"]["hint"].is_string());
+    )
+    .expect_exit(2);
+    assert!(output.json()["error"]["hint"].is_string());
 }
 
 #[test]
@@ -80,17 +77,13 @@ fn gauges_report_an_unknown_state_if_nothing_responds() {
     let output = run_line(
         temp_dir().path(),
         &format!("status {} --format prometheus", port.url()),
-    );
-    assert_eq!(output.status.code(), Some(2));
+    )
+    .expect_exit(2);
     let series = format!(
         "op_conductor_init_cluster_state{{cluster=\"{}\",state=\"unknown\"}} 1\n",
         port.address()
     );
-    assert!(
-        stdout_text(&output).contains(&series),
-        "{}",
-        format_output(&output)
-    );
+    assert!(output.stdout.contains(&series), "{output}");
 }
 
 #[test]
@@ -101,7 +94,7 @@ fn gauges_are_valid_and_serve_the_alert_rules() {
         temp_dir().path(),
         &format!("status {} --format prometheus", servers.urls()),
     );
-    assert_metrics_serve_alert_group(&stdout_text(&output), "op-conductor-cluster");
+    assert_metrics_serve_alert_group(&output.stdout, "op-conductor-cluster");
 }
 
 #[test]
@@ -113,12 +106,11 @@ fn resume_command_works_as_pasted_despite_a_proxy() {
 
     let proxy = ClosedPort::new();
     let command = cluster["step"]["only_if"]["command"].as_str().unwrap();
-    let output = launcher("sh")
+    launcher("sh")
         .args(["-c", command])
         .env("http_proxy", proxy.url())
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{command}\n{output:?}");
+        .capture()
+        .expect_exit(0);
     assert_eq!(
         servers.calls(),
         IDS.map(|id| (id, "conductor_resume".to_owned()))

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::test_cluster::{ClosedPort, TestCluster};
 use super::{assert_state, run_json, status};
-use crate::common::command::{command, format_output};
+use crate::common::command::command;
 use crate::common::simulated_cluster::{Failure, Interference, Process};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
@@ -53,13 +53,9 @@ fn wait_says_what_it_is_waiting_for() {
         ),
     ] {
         let line = format!("status {arguments} --wait 10m --timeout 1m");
-        let output = run_line(dir.path(), &line);
-        let is_explained = String::from_utf8_lossy(&output.stderr).contains(expected);
-        assert!(
-            output.status.success() && is_explained,
-            "{}",
-            format_output(&output)
-        );
+        run_line(dir.path(), &line)
+            .expect_exit(0)
+            .expect_in_stderr(expected);
     }
 }
 

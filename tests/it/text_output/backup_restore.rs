@@ -5,7 +5,7 @@ use std::fs;
 use insta::assert_snapshot;
 use op_conductor_init::raft::LogType;
 
-use crate::common::command::run;
+use crate::common::command::run_in;
 use crate::common::state::append_log_entry;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block, zero_log_metas};
@@ -36,14 +36,11 @@ fn restore_shows_the_current_and_the_restored_state_of_each_server() {
     cluster.snapshot("c", 3, 2, 1, ABC);
     let backups = temp_dir();
     let backup_dir = backups.path().to_str().unwrap();
-    assert!(
-        run(
-            cluster.path(),
-            &["backup", "--state-dir", ".", "--backup-dir", backup_dir]
-        )
-        .status
-        .success()
-    );
+    run_in(
+        cluster.path(),
+        &["backup", "--state-dir", ".", "--backup-dir", backup_dir],
+    )
+    .expect_exit(0);
     let backup = fs::read_dir(backup_dir)
         .unwrap()
         .next()

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block, noop, zero_log_metas};
-use crate::fixtures::command_line::{run_line, stderr_text, stdout_text};
+use crate::fixtures::command_line::run_line;
 
 const SCREEN_LINES: usize = 24;
 
@@ -18,9 +18,7 @@ fn used_cluster() -> Cluster {
 
 /// Runs a command, checks its exit status and the length of its output, and returns the output.
 fn one_screen(cluster: &Cluster, line: &str, exit_code: i32) -> String {
-    let output = run_line(cluster.path(), line);
-    let text = stdout_text(&output) + &stderr_text(&output);
-    assert_eq!(output.status.code(), Some(exit_code), "{text}");
+    let text = run_line(cluster.path(), line).expect_exit(exit_code).text();
     assert!(text.lines().count() <= SCREEN_LINES, "{text}");
     text
 }
@@ -33,7 +31,7 @@ fn corrupt_server_is_reported_once_and_the_placeholder_is_named() {
     assert_eq!(text.matches("error[").count(), 1, "{text}");
     assert!(text.contains("Replace LEADER"), "{text}");
 
-    let verbose = stdout_text(&run_line(cluster.path(), "verify b --verbose"));
+    let verbose = run_line(cluster.path(), "verify b --verbose").stdout;
     assert!(
         verbose.contains("SUFFRAGE") && verbose.contains("Quorum: "),
         "{verbose}"
@@ -46,11 +44,7 @@ fn refused_and_accepted_plans_fit_and_verbose_has_the_tables() {
     let dir = temp_dir();
     let backups = dir.path().join("backups");
     let backups = backups.to_str().unwrap();
-    assert!(
-        run_line(cluster.path(), &format!("backup . {backups}"))
-            .status
-            .success()
-    );
+    run_line(cluster.path(), &format!("backup . {backups}")).expect_exit(0);
     for id in ["b", "c"] {
         fs::remove_dir_all(cluster.path().join(id)).unwrap();
     }
@@ -70,7 +64,7 @@ fn refused_and_accepted_plans_fit_and_verbose_has_the_tables() {
         assert_eq!(risks.count(), 2, "{accepted}");
         assert!(!accepted.contains("fix:"), "{accepted}");
 
-        let verbose = stdout_text(&run_line(cluster.path(), &format!("{line} --verbose")));
+        let verbose = run_line(cluster.path(), &format!("{line} --verbose")).stdout;
         for detail in ["LAST INDEX", "b.example:50050", "fix:"] {
             assert!(verbose.contains(detail), "{verbose}");
         }

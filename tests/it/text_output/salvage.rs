@@ -5,7 +5,7 @@ use std::fs;
 use insta::assert_snapshot;
 use op_conductor_init::state::dir::LOG_FILE;
 
-use crate::common::command::format_output;
+use crate::common::output::RunOutput;
 use crate::fixtures::cluster::{Cluster, zero_log_metas};
 use crate::fixtures::command_line::{run_line, transcript};
 use crate::fixtures::sample_state::{generate_abc, used_cluster};
@@ -66,13 +66,10 @@ fn databases_with_swapped_names_are_not_salvaged() {
     let output = run_line(
         dir.path(),
         "salvage --state-dir raft-state/a --output-dir out",
-    );
-    assert!(
-        output.status.code() == Some(1) && !dir.path().join("out").exists(),
-        "{}",
-        format_output(&output)
-    );
-    assert_snapshot!(format_output(&output));
+    )
+    .expect_exit(1);
+    assert!(!dir.path().join("out").exists(), "{output}");
+    assert_snapshot!(output.transcript());
 }
 
 #[test]
@@ -85,7 +82,7 @@ fn salvage_prints_its_result_first() {
     assert_snapshot!(
         [intact, incomplete, refused]
             .each_ref()
-            .map(format_output)
+            .map(RunOutput::transcript)
             .join("\n")
     );
 }

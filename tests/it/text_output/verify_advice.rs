@@ -6,7 +6,7 @@ use insta::assert_snapshot;
 use op_conductor_init::raft::Suffrage;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
-use crate::common::command::{format_output, run};
+use crate::common::command::run_in;
 use crate::common::state::{V3_PAYLOAD_PATH, generate_file_tree};
 use crate::fixtures::cluster::{ABC, Cluster, members_with_suffrage, noops, zero_log_metas};
 use crate::fixtures::command_line::{split_args, transcript};
@@ -143,8 +143,7 @@ fn record_corrupt_generated_state(advice: &mut AdviceLog) {
     );
     for head_flags in [&[][..], &["--unsafe-head", V3_PAYLOAD_PATH]] {
         let cluster = Cluster::new();
-        let output = run(cluster.path(), &[&generate[..], head_flags].concat());
-        assert!(output.status.success(), "{}", format_output(&output));
+        run_in(cluster.path(), &[&generate[..], head_flags].concat()).expect_exit(0);
         fs::write(cluster.path().join("b").join(STABLE_FILE), "").unwrap();
         advice.record("generated, and damaged", &cluster, ".");
     }

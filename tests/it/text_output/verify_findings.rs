@@ -2,24 +2,24 @@
 
 use std::fs;
 use std::fs::File;
-use std::process::Output;
 
 use insta::assert_snapshot;
 use op_conductor_init::raft::LogType;
 use op_conductor_init::state::{CheckLevel, Node, StateDir, Store};
 use tempfile::TempDir;
 
-use crate::common::command::{command, format_output, run};
+use crate::common::command::{command, run_in};
+use crate::common::output::{Capture, RunOutput};
 use crate::common::state::{V3_PAYLOAD, append_log_entry};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block, noops};
-use crate::fixtures::command_line::{run_line, split_args, stdout_text, transcript};
+use crate::fixtures::command_line::{run_line, split_args, transcript};
 use crate::fixtures::sample_state::{
     corrupt_second_entry, generate_three, generate_three_with_head, run_generate, used_cluster,
 };
 
 /// Runs `verify` on `raft-state` with additional flags.
-fn verify(dir: &TempDir, flags: &str) -> Output {
+fn verify(dir: &TempDir, flags: &str) -> RunOutput {
     run_line(
         dir.path(),
         &format!("verify --state-dir raft-state {flags}"),
@@ -29,15 +29,15 @@ fn verify(dir: &TempDir, flags: &str) -> Output {
 #[test]
 fn generated_state_passes() {
     let dir = generate_three_with_head();
-    assert_snapshot!(format_output(&verify(&dir, "")));
+    assert_snapshot!(verify(&dir, "").transcript());
 }
 
 #[test]
 fn warning_fails_only_with_fail_on_warning() {
     let dir = generate_three(&[]);
-    assert_eq!(verify(&dir, "").status.code(), Some(0));
-    assert_eq!(verify(&dir, "--fail-on warning").status.code(), Some(1));
-    assert_snapshot!(format_output(&verify(&dir, "--format json")));
+    verify(&dir, "").expect_exit(0);
+    verify(&dir, "--fail-on warning").expect_exit(1);
+    assert_snapshot!(verify(&dir, "--format json").transcript());
 }
 
 #[test]
@@ -62,9 +62,8 @@ fn corruption_is_reported_with_its_location_and_fix() {
     bytes[2 * 4096 + 8] ^= 1;
     fs::write(&log, bytes).unwrap();
 
-    let output = run_line(dir.path(), "verify --state-dir raft-state");
-    assert_eq!(output.status.code(), Some(1));
-    assert_snapshot!(format_output(&output));
+    let output = run_line(dir.path(), "verify --state-dir raft-state").expect_exit(1);
+    assert_snapshot!(output.transcript());
     assert_eq!(
         fs::read(state.join("sequencer-1/raft-stable.db")).unwrap(),
         b"",
@@ -77,9 +76,9 @@ fn release_that_cannot_read_the_payload_is_an_error() {
     let payload = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v4.ssz");
     let dir = generate_three(&["--unsafe-head", payload]);
 
-    assert_eq!(verify(&dir, "--for v0.9.4").status.code(), Some(0));
-    assert_eq!(verify(&dir, "--for v0.1.0-rc.1").status.code(), Some(1));
-    assert_eq!(verify(&dir, "--for op-conductor:v0").status.code(), Some(2));
+    verify(&dir, "--for v0.9.4").expect_exit(0);
+    verify(&dir, "--for v0.1.0-rc.1").expect_exit(1);
+    verify(&dir, "--for op-conductor:v0").expect_exit(2);
 }
 
 /// Truncates the log of a server to `len` bytes, and returns the ids of the findings of an
@@ -121,12 +120,12 @@ fn result_line_agrees_with_the_exit_status() {
     let dir = temp_dir();
     run_generate(dir.path(), &[]);
     for (level, code, prefix) in [("error", 0, "WARNING: "), ("warning", 1, "FAILED: ")] {
-        let output = run(
+        let text = run_in(
             dir.path(),
             &["verify", "--state-dir", "raft-state", "--fail-on", level],
-        );
-        assert_eq!(output.status.code(), Some(code));
-        let text = stdout_text(&output);
+        )
+        .expect_exit(code)
+        .stdout;
         assert!(text.starts_with(prefix), "{text}");
     }
 }
@@ -139,11 +138,10 @@ fn ci_reports(cluster: &Cluster) -> String {
         &split_args("verify --state-dir . --format github"),
     )
     .env("GITHUB_STEP_SUMMARY", &summary)
-    .output()
-    .unwrap();
+    .capture();
 
     let junit = cluster.path().join("junit.xml");
-    run(
+    run_in(
         cluster.path(),
         &[
             "verify",
@@ -154,7 +152,7 @@ fn ci_reports(cluster: &Cluster) -> String {
         ],
     );
 
-    format_output(&github)
+    github.transcript()
         + &fs::read_to_string(summary).unwrap()
         + &fs::read_to_string(junit).unwrap()
 }

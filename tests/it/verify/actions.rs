@@ -19,7 +19,7 @@ fn healthy_cluster() -> Cluster {
 /// Verifies `state_dir` within the cluster's directory, checks the report against its schema, and
 /// returns the steps.
 fn verify_steps(cluster: &Cluster, state_dir: &str) -> Vec<Value> {
-    let (_, report) = verify_json(cluster.0.path(), state_dir, &[]);
+    let report = verify_json(cluster.0.path(), state_dir, &[]).json();
     if let Err(error) = jsonschema::validate(&strict_schema("verify"), &report) {
         panic!("{error}: {report:#}");
     }

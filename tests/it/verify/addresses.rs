@@ -4,17 +4,18 @@ use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::STABLE_FILE;
 use serde_json::{Value, json};
 
-use crate::common::state::{put_store_value, run_in};
+use crate::common::command::run_in;
+use crate::common::state::put_store_value;
 use crate::fixtures::cluster::{ABC, Cluster, block, encode_members, identical_servers, noop};
 use crate::fixtures::verify_report::{
-    actions, finding_labels, first_step_is_a_check_of, run_ok, steps_text, unconditional_actions,
+    actions, finding_labels, first_step_is_a_check_of, steps_text, unconditional_actions,
     verify_json,
 };
 use crate::verify::finding_ids::{
     ADDRESS_SHARED_BY_CLUSTERS, CANDIDACY_LOST, MEMBER_UNREACHABLE, PORTS_OF_OTHER_SERVERS,
     RECOVERY_INPUT_ROLLED_BACK,
 };
-use crate::verify::fixture::{json_report, verify_status};
+use crate::verify::fixture::json_report;
 
 /// Returns servers a, b and c with an unsafe head. Their latest configuration has these addresses.
 fn cluster_with_addresses(addresses: [&str; 3]) -> Cluster {
@@ -35,8 +36,9 @@ fn loopback_member_among_remote_members_prevents_a_stable_leader() {
         "[::]:50050",
     ] {
         let cluster = cluster_with_addresses([address, "10.9.0.2:50050", "10.9.0.3:50050"]);
-        let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(code, 1, "{address}");
+        let output = verify_json(cluster.path(), ".", &[]);
+        let report = output.json();
+        assert_eq!(output.exit_code(), 1, "{address}: {output}");
         assert_eq!(
             finding_labels(&report, "error"),
             [format!("{MEMBER_UNREACHABLE} a")],
@@ -52,7 +54,7 @@ fn loopback_member_among_remote_members_prevents_a_stable_leader() {
 
     // Loopback addresses are valid if all members have one.
     let on_one_host = cluster_with_addresses(["127.0.0.1:1", "localhost:2", "[::1]:3"]);
-    assert_eq!(verify_status(on_one_host.path(), ".", &[]), 0);
+    verify_json(on_one_host.path(), ".", &[]).expect_exit(0);
 }
 
 #[test]
@@ -62,9 +64,8 @@ fn undialable_addresses_are_reported_with_corrections() {
         "http://10.9.0.2:50050",
         "seq-3.example",
     ]);
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     let errors = finding_labels(&report, "error");
-    assert_eq!(code, 1);
     assert!(
         ["a", "b", "c"]
             .iter()
@@ -77,14 +78,13 @@ fn undialable_addresses_are_reported_with_corrections() {
     assert!(steps_text(&report).contains(set), "{}", steps_text(&report));
 
     // The directory of a single server is enough to find the error.
-    assert_eq!(verify_status(cluster.path(), "c", &[]), 1);
+    verify_json(cluster.path(), "c", &[]).expect_exit(1);
 }
 
 #[test]
 fn rpc_ports_used_as_raft_ports_are_one_warning() {
     let cluster = cluster_with_addresses(["10.9.0.1:8547", "10.9.0.2:8545", "10.9.0.3:9545"]);
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert_eq!(finding_labels(&report, "warning"), [PORTS_OF_OTHER_SERVERS]);
 }
 
@@ -95,8 +95,7 @@ fn shared_address_gets_a_conditional_fix_for_each_member() {
         "10.9.0.2:50050",
         "10.9.0.3:50050",
     ]);
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(finding_labels(&report, "error"), [MEMBER_UNREACHABLE]);
     assert!(
         first_step_is_a_check_of(&report, "10.9.0.3:50050"),
@@ -134,8 +133,7 @@ fn votes_cast_under_swapped_addresses_do_not_prove_a_rollback() {
     // The votes name different candidates, so the addresses are reported, and no rollback.
     record_vote(&cluster, "b", "a.example:50050");
     record_vote(&cluster, "c", "b.example:50050");
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(
         finding_labels(&report, "error"),
         [
@@ -145,7 +143,7 @@ fn votes_cast_under_swapped_addresses_do_not_prove_a_rollback() {
     );
     assert!(unconditional_actions(&report).is_empty(), "{report:#}");
     insta::assert_snapshot!(steps_text(&report));
-    run_ok(cluster.path(), &["recover", "plan", "."]);
+    run_in(cluster.path(), &["recover", "plan", "."]).expect_exit(0);
 
     // If both voted for a's address, then a may really have requested their votes. Server a has no
     // record of that election, so it counts as rolled back and a recovery is refused.
@@ -154,9 +152,9 @@ fn votes_cast_under_swapped_addresses_do_not_prove_a_rollback() {
         finding_labels(&json_report(cluster.path(), ".", &[]), "error"),
         [format!("{CANDIDACY_LOST} a")]
     );
-    let (code, stdout, _) = run_in(cluster.path(), &["recover", "plan", "."]);
-    assert_eq!(code, 1, "{stdout}");
-    assert!(stdout.contains(RECOVERY_INPUT_ROLLED_BACK), "{stdout}");
+    run_in(cluster.path(), &["recover", "plan", "."])
+        .expect_exit(1)
+        .expect_in_stdout(RECOVERY_INPUT_ROLLED_BACK);
 }
 
 /// Member a3 is gone but was never removed, and a server of another cluster got its address.
@@ -189,8 +187,7 @@ fn address_shared_with_another_cluster_is_checked_first() {
         cluster.server(id, 2, &["b3", "b4", "b5"], &second_log);
     }
 
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert!(
         finding_labels(&report, "error").contains(&ADDRESS_SHARED_BY_CLUSTERS.to_owned()),
         "{report:#}"

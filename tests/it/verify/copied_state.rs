@@ -10,23 +10,25 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::verify::{Advice, Cause};
 use serde_json::json;
 
-use crate::common::state::{append_log_entry, create_test_cluster, run_in};
+use crate::common::command::run_in;
+use crate::common::state::{append_log_entry, create_test_cluster};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, Entry, block, identical_servers, noop};
 use crate::fixtures::files::{copy_dir, first_path_in};
 use crate::fixtures::verify_report::{
-    all_steps, commands, finding_labels, first_step_is_a_check_of, run_ok, start_groups,
-    step_command, steps_text, typed_report, verify_json,
+    all_steps, commands, finding_labels, first_step_is_a_check_of, start_groups, step_command,
+    steps_text, typed_report, verify_json,
 };
 use crate::verify::finding_ids::{
     DATABASE_COPIED_AS_TEXT, DIRECTORY_OF_OTHER_SERVER, NESTED_DIRECTORY, SERVERS_ROLLED_BACK,
 };
-use crate::verify::fixture::{verify_status, write_snapshot};
+use crate::verify::fixture::write_snapshot;
 
-/// Runs `verify`, and returns its exit status and its advice: the situation, followed by each step
-/// with its command.
-fn advice_lines(dir: &Path, flags: &[&str]) -> (i32, Vec<String>) {
-    let (code, report) = verify_json(dir, ".", flags);
+/// Runs `verify`, asserts its exit status, and returns its advice: the situation, followed by each
+/// step with its command.
+#[track_caller]
+fn advice_lines(dir: &Path, exit_code: i32) -> Vec<String> {
+    let report = verify_json(dir, ".", &[]).expect_exit(exit_code).json();
     let situation = report["what_to_do"]["situation"]
         .as_str()
         .unwrap_or_default();
@@ -36,7 +38,7 @@ fn advice_lines(dir: &Path, flags: &[&str]) -> (i32, Vec<String>) {
         let command = step_command(step).unwrap_or_default();
         lines.push(format!("{text} {command}").trim().to_owned());
     }
-    (code, lines)
+    lines
 }
 
 /// Returns servers a, b and c in `term`, whose logs have block 100 followed by `later_entries`.
@@ -111,8 +113,7 @@ fn first_cause_after(change: fn(&Path)) -> Cause {
     let cluster = used_cluster(2, &[]);
     change(cluster.path());
 
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert!(
         ABC.iter().any(|id| first_step_is_a_check_of(&report, id)),
         "{report:#}"
@@ -151,8 +152,7 @@ fn unused_generated_directories_suggest_that_their_servers_run_elsewhere() {
         append_log_entry(&state.join("a").join(LOG_FILE), index, 4, kind, None);
     }
 
-    let (code, report) = verify_json(&state, ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(&state, ".", &[]).expect_exit(1).json();
     assert!(
         ["b", "c"]
             .iter()
@@ -168,7 +168,7 @@ fn unused_generated_directories_suggest_that_their_servers_run_elsewhere() {
     for id in ["b", "c"] {
         fs::remove_dir_all(state.join(id)).unwrap();
     }
-    assert_eq!(verify_status(&state, ".", &[]), 0);
+    verify_json(&state, ".", &[]).expect_exit(0);
 }
 
 #[test]
@@ -176,8 +176,7 @@ fn absent_initial_leader_may_already_be_on_its_host() {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());
     fs::remove_dir_all(state.join("a")).unwrap();
-    let (code, steps) = advice_lines(&state, &[]);
-    assert_eq!(code, 0, "{steps:#?}");
+    let steps = advice_lines(&state, 0);
     assert_eq!(steps.len(), 2, "{steps:#?}");
     assert!(steps[1].contains("--initial-leader"), "{steps:#?}");
 }
@@ -192,8 +191,7 @@ fn copies_with_other_names_are_renamed_to_their_server_ids() {
         )
         .unwrap();
     }
-    let (code, steps) = advice_lines(cluster.path(), &[]);
-    assert_eq!(code, 1, "{steps:#?}");
+    let steps = advice_lines(cluster.path(), 1);
     assert!(steps[1].ends_with("mv ./host-a ./a"), "{steps:#?}");
     assert!(
         steps.iter().all(|step| !step.contains("recover plan")),
@@ -210,10 +208,11 @@ fn restore_with_new_addresses_on_one_server_is_repeated_on_all() {
     }
 
     // Restore a backup with new addresses, and give only server a the result.
-    run_ok(
+    run_in(
         dir.path(),
         &["backup", "--state-dir", "state", "--backup-dir", "backups"],
-    );
+    )
+    .expect_exit(0);
     let backup = first_path_in(dir.path().join("backups"));
     let renamed = ABC
         .iter()
@@ -221,7 +220,7 @@ fn restore_with_new_addresses_on_one_server_is_repeated_on_all() {
         .collect::<Vec<_>>()
         .join(",");
     let backup = backup.to_str().unwrap();
-    run_ok(
+    run_in(
         dir.path(),
         &[
             "restore",
@@ -233,11 +232,11 @@ fn restore_with_new_addresses_on_one_server_is_repeated_on_all() {
             "--rename-address",
             &renamed,
         ],
-    );
+    )
+    .expect_exit(0);
     fs::remove_dir_all(state.join("a")).unwrap();
     copy_dir(&dir.path().join("stage/a"), &state.join("a"));
-    let (code, steps) = advice_lines(&state, &[]);
-    assert_eq!(code, 1, "{steps:#?}");
+    let steps = advice_lines(&state, 1);
     assert!(steps[1].contains("--rename-address"), "{steps:#?}");
     assert_eq!(steps.len(), 3, "{steps:#?}");
 
@@ -246,8 +245,7 @@ fn restore_with_new_addresses_on_one_server_is_repeated_on_all() {
     for id in ["b", "c"] {
         append_log_entry(&state.join(id).join(LOG_FILE), 4, 4, LogType::Noop, None);
     }
-    let (code, report) = verify_json(&state, ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(&state, ".", &[]).expect_exit(1).json();
     assert_eq!(commands(&report), ["mv ./a ./.a-old"]);
     assert_eq!(start_groups(&report), json!([["b", "c"], ["a"]]));
 }
@@ -263,7 +261,7 @@ fn corrupt_backup_causes_no_advice_to_change_servers() {
         "--backup-dir",
         "backups",
     ];
-    run_ok(dir.path(), &args);
+    run_in(dir.path(), &args).expect_exit(0);
 
     // Truncate one log in the backup.
     let backup = first_path_in(dir.path().join("backups"));
@@ -277,8 +275,7 @@ fn corrupt_backup_causes_no_advice_to_change_servers() {
         .unwrap();
 
     // The advice is about backups only.
-    let (code, steps) = advice_lines(&backup, &[]);
-    assert_eq!(code, 1);
+    let steps = advice_lines(&backup, 1);
     assert_eq!(typed_report(&backup).advice(), Advice::BackUpAgain);
     assert!(steps[1].contains("backups verify"), "{steps:#?}");
     assert!(
@@ -302,10 +299,11 @@ fn directory_named_after_its_server_is_nested_only_beside_other_state() {
 
 /// Returns whether `verify` reports state that is one directory level too deep.
 fn reports_nesting(cluster: &Cluster, state_dir: &str) -> bool {
-    let (_, stdout, _) = run_in(
+    let stdout = run_in(
         cluster.path(),
         &["verify", "--state-dir", state_dir, "--format", "json"],
-    );
+    )
+    .stdout;
     stdout.contains(NESTED_DIRECTORY)
 }
 
@@ -319,8 +317,7 @@ fn log_newer_than_its_stable_store_suggests_a_copy_of_a_running_server() {
         cluster.path().join("b").join(LOG_FILE),
     )
     .unwrap();
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert!(first_step_is_a_check_of(&report, "b"), "{report:#}");
     assert!(matches!(
         typed_report(cluster.path()).causes()[0],
@@ -344,8 +341,7 @@ fn converted_line_endings_suggest_a_copy_in_text_mode() {
         fs::write(&path, text.collect::<Vec<u8>>()).unwrap();
     }
 
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert!(
         finding_labels(&report, "error").contains(&format!("{DATABASE_COPIED_AS_TEXT} a")),
         "{report:#}"
@@ -370,21 +366,23 @@ fn copies_from_several_hosts_are_verified_as_one_cluster() {
         .unwrap();
     }
 
-    let (code, report) = verify_json(
+    let report = verify_json(
         cluster.path(),
         "from-a",
         &["--state-dir", "from-b/b", "--state-dir", "c"],
-    );
-    assert_eq!(code, 0, "{report:#}");
+    )
+    .expect_exit(0)
+    .json();
     assert_eq!(report["nodes"].as_array().unwrap().len(), 3, "{report:#}");
     assert_eq!(report["outlook"]["good"], true, "{report:#}");
 
     // Two paths that lead to the same server are refused.
-    let (code, _, stderr) = run_in(
+    let stderr = run_in(
         cluster.path(),
         &["verify", "--state-dir", "from-a", "--state-dir", "from-a/a"],
-    );
-    assert_eq!(code, 2, "{stderr}");
+    )
+    .expect_exit(2)
+    .stderr;
     assert_eq!(stderr.matches("from-a/a").count(), 2, "{stderr}");
 }
 
@@ -401,7 +399,7 @@ fn copies_with_the_same_name_are_refused_with_the_member_ids() {
         .unwrap();
     }
 
-    let (code, _, stderr) = run_in(
+    run_in(
         cluster.path(),
         &[
             "verify",
@@ -410,10 +408,10 @@ fn copies_with_the_same_name_are_refused_with_the_member_ids() {
             "--state-dir",
             "from-b/raft",
         ],
-    );
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains("from-b/raft"), "{stderr}");
-    assert!(stderr.contains("a, b, c"), "{stderr}");
+    )
+    .expect_exit(2)
+    .expect_in_stderr("from-b/raft")
+    .expect_in_stderr("a, b, c");
 }
 
 #[test]
@@ -441,7 +439,7 @@ fn restore_with_renames_on_some_servers_is_repeated_on_all() {
         let backup = backup.to_str().unwrap();
 
         // Back up the cluster, and restore it with new names.
-        run_ok(old, &["backup", "--state-dir", ".", "--backup-dir", backup]);
+        run_in(old, &["backup", "--state-dir", ".", "--backup-dir", backup]).expect_exit(0);
         let backup = first_path_in(backup);
         let flags = [
             "restore",
@@ -451,8 +449,7 @@ fn restore_with_renames_on_some_servers_is_repeated_on_all() {
             "--state-dir",
             new,
         ];
-        let (code, _, stderr) = run_in(old, &[&flags[..], rename_flags].concat());
-        assert_eq!(code, 0, "{stderr}");
+        run_in(old, &[&flags[..], rename_flags].concat()).expect_exit(0);
 
         // The operator forgot to restore the third server.
         let forgotten = fs::read_dir(new)
@@ -464,8 +461,7 @@ fn restore_with_renames_on_some_servers_is_repeated_on_all() {
         fs::rename(old.join("c"), Path::new(new).join("c")).unwrap();
 
         // The advice repeats the restore with the kind of rename that was used, and no other.
-        let (code, report) = verify_json(old, new, &[]);
-        assert_eq!(code, 1, "{report:#}");
+        let report = verify_json(old, new, &[]).expect_exit(1).json();
         assert!(steps_text(&report).contains(expected_flag), "{report:#}");
         assert_eq!(
             steps_text(&report).matches("--rename-").count(),
@@ -486,8 +482,7 @@ fn databases_older_than_all_snapshots_are_compared_with_a_client_first() {
     for id in ABC {
         write_snapshot(&cluster, id, Index(9), Term(2), ABC);
     }
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(finding_labels(&report, "error"), [SERVERS_ROLLED_BACK]);
     assert!(
         first_step_is_a_check_of(&report, "--execution-rpc"),
@@ -510,10 +505,11 @@ fn one_staging_directory_does_not_roll_back_a_production_quorum() {
 
     // Restore the older state as staging, with other addresses.
     let work_dir = temp_dir();
-    run_ok(
+    run_in(
         work_dir.path(),
         &["backup", old.path().to_str().unwrap(), "backups"],
-    );
+    )
+    .expect_exit(0);
     let backup = first_path_in(work_dir.path().join("backups"));
     let restore = [
         "restore",
@@ -523,12 +519,12 @@ fn one_staging_directory_does_not_roll_back_a_production_quorum() {
         "--rename-address",
         addresses,
     ];
-    run_ok(work_dir.path(), &restore);
+    run_in(work_dir.path(), &restore).expect_exit(0);
 
     // Put server c of staging into production. Only that server is replaced.
     fs::remove_dir_all(cluster.path().join("c")).unwrap();
     fs::rename(work_dir.path().join("staging/c"), cluster.path().join("c")).unwrap();
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert_eq!(commands(&report), ["mv ./c ./.c-old"]);
     assert_eq!(start_groups(&report), json!([["a", "b"], ["c"]]));
 }
@@ -542,8 +538,9 @@ fn state_copied_from_another_server_is_detected_without_the_others() {
         let host_dir = dir.path().join(format!("machine-{to}"));
         fs::create_dir(&host_dir).unwrap();
         fs::rename(state.join(from), host_dir.join(to)).unwrap();
-        let (code, report) = verify_json(&host_dir, ".", &[]);
-        assert_eq!(code, 1, "{expected}: {report:#}");
+        let output = verify_json(&host_dir, ".", &[]);
+        let report = output.json();
+        assert_eq!(output.exit_code(), 1, "{expected}: {output}");
         assert_eq!(
             finding_labels(&report, "error"),
             [format!("{DIRECTORY_OF_OTHER_SERVER} {to}")],

@@ -6,8 +6,9 @@ use std::path::Path;
 use op_conductor_init::state::dir::LOG_FILE;
 use tempfile::TempDir;
 
+use crate::common::command::run_in;
 use crate::common::log_corruption::{noop_entry, write_log};
-use crate::common::state::{create_test_cluster, run_in};
+use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{block_chain, identical_servers};
 use crate::fixtures::verify_report::{all_steps, verify_json};
@@ -43,10 +44,11 @@ fn server_with_corrupt_leaves(page_count: usize) -> (TempDir, Vec<u64>) {
 
 /// Runs a command, and returns its standard output and standard error as one line.
 fn output(dir: &Path, args: &[&str]) -> String {
-    let (_, stdout, stderr) = run_in(dir, args);
-    let words: Vec<&str> = stdout
+    let output = run_in(dir, args);
+    let words: Vec<&str> = output
+        .stdout
         .split_whitespace()
-        .chain(stderr.split_whitespace())
+        .chain(output.stderr.split_whitespace())
         .collect();
     words.join(" ")
 }
@@ -67,7 +69,7 @@ fn each_command_prints_one_finding_for_a_corrupt_page() {
 
     let verbose = output(dir.path(), &["verify", "state/a", "--verbose"]);
     assert_eq!(verbose.matches(&label).count(), 10, "{verbose}");
-    let (_, report) = verify_json(dir.path(), "state/a", &[]);
+    let report = verify_json(dir.path(), "state/a", &[]).json();
     let findings = report["findings"].to_string();
     assert_eq!(findings.matches(ELEMENT_FLAGS_UNKNOWN).count(), 10);
 }
@@ -90,7 +92,7 @@ fn info_says_corrupt_in_its_first_line_only_for_corrupt_state() {
     let log = cluster.path().join("a").join(LOG_FILE);
     fs::write(&log, &fs::read(&log).unwrap()[..2 * PAGE_SIZE]).unwrap();
     for (state, is_corrupt) in [("a", true), (".", true), ("b", false)] {
-        let (_, stdout, _) = run_in(cluster.path(), &["info", state]);
+        let stdout = run_in(cluster.path(), &["info", state]).stdout;
         let first_line = stdout.lines().next().unwrap();
         assert_eq!(first_line.contains("corrupt"), is_corrupt, "{stdout}");
     }
@@ -108,8 +110,7 @@ fn info_says_corrupt_if_only_the_freelist_is() {
     }
     fs::write(&log, bytes).unwrap();
 
-    let (code, stdout, _) = run_in(cluster.path(), &["info", "a"]);
-    assert_eq!(code, 0, "{stdout}");
+    let stdout = run_in(cluster.path(), &["info", "a"]).expect_exit(0).stdout;
     assert!(stdout.starts_with("WARNING: corrupt"), "{stdout}");
 }
 
@@ -142,7 +143,7 @@ fn recovery_is_one_conditional_line_while_the_other_servers_may_run() {
     let log = cluster.path().join("a").join(LOG_FILE);
     fs::write(&log, &fs::read(&log).unwrap()[..2 * PAGE_SIZE]).unwrap();
 
-    let (_, report) = verify_json(cluster.path(), "a", &[]);
+    let report = verify_json(cluster.path(), "a", &[]).json();
     let text = output(cluster.path(), &["verify", "a"]);
     let verbose = output(cluster.path(), &["verify", "a", "--verbose"]);
     let mut fallback_count = 0;

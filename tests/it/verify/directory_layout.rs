@@ -8,9 +8,11 @@ use op_conductor_init::state::dir::LOG_FILE;
 use op_conductor_init::verify::{Advice, Cause};
 use serde_json::{Value, json};
 
+use crate::common::command::run_in;
+use crate::common::output::Capture;
 use crate::common::program::launcher;
-use crate::common::state::{create_test_cluster, run_in};
-use crate::common::{command, temp_dir};
+use crate::common::state::create_test_cluster;
+use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block, identical_servers, noop};
 use crate::fixtures::execution_client::{BLOCK_100, start_client_at};
 use crate::fixtures::files::first_path_in;
@@ -21,18 +23,17 @@ use crate::verify::finding_ids::{
     DANGLING_SYMLINK, FILE_TOO_LONG, FILES_OUTSIDE_SERVER_DIRECTORY, MEMBER_DIRECTORY_EMPTY,
     NESTED_DIRECTORY, NOT_A_REGULAR_FILE,
 };
-use crate::verify::fixture::{json_report, verify_status};
+use crate::verify::fixture::json_report;
 
 /// Runs `verify` on the path `state` in `dir`, and returns the labels of its errors.
 fn error_labels(dir: &Path) -> Vec<String> {
-    let (_, report) = verify_json(dir, "state", &[]);
+    let report = verify_json(dir, "state", &[]).json();
     finding_labels(&report, "error")
 }
 
 /// Returns the JSON output of `info` for the path `state` in `dir`.
 fn info_json(dir: &Path, state: &str) -> Value {
-    let (_, stdout, _) = run_in(dir, &["info", "--state-dir", state, "--format", "json"]);
-    serde_json::from_str(&stdout).unwrap()
+    run_in(dir, &["info", "--state-dir", state, "--format", "json"]).json()
 }
 
 /// Returns the ids of the servers in a report.
@@ -65,8 +66,7 @@ fn stray_databases_beside_server_directories_are_reported_and_left_alone() {
         let stray = fs::read(state.join("raft-log.db")).unwrap();
 
         // `verify` reports the stray files, but does not treat them as a server.
-        let (code, report) = verify_json(dir.path(), "state", &[]);
-        assert_eq!(code, 0, "{report:#}");
+        let report = verify_json(dir.path(), "state", &[]).expect_exit(0).json();
         assert_eq!(server_ids(&report), ["a", "b", "c"], "{report:#}");
         assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
         assert!(
@@ -76,21 +76,21 @@ fn stray_databases_beside_server_directories_are_reported_and_left_alone() {
 
         // `backup` and `info` mention the files, and read the three servers.
         let backups = if is_empty { "two" } else { "one" };
-        let (code, _, stderr) = run_in(
+        run_in(
             dir.path(),
             &["backup", "--state-dir", "state", "--backup-dir", backups],
-        );
-        assert_eq!(code, 0, "{stderr}");
-        assert!(stderr.contains("state/raft-log.db"), "{stderr}");
+        )
+        .expect_exit(0)
+        .expect_in_stderr("state/raft-log.db");
         let backup = first_path_in(dir.path().join(backups));
         assert!(
             ["a", "b", "c"]
                 .iter()
                 .all(|id| backup.join(id).join("raft-log.db").exists())
         );
-        let (code, stdout, stderr) = run_in(dir.path(), &["info", "--state-dir", "state"]);
-        assert_eq!(code, 0, "{stdout}{stderr}");
-        assert!(stderr.contains("raft-log.db"), "{stdout}{stderr}");
+        run_in(dir.path(), &["info", "--state-dir", "state"])
+            .expect_exit(0)
+            .expect_in_stderr("raft-log.db");
         assert_eq!(server_ids(&info_json(dir.path(), "state")), ["a", "b", "c"]);
 
         // Commands that replace state do not touch the files.
@@ -107,15 +107,14 @@ fn stray_databases_beside_server_directories_are_reported_and_left_alone() {
                 backup,
             ],
         ] {
-            let (code, _, stderr) = run_in(dir.path(), args);
-            assert_eq!(code, 0, "{args:?}: {stderr}");
+            run_in(dir.path(), args).expect_exit(0);
             assert_eq!(
                 fs::read(state.join("raft-log.db")).unwrap(),
                 stray,
                 "{args:?}"
             );
         }
-        assert_eq!(verify_status(dir.path(), "state", &[]), 0);
+        verify_json(dir.path(), "state", &[]).expect_exit(0);
     }
 }
 
@@ -146,8 +145,7 @@ fn empty_directory_of_a_member_is_an_error() {
         fs::remove_file(state.join("c").join(name)).unwrap();
     }
 
-    let (code, report) = verify_json(dir.path(), "state", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(dir.path(), "state", &[]).expect_exit(1).json();
     assert_eq!(
         finding_labels(&report, "error"),
         [format!("{MEMBER_DIRECTORY_EMPTY} c")],
@@ -178,8 +176,7 @@ fn dangling_link_is_reported_with_its_target() {
     symlink("/not/mounted/c", state.join("c")).unwrap();
 
     // Both links are errors, and the report names their targets.
-    let (code, report) = verify_json(dir.path(), "state", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(dir.path(), "state", &[]).expect_exit(1).json();
     assert_eq!(
         finding_labels(&report, "error"),
         [
@@ -207,8 +204,7 @@ fn file_in_place_of_the_snapshot_directory_is_an_error() {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());
     fs::write(state.join("b/snapshots"), "").unwrap();
-    let (code, report) = verify_json(dir.path(), "state", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(dir.path(), "state", &[]).expect_exit(1).json();
     assert_eq!(
         finding_labels(&report, "error"),
         [format!("{NOT_A_REGULAR_FILE} b")],
@@ -222,9 +218,8 @@ fn git_lfs_pointer_is_not_mistaken_for_a_copy_in_text_mode() {
     let state = create_test_cluster(dir.path());
     let pointer = "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 65536\n";
     fs::write(state.join("b/raft-log.db"), pointer).unwrap();
-    let (code, report) = verify_json(dir.path(), "state", &[]);
+    let report = verify_json(dir.path(), "state", &[]).expect_exit(1).json();
     let text = report.to_string();
-    assert_eq!(code, 1, "{report:#}");
     assert!(text.contains("git lfs pull"), "{report:#}");
     assert!(matches!(
         typed_report(&state).causes()[..],
@@ -243,8 +238,7 @@ fn huge_sparse_log_is_a_warning() {
 
     // Use 8 TiB, because not every file system supports files above 16 TiB.
     log.set_len(8 << 40).unwrap();
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert_eq!(
         finding_labels(&report, "warning"),
         [format!("{FILE_TOO_LONG} a")]
@@ -256,9 +250,8 @@ fn directory_with_an_unknown_name_may_belong_to_the_absent_member() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
     for name in ["seq-3", "c.old"] {
         fs::rename(cluster.path().join("c"), cluster.path().join(name)).unwrap();
-        let (code, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
         let steps = steps_text(&report);
-        assert_eq!(code, 0, "{steps}");
         assert!(steps.contains(&format!("mv ./{name} ./c\n")), "{steps}");
         assert!(!steps.contains("Remove server"), "{steps}");
         fs::rename(cluster.path().join(name), cluster.path().join("c")).unwrap();
@@ -266,9 +259,8 @@ fn directory_with_an_unknown_name_may_belong_to_the_absent_member() {
 
     // If no member is absent, an empty directory is a server that is yet to be added.
     cluster.empty_server("d", 0);
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     let steps = report["what_to_do"]["steps"].to_string();
-    assert_eq!(code, 0, "{steps}");
     assert!(steps.contains("conductor_addServerAsVoter"), "{steps}");
     assert!(!steps.contains("mv ./d"), "{steps}");
 }
@@ -278,8 +270,7 @@ fn empty_directory_with_nearly_a_members_name_suggests_a_mistyped_id() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
     for other in ["A", "\"a\"", "a\n"] {
         cluster.empty_server(other, 0);
-        let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(code, 1, "{report:#}");
+        let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
         assert_eq!(finding_labels(&report, "error").len(), 1, "{report:#}");
         let steps = steps_text(&report);
         assert!(steps.contains("--raft.server.id=a,"), "{steps}");
@@ -293,17 +284,21 @@ fn empty_directory_gets_the_calls_that_re_add_its_server() {
     let cluster = Cluster::new();
     cluster.server("n1", 2, &["n1", "n2", "n3"], &[]);
     fs::create_dir(cluster.path().join("n2")).unwrap();
-    let (code, _, stderr) = run_in(cluster.path(), &["verify", "n2"]);
+    let output = run_in(cluster.path(), &["verify", "n2"]).expect_exit(2);
     let [condition, removal, parameters, start] = [
         "Only if ",
         "member remove n2 ",
         "--if-present",
         "--raft.bootstrap=false",
     ]
-    .map(|text| stderr.find(text).unwrap_or_else(|| panic!("{stderr}")));
-    assert_eq!(code, 2, "{stderr}");
-    assert!(condition < removal, "{stderr}");
-    assert!(parameters < start, "{stderr}");
+    .map(|text| {
+        output
+            .stderr
+            .find(text)
+            .unwrap_or_else(|| panic!("{output}"))
+    });
+    assert!(condition < removal, "{output}");
+    assert!(parameters < start, "{output}");
 }
 
 #[test]
@@ -318,25 +313,19 @@ fn state_below_mounted_volumes_is_suggested_as_the_path() {
         .unwrap();
     }
 
-    let (code, _, stderr) = run_in(cluster.path(), &["verify", "volumes"]);
+    let output = run_in(cluster.path(), &["verify", "volumes"]).expect_exit(2);
     let command = "verify volumes/a/raft volumes/b/raft volumes/c/raft";
-    assert_eq!(code, 2, "{stderr}");
-    assert!(stderr.contains(command), "{stderr}");
+    assert!(output.stderr.contains(command), "{output}");
 }
 
 /// Runs the command of each step in a shell, and asserts that it succeeds.
 fn run_steps_in_shell(dir: &Path, report: &Value) {
     for command in all_steps(report).iter().filter_map(step_command) {
-        let output = launcher("sh")
+        launcher("sh")
             .args(["-c", command])
             .current_dir(dir)
-            .output()
-            .unwrap();
-        assert!(
-            output.status.success(),
-            "{command}: {}",
-            command::format_output(&output)
-        );
+            .capture()
+            .expect_exit(0);
     }
 }
 
@@ -355,7 +344,7 @@ fn state_that_is_one_level_too_deep_is_moved_up() {
         fs::rename(root.join("copy"), root.join("a/a")).unwrap();
 
         // The advised steps fix every finding.
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).json();
         assert!(matches!(
             typed_report(cluster.path()).advice(),
             Advice::Mend {
@@ -378,7 +367,7 @@ fn deleted_logs_are_generated_again_from_the_head_of_a_client() {
     }
 
     // Fill in the URL that the advised command leaves to the operator.
-    let (_, mut report) = verify_json(dir.path(), "state", &[]);
+    let mut report = verify_json(dir.path(), "state", &[]).json();
     let url = start_client_at(BLOCK_100);
     report = serde_json::from_str(&report.to_string().replace("rpc URL", &format!("rpc {url}")))
         .unwrap();
@@ -390,7 +379,6 @@ fn deleted_logs_are_generated_again_from_the_head_of_a_client() {
 
     // The advised steps leave a working cluster.
     run_steps_in_shell(dir.path(), &report);
-    let (code, report) = verify_json(dir.path(), "state", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(dir.path(), "state", &[]).expect_exit(0).json();
     assert_eq!(report["outlook"]["good"], true, "{report:#}");
 }

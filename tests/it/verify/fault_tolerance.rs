@@ -7,6 +7,7 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::verify::{HostEnvironment, Lead};
 use serde_json::{Value, json};
 
+use crate::common::output::RunOutput;
 use crate::fixtures::cluster::{ABC, Cluster, block, identical_servers, noop, noops, three_blocks};
 use crate::fixtures::execution_client::{BLOCK_100, BLOCK_101, start_client_at};
 use crate::fixtures::verify_report::{finding_labels, steps_text, verify_json};
@@ -14,7 +15,7 @@ use crate::verify::finding_ids::SNAPSHOT_TERM_DIFFERS_FROM_LOG;
 use crate::verify::fixture::write_snapshot;
 
 /// Runs `verify` with one `--execution-rpc` flag for each of `clients`.
-fn verify_with_clients(cluster: &Cluster, clients: &[String]) -> (i32, Value) {
+fn verify_with_clients(cluster: &Cluster, clients: &[String]) -> RunOutput {
     let flags: Vec<&str> = clients
         .iter()
         .flat_map(|client| ["--execution-rpc", client])
@@ -48,8 +49,9 @@ fn two_lagging_clients_leave_no_fault_tolerance_and_need_no_recovery() {
     ];
     let unnamed = [lagging.clone(), current, start_client_at(BLOCK_100)];
     for clients in [named, unnamed] {
-        let (code, report) = verify_with_clients(&cluster, &clients);
-        assert_eq!(code, 0, "{report:#}");
+        let report = verify_with_clients(&cluster, &clients)
+            .expect_exit(0)
+            .json();
         assert_eq!(fault_tolerance(&report), 0, "{report:#}");
         assert_eq!(report["outlook"]["good"], false);
         assert_eq!(report["outlook"]["lead"]["who"], "one");
@@ -66,16 +68,16 @@ fn one_lagging_client_of_three_keeps_the_fault_tolerance() {
         format!("b={current}"),
         format!("c={current}"),
     ];
-    let (code, report) = verify_with_clients(&cluster, &clients);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_with_clients(&cluster, &clients)
+        .expect_exit(0)
+        .json();
     assert_eq!(fault_tolerance(&report), 1, "{report:#}");
 }
 
 #[test]
 fn follower_that_cannot_append_gives_no_fault_tolerance() {
     let cluster = cluster_with_follower_in_snapshot_loop();
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(
         finding_labels(&report, "error"),
         [format!("{SNAPSHOT_TERM_DIFFERS_FROM_LOG} c")]
@@ -88,7 +90,7 @@ fn follower_that_cannot_append_gives_no_fault_tolerance() {
 fn follower_that_cannot_append_completes_no_quorum() {
     let cluster = cluster_with_follower_in_snapshot_loop();
     fs::remove_dir_all(cluster.path().join("a")).unwrap();
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert_eq!(
         report["outlook"]["lead"]["needs"],
         json!([{ "id": "b", "votes": 1, "of": ["a"] }]),
@@ -123,8 +125,7 @@ fn servers_with_only_snapshots_are_forecast_to_elect_a_leader() {
             fs::remove_file(cluster.path().join(id).join(file)).unwrap();
         }
     }
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(report["next_leaders"], json!(["a", "b", "c"]), "{report:#}");
     assert_eq!(fault_tolerance(&report), 0);
 }

@@ -5,8 +5,9 @@ use std::fs;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::common::command::run_in;
 use crate::common::log_corruption::{noop_entry, write_log};
-use crate::common::state::{add_snapshot, create_test_cluster, run_in};
+use crate::common::state::{add_snapshot, create_test_cluster};
 use crate::common::temp_dir;
 use crate::fixtures::verify_report::{finding_labels, verify_json};
 use crate::verify::finding_ids::{
@@ -43,10 +44,11 @@ fn notes_do_not_hide_a_later_error() {
         _ if index % 2 == 0 => unusual_entry(index),
         _ => noop_entry(index),
     });
-    let (code, report) = verify_json(dir.path(), "state/a", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(dir.path(), "state/a", &[])
+        .expect_exit(1)
+        .json();
     assert_eq!(distinct_errors(&report), [format!("{ENTRY_UNDECODABLE} a")]);
-    assert_eq!(run_in(dir.path(), &["backup", "state/a", "backups"]).0, 1);
+    run_in(dir.path(), &["backup", "state/a", "backups"]).expect_exit(1);
 }
 
 #[test]
@@ -57,7 +59,7 @@ fn errors_of_one_kind_do_not_hide_another_kind_in_any_format() {
         _ => noop_entry(index),
     });
     for format in ["text", "json", "github"] {
-        let (_, stdout, _) = run_in(dir.path(), &["verify", "state/a", "--format", format]);
+        let stdout = run_in(dir.path(), &["verify", "state/a", "--format", format]).stdout;
         let mut lines = stdout
             .lines()
             .filter(|line| format != "github" || line.starts_with("::error"));
@@ -78,7 +80,7 @@ fn gaps_that_a_snapshot_covers_do_not_hide_a_later_gap() {
         indexes.map(|index| (index, noop_entry(index))),
     );
     add_snapshot(&server, 500, 2);
-    let (_, report) = verify_json(dir.path(), "state/a", &[]);
+    let report = verify_json(dir.path(), "state/a", &[]).json();
     assert!(
         distinct_errors(&report).contains(&format!("{LOG_GAP} a")),
         "{:?}",
@@ -116,11 +118,14 @@ fn page_problems_of_one_kind_do_not_hide_another_kind() {
         &["verify", "state/a"][..],
         &["salvage", "state/a", "--output-dir", "saved"],
     ] {
-        let (_, stdout, stderr) = run_in(dir.path(), &[command, &["--format", "json"]].concat());
+        let output = run_in(dir.path(), &[command, &["--format", "json"]].concat());
         assert!(
-            stdout.contains(ELEMENT_FLAGS_UNKNOWN),
-            "{command:?}: {stderr}"
+            output.stdout.contains(ELEMENT_FLAGS_UNKNOWN),
+            "{command:?}: {output}"
         );
-        assert!(stdout.contains(PAGE_INVALID), "{command:?}: {stderr}");
+        assert!(
+            output.stdout.contains(PAGE_INVALID),
+            "{command:?}: {output}"
+        );
     }
 }

@@ -10,14 +10,7 @@ use crate::fixtures::verify_report::verify_json;
 
 /// Runs `verify` on the path `state` in `dir`, and returns its JSON report.
 pub(super) fn json_report(dir: &Path, state: &str, flags: &[&str]) -> Value {
-    let (_, report) = verify_json(dir, state, flags);
-    report
-}
-
-/// Runs `verify` on the path `state` in `dir`, and returns its exit status.
-pub(super) fn verify_status(dir: &Path, state: &str, flags: &[&str]) -> i32 {
-    let (code, _) = verify_json(dir, state, flags);
-    code
+    verify_json(dir, state, flags).json()
 }
 
 /// Gives server `id` a snapshot of block 100 whose last entry has this index and term. The snapshot

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use op_conductor_init::raft::LogType;
 
-use crate::common::state::run;
+use crate::common::command::run;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::encode_members;
 use crate::fixtures::stores::{encoded_entry, log_store, stable_store, write_stores};
@@ -45,14 +45,14 @@ fn page_shows_the_state_of_each_server_and_escapes_markup() {
     let root = dir.path().join("state");
     let page = dir.path().join("verify.html");
     write_faulty_cluster(&root);
-    let (status, _, stderr) = run(&[
+    run(&[
         "verify",
         "--state-dir",
         root.to_str().unwrap(),
         "--html",
         page.to_str().unwrap(),
-    ]);
-    assert_eq!(status, 1, "{stderr}");
+    ])
+    .expect_exit(1);
     let text = fs::read_to_string(&page).unwrap();
     let rows: Vec<&str> = text
         .lines()
@@ -70,14 +70,14 @@ fn failed_run_writes_a_page_with_the_reason() {
     let dir = temp_dir();
     let root = dir.path().join("nothing");
     let page = dir.path().join("verify.html");
-    let (status, ..) = run(&[
+    run(&[
         "verify",
         "--state-dir",
         root.to_str().unwrap(),
         "--html",
         page.to_str().unwrap(),
-    ]);
-    assert_eq!(status, 2);
+    ])
+    .expect_exit(2);
     assert!(
         fs::read_to_string(&page)
             .unwrap()

@@ -8,7 +8,8 @@ use op_conductor_init::state::dir::STABLE_FILE;
 use op_conductor_init::verify::{Advice, Report};
 use serde_json::json;
 
-use crate::common::state::{put_store_value, run_in};
+use crate::common::command::run_in;
+use crate::common::state::put_store_value;
 use crate::fixtures::cluster::{
     ABC, Cluster, Entry, block, block_chain, encode_members, identical_servers, members,
     members_with_suffrage, node, noop, noops,
@@ -221,12 +222,13 @@ fn uncommitted_removal_by_an_absent_leader_leaves_no_local_winner() {
         &[(2, noop()), (2, block(100)), (2, members(&["a", "b"]))],
     );
     cluster.server("c", 2, ABC, &[(2, noop()), (2, block(100))]);
-    let (code, text, _) = run_in(cluster.path(), &["verify", "--state-dir", "."]);
-    assert_eq!(code, 1, "{text}");
+    let text = run_in(cluster.path(), &["verify", "--state-dir", "."])
+        .expect_exit(1)
+        .stdout;
     assert!(text.starts_with("FAILED: "), "{text}");
 
     // Server b needs the vote of a, so the advice is to check a before any recovery.
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert_eq!(
         report["outlook"]["lead"]["needs"],
         json!([{ "id": "b", "votes": 1, "of": ["a"] }])
@@ -257,8 +259,7 @@ fn newly_added_empty_server_is_no_error() {
         .server("b", 2, ABC, &entries)
         .server("c", 2, ABC, &entries)
         .empty_server("d", 2);
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
     assert!(matches!(
         typed_report(cluster.path()).advice(),
@@ -278,8 +279,7 @@ fn server_keeps_its_directory_if_no_other_has_its_removal() {
         ABC,
         &[(2, noop()), (2, block(100)), (2, members(&["b", "c"]))],
     );
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 0, "{}", steps_text(&report));
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert!(
         !steps_text(&report).contains("mv ./a"),
         "{}",
@@ -325,7 +325,7 @@ fn absent_voters_are_assumed_to_have_a_committed_change() {
     cluster
         .server("c", 2, ABC, &[(2, noop())])
         .server("d", 2, ABC, &change);
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     let needs = json!([{ "id": "d", "votes": 1, "of": ["a", "b"] }]);
     assert_eq!(report["outlook"]["lead"]["needs"], needs, "{report:#}");
 }
@@ -353,8 +353,7 @@ fn server_that_was_removed_and_re_added_is_not_rolled_back() {
         );
     }
 
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
 }
 
@@ -367,7 +366,7 @@ fn server_that_stored_its_own_removal_is_reported_without_the_others() {
         ABC,
         &[&block_chain(0)[..], &[(2, members(&["a", "b"]))]].concat(),
     );
-    let (_, report) = verify_json(cluster.path(), "c", &[]);
+    let report = verify_json(cluster.path(), "c", &[]).json();
 
     // Its log may be all that is left, so a recovery is offered under another condition.
     let conditions = ["mv c .c-old", "recover plan"].map(|command| {

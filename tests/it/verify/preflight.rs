@@ -15,9 +15,11 @@ use op_conductor_init::state::dir::LOG_FILE;
 use op_conductor_init::verify::{HostEnvironment, User, verify};
 use serde_json::Value;
 
+use crate::common::command::{run, run_in};
+use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher};
-use crate::common::state::{append_log_entry, create_test_cluster, run, run_in};
-use crate::common::{command, temp_dir};
+use crate::common::state::{append_log_entry, create_test_cluster};
+use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, block, identical_servers, noop};
 use crate::fixtures::verify_report::{
     finding_labels, findings_with_id, first_step_is_a_check_of, steps_text, verify_json,
@@ -120,14 +122,15 @@ struct UserAccess {
 
 /// Runs the preflight checks for `user`.
 fn preflight_as(server: &Path, user: &str) -> UserAccess {
-    let (code, report) = verify_json(
+    let output = verify_json(
         Path::new("/"),
         server.to_str().unwrap(),
         &["--preflight", "--user", user],
     );
+    let report = output.json();
     assert!(report["volumes"][0]["free_bytes"].as_u64().unwrap() > 0);
     UserAccess {
-        code,
+        code: output.exit_code(),
         unwritable_path_count: findings_with_id(&report, FILES_NOT_ACCESSIBLE).count(),
     }
 }
@@ -250,19 +253,16 @@ fn files_that_the_directory_owner_cannot_write_prevent_a_start() {
     }
 
     fs::set_permissions(server.join("raft-log.db"), Permissions::from_mode(0o400)).unwrap();
-    let (code, stdout, stderr) = run(&[
+    run(&[
         "verify",
         "--state-dir",
         server.to_str().unwrap(),
         "--preflight",
-    ]);
-    assert_eq!(code, 1, "{stdout}{stderr}");
-    assert!(
-        stdout.contains(&format!("error[{FILES_NOT_ACCESSIBLE}]: a")),
-        "{stdout}"
-    );
-    assert!(stdout.contains("chown -R "), "{stdout}");
-    let (_, report) = verify_json(dir.path(), "state/a", &["--preflight"]);
+    ])
+    .expect_exit(1)
+    .expect_in_stdout(&format!("error[{FILES_NOT_ACCESSIBLE}]: a"))
+    .expect_in_stdout("chown -R ");
+    let report = verify_json(dir.path(), "state/a", &["--preflight"]).json();
     assert_eq!(report["outlook"]["start"][0]["starts"], false, "{report:#}");
 }
 
@@ -299,14 +299,15 @@ fn permissions_are_checked_for_the_given_user() {
             > 0
     );
 
-    let (code, ..) = run(&[
+    // `--user` means nothing without `--preflight`.
+    run(&[
         "verify",
         "--state-dir",
         server.to_str().unwrap(),
         "--user",
         "root",
-    ]);
-    assert_eq!(code, 2, "--user means nothing without --preflight");
+    ])
+    .expect_exit(2);
 }
 
 #[test]
@@ -322,8 +323,8 @@ fn process_that_locks_the_databases_is_reported() {
         .stdin(file)
         .spawn()
         .unwrap();
-    let (_, text, _) = run_in(cluster.path(), &["verify", "a"]);
-    let (_, report) = verify_json(cluster.path(), "a", &["--preflight"]);
+    let text = run_in(cluster.path(), &["verify", "a"]).stdout;
+    let report = verify_json(cluster.path(), "a", &["--preflight"]).json();
     holder.kill().and_then(|()| holder.wait()).unwrap();
     assert!(
         text.lines()
@@ -358,7 +359,7 @@ fn verify_on_full_volume(cluster: &Cluster, flags: &str) -> [Value; 2] {
         &script,
         PROGRAM,
     ]);
-    let transcript = command::format_output(&command.current_dir(cluster.path()).output().unwrap());
+    let transcript = command.current_dir(cluster.path()).capture().transcript();
     ["copy.json", "own.json"].map(|name| {
         serde_json::from_slice(&fs::read(cluster.path().join(name)).expect(&transcript))
             .expect(&transcript)

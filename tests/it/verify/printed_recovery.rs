@@ -6,14 +6,13 @@ use std::path::Path;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 
-use crate::common::state::run_in;
+use crate::common::command::run_in;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block_chain, identical_servers, zero_log_metas};
 use crate::fixtures::verify_report::{
-    all_steps, commands, findings_with_id, run_accepting_risks, run_ok, start_groups, verify_json,
+    all_steps, commands, findings_with_id, run_accepting_risks, start_groups, verify_json,
 };
 use crate::verify::finding_ids::RECOVERY_PLANS_DIFFER;
-use crate::verify::fixture::verify_status;
 
 /// Runs the `salvage` and `recover` commands that `verify` prints for `state`, compares the steps
 /// with the resulting plan, and returns the number of the planned head.
@@ -22,13 +21,13 @@ fn follow_recovery(state: &Path) -> u64 {
     let work_dir = temp_dir();
     let dir = work_dir.path();
     let state = state.to_str().unwrap();
-    let (code, report) = verify_json(dir, state, &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(dir, state, &[]).expect_exit(1).json();
     for command in commands(&report) {
         assert!(!command.contains("--allow"), "{command}");
         let args: Vec<&str> = command.split(' ').skip(1).collect();
         if args[0] == "salvage" {
-            assert_ne!(run_in(dir, &args).0, 2, "{command}");
+            let output = run_in(dir, &args);
+            assert_ne!(output.exit_code(), 2, "{output}");
         } else if args[0] == "recover" {
             run_accepting_risks(dir, command);
         }
@@ -39,12 +38,8 @@ fn follow_recovery(state: &Path) -> u64 {
     let ids: Value = members.iter().map(|member| member["id"].clone()).collect();
     assert_eq!(ids, Value::from(ABC));
     assert_eq!(start_groups(&report).as_array().unwrap().last(), Some(&ids));
-    assert_eq!(
-        verify_status(dir, state, &["--expect", "plan.json"]),
-        0,
-        "{:#?}",
-        all_steps(&report)
-    );
+    let output = verify_json(dir, state, &["--expect", "plan.json"]);
+    assert_eq!(output.exit_code(), 0, "{:#?}\n{output}", all_steps(&report));
     plan["head"]["number"].as_u64().unwrap()
 }
 
@@ -63,7 +58,7 @@ fn blocks_of_a_server_without_its_stable_store_are_kept() {
     let cluster = cluster_with_a_ahead();
     fs::remove_file(cluster.path().join("a").join(STABLE_FILE)).unwrap();
     // No log is missing, so the command runs without a placeholder to fill in.
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert!(!commands(&report).concat().contains("URL"));
     assert_eq!(follow_recovery(cluster.path()), 109);
 }
@@ -107,8 +102,8 @@ fn only_survivor_keeps_its_peers_and_the_blocks_after_a_lost_page() {
 
 fn plan_and_apply(cluster: &Cluster, flags: &[&str]) {
     let plan = ["recover", "plan", ".", "--output", "plan.json"];
-    run_ok(cluster.path(), &[&plan, flags].concat());
-    run_ok(cluster.path(), &["recover", "apply", "plan.json", "."]);
+    run_in(cluster.path(), &[&plan, flags].concat()).expect_exit(0);
+    run_in(cluster.path(), &["recover", "apply", "plan.json", "."]).expect_exit(0);
     fs::remove_file(cluster.path().join("plan.json")).unwrap();
 }
 
@@ -125,7 +120,7 @@ fn mix_of_two_plans_is_reported_and_replaced_by_one_plan() {
     ] {
         let cluster = identical_servers(&block_chain(2));
         plan_and_apply(&cluster, &["--initial-leader", "a"]);
-        assert_eq!(verify_status(cluster.path(), ".", &[]), 0);
+        verify_json(cluster.path(), ".", &[]).expect_exit(0);
         let other = identical_servers(&block_chain(descendant_count));
         for leader in leaders {
             plan_and_apply(&other, &["--initial-leader", leader]);
@@ -133,7 +128,7 @@ fn mix_of_two_plans_is_reported_and_replaced_by_one_plan() {
         fs::remove_dir_all(cluster.path().join("b")).unwrap();
         fs::rename(other.path().join("b"), cluster.path().join("b")).unwrap();
 
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).json();
         let findings = findings_with_id(&report, RECOVERY_PLANS_DIFFER);
         assert_eq!(findings.count(), 1, "{leaders:?}: {}", report["findings"]);
         let highest = 100 + descendant_count.max(2) as u64;

@@ -8,7 +8,8 @@ use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET, Log, LogType, Ter
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
 
-use crate::common::state::{put_store_value, run_in};
+use crate::common::command::run_in;
+use crate::common::state::put_store_value;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
     ABC, Cluster, block, encode_members, identical_servers, members, noop, three_blocks,
@@ -105,7 +106,7 @@ fn address_change_that_needs_an_unchecked_server_is_conditional() {
     for address in ["http://b.example:50050", "127.0.0.1:50050"] {
         let cluster = cluster_with_address_of_b(ABC, address);
         remove_server(&cluster, "c");
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).json();
         assert!(
             all_steps(&report)
                 .iter()
@@ -116,8 +117,7 @@ fn address_change_that_needs_an_unchecked_server_is_conditional() {
         let plan = expect_command(&report, "recover plan").replace("HOST:PORT", "b.example:50050");
         run_accepting_risks(cluster.path(), &plan);
         run_accepting_risks(cluster.path(), expect_command(&report, "recover apply"));
-        let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(code, 0, "{report:#}");
+        let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
         assert_eq!(report["outlook"]["good"], true, "{report:#}");
     }
 }
@@ -125,7 +125,7 @@ fn address_change_that_needs_an_unchecked_server_is_conditional() {
 #[test]
 fn cluster_with_a_loopback_address_is_stopped_only_if_it_has_no_leader() {
     let cluster = cluster_with_address_of_b(ABC, "127.0.0.1:50050");
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     let (change, recovery) = all_steps(&report).split_first().unwrap();
     assert_eq!(change["only_if"]["condition_id"], "cluster_has_leader");
     assert_eq!(
@@ -142,7 +142,7 @@ fn cluster_with_a_loopback_address_is_stopped_only_if_it_has_no_leader() {
 fn unreachable_server_beside_a_corrupt_one_keeps_its_state_and_gets_an_address() {
     let cluster = cluster_with_address_of_b(FIVE, "http://b.example:50050");
     truncate_log(&cluster, "c");
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     let expected = [
         "conductor_removeServer c",
         "conductor_addServerAsVoter c c.example:50050",
@@ -155,7 +155,7 @@ fn unreachable_server_beside_a_corrupt_one_keeps_its_state_and_gets_an_address()
 fn corrupt_server_is_not_re_added_at_an_unreachable_address() {
     let cluster = cluster_with_address_of_b(ABC, "http://b.example:50050");
     truncate_log(&cluster, "b");
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert_eq!(
         rpc_calls(&report),
         [
@@ -179,7 +179,7 @@ fn cluster_that_is_kept_does_not_start_its_corrupt_server() {
     write_snapshot(&cluster, "a", Index(3), Term(2), four);
     truncate_log(&cluster, "a");
 
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     let first_start = actions(&report).find_map(|action| action.get("start"));
     assert_eq!(first_start, Some(&json!(["b", "c", "d"])), "{report:#}");
     let calls = rpc_calls(&report);
@@ -199,7 +199,7 @@ fn corrupt_directory_of_no_member_is_moved_away_when_a_member_is_re_added() {
     cluster.server("x", 2, ABC, &[(2, noop())]);
     truncate_log(&cluster, "c");
     truncate_log(&cluster, "x");
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert!(find_command(&report, "mv ./x ").is_some(), "{report:#}");
     assert_eq!(
         rpc_calls(&report),
@@ -214,11 +214,12 @@ fn corrupt_directory_of_no_member_is_moved_away_when_a_member_is_re_added() {
 fn lagging_clients_get_their_blocks_before_a_corrupt_server_is_re_added() {
     let cluster = identical_servers(&three_blocks());
     truncate_log(&cluster, "c");
-    let (_, report) = verify_json(
+    let report = verify_json(
         cluster.path(),
         ".",
         &["--execution-rpc", &start_client_at(BLOCK_100)],
-    );
+    )
+    .json();
     let (replay_step, replay) =
         find_command(&report, "op-conductor-init replay").expect("the blocks are replayed");
     let (move_step, _) = find_command(&report, "mv ./c ").expect("c is re-added");
@@ -235,14 +236,15 @@ fn repair_of_corrupt_servers_takes_the_head_of_a_client_that_is_ahead() {
             fs::write(cluster.path().join(id).join(STABLE_FILE), "").unwrap();
         }
         let client = start_client_at(BLOCK_101);
-        let (_, report) = verify_json(cluster.path(), ".", &["--execution-rpc", &client]);
+        let report = verify_json(cluster.path(), ".", &["--execution-rpc", &client]).json();
         run_accepting_risks(
             cluster.path(),
             &expect_command(&report, "recover plan").replace("URL", &client),
         );
         run_accepting_risks(cluster.path(), expect_command(&report, "recover apply"));
-        let (code, report) = verify_json(cluster.path(), ".", &["--execution-rpc", &client]);
-        assert_eq!(code, 0, "{corrupt:?}: {report:#}");
+        let output = verify_json(cluster.path(), ".", &["--execution-rpc", &client]);
+        let report = output.json();
+        assert_eq!(output.exit_code(), 0, "{corrupt:?}: {output}");
         assert_eq!(report["outlook"]["good"], true, "{corrupt:?}: {report:#}");
     }
 }
@@ -257,13 +259,13 @@ fn recovery_from_snapshots_alone_takes_the_head_of_a_client() {
                 fs::remove_file(cluster.path().join(id).join(file)).unwrap();
             }
         }
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).json();
         run_accepting_risks(
             cluster.path(),
             &expect_command(&report, "recover plan").replace("URL", &start_client_at(BLOCK_101)),
         );
         run_accepting_risks(cluster.path(), expect_command(&report, "recover apply"));
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).json();
         assert_eq!(
             report["outlook"]["sequence"]["block"]["number"], 101,
             "{deleted:?}"
@@ -278,8 +280,7 @@ fn voter_that_was_added_but_never_reached_is_taken_back_without_losing_a_block()
     for log in [added_last, block_follows] {
         let cluster = Cluster::new();
         cluster.server("a", 2, &["a"], &log);
-        let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(code, 0, "{report:#}");
+        let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
         assert!(
             finding_labels(&report, "warning").contains(&MEMBERSHIP_CHANGE_PENDING.to_owned()),
             "{report:#}"
@@ -288,7 +289,7 @@ fn voter_that_was_added_but_never_reached_is_taken_back_without_losing_a_block()
         for command in all_steps(&report).iter().filter_map(step_command) {
             run_accepting_risks(cluster.path(), command);
         }
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).json();
         assert_eq!(report["outlook"]["lead"]["ids"], json!(["a"]), "{report:#}");
         assert_eq!(report["outlook"]["sequence"]["block"]["number"], 100);
     }
@@ -303,7 +304,7 @@ fn added_voter_is_not_pending_once_two_blocks_follow() {
         &["a"],
         &[vec![(2, members(&["a", "b"]))], three_blocks()].concat(),
     );
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert_eq!(finding_labels(&report, "warning"), [EVEN_VOTER_COUNT]);
 }
 
@@ -323,8 +324,7 @@ fn leftover_of_a_cloned_disk_is_no_reason_for_a_recovery() {
         ]
         .concat(),
     );
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert!(
         finding_labels(&report, "warning").contains(&format!("{LEFTOVER_COPY} a")),
         "{report:#}"
@@ -371,12 +371,10 @@ fn state_of_early_go_releases_is_generated_again_with_its_members() {
             put_store_value(&log, LOGS_BUCKET, &Index(1).to_key(), &entry);
             put_store_value(&log, CONF_BUCKET, b"FirstIndex", &Index(1).to_key());
         }
-        let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(code, 1, "{report:#}");
+        let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
         assert_eq!(all_steps(&report).len(), 1, "{report:#}");
         run_accepting_risks(cluster.path(), expect_command(&report, " generate "));
-        let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(code, 0, "{report:#}");
+        let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
         assert_eq!(
             report["configuration"]["servers"][2]["address"],
             json!("c.example:50050")
@@ -388,7 +386,6 @@ fn state_of_early_go_releases_is_generated_again_with_its_members() {
 fn empty_storage_directory_is_not_taken_for_a_server() {
     let dir = temp_dir();
     fs::create_dir(dir.path().join("data")).unwrap();
-    let (code, _, stderr) = run_in(dir.path(), &["verify", "data"]);
-    assert_eq!(code, 2, "{stderr}");
-    assert!(!stderr.contains("\"data\""), "{stderr}");
+    let output = run_in(dir.path(), &["verify", "data"]).expect_exit(2);
+    assert!(!output.stderr.contains("\"data\""), "{output}");
 }

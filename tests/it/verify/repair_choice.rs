@@ -10,14 +10,15 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::verify::{Advice, verify};
 use serde_json::Value;
 
-use crate::common::state::{create_test_cluster, run_in};
+use crate::common::command::run_in;
+use crate::common::state::create_test_cluster;
 use crate::common::{create_unreadable_file, temp_dir};
 use crate::fixtures::cluster::{
     ABC, Cluster, block, block_chain, encode_members, identical_servers, members,
     members_with_suffrage, node, noop, noops, write_store, zero_log_metas,
 };
 use crate::fixtures::verify_report::{
-    all_steps, commands, finding_labels, run_accepting_risks, run_ok, step_command, steps_text,
+    all_steps, commands, finding_labels, run_accepting_risks, step_command, steps_text,
     unconditional_actions, verify_json,
 };
 use crate::verify::finding_ids::{
@@ -180,8 +181,7 @@ fn recovery_from_nonvoters_keeps_the_members() {
     cluster
         .server("d", 2, ABC, &entries)
         .server("e", 2, ABC, &entries);
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(report["outlook"]["lead"]["who"], "elsewhere");
 
     // Run the advised recovery.
@@ -192,13 +192,13 @@ fn recovery_from_nonvoters_keeps_the_members() {
         .find(|command| command.contains("recover plan"))
         .unwrap();
     run_accepting_risks(cluster.path(), plan);
-    let (code, _, stderr) = run_in(
+    run_in(
         cluster.path(),
         &["recover", "apply", "plan.json", "--state-dir", "."],
-    );
-    assert_eq!(code, 0, "{stderr}");
+    )
+    .expect_exit(0);
 
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     let members = report["configuration"]["servers"]
         .as_array()
         .unwrap()
@@ -211,7 +211,6 @@ fn recovery_from_nonvoters_keeps_the_members() {
             )
         })
         .collect();
-    assert_eq!(code, 0, "{report:#}");
     assert_eq!(
         members,
         [
@@ -231,8 +230,7 @@ fn snapshot_crash_without_a_head_is_fixed_with_the_head_of_a_client() {
     let unfinished = cluster.path().join("a/snapshots/2-3-1700000000000.tmp");
     fs::create_dir_all(&unfinished).unwrap();
     fs::write(unfinished.join("state.bin"), "").unwrap();
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(
         finding_labels(&report, "error"),
         [format!("{CRASHED_AT_FIRST_SNAPSHOT} a")]
@@ -279,9 +277,8 @@ fn servers_that_a_recovery_removed_are_moved_away() {
         "--remove",
         "c",
     ];
-    let (code, _, stderr) = run_in(cluster.path(), &plan);
-    assert_eq!(code, 0, "{stderr}");
-    let (code, _, stderr) = run_in(
+    run_in(cluster.path(), &plan).expect_exit(0);
+    run_in(
         cluster.path(),
         &[
             "recover",
@@ -292,12 +289,11 @@ fn servers_that_a_recovery_removed_are_moved_away() {
             "--only",
             "a",
         ],
-    );
-    assert_eq!(code, 0, "{stderr}");
+    )
+    .expect_exit(0);
 
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     let steps = steps_text(&report);
-    assert_eq!(code, 1, "{steps}");
     assert!(steps.contains("mv ./b ./.b-old"), "{steps}");
     assert!(steps.contains("mv ./c ./.c-old"), "{steps}");
     assert!(!steps.contains("recover "), "{steps}");
@@ -324,8 +320,9 @@ fn run_advised_commands(dir: &Path, report: &Value, prefix: &str) -> Vec<String>
 fn single_server_cluster_has_a_short_report_and_is_recovered_by_id() {
     let cluster = Cluster::new();
     cluster.server("a", 2, &["a"], &[(2, noop()), (2, block(100))]);
-    let (code, text, _) = run_in(cluster.path(), &["verify", "--state-dir", "a"]);
-    assert_eq!(code, 0, "{text}");
+    let text = run_in(cluster.path(), &["verify", "--state-dir", "a"])
+        .expect_exit(0)
+        .stdout;
     assert!(text.lines().count() <= 15, "{text}");
 
     // After the stable store is lost, the advised recovery names the server.
@@ -358,20 +355,18 @@ fn recovery_removes_only_a_member_that_was_never_reached() {
         );
     }
 
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     let followed = run_advised_commands(cluster.path(), &report, "recover ");
     assert_eq!(followed.len(), 2, "{followed:?}");
     assert!(followed[0].contains(" --remove d"), "{followed:?}");
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert_eq!(report["outlook"]["lead"]["who"], "one", "{report:#}");
 
     // If a quorum survives, an absent member stays in the configuration.
     let cluster = identical_servers(&[(2, noop())]);
     fs::remove_dir_all(cluster.path().join("c")).unwrap();
     fs::write(cluster.path().join("b").join(LOG_FILE), "").unwrap();
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert!(
         steps_text(&report).contains("recover plan"),
         "{}",
@@ -385,7 +380,7 @@ fn recovery_removes_only_a_member_that_was_never_reached() {
 
     // For a healthy server that is checked alone, the advice covers the loss of the others.
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
-    let (_, alone) = verify_json(cluster.path(), "a", &[]);
+    let alone = verify_json(cluster.path(), "a", &[]).json();
     assert_eq!(
         commands(&alone),
         [
@@ -402,7 +397,7 @@ fn advice_counts_absent_servers_and_those_with_the_newest_log() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
     fs::write(cluster.path().join("c").join(STABLE_FILE), "").unwrap();
     fs::remove_dir_all(cluster.path().join("a")).unwrap();
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     insta::assert_snapshot!(format!(
         "{}\n{}",
         report["what_to_do"]["situation"],
@@ -424,7 +419,7 @@ fn advice_counts_absent_servers_and_those_with_the_newest_log() {
         fs::write(cluster.path().join(id).join(STABLE_FILE), "").unwrap();
     }
 
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     insta::assert_snapshot!(report["what_to_do"]["situation"].as_str().unwrap());
 }
 
@@ -432,17 +427,17 @@ fn advice_counts_absent_servers_and_those_with_the_newest_log() {
 #[test]
 fn conditional_actions_appear_only_under_only_if() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
-    let (_, healthy) = verify_json(cluster.path(), ".", &[]);
+    let healthy = verify_json(cluster.path(), ".", &[]).json();
     assert!(
         !healthy["what_to_do"].to_string().contains("only_if"),
         "{healthy:#}"
     );
 
     // If servers are not checked, every action has a condition.
-    let (_, alone) = verify_json(cluster.path(), "a", &[]);
+    let alone = verify_json(cluster.path(), "a", &[]).json();
     assert!(unconditional_actions(&alone).is_empty(), "{alone:#}");
     fs::remove_dir_all(cluster.path().join("c")).unwrap();
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert!(unconditional_actions(&report).is_empty(), "{report:#}");
     let steps = report["what_to_do"]["steps"].as_array().unwrap();
     let remove = steps
@@ -482,11 +477,11 @@ fn members_with_unusual_ids_can_be_named_in_flags() {
 
     for id in unusual_ids {
         // With a trailing comma, a value that contains spaces is read as one id.
-        let (code, _, stderr) = run_in(
+        run_in(
             cluster.path(),
             &["recover", "plan", ".", "--remove", &format!("{id},")],
-        );
-        assert_eq!(code, 0, "{id}: {stderr}");
+        )
+        .expect_exit(0);
     }
 }
 
@@ -503,7 +498,7 @@ fn plan_is_dropped_if_servers_advanced_after_it_was_made() {
         "--output",
         "plan.json",
     ];
-    run_ok(cluster.path(), &plan);
+    run_in(cluster.path(), &plan).expect_exit(0);
 
     // Servers b and c receive more blocks after the plan was made.
     for id in ["b", "c"] {
@@ -511,8 +506,9 @@ fn plan_is_dropped_if_servers_advanced_after_it_was_made() {
         cluster.server(id, 2, ABC, &block_chain(4));
     }
 
-    let (code, report) = verify_json(cluster.path(), ".", &["--expect", "plan.json"]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &["--expect", "plan.json"])
+        .expect_exit(1)
+        .json();
     assert_eq!(
         finding_labels(&report, "error"),
         [
@@ -554,18 +550,20 @@ fn plan_is_applied_again_to_a_broken_initial_leader() {
         "--output",
         "plan.json",
     ];
-    run_ok(cluster.path(), &plan);
-    run_ok(
+    run_in(cluster.path(), &plan).expect_exit(0);
+    run_in(
         cluster.path(),
         &["recover", "apply", "plan.json", "--state-dir", "."],
-    );
+    )
+    .expect_exit(0);
 
     // The initial leader loses its stable store before its first start.
     fs::remove_file(cluster.path().join("a").join(STABLE_FILE)).unwrap();
     for flags in [&[][..], &["--expect", "plan.json"]] {
-        let (code, report) = verify_json(cluster.path(), ".", flags);
+        let report = verify_json(cluster.path(), ".", flags)
+            .expect_exit(1)
+            .json();
         let reapply = "mv ./a ./.a-old && op-conductor-init recover apply plan.json . --only a";
-        assert_eq!(code, 1, "{}", steps_text(&report));
         assert!(
             steps_text(&report).contains(reapply),
             "{}",

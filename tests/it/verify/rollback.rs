@@ -376,8 +376,9 @@ fn block_with_a_successor_must_be_on_a_majority() {
             .server("a", 2, ABC, &block_chain(extra_blocks))
             .server("b", 2, ABC, &block_chain(0))
             .server("c", 2, ABC, &block_chain(0));
-        let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(code, expected_code, "{report:#}");
+        let report = verify_json(cluster.path(), ".", &[])
+            .expect_exit(expected_code)
+            .json();
         assert_eq!(finding_labels(&report, "error"), errors, "{report:#}");
     }
 }
@@ -399,8 +400,7 @@ fn blocks_on_only_a_nonvoter_are_forecast_to_be_lost() {
         .concat();
         cluster.server(id, 2, ABC, &log);
     }
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(finding_labels(&report, "error"), [SERVERS_ROLLED_BACK]);
     assert_eq!(forecast_head(&report), 100);
 }
@@ -431,8 +431,7 @@ fn regenerated_server_that_would_win_the_election_is_an_error() {
     fs::remove_dir_all(state.join("c")).unwrap();
     write_file_tree(&dir.path().join("again"), &generate_file_tree(&[]));
     fs::rename(dir.path().join("again/c"), state.join("c")).unwrap();
-    let (code, report) = verify_json(dir.path(), "state", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(dir.path(), "state", &[]).expect_exit(1).json();
     assert_eq!(
         finding_labels(&report, "error"),
         [format!("{FRESH_SERVER_IN_USED_CLUSTER} c")],
@@ -451,8 +450,9 @@ fn newer_replaced_state_is_a_warning_until_the_server_catches_up() {
     later.server("a", 2, ABC, &block_chain(3));
     fs::rename(later.path().join("a"), replaced_dir.join("a")).unwrap();
     for state in [".", "a"] {
-        let (code, report) = verify_json(cluster.path(), state, &[]);
-        assert_eq!(code, 0, "{report:#}");
+        let report = verify_json(cluster.path(), state, &[])
+            .expect_exit(0)
+            .json();
         assert!(
             finding_labels(&report, "warning").contains(&format!("{NEWER_STATE_REPLACED} a")),
             "{report:#}"
@@ -482,8 +482,7 @@ fn lag_of_a_few_blocks_is_no_error_but_decides_the_start_order() {
         .server("a", 2, ABC, &block_chain(1))
         .server("b", 2, ABC, &block_chain(2))
         .server("c", 2, ABC, &block_chain(4));
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert_eq!(finding_labels(&report, "error"), [""; 0]);
     assert_eq!(forecast_head(&report), 104);
     assert_eq!(report["outlook"]["sequence"]["lowest_block"]["number"], 102);

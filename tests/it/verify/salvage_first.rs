@@ -4,10 +4,9 @@ use std::fs;
 
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
-use crate::common::state::run_in;
+use crate::common::command::run_in;
 use crate::fixtures::cluster::{block_chain, identical_servers};
 use crate::fixtures::verify_report::{all_steps, run_accepting_risks, verify_json};
-use crate::verify::fixture::verify_status;
 
 const PAGE_SIZE: usize = 4096;
 
@@ -25,8 +24,9 @@ fn salvage_is_the_first_step_exactly_if_it_loses_nothing() {
                 let cluster = identical_servers(&entries);
                 let dir = cluster.path();
                 fs::write(dir.join("a").join(file), corrupt).unwrap();
-                let (code, report) = verify_json(dir, ".", &[]);
-                if code == 0 {
+                let output = verify_json(dir, ".", &[]);
+                let report = output.json();
+                if output.exit_code() == 0 {
                     continue;
                 }
 
@@ -34,7 +34,7 @@ fn salvage_is_the_first_step_exactly_if_it_loses_nothing() {
                 if steps[0]["action"] == "salvage_in_place" {
                     lossless_count += 1;
                     run_accepting_risks(dir, steps[0]["command"].as_str().unwrap());
-                    assert_eq!(verify_status(dir, ".", &[]), 0);
+                    verify_json(dir, ".", &[]).expect_exit(0);
                     let removal = steps.iter().find(|step| step["action"] == "remove_server");
                     assert_eq!(
                         removal.unwrap()["only_if"]["condition_id"],
@@ -42,8 +42,13 @@ fn salvage_is_the_first_step_exactly_if_it_loses_nothing() {
                     );
                 } else {
                     lossy_count += 1;
-                    let (code, ..) = run_in(dir, &["salvage", "a", "--in-place"]);
-                    assert_eq!(code, 1, "{file} at {offset}: {}", report["findings"]);
+                    let output = run_in(dir, &["salvage", "a", "--in-place"]);
+                    assert_eq!(
+                        output.exit_code(),
+                        1,
+                        "{file} at {offset}: {}: {output}",
+                        report["findings"]
+                    );
                 }
             }
         }

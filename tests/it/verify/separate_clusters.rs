@@ -9,13 +9,14 @@ use op_conductor_init::state::dir::LOG_FILE;
 use op_conductor_init::verify::{Advice, Cause};
 use serde_json::json;
 
-use crate::common::state::{V3_PAYLOAD, put_store_value, run};
+use crate::common::command::{run, run_in};
+use crate::common::state::{V3_PAYLOAD, put_store_value};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
     ABC, Cluster, block, configuration, encode_members, members, node, noop, noops, write_store,
 };
 use crate::fixtures::verify_report::{
-    actions, commands, finding_labels, first_step_is_a_check_of, run_ok, start_groups, steps_text,
+    actions, commands, finding_labels, first_step_is_a_check_of, start_groups, steps_text,
     typed_report, unconditional_actions, verify_json,
 };
 use crate::verify::finding_ids::{
@@ -162,7 +163,7 @@ fn server_that_advanced_alone_after_a_recovery_keeps_its_blocks() {
         panic!("{:?}", cluster.verify().advice())
     };
     assert_eq!(strangers, ["a"]);
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     let advice = steps_text(&report);
     assert!(advice.contains("mv ./b "), "{advice}");
     assert!(advice.contains("mv ./c "), "{advice}");
@@ -253,12 +254,13 @@ fn servers_without_a_common_member_are_separate_clusters() {
 
 /// Returns the advice that `verify` prints, with `DIR` in place of the state directory.
 fn advice_text(cluster: &Cluster) -> String {
-    let (_, stdout, stderr) = run(&["verify", "--state-dir", cluster.path().to_str().unwrap()]);
+    let output = run(&["verify", "--state-dir", cluster.path().to_str().unwrap()]);
 
     // The advice is the last paragraph.
-    let (_, advice) = stdout
+    let (_, advice) = output
+        .stdout
         .rsplit_once("\n\n")
-        .unwrap_or_else(|| panic!("{stdout}{stderr}"));
+        .unwrap_or_else(|| panic!("{output}"));
 
     // Join continued lines, because their breaks depend on the length of the path.
     advice
@@ -311,20 +313,17 @@ fn advice_covers_separate_clusters_corruption_and_partial_recovery() {
     let plan = temp_dir();
     let plan = plan.path().join("plan.json");
     let plan = plan.to_str().unwrap();
-    assert_eq!(run(&["recover", "plan", state, "--output", plan]).0, 0);
-    assert_eq!(
-        run(&[
-            "recover",
-            "apply",
-            plan,
-            "--state-dir",
-            state,
-            "--only",
-            "a"
-        ])
-        .0,
-        0
-    );
+    run(&["recover", "plan", state, "--output", plan]).expect_exit(0);
+    run(&[
+        "recover",
+        "apply",
+        plan,
+        "--state-dir",
+        state,
+        "--only",
+        "a",
+    ])
+    .expect_exit(0);
 
     let advice = [&two_clusters, &corrupt, &lost_quorum, &half_recovered].map(advice_text);
     insta::assert_snapshot!(advice.join("--\n"));
@@ -356,8 +355,7 @@ fn volume_of_another_run_does_not_discard_what_a_quorum_committed() {
             .server("a", 2, ABC, &current_log)
             .server("b", 2, ABC, &current_log)
             .server("c", other_log[2].0, ABC, other_log);
-        let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(code, 1, "{report:#}");
+        let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
         assert_eq!(
             finding_labels(&report, "error"),
             [format!("{CONFIGURATIONS_DIFFER} c")],
@@ -380,8 +378,7 @@ fn volume_of_another_run_does_not_discard_what_a_quorum_committed() {
         .server("a", 3, ABC, &continued_log)
         .server("b", 3, ABC, &continued_log)
         .server("c", 2, ABC, &[&common_log[..], &later_blocks].concat());
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(
         finding_labels(&report, "error"),
         [format!("{CONFIGURATIONS_DIFFER} c")],
@@ -415,7 +412,7 @@ fn servers_that_each_bootstrapped_themselves_are_separate_clusters() {
         cluster.server(id, 2, &[id], &[(2, noop())]);
     }
 
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert!(matches!(
         typed_report(cluster.path()).advice(),
         Advice::Separate { .. }
@@ -441,18 +438,16 @@ fn servers_that_all_bootstrapped_and_then_joined_are_one_cluster() {
     for id in ABC {
         cluster.server(id, 2, &[id], &joined);
     }
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert_eq!(report["findings"], json!([]), "{report:#}");
-    run_ok(cluster.path(), &["recover", "plan", "."]);
+    run_in(cluster.path(), &["recover", "plan", "."]).expect_exit(0);
 
     // If their later entries differ, they are separate clusters after all.
     let diverged = Cluster::new();
     for (id, last) in [("a", noop()), ("b", noop()), ("c", block(100))] {
         diverged.server(id, 2, &[id], &[&joined[..], &[(2, last)]].concat());
     }
-    let (code, report) = verify_json(diverged.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(diverged.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(
         finding_labels(&report, "error"),
         [format!("{LOGS_DIVERGE} c")],
@@ -505,7 +500,7 @@ fn entries_from_a_foreign_leader_are_checked_first() {
             ],
         );
     }
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     assert!(first_step_is_a_check_of(&report, "c"), "{report:#}");
     assert!(matches!(
         typed_report(cluster.path()).causes()[0],
@@ -519,8 +514,7 @@ fn single_server_clusters_are_joined_to_the_first() {
     for id in ABC {
         cluster.server(id, 2, &[id], &[(2, noop()), (2, block(100))]);
     }
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 1, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert_eq!(commands(&report), ["mv ./b ./.b-old", "mv ./c ./.c-old"]);
     assert_eq!(start_groups(&report), json!([["a"], ["b"], ["c"]]));
     assert_eq!(

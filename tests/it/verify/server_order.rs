@@ -40,7 +40,7 @@ fn conflicting_heads_are_found_whichever_server_is_behind() {
         cluster.server(behind, 3, ABC, &[(2, block(99))]);
         cluster.server(deposed, 2, ABC, &[(2, block(99)), (2, other_block.clone())]);
         cluster.server(leader, 3, ABC, &[(2, block(99)), (3, block(100))]);
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).json();
         assert_eq!(
             servers_with(&report, HEADS_CONFLICT),
             [deposed],
@@ -66,7 +66,7 @@ fn only_the_server_with_the_odd_snapshot_is_reported() {
         }
         alter_snapshot_checksum(&cluster, odd);
 
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).json();
         assert_eq!(
             servers_with(&report, SNAPSHOTS_CONFLICT),
             [*odd],
@@ -83,7 +83,7 @@ fn only_the_server_with_the_odd_previous_term_is_reported() {
             let term = if id == odd { 2 } else { 3 };
             cluster.server(id, 4, ABC, &[(term, noop()), (4, noop())]);
         }
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).json();
         assert_eq!(servers_with(&report, LOGS_DIVERGE), [*odd], "{report:#}");
     }
 }
@@ -99,7 +99,7 @@ fn one_altered_log_does_not_discredit_the_snapshots_of_the_others() {
                 write_snapshot(&cluster, id, Index(2), Term(2), ABC);
             }
         }
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let report = verify_json(cluster.path(), ".", &[]).json();
         assert_eq!(servers_with(&report, LOGS_DIVERGE), [*odd], "{report:#}");
         assert_eq!(
             servers_with(&report, SNAPSHOT_HEAD_DIFFERS_FROM_LOG),
@@ -115,8 +115,8 @@ fn order_of_the_arguments_changes_no_finding() {
     cluster
         .server("a", 2, ABC, &[(2, noop()), (2, block(98))])
         .server("b", 2, ABC, &[(2, noop()), (2, block(99))]);
-    let (_, forwards) = verify_json(cluster.path(), "a", &["--state-dir", "b"]);
-    let (_, backwards) = verify_json(cluster.path(), "b", &["--state-dir", "a"]);
+    let forwards = verify_json(cluster.path(), "a", &["--state-dir", "b"]).json();
+    let backwards = verify_json(cluster.path(), "b", &["--state-dir", "a"]).json();
     assert_eq!(
         servers_with(&forwards, LOGS_DIVERGE).len(),
         1,

@@ -6,13 +6,14 @@ use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use op_conductor_init::verify::Advice;
 use serde_json::Value;
 
-use crate::common::state::{append_log_entry, create_test_cluster, put_store_value, run_in};
+use crate::common::command::run_in;
+use crate::common::state::{append_log_entry, create_test_cluster, put_store_value};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
     ABC, Cluster, block, identical_servers, members_with_suffrage, noop, noops,
 };
 use crate::fixtures::verify_report::{
-    actions, finding_labels, first_step_is_a_check_of, run_ok, steps_text, verify_json,
+    actions, finding_labels, first_step_is_a_check_of, steps_text, verify_json,
 };
 use crate::verify::finding_ids::{FRESH_SERVER_IN_USED_CLUSTER, LOG_END_UNDER_REPLICATED};
 
@@ -57,8 +58,9 @@ fn servers_with_the_newest_entries_start_first_as_a_quorum() {
 fn generated_follower_waits_for_the_initial_leader() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
-    let (code, report) = verify_json(dir.path(), "state/b", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(dir.path(), "state/b", &[])
+        .expect_exit(0)
+        .json();
     assert_eq!(
         report["outlook"]["one_lost"]["first_leader"].as_str(),
         Some("a"),
@@ -89,8 +91,7 @@ fn generated_server_may_join_peers_that_advanced_from_the_same_state() {
         }
     }
 
-    let (code, report) = verify_json(dir.path(), "state", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(dir.path(), "state", &[]).expect_exit(0).json();
     assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
     assert!(
         finding_labels(&report, "note").contains(&format!("{FRESH_SERVER_IN_USED_CLUSTER} c")),
@@ -106,14 +107,16 @@ fn generated_server_may_join_peers_that_advanced_from_the_same_state() {
 #[test]
 fn recovered_server_may_start_after_its_peers() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
-    run_ok(
+    run_in(
         cluster.path(),
         &["recover", "plan", ".", "--output", "plan.json"],
-    );
-    run_ok(
+    )
+    .expect_exit(0);
+    run_in(
         cluster.path(),
         &["recover", "apply", "plan.json", "--state-dir", "."],
-    );
+    )
+    .expect_exit(0);
 
     // Servers a and b start without c, and elect a leader.
     for id in ["a", "b"] {
@@ -131,8 +134,7 @@ fn recovered_server_may_start_after_its_peers() {
         }
     }
 
-    let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(code, 0, "{report:#}");
+    let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
     assert!(
         finding_labels(&report, "note").contains(&format!("{FRESH_SERVER_IN_USED_CLUSTER} c")),
@@ -149,12 +151,12 @@ fn advice_names_both_servers_that_have_all_entries() {
         cluster.server(id, 2, all, &vec![(2, noop()); count]);
     }
 
-    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let report = verify_json(cluster.path(), ".", &[]).json();
     insta::assert_snapshot!(steps_text(&report));
 
     // Either of the two may be lost.
     assert_eq!(report["outlook"]["one_lost"]["only_on"], Value::Null);
-    let (_, text, _) = run_in(cluster.path(), &["verify", "--state-dir", "."]);
+    let text = run_in(cluster.path(), &["verify", "--state-dir", "."]).stdout;
     assert!(text.starts_with("WARNING: 4 of 5 "), "{text}");
     assert!(
         text.contains(&format!("warning[{LOG_END_UNDER_REPLICATED}]")),

@@ -7,6 +7,7 @@ use std::path::Path;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 
+use crate::common::output::Capture;
 use crate::common::program::program;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, block, identical_servers, noop};
@@ -43,15 +44,14 @@ fn verify_beside_service_with(cluster: &Cluster, storage_dir: &Path, flags: &[&s
     fs::write(&systemctl, script).unwrap();
     fs::set_permissions(&systemctl, Permissions::from_mode(0o755)).unwrap();
 
-    let output = program()
+    program()
         .args(["verify", ".", "--preflight", "--format", "json"])
         .args(flags)
         .env("PATH", programs.path())
         .current_dir(cluster.path())
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
-    serde_json::from_slice(&output.stdout).unwrap()
+        .capture()
+        .expect_exit(1)
+        .json()
 }
 
 /// Returns the shell command or the RPC method of each step that has one.
@@ -101,13 +101,12 @@ fn service_is_stopped_before_a_plan_is_applied_to_its_directory() {
     let cluster = healthy_cluster();
     let plans = temp_dir();
     let plan = plans.path().join("plan.json");
-    let output = program()
+    program()
         .args(["recover", "plan", ".", "--output"])
         .arg(&plan)
         .current_dir(cluster.path())
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{output:?}");
+        .capture()
+        .expect_exit(0);
 
     let flags = ["--expect", plan.to_str().unwrap()];
     let report = verify_beside_service_with(&cluster, cluster.path(), &flags);

@@ -8,7 +8,9 @@ use std::path::Path;
 use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
-use crate::common::state::{create_test_cluster, run_in};
+use crate::common::command::run_in;
+use crate::common::output::RunOutput;
+use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, block, encode_members, identical_servers, noop};
 use crate::verify::finding_ids::NO_UNSAFE_HEAD;
@@ -17,12 +19,15 @@ fn used_cluster() -> Cluster {
     identical_servers(&[(2, noop()), (2, block(100))])
 }
 
-/// Runs `verify`, and returns its exit status and its output.
-fn verify_text(dir: &Path, args: &[&str]) -> (i32, String) {
-    let (code, stdout, stderr) = run_in(dir, &[&["verify"], args].concat());
-    assert_eq!(stderr, "");
-    assert!(stdout.lines().all(|line| line.len() <= 80), "{stdout}");
-    (code, stdout)
+/// Runs `verify`, and asserts that stderr is empty and that stdout fits in 80 columns.
+fn verify_text(dir: &Path, args: &[&str]) -> RunOutput {
+    let output = run_in(dir, &[&["verify"], args].concat());
+    assert_eq!(output.stderr, "");
+    assert!(
+        output.stdout.lines().all(|line| line.len() <= 80),
+        "{output}"
+    );
+    output
 }
 
 fn result_word(text: &str) -> &str {
@@ -32,8 +37,7 @@ fn result_word(text: &str) -> &str {
 #[test]
 fn healthy_cluster_is_ok_without_steps() {
     let cluster = used_cluster();
-    let (code, text) = verify_text(cluster.path(), &["."]);
-    assert_eq!(code, 0, "{text}");
+    let text = verify_text(cluster.path(), &["."]).expect_exit(0).stdout;
     assert_eq!(result_word(&text), "OK");
     insta::assert_snapshot!(text);
 }
@@ -41,8 +45,9 @@ fn healthy_cluster_is_ok_without_steps() {
 #[test]
 fn verbose_adds_details_and_the_forecast() {
     let cluster = used_cluster();
-    let (code, text) = verify_text(cluster.path(), &["a", "--verbose"]);
-    assert_eq!(code, 0, "{text}");
+    let text = verify_text(cluster.path(), &["a", "--verbose"])
+        .expect_exit(0)
+        .stdout;
     assert_eq!(result_word(&text), "OK");
     insta::assert_snapshot!(text);
 }
@@ -51,8 +56,7 @@ fn verbose_adds_details_and_the_forecast() {
 fn one_generated_server_is_ok_and_lists_all_members() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
-    let (code, text) = verify_text(dir.path(), &["state/b"]);
-    assert_eq!(code, 0, "{text}");
+    let text = verify_text(dir.path(), &["state/b"]).expect_exit(0).stdout;
     assert_eq!(result_word(&text), "OK");
     assert!(
         ["\na ", "\nb ", "\nc "]
@@ -67,8 +71,7 @@ fn one_generated_server_is_ok_and_lists_all_members() {
 fn absent_member_is_counted_in_the_first_line() {
     let cluster = used_cluster();
     fs::remove_dir_all(cluster.path().join("c")).unwrap();
-    let (code, text) = verify_text(cluster.path(), &["."]);
-    assert_eq!(code, 0, "{text}");
+    let text = verify_text(cluster.path(), &["."]).expect_exit(0).stdout;
     assert!(text.starts_with("OK: 2 of 3 "), "{text}");
     insta::assert_snapshot!(text);
 }
@@ -82,8 +85,7 @@ fn truncated_log_fails() {
         .unwrap()
         .set_len(10_000)
         .unwrap();
-    let (code, text) = verify_text(cluster.path(), &["."]);
-    assert_eq!(code, 1, "{text}");
+    let text = verify_text(cluster.path(), &["."]).expect_exit(1).stdout;
     assert_eq!(result_word(&text), "FAILED");
     insta::assert_snapshot!(text);
 }
@@ -92,8 +94,9 @@ fn truncated_log_fails() {
 fn deleted_stable_store_is_missing_and_unsafe_to_start() {
     let cluster = used_cluster();
     fs::remove_file(cluster.path().join("b").join(STABLE_FILE)).unwrap();
-    let (code, text) = verify_text(cluster.path(), &[".", "--verbose"]);
-    assert_eq!(code, 1, "{text}");
+    let text = verify_text(cluster.path(), &[".", "--verbose"])
+        .expect_exit(1)
+        .stdout;
     assert_eq!(result_word(&text), "FAILED");
     insta::assert_snapshot!(text);
 }
@@ -101,8 +104,9 @@ fn deleted_stable_store_is_missing_and_unsafe_to_start() {
 #[test]
 fn cluster_that_cannot_produce_blocks_is_not_ok_even_if_the_warning_is_ignored() {
     let cluster = identical_servers(&[(2, noop())]);
-    let (code, text) = verify_text(cluster.path(), &[".", "--ignore", NO_UNSAFE_HEAD]);
-    assert_eq!(code, 0, "{text}");
+    let text = verify_text(cluster.path(), &[".", "--ignore", NO_UNSAFE_HEAD])
+        .expect_exit(0)
+        .stdout;
     assert_eq!(result_word(&text), "WARNING");
 }
 
@@ -110,10 +114,7 @@ fn cluster_that_cannot_produce_blocks_is_not_ok_even_if_the_warning_is_ignored()
 fn html_report_marks_no_generated_server_as_failed() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
-    assert_eq!(
-        verify_text(dir.path(), &["state", "--html", "page.html"]).0,
-        0
-    );
+    verify_text(dir.path(), &["state", "--html", "page.html"]).expect_exit(0);
     let page = fs::read_to_string(dir.path().join("page.html")).unwrap();
     let rows: Vec<&str> = page
         .lines()
@@ -133,8 +134,9 @@ fn report_for_one_healthy_server_fits_in_fifteen_lines() {
     fs::create_dir(&storage).unwrap();
     fs::rename(cluster.path().join("b"), storage.join("b")).unwrap();
     for path in ["a", "storage", "storage/b"] {
-        let (code, text, _) = run_in(cluster.path(), &["verify", "--state-dir", path]);
-        assert_eq!(code, 0, "{text}");
+        let text = run_in(cluster.path(), &["verify", "--state-dir", path])
+            .expect_exit(0)
+            .stdout;
         assert!(text.lines().count() <= 15, "{text}");
         assert!(text.starts_with("OK: "), "{text}");
         assert!(!text.contains("recover plan"), "{text}");
@@ -158,7 +160,7 @@ fn kubernetes_names_fit_in_80_columns() {
         cluster.server(id, 2, &ids, &entries);
     }
     fs::write(cluster.path().join(ids[1]).join(STABLE_FILE), "").unwrap();
-    let (_, text, _) = run_in(cluster.path(), &["verify", ".", "--verbose"]);
+    let text = run_in(cluster.path(), &["verify", ".", "--verbose"]).stdout;
     assert!(text.lines().all(|line| line.len() <= 80), "{text}");
     assert!(
         addresses.iter().all(|address| text.contains(address)),

@@ -4,21 +4,23 @@ use std::fs;
 
 use op_conductor_init::report::Severity;
 
+use crate::common::command::run_in;
 use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, block_chain, identical_servers};
-use crate::fixtures::verify_report::{run_ok, typed_report};
+use crate::fixtures::verify_report::typed_report;
 
 #[test]
 fn truncated_log_of_unused_state_causes_no_error_for_other_servers() {
     let dir = temp_dir();
     let generated = create_test_cluster(dir.path());
     let recovered = identical_servers(&block_chain(2));
-    run_ok(
+    run_in(
         recovered.path(),
         &["recover", "plan", ".", "--output", "plan.json"],
-    );
-    run_ok(recovered.path(), &["recover", "apply", "plan.json", "."]);
+    )
+    .expect_exit(0);
+    run_in(recovered.path(), &["recover", "apply", "plan.json", "."]).expect_exit(0);
 
     for state in [&generated, recovered.path()] {
         for id in ABC {

@@ -14,7 +14,8 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::{SERVER_IDS, SoakCluster, expected_members};
 use crate::common::SplitMix;
-use crate::common::state::run;
+use crate::common::command::run;
+use crate::common::output::RunOutput;
 
 /// The number of backups that `backups prune` keeps.
 const MAX_BACKUPS: usize = 3;
@@ -238,8 +239,9 @@ impl<'a> SoakChecker<'a> {
         let path = PathBuf::from(report["backup"].as_str().unwrap());
 
         let verification = self
-            .run_for_report(&["backups", "verify", "--format", "json", path_str(&path)])
-            .await;
+            .run_binary(&["backups", "verify", "--format", "json", path_str(&path)])
+            .await
+            .json();
         self.record_findings(&path, &verification);
         if path.is_dir() {
             self.inspect_servers(&path, min_block).await;
@@ -349,14 +351,15 @@ impl<'a> SoakChecker<'a> {
             path_str(&output_dir),
         ])
         .await;
-        self.run_successfully(&[
+        self.run_binary(&[
             "verify",
             "--state-dir",
             path_str(&output_dir),
             "--expect",
             path_str(&plan_file),
         ])
-        .await;
+        .await
+        .expect_exit(0);
 
         let servers = self.run_info(&output_dir).await["nodes"].take();
         self.assert_quorum_has_block(&servers, restored.min_block);
@@ -456,14 +459,17 @@ impl<'a> SoakChecker<'a> {
     }
 
     async fn run_verify(&mut self, dir: &Path) -> Value {
-        self.run_for_report(&["verify", "--format", "json", "--state-dir", path_str(dir)])
+        self.run_binary(&["verify", "--format", "json", "--state-dir", path_str(dir)])
             .await
+            .json()
     }
 
     /// Returns the log of one server, with one JSON object per line.
     async fn export_log(&mut self, server_dir: &Path) -> String {
-        self.run_successfully(&["log", "export", "--state-dir", path_str(server_dir)])
+        self.run_binary(&["log", "export", "--state-dir", path_str(server_dir)])
             .await
+            .expect_exit(0)
+            .stdout
     }
 
     async fn export_all_logs(&mut self, state_dir: &Path) -> Vec<String> {
@@ -476,28 +482,12 @@ impl<'a> SoakChecker<'a> {
 
     /// Runs a subcommand with `--format json`, asserts that it succeeds, and parses its output.
     async fn run_json(&mut self, args: &[&str]) -> Value {
-        let stdout = self
-            .run_successfully(&[args, &["--format", "json"]].concat())
-            .await;
-        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{args:?}: {error}: {stdout}"))
+        let args = [args, &["--format", "json"]].concat();
+        self.run_binary(&args).await.expect_exit(0).json()
     }
 
-    /// Runs a subcommand that prints JSON, and parses its output regardless of the exit status.
-    async fn run_for_report(&mut self, args: &[&str]) -> Value {
-        let (_, stdout, stderr) = self.run_binary(args).await;
-        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"))
-    }
-
-    /// Runs a subcommand, asserts that it succeeds, and returns its stdout.
-    async fn run_successfully(&mut self, args: &[&str]) -> String {
-        let (code, stdout, stderr) = self.run_binary(args).await;
-        assert_eq!(code, 0, "{args:?}\n{stdout}{stderr}");
-        stdout
-    }
-
-    /// Runs the binary on a blocking thread, and counts the invocation. Returns the exit code,
-    /// stdout and stderr.
-    async fn run_binary(&mut self, args: &[&str]) -> (i32, String, String) {
+    /// Runs the binary on a blocking thread, and counts the invocation.
+    async fn run_binary(&mut self, args: &[&str]) -> RunOutput {
         let subcommand: Vec<&str> = args
             .iter()
             .copied()

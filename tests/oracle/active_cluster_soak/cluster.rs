@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::common::state::run;
+use crate::common::command::run;
 use crate::common::{SplitMix, assert_no_docker_leftovers};
 
 pub(super) const SERVER_IDS: [&str; 3] = ["s1", "s2", "s3"];
@@ -245,7 +245,7 @@ fn generate_state(state_dir: &Path) {
     let addresses = SERVER_IDS.map(ConductorCluster::address).join(",");
     let head_file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
     let ids = SERVER_IDS.join(",");
-    let (code, _, stderr) = run(&[
+    run(&[
         "generate",
         "--nodes",
         &addresses,
@@ -257,8 +257,8 @@ fn generate_state(state_dir: &Path) {
         head_file,
         "--output-dir",
         state_dir.to_str().unwrap(),
-    ]);
-    assert_eq!(code, 0, "{stderr}");
+    ])
+    .expect_exit(0);
 }
 
 /// Returns the members of the cluster as they appear in the JSON output of `info` and `verify`.

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{HIDE_CONDUCTORS, PROGRAM, launcher, search_path};
 use crate::devnet::{Devnet, SERVERS, rpc, wait_for, wait_until};
 
@@ -20,13 +21,6 @@ pub(super) const RAFT_PORT: u16 = 50_050;
 /// appends all other invocations to the file `invocations`.
 const FAKE_SYSTEMCTL: &str =
     "#!/bin/sh\ncd \"${0%/*}\"\ncase $1 in show) cat unit;; *) echo \"$@\" >>invocations;; esac\n";
-
-/// The result of one invocation of the binary.
-pub(super) struct BinaryOutput {
-    pub(super) exit_code: i32,
-    /// The content of stdout, followed by that of stderr.
-    pub(super) text: String,
-}
 
 /// A firewall rule that drops the packets to some ports of a server, until this value is dropped.
 pub(super) struct Partition {
@@ -83,16 +77,17 @@ impl LocalCluster {
             start_time: Instant::now(),
         };
 
-        let generate = cluster.run_binary(&[
-            "generate",
-            "--server-ids",
-            "s0,s1,s2",
-            "--nodes",
-            &addresses,
-            "--initial-leader",
-            "s1",
-        ]);
-        assert_eq!(generate.exit_code, 0, "{}", generate.text);
+        cluster
+            .run_binary(&[
+                "generate",
+                "--server-ids",
+                "s0,s1,s2",
+                "--nodes",
+                &addresses,
+                "--initial-leader",
+                "s1",
+            ])
+            .expect_exit(0);
         cluster.create_bin_dir();
 
         for (server, host) in hosts.iter().enumerate() {
@@ -292,24 +287,20 @@ impl LocalCluster {
         command
     }
 
-    pub(super) fn run_binary(&self, args: &[&str]) -> BinaryOutput {
-        let output = self.binary(args).output().unwrap();
-        BinaryOutput {
-            exit_code: output.status.code().unwrap(),
-            text: String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
-        }
+    pub(super) fn run_binary(&self, args: &[&str]) -> RunOutput {
+        self.binary(args).capture().expect_no_signal()
     }
 
     /// Runs the binary until `is_expected` accepts the result, and returns its output.
     pub(super) fn run_binary_until(
         &self,
         args: &[&str],
-        is_expected: impl Fn(&BinaryOutput) -> bool,
+        is_expected: impl Fn(&RunOutput) -> bool,
     ) -> String {
         wait_for(&format!("the expected output of {args:?}"), || {
             let output = self.run_binary(args);
-            println!("---- {args:?}\n{}", output.text);
-            is_expected(&output).then_some(output.text)
+            println!("---- {args:?}\n{}", output.text());
+            is_expected(&output).then_some(output.text())
         })
     }
 }

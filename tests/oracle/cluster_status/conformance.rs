@@ -14,11 +14,11 @@ use op_conductor_init::payload::Envelope;
 use serde_json::{Value, json};
 
 use super::cluster::{LocalCluster, unsafe_head, unsafe_head_number, wait_for_blocks};
+use crate::common::command::run;
 use crate::common::simulated_cluster::Process::{self, Client, Conductor, Node};
 use crate::common::simulated_cluster::{
     Block, Layout, Liveness, NodeFlags, SimulatedCluster, World,
 };
-use crate::common::state::run;
 use crate::devnet::{SERVERS, TIMEOUT, rpc};
 
 /// The time for which the heads are watched. It covers two blocks.
@@ -373,8 +373,7 @@ impl Pair {
         let dir = self.real.server_dir(&self.real.devnet.host(0));
         let block = format!("--block={}", self.last_blocks.unwrap().0 - depth);
         let dir = dir.to_str().unwrap();
-        let (_, entry, stderr) = run(&["log", dir, &block, "--payload", "--format=json"]);
-        let mut entry: Value = serde_json::from_str(&entry).expect(&stderr);
+        let mut entry = run(&["log", dir, &block, "--payload", "--format=json"]).json();
         let mut envelope = entry["payload"].take();
         if payload != Payload::Intact {
             envelope["executionPayload"]["stateRoot"] = json!(format!("0x{:064x}", 1));

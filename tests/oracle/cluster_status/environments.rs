@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::cluster::{CONDUCTOR_PORT, LocalCluster, wait_for_conductor};
 use super::report::{Viewpoint, assert_no_false_alarm};
 use super::{Followers, Scenario};
+use crate::common::output::Capture;
 use crate::common::program::PROGRAM;
 use crate::devnet::{program_path, rpc};
 
@@ -37,7 +38,7 @@ fn verify_instead_of_status(cluster: &mut LocalCluster, [follower, _]: &Follower
 
     let server_dir = cluster.server_dir(follower);
     let text = cluster.run_binary_until(&["verify", server_dir.to_str().unwrap()], |output| {
-        output.exit_code == 0 && output.text.contains("HEALTHY: ")
+        output.exit_code() == 0 && output.text().contains("HEALTHY: ")
     });
     assert!(
         text.contains(" is in use by process ") && !text.contains("recover plan"),
@@ -113,7 +114,7 @@ fn follower_under_tmux(cluster: &mut LocalCluster, [follower, _]: &Followers) {
     // exits.
     cluster.devnet.stop_program(follower, "op-conductor");
     let program = program_path("op-conductor").display().to_string();
-    let output = cluster
+    let tmux_pid = cluster
         .command("tmux")
         .envs(
             cluster.conductor_flags[follower]
@@ -124,9 +125,8 @@ fn follower_under_tmux(cluster: &mut LocalCluster, [follower, _]: &Followers) {
         // tmux resumes a stopped child of its own at once, so a shell starts op-conductor.
         .args(["sh", "-c", "\"$0\"; true", &program])
         .args([";", "neww", "sh"])
-        .output()
-        .unwrap();
-    let tmux_pid = String::from_utf8(output.stdout).unwrap();
+        .capture()
+        .stdout;
     wait_for_conductor(follower);
     assert_no_false_alarm(|| cluster.status_command(Viewpoint::AllServers));
 
@@ -148,16 +148,14 @@ fn assert_unprivileged_user_is_advised_to_use_sudo(cluster: &LocalCluster, host:
             .success()
     );
 
-    let output = cluster
+    cluster
         .command_on_host(host, "setpriv")
         .args(["--reuid", NOBODY, "--regid", NOBODY, "--clear-groups"])
         .args(["./op-conductor-init", "status"])
         .current_dir(&public_dir)
-        .output()
-        .unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    assert_eq!(output.status.code(), Some(2), "{text}");
-    assert!(text.contains("sudo op-conductor-init status"), "{text}");
+        .capture()
+        .expect_exit(2)
+        .expect_in_stdout("sudo op-conductor-init status");
 }
 
 /// Converts a flag such as `--rpc.port=8547` into the name and value of op-conductor's equivalent

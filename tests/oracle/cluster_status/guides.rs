@@ -8,13 +8,13 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::Output;
 use std::slice::from_ref;
 use std::thread;
 
 use serde_json::Value;
 
 use super::cluster::LocalCluster;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::promtool::assert_active_alerts;
 use crate::devnet::guide_runner::shell_functions;
 use crate::devnet::{SERVERS, TIMEOUT, wait_for, wait_until};
@@ -197,7 +197,7 @@ impl MonitoredCluster {
     }
 
     /// Runs commands of the guides on the host of the monitored server.
-    fn run(&self, commands: &str) -> Output {
+    fn run(&self, commands: &str) -> RunOutput {
         let output = self
             .cluster
             .command_on_host(&self.host, "timeout")
@@ -210,14 +210,13 @@ impl MonitoredCluster {
             .current_dir(&self.home_dir)
             // The temporary directory of a test may be in memory, or in a container's own layer.
             .env("OP_CONDUCTOR_INIT_VERIFY_IGNORE", "NODE-016")
-            .output()
-            .unwrap();
+            .capture();
         println!(
             "---- {} s, {}\n$ {commands}\n{}{}",
             self.cluster.uptime().as_secs(),
             output.status,
-            String::from_utf8_lossy(&output.stdout),
-            String::from_utf8_lossy(&output.stderr)
+            output.stdout,
+            output.stderr
         );
         output
     }
@@ -230,8 +229,7 @@ impl MonitoredCluster {
                 scope.spawn(move || {
                     wait_until(&format!("{text} from {command}"), || {
                         let output = self.run(command);
-                        output.status.code() == Some(exit_code)
-                            && String::from_utf8_lossy(&output.stdout).contains(text)
+                        output.status.code() == Some(exit_code) && output.stdout.contains(text)
                     });
                 });
             }
@@ -243,7 +241,7 @@ impl MonitoredCluster {
         let script = format!("{cron_jobs}cat $DIR/*.prom");
         let sample = format!("state=\"{state}\"}} 1\n");
         wait_for(&sample, || {
-            let metrics = String::from_utf8(self.run(&script).stdout).unwrap();
+            let metrics = self.run(&script).stdout;
             metrics.contains(&sample).then_some(metrics)
         })
     }
@@ -285,15 +283,14 @@ fn check_healthy_cluster(monitored: &MonitoredCluster, commands: &MonitoringComm
         .corruption_alert
         .replace("op-conductor-init", IN_CONTAINER);
     for alert in [commands.corruption_alert, &in_container] {
-        let output = monitored.run(alert);
-        assert!(output.status.success());
+        let output = monitored.run(alert).expect_exit(0);
         assert!(output.stdout.is_empty() && output.stderr.is_empty());
     }
 
     for command in commands.state_checks {
-        assert!(monitored.run(command).status.success());
+        monitored.run(command).expect_exit(0);
     }
-    assert!(monitored.run(commands.verify_backups).status.success());
+    monitored.run(commands.verify_backups).expect_exit(0);
     assert_latest_backup_is_the_first(monitored, commands);
     assert_active_alerts(
         &monitored.wait_for_metrics(&commands.cron_jobs, "healthy"),
@@ -306,10 +303,7 @@ fn assert_latest_backup_is_the_first(monitored: &MonitoredCluster, commands: &Mo
     let manifest = fs::read(monitored.backup_dir().join("manifest.json")).unwrap();
     let manifest: Value = serde_json::from_slice(&manifest).unwrap();
     let output = monitored.run(commands.latest_backup_time);
-    assert_eq!(
-        String::from_utf8_lossy(&output.stdout).trim(),
-        manifest["created"].as_str().unwrap()
-    );
+    assert_eq!(output.stdout.trim(), manifest["created"].as_str().unwrap());
 }
 
 /// Waits until every form of `status` fails with `state`. `--wait` gives up early.
@@ -341,10 +335,7 @@ fn check_stopped_node(monitored: &mut MonitoredCluster, commands: &MonitoringCom
 
 fn check_corrupt_backup(monitored: &MonitoredCluster, commands: &MonitoringCommands) {
     zero_file(&monitored.backup_dir().join("s1/raft-log.db"));
-    assert_eq!(
-        monitored.run(commands.verify_backups).status.code(),
-        Some(1)
-    );
+    monitored.run(commands.verify_backups).expect_exit(1);
 }
 
 /// The backup is still corrupt, so its alert is active too.
@@ -363,8 +354,7 @@ fn check_halted_chain(monitored: &MonitoredCluster, commands: &MonitoringCommand
 
 fn check_corrupt_state(monitored: &MonitoredCluster, commands: &MonitoringCommands) {
     zero_file(&monitored.home_dir.join("raft-state/s1/raft-stable.db"));
-    let output = monitored.run(commands.corruption_alert);
-    assert_eq!(output.status.code(), Some(1));
+    monitored.run(commands.corruption_alert).expect_exit(1);
     for command in commands.state_checks {
         assert!(!monitored.run(command).status.success());
     }

@@ -55,7 +55,7 @@ fn leadership_transfer(cluster: &mut LocalCluster, [follower, _]: &Followers) {
         assert_no_false_alarm(|| cluster.status_command(viewpoint));
     }
     let metrics = cluster.run_binary_until(&["status", "--format", "prometheus"], |output| {
-        output.exit_code == 0
+        output.exit_code() == 0
     });
     assert_metrics_serve_alert_group(&metrics, "op-conductor-cluster");
 
@@ -184,12 +184,12 @@ fn all_paused(cluster: &mut LocalCluster, [follower, _]: &Followers) {
     // The check of an intact directory succeeds, but does not print "OK" above a halted chain.
     let server_dir = cluster.server_dir(follower);
     cluster.run_binary_until(&["verify", server_dir.to_str().unwrap()], |output| {
-        let text = &output.text;
+        let text = output.text();
         assert!(
             !(text.starts_with("OK") && text.contains("HALTED")),
             "{text}"
         );
-        output.exit_code == 0 && text.starts_with("WARNING: ") && text.contains("HALTED")
+        output.exit_code() == 0 && text.starts_with("WARNING: ") && text.contains("HALTED")
     });
 
     let report = cluster.wait_for_state(

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::cluster::{CONDUCTOR_PORT, LocalCluster};
 use super::report::{Report, Viewpoint};
+use crate::common::output::Capture;
 use crate::devnet::{TIMEOUT, wait_until};
 
 /// The maximum number of commands that the repair of a halted chain may need.
@@ -15,9 +16,8 @@ const MAX_REPAIR_COMMANDS: usize = 20;
 impl LocalCluster {
     /// Runs a printed shell command, and returns whether it succeeded.
     fn try_shell(&mut self, command: &str) -> bool {
-        let output = self.command("sh").args(["-uc", command]).output().unwrap();
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        println!("$ {command}\n{text}");
+        let output = self.command("sh").args(["-uc", command]).capture_lossy();
+        println!("$ {command}\n{}", output.text());
 
         // The stand-in for `systemctl` only records its invocations.
         let invocations_path = self.devnet.path().join("bin/invocations");

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::cluster::LocalCluster;
+use crate::common::output::Capture;
 use crate::common::program::PROGRAM;
 use crate::devnet::{rpc, wait_for, wait_until};
 
@@ -55,16 +56,16 @@ struct Output {
 impl Report {
     /// Runs a `status` command, and returns the report for each cluster, the most severe one first.
     pub(super) fn all_from_command(status: &mut Command) -> Vec<Report> {
-        let output = status.args(["--format", "json"]).output().unwrap();
-        let Output { live: reports } = serde_json::from_slice(&output.stdout)
-            .unwrap_or_else(|error| panic!("{error}: {output:?}"));
+        let output = status.args(["--format", "json"]).capture();
+        let Output { live: reports } = serde_json::from_str(&output.stdout)
+            .unwrap_or_else(|error| panic!("{error}: {output}"));
         for report in &reports {
             report.assert_consistent();
         }
         assert_eq!(
             output.status.code(),
             reports.first().map(|report| report.exit_status),
-            "{output:?}"
+            "{output}"
         );
         reports
     }

@@ -63,15 +63,12 @@ fn local_follower_down(cluster: &mut LocalCluster, [follower, _]: &Followers) {
     assert_eq!(report.command(), "systemctl start op-conductor");
 
     let server_dir = cluster.server_dir(follower).display().to_string();
-    assert_eq!(
-        cluster
-            .run_binary(&["backup", &server_dir, "backups"])
-            .exit_code,
-        0
-    );
+    cluster
+        .run_binary(&["backup", &server_dir, "backups"])
+        .expect_exit(0);
     let text = cluster.run_binary_until(
         &["restore", "backups", &server_dir, "--dry-run"],
-        |output| output.exit_code == 1,
+        |output| output.exit_code() == 1,
     );
     assert!(
         text.contains("error[GUARD-013]") && !text.contains("--allow"),
@@ -94,7 +91,7 @@ fn corrupt_files(cluster: &mut LocalCluster, [follower, _]: &Followers) {
 
     // `verify` finds the leader by itself, so the steps need no condition.
     let text = cluster.run_binary_until(&["verify", server_dir.to_str().unwrap()], |output| {
-        !output.text.contains("Only if")
+        !output.text().contains("Only if")
     });
     follow_printed_steps(cluster, &text, follower);
 }
@@ -143,7 +140,7 @@ fn deleted_databases(cluster: &mut LocalCluster, [follower, _]: &Followers) {
         "--force",
     ]);
     let log_exists = cluster.server_dir(follower).join("raft-log.db").exists();
-    assert!(generate.exit_code == 1 && !log_exists, "{}", generate.text);
+    assert!(generate.exit_code() == 1 && !log_exists, "{generate}");
 
     cluster.paste_database_rescue(&report, follower);
     cluster.start_conductor(follower);

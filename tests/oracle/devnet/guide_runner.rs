@@ -8,6 +8,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::{Devnet, SERVERS, TIMEOUT, rpc, wait_for};
+use crate::common::output::Capture;
 use crate::common::program::{launcher, search_path};
 
 pub(crate) const OPERATIONS_GUIDE: &str = include_str!("../../../docs/guides/operations.md");
@@ -209,21 +210,27 @@ impl GuideRunner {
         let commands = block.commands;
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let output = self.shell_command(server, commands).output().unwrap();
-            let stdout = String::from_utf8_lossy(&output.stdout);
+            let output = self.shell_command(server, commands).capture_lossy();
             let has_expected_output = block
                 .expected_output
-                .is_none_or(|expected| stdout.contains(expected));
-            if output.status.success() && has_expected_output && unsafe_heads_are_equal(&stdout) {
-                let stderr = String::from_utf8_lossy(&output.stderr);
-                println!("$ {}\n{stderr}{stdout}", commands.trim_end());
+                .is_none_or(|expected| output.stdout.contains(expected));
+            if output.status.success()
+                && has_expected_output
+                && unsafe_heads_are_equal(&output.stdout)
+            {
+                println!(
+                    "$ {}\n{}{}",
+                    commands.trim_end(),
+                    output.stderr,
+                    output.stdout
+                );
                 return;
             }
 
             let can_retry = block.is_read_only() && Instant::now() <= deadline;
             assert!(
                 can_retry,
-                "{commands}\n{output:?}\n{}",
+                "{commands}\n{output}\n{}",
                 self.devnet.log_tails()
             );
             sleep(Duration::from_millis(200));

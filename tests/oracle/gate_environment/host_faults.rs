@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Output, Stdio};
+use std::process::{Child, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::docker_proxy::{DockerProxy, Fault, HANG};
 use super::{INVALID_CMD, TestImage, gate, parse_report, remove_leftovers};
+use crate::common::output::RunOutput;
 use crate::common::temp_dir;
 
 /// The first query of a server's container, which the `boot` check makes.
@@ -31,9 +32,9 @@ fn spawn_gate(proxy: &DockerProxy, dir: &Path, args: &[&str]) -> Child {
 }
 
 /// Waits for `gate` to exit, and removes what it could not remove.
-fn wait_and_clean_up(child: Child) -> Output {
+fn wait_and_clean_up(child: Child) -> RunOutput {
     let prefix = format!("oci{}-", child.id());
-    let output = child.wait_with_output().unwrap();
+    let output = RunOutput::from_child(child);
     remove_leftovers(&prefix);
     output
 }
@@ -90,7 +91,7 @@ fn interrupt_during_a_hang(dir: &Path) -> Child {
 }
 
 /// Asserts that the first target's result was kept, and that the others are not reported as passed.
-fn assert_results_are_kept(output: &Output, dir: &Path) {
+fn assert_results_are_kept(output: &RunOutput, dir: &Path) {
     let report = parse_report(output, 143);
     assert_eq!(report["error"]["exit_status"], 143);
     let targets = report["targets"].as_array().unwrap();
@@ -110,9 +111,11 @@ fn interrupted_run_keeps_its_results_and_admits_a_failed_clean_up() {
     let output = wait_and_clean_up(interrupt_during_a_hang(dir.path()));
 
     assert_results_are_kept(&output, dir.path());
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(stderr.contains("Docker does not respond"), "{stderr}");
-    assert!(!stderr.contains("were removed"), "{stderr}");
+    assert!(
+        output.stderr.contains("Docker does not respond"),
+        "{output}"
+    );
+    assert!(!output.stderr.contains("were removed"), "{output}");
 }
 
 #[test]
@@ -126,6 +129,5 @@ fn second_signal_skips_the_clean_up_and_keeps_the_results() {
     let output = wait_and_clean_up(child);
 
     assert_results_are_kept(&output, dir.path());
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(stderr.contains("during the clean-up"), "{stderr}");
+    assert!(output.stderr.contains("during the clean-up"), "{output}");
 }

@@ -7,6 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::{INVALID_CMD, TestImage, docker, gate, parse_report, remove_leftovers, run_target};
+use crate::common::output::Capture;
 use crate::common::temp_dir;
 
 /// An init program, which runs its arguments like `tini --`.
@@ -24,8 +25,8 @@ func main() {
 
 /// Runs `gate`, and returns the user of the server's container and whether its root is read-only.
 fn user_and_read_only(args: &[&str]) -> String {
-    let output = gate(args).arg("--keep").output().unwrap();
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let output = gate(args).arg("--keep").capture();
+    let report = output.json();
     let network = report["targets"][0]["kept"].as_str();
     let network = network.unwrap_or_else(|| panic!("{report:#}"));
 
@@ -48,9 +49,7 @@ fn name_of_both_a_local_image_and_a_release_is_refused() {
     let image = TestImage::tag("op-conductor:v0.7.3");
     let upgrade = format!("v0.9.4..{}", image.name);
     for args in [["--target", &image.name], ["--upgrade", &upgrade]] {
-        let output = gate(&args).output().unwrap();
-        assert_eq!(output.status.code(), Some(2), "{output:?}");
-        let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let report = gate(&args).capture().expect_exit(2).json();
         let hint = report["error"]["hint"].as_str().unwrap();
         assert!(
             hint.contains(" docker.io/library/op-conductor:v0.7.3 "),
@@ -79,19 +78,17 @@ fn every_report_has_the_id_of_the_image() {
 
     assert_eq!(run_target(&args, 0)["images"][0]["id"], id.as_str());
 
-    let text = gate(&args).arg("--format=text").output().unwrap();
-    assert!(
-        String::from_utf8_lossy(&text.stdout).contains(&id),
-        "{text:?}"
-    );
+    gate(&args)
+        .arg("--format=text")
+        .capture()
+        .expect_in_stdout(&id);
 
-    let output = gate(&args)
+    gate(&args)
         .current_dir(dir.path())
         .args(["--format=github", "--junit=gate.xml", "--html=gate.html"])
         .env("GITHUB_STEP_SUMMARY", "summary.md")
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{output:?}");
+        .capture()
+        .expect_exit(0);
     for name in ["gate.xml", "gate.html", "summary.md"] {
         let report = fs::read_to_string(dir.path().join(name)).unwrap();
         assert!(

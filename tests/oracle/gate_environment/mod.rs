@@ -7,12 +7,13 @@ mod images;
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use op_conductor_init::gate::Image;
 use serde_json::Value;
 
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::program_with_docker;
 use crate::common::{strict_schema, temp_dir};
 
@@ -35,10 +36,9 @@ fn gate(args: &[&str]) -> Command {
 }
 
 /// Asserts the exit status of `gate` and the schema of its output, and returns that output.
-fn parse_report(output: &Output, exit_code: i32) -> Value {
-    let report: Value = serde_json::from_slice(&output.stdout)
-        .unwrap_or_else(|error| panic!("{error}: {output:?}"));
-    assert_eq!(output.status.code(), Some(exit_code), "{report:#}");
+fn parse_report(output: &RunOutput, exit_code: i32) -> Value {
+    let report = output.json();
+    assert_eq!(output.exit_code(), exit_code, "{output}");
     let validator = jsonschema::validator_for(&strict_schema("gate")).unwrap();
     let errors: Vec<String> = validator
         .iter_errors(&report)
@@ -50,7 +50,7 @@ fn parse_report(output: &Output, exit_code: i32) -> Value {
 
 /// Runs [`gate`], asserts its exit status, and returns the report of the first target.
 fn run_target(args: &[&str], exit_code: i32) -> Value {
-    parse_report(&gate(args).output().unwrap(), exit_code)["targets"][0].take()
+    parse_report(&gate(args).capture(), exit_code)["targets"][0].take()
 }
 
 /// Runs `docker`, asserts that it succeeds, and returns its trimmed stdout.

@@ -11,12 +11,13 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use tokio::sync::SemaphorePermit;
 
-use super::docker::{DockerOutput, import_binary_image, run_docker, try_docker};
+use super::docker::{import_binary_image, run_docker, try_docker};
 use super::kubelet::{
     ConfigMaps, ContainerConfig, config_map_data, cron_job_containers, pod_index, run_kubectl_job,
     stateful_set_container,
 };
 use super::manifests::{expect_string, object_name, objects_of_kind};
+use crate::common::output::RunOutput;
 use crate::common::{CLUSTER_SLOTS, assert_no_docker_leftovers};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -260,18 +261,13 @@ impl PodCluster {
     }
 
     /// Runs the init container of a pod once, without starting the pod.
-    pub(super) fn try_init_container(&mut self, pod: &str) -> DockerOutput {
+    pub(super) fn try_init_container(&mut self, pod: &str) -> RunOutput {
         self.volumes.insert(self.data_volume(pod));
         self.run_init_container(pod)
     }
 
-    /// Runs the init container of a pod. The output is joined into one line, so that a search for a
-    /// phrase does not depend on line breaks.
-    fn run_init_container(&self, pod: &str) -> DockerOutput {
-        let mut output =
-            try_docker(&self.pod_run_args(pod, "state", &self.binary_image, &["--rm"]));
-        output.text = output.text.split_whitespace().collect::<Vec<_>>().join(" ");
-        output
+    fn run_init_container(&self, pod: &str) -> RunOutput {
+        try_docker(&self.pod_run_args(pod, "state", &self.binary_image, &["--rm"]))
     }
 
     /// Starts pods concurrently, and returns the output of their successful init containers.
@@ -294,17 +290,12 @@ impl PodCluster {
     }
 
     /// Restarts a pod's init container until it succeeds, and then starts op-conductor. Returns the
-    /// output of the init container.
+    /// output of the init container on one line.
     fn start_pod(&self, pod: &str) -> String {
         let deadline = Instant::now() + TIMEOUT;
         let mut init = self.run_init_container(pod);
-        while init.exit_code != 0 {
-            assert!(
-                Instant::now() < deadline,
-                "{pod}: status {}: {}",
-                init.exit_code,
-                init.text
-            );
+        while !init.status.success() {
+            assert!(Instant::now() < deadline, "{pod}: {init}");
             sleep(POLL_INTERVAL);
             init = self.run_init_container(pod);
         }
@@ -329,7 +320,7 @@ impl PodCluster {
             &self.conductor_images[0],
             &docker_flags,
         ));
-        init.text
+        init.single_line()
     }
 
     /// Terminates a pod gracefully, as the kubelet does.
@@ -508,8 +499,8 @@ impl PodCluster {
     fn log_tails(&self) -> String {
         let mut tails = String::new();
         for pod in &self.running_pods {
-            let log = try_docker(&["logs", "--tail", "30", &self.conductor_container(pod)]).text;
-            tails += &format!("---- {pod}\n{log}\n");
+            let log = try_docker(&["logs", "--tail", "30", &self.conductor_container(pod)]);
+            tails += &format!("---- {pod}\n{}\n", log.text().trim());
         }
         tails
     }
@@ -517,8 +508,8 @@ impl PodCluster {
     /// Removes the containers, the volumes and the image of the binary, and ignores errors.
     fn remove_docker_resources(&mut self) {
         let label_filter = format!("label={LABEL}={}", self.site_name);
-        let container_ids = try_docker(&["ps", "--all", "--quiet", "--filter", &label_filter]).text;
-        for id in container_ids.lines() {
+        let containers = try_docker(&["ps", "--all", "--quiet", "--filter", &label_filter]);
+        for id in containers.text().trim().lines() {
             try_docker(&["rm", "--force", id]);
         }
         self.volumes.insert(self.docker_name("chain"));
@@ -555,12 +546,13 @@ impl Drop for PodCluster {
 /// container starts.
 fn published_url(container: &str, port: u16) -> Result<String, String> {
     let output = try_docker(&["port", container, &port.to_string()]);
-    if output.exit_code != 0 {
-        return Err(output.text);
+    let text = output.text().trim().to_owned();
+    if !output.status.success() {
+        return Err(text);
     }
     Ok(format!(
         "http://{}",
-        output.text.lines().next().unwrap_or_default()
+        text.lines().next().unwrap_or_default()
     ))
 }
 

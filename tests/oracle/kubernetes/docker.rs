@@ -1,7 +1,6 @@
 //! Runs the Docker CLI, and builds an image that contains the binary under test.
 
 use std::ffi::OsStr;
-use std::fmt::Debug;
 use std::fs;
 use std::io::Write;
 use std::path::Path;
@@ -9,34 +8,21 @@ use std::process::{Command, Stdio};
 
 use tar::EntryType;
 
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::PROGRAM;
 
 /// The `fsGroup` of the manifests, which owns the mounted volumes.
 const FS_GROUP: u64 = 1000;
 
-/// The result of a `docker` command.
-pub(super) struct DockerOutput {
-    /// The exit code, or -1 if a signal ended the command.
-    pub(super) exit_code: i32,
-    /// The content of stdout followed by that of stderr, without surrounding whitespace.
-    pub(super) text: String,
-}
-
 /// Runs a `docker` command that may fail.
-pub(super) fn try_docker(args: &[impl AsRef<OsStr>]) -> DockerOutput {
-    let output = Command::new("docker").args(args).output().unwrap();
-    let printed = [output.stdout, output.stderr].concat();
-    DockerOutput {
-        exit_code: output.status.code().unwrap_or(-1),
-        text: String::from_utf8_lossy(&printed).trim().to_owned(),
-    }
+pub(super) fn try_docker(args: &[impl AsRef<OsStr>]) -> RunOutput {
+    Command::new("docker").args(args).capture_lossy()
 }
 
 /// Runs a `docker` command that must succeed, and returns its output.
-pub(super) fn run_docker(args: &[impl AsRef<OsStr> + Debug]) -> String {
-    let output = try_docker(args);
-    assert_eq!(output.exit_code, 0, "docker {args:?}: {}", output.text);
-    output.text
+#[track_caller]
+pub(super) fn run_docker(args: &[impl AsRef<OsStr>]) -> String {
+    try_docker(args).expect_exit(0).text().trim().to_owned()
 }
 
 /// Creates the image `name`, whose entry point is the binary under test.

@@ -27,11 +27,8 @@ fn no_acknowledged_block_is_lost_during_pod_lifecycle() {
 /// The pods start only after a job has set the first-start marker.
 fn start_for_first_time(cluster: &mut PodCluster) {
     cluster.log_event("a pod starts before the first-start marker exists");
-    let init = cluster.try_init_container("op-conductor-0");
-    assert_eq!(
-        init.exit_code, 1,
-        "without the marker, it is unknown whether the cluster has run before"
-    );
+    // Without the marker, it is unknown whether the cluster has run before.
+    cluster.try_init_container("op-conductor-0").expect_exit(1);
 
     cluster.log_event("first start");
     cluster.run_job("op-conductor-first-start");
@@ -76,12 +73,8 @@ fn take_backup(cluster: &mut PodCluster) {
 /// The init container must not disturb a pod that still uses the same volume.
 fn start_duplicate_pod(cluster: &mut PodCluster) {
     cluster.log_event("a second pod starts on the volume of a running one");
-    let init = cluster.try_init_container("op-conductor-2");
-    assert!(
-        init.exit_code == 0 && init.text.contains("/op-conductor-2 "),
-        "{}",
-        init.text
-    );
+    let init = cluster.try_init_container("op-conductor-2").expect_exit(0);
+    assert!(init.single_line().contains("/op-conductor-2 "), "{init}");
     cluster.assert_chain_continues();
 }
 
@@ -116,11 +109,8 @@ fn lose_one_volume_while_cluster_is_down(cluster: &mut PodCluster) {
     cluster.log_event("a volume is lost while all pods are down");
     cluster.kill_pods(&INITIAL_PODS);
     cluster.delete_volume("op-conductor-1");
-    let init = cluster.try_init_container("op-conductor-1");
-    assert_eq!(
-        init.exit_code, 1,
-        "a pod without state must not complete a quorum"
-    );
+    // A pod without state must not complete a quorum.
+    cluster.try_init_container("op-conductor-1").expect_exit(1);
 
     cluster.start_pods(&["op-conductor-0", "op-conductor-2"]);
     cluster.start_pods(&["op-conductor-1"]);
@@ -135,14 +125,9 @@ fn lose_all_volumes(cluster: &mut PodCluster) {
         cluster.delete_volume(pod);
     }
     for pod in INITIAL_PODS {
-        let init = cluster.try_init_container(pod);
-        assert!(
-            init.exit_code == 1
-                && init.text.contains("--first-start")
-                && init.text.contains("restore"),
-            "{}",
-            init.text
-        );
+        let init = cluster.try_init_container(pod).expect_exit(1);
+        assert!(init.text().contains("--first-start"), "{init}");
+        assert!(init.text().contains("restore"), "{init}");
     }
 }
 

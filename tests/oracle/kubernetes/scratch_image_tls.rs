@@ -46,5 +46,6 @@ fn run_generate_in_image(image: &str, url: &str, env_var: &str) -> String {
         "--execution-rpc",
         url,
     ];
-    try_docker(&[&docker_args[..], &generate_args].concat()).text
+    let output = try_docker(&[&docker_args[..], &generate_args].concat());
+    output.text().trim().to_owned()
 }

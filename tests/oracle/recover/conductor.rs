@@ -19,6 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{BLOCK_100, apply_plan, block_hash};
 use crate::common::assert_no_docker_leftovers;
+use crate::common::output::Capture;
 use crate::common::program::program;
 use crate::conductor_sequencing::wait_for_stored_state;
 
@@ -194,16 +195,15 @@ impl UsedState {
         let head_path = dir.path().join("head.ssz");
         std::fs::write(&head_path, head).unwrap();
         let addresses = ["s1", "s2", "s3"].map(ConductorCluster::address).join(",");
-        let output = program()
+        program()
             .args(["generate", "--nodes", &addresses])
             .args(["--server-ids", "s1,s2,s3", "--initial-leader", "s2"])
             .arg("--unsafe-head")
             .arg(&head_path)
             .arg("--output-dir")
             .arg(&state_dir)
-            .output()
-            .unwrap();
-        assert!(output.status.success());
+            .capture()
+            .expect_exit(0);
 
         let ids = ["s1", "s2", "s3"].map(str::to_owned);
         let cluster = BootedCluster::start(release, &state_dir, &ids, head).await;

@@ -18,6 +18,7 @@ use tempfile::TempDir;
 
 use super::recovered_cluster::{RecoveredCluster, StaleMember};
 use super::{BLOCK_100, block_hash, plan_recovery};
+use crate::common::output::Capture;
 use crate::common::program::program;
 use crate::common::{SplitMix, env_number};
 use crate::loopback_node::{COMMIT_TIMEOUT, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for};
@@ -81,7 +82,7 @@ fn generate_state(nodes: &[LoopbackNode], work_dir: &Path) {
         .map(|node| node.raft_address.as_str())
         .collect();
     let ids: Vec<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
-    let output = program()
+    program()
         .arg("generate")
         .args(["--nodes", &addresses.join(",")])
         .args(["--server-ids", &ids.join(",")])
@@ -89,13 +90,8 @@ fn generate_state(nodes: &[LoopbackNode], work_dir: &Path) {
         .arg(head_path)
         .arg("--output-dir")
         .arg(work_dir.join("state"))
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "generate: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+        .capture()
+        .expect_exit(0);
 }
 
 impl History {

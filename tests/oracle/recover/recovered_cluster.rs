@@ -8,6 +8,7 @@ use op_conductor_init::recover::PlanFile;
 
 use super::apply_plan;
 use crate::common::hex;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::program;
 use crate::loopback_node::{
     COMMIT_TIMEOUT, Campaign, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for,
@@ -184,8 +185,8 @@ impl<'a> RecoveredCluster<'a> {
     /// Asserts that `verify --expect` accepts the directory of every running member.
     pub(super) fn assert_verify_accepts(&self) {
         for Member { node, state_dir } in &self.members {
-            let (code, output) = run_verify_expect(&state_dir.join(&node.id), &self.plan_path);
-            if code != Some(0) {
+            let output = run_verify_expect(&state_dir.join(&node.id), &self.plan_path);
+            if !output.status.success() {
                 self.fail(&format!("verify {}: {output}", node.id));
             }
         }
@@ -197,17 +198,12 @@ impl<'a> RecoveredCluster<'a> {
     }
 }
 
-/// Runs `verify --expect` on a server's directory. Returns the exit code, and stdout followed by
-/// stderr.
-pub(super) fn run_verify_expect(server_dir: &Path, plan_path: &Path) -> (Option<i32>, String) {
-    let output = program()
+/// Runs `verify --expect` on a server's directory.
+pub(super) fn run_verify_expect(server_dir: &Path, plan_path: &Path) -> RunOutput {
+    program()
         .args(["verify", "--state-dir"])
         .arg(server_dir)
         .arg("--expect")
         .arg(plan_path)
-        .output()
-        .unwrap();
-    let stdout = String::from_utf8_lossy(&output.stdout);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    (output.status.code(), format!("{stdout}{stderr}"))
+        .capture()
 }

@@ -40,11 +40,12 @@ fn verify_accepts_the_running_recovered_cluster_and_rejects_the_old_one() {
     history.start_all();
     history.commit_blocks_and_snapshot(8);
     for dir in old_dirs {
-        let (code, output) = run_verify_expect(&dir, &plan_path);
+        let result = run_verify_expect(&dir, &plan_path);
+        let output = result.text();
         let reports_old_state = output.contains("RECOVER-009") || output.contains("RECOVER-014");
         assert!(
-            code == Some(1) && reports_old_state,
-            "{}: {output}",
+            result.exit_code() == 1 && reports_old_state,
+            "{}: {result}",
             dir.display()
         );
     }

@@ -1,10 +1,10 @@
 //! A simulated operator who follows the next steps that `verify` prints.
 
 use std::path::Path;
-use std::process::Output;
 
 use serde_json::{Value, json};
 
+use crate::common::output::{Capture, RunOutput};
 use crate::common::program::launcher;
 
 /// The maximum number of times that the operator runs `verify` for one repair.
@@ -189,7 +189,7 @@ impl<'a> Operator<'a> {
             let report = parse_json_output(&output)?;
             let check_ids = report["refused_by"]
                 .as_array()
-                .ok_or(format!("{command}: {}", stderr_text(&output)))?;
+                .ok_or(format!("{command}: {}", output.stderr))?;
             let mut retry = command.to_owned();
             for id in check_ids {
                 retry += &format!(" --allow {}", id.as_str().unwrap());
@@ -213,27 +213,22 @@ impl<'a> Operator<'a> {
         if output.status.success() {
             Ok(())
         } else {
-            Err(format!("{command}: {}", stderr_text(&output)))
+            Err(format!("{command}: {}", output.stderr))
         }
     }
 
     /// Runs a shell command in the working directory, with the binary under test on the `PATH`.
-    fn run_shell(&self, command: &str) -> Output {
+    fn run_shell(&self, command: &str) -> RunOutput {
         launcher("sh")
             .args(["-c", command])
             .current_dir(self.work_dir)
-            .output()
-            .unwrap()
+            .capture_lossy()
     }
 }
 
 /// Parses the stdout of a command as JSON. The error is the command's stderr.
-fn parse_json_output(output: &Output) -> Result<Value, String> {
-    serde_json::from_slice(&output.stdout).map_err(|_| stderr_text(output))
-}
-
-fn stderr_text(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
+fn parse_json_output(output: &RunOutput) -> Result<Value, String> {
+    serde_json::from_str(&output.stdout).map_err(|_| output.stderr.clone())
 }
 
 /// Returns the Raft address that the oracle gives to a server.

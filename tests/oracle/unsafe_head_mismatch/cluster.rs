@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::MISMATCH_MESSAGE;
+use crate::common::output::Capture;
 use crate::common::program::launcher;
 use crate::devnet::guide_runner::shell_functions;
 use crate::devnet::{Devnet, SERVERS, TIMEOUT, rpc};
@@ -122,17 +123,14 @@ impl MismatchCluster {
         let output = launcher("sh")
             .args(["-c", &format!("{}{commands}", shell_functions())])
             .current_dir(self.devnet.path())
-            .output()
-            .unwrap();
-        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        println!("{server}$ {}\n{stdout}{stderr}", commands.trim_end());
+            .capture_lossy();
+        println!("{server}$ {}\n{}", commands.trim_end(), output.text());
         assert!(
-            !stdout.contains("\"error\":{"),
-            "{commands}: {stdout}\n{}",
+            !output.stdout.contains("\"error\":{"),
+            "{commands}: {output}\n{}",
             self.devnet.log_tails()
         );
-        stdout
+        output.stdout
     }
 
     /// Runs shell commands for each server in turn, and returns the outputs.

@@ -285,17 +285,19 @@ impl WatchedCluster<'_> {
                 );
             }
 
-            let (mut exit_status, mut json) = self.replay_manually(server)?;
+            let mut output = self.replay_manually(server)?;
             // The operator repeats a command that has lost a response.
             let is_lossy = matches!(
                 self.access.fault,
                 Some(AccessFault::Lossy | AccessFault::Glitch)
             );
             for _ in 0..MAX_REPETITIONS {
-                if is_lossy && exit_status != 0 {
-                    (exit_status, json) = self.replay_manually(server)?;
+                if is_lossy && output.exit_code() != 0 {
+                    output = self.replay_manually(server)?;
                 }
             }
+            let exit_status = output.exit_code();
+            let json = output.json();
             self.log(format!(
                 "`replay --yes` on n{server} exits with {exit_status}: {json}"
             ));

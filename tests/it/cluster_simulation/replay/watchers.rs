@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::process::{Child, Command};
+use std::process::{Child, Command, Output};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::super::access::{Access, View};
-use super::super::run::{Run, Violation};
+use super::super::run::{Run, Violation, require_json_result};
 use super::super::scenario::{Scenario, Setup};
 use super::checker::{Checker, heads_and_sequencers};
+use crate::common::output::RunOutput;
 use crate::common::program::program;
 use crate::common::simulated_cluster::{Layout, Liveness, Process, SimulatedCluster, World};
 use crate::common::temp_dir;
@@ -226,8 +227,8 @@ impl WatchedCluster<'_> {
         Ok(())
     }
 
-    /// Runs `replay --yes` on a server, and returns its exit status and its JSON output.
-    pub(super) fn replay_manually(&mut self, server: usize) -> Result<(i32, Value), Violation> {
+    /// Runs `replay --yes` with JSON output on a server.
+    pub(super) fn replay_manually(&mut self, server: usize) -> Result<RunOutput, Violation> {
         let now_ms = self.world().now_ms;
         self.checker().servers[server].replayed_since_ms = now_ms;
         let path = self.output_dir.path().join("manual");
@@ -237,19 +238,19 @@ impl WatchedCluster<'_> {
         let mut process = Running(command.spawn().unwrap());
         self.wait_until(MANUAL_LIMIT_MS, |_| process.0.try_wait().unwrap().is_some())?;
 
-        let output = fs::read_to_string(path).unwrap();
-        let exit_status = process
-            .0
-            .try_wait()
-            .unwrap()
-            .and_then(|status| status.code());
-        match (exit_status, serde_json::from_str(&output)) {
-            (Some(exit_status @ 0..=2), Ok(json)) => Ok((exit_status, json)),
-            _ => Err(Violation::safety(
+        let stdout = fs::read_to_string(path).unwrap();
+        let Some(status) = process.0.try_wait().unwrap() else {
+            return Err(Violation::safety(
                 "no JSON result",
-                format!("{exit_status:?}: {output}"),
-            )),
-        }
+                format!("still running: {stdout}"),
+            ));
+        };
+        let output = Output {
+            status,
+            stdout: stdout.into_bytes(),
+            stderr: Vec::new(),
+        };
+        require_json_result(RunOutput::new(&command, output))
     }
 
     fn command(&self, server: usize, mode: &str) -> Command {

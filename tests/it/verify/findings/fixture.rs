@@ -16,9 +16,9 @@ use op_conductor_init::raft::{
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 
-use crate::common::program::empty_dir;
+use crate::common::command::run;
 use crate::common::state::{FileTree, V3_PAYLOAD, generate_file_tree, write_file_tree};
-use crate::common::{command, temp_dir};
+use crate::common::temp_dir;
 use crate::fixtures::cluster::encode_members;
 use crate::fixtures::verify_report::findings_with_id;
 
@@ -162,13 +162,6 @@ impl GeneratedCluster {
     }
 }
 
-/// Runs a command and parses its output as JSON.
-pub(crate) fn run_json(args: &[&str]) -> Value {
-    let output = command::run(empty_dir(), args);
-    let json: Option<Value> = serde_json::from_slice(&output.stdout).ok();
-    json.unwrap_or_else(|| panic!("{args:?}: {}", String::from_utf8_lossy(&output.stderr)))
-}
-
 /// Generates state in `dir` for the comma-separated server `ids`.
 pub(crate) fn generate(dir: &Path, ids: &str, leader: &str) {
     let nodes: Vec<String> = ids
@@ -177,7 +170,7 @@ pub(crate) fn generate(dir: &Path, ids: &str, leader: &str) {
         .collect();
     let dir = dir.to_str().unwrap();
     let nodes = nodes.join(",");
-    run_json(&[
+    run(&[
         "generate",
         "--nodes",
         &nodes,
@@ -189,7 +182,8 @@ pub(crate) fn generate(dir: &Path, ids: &str, leader: &str) {
         dir,
         "--format",
         "json",
-    ]);
+    ])
+    .json();
 }
 
 pub(crate) fn encode(log: &Log<'_>) -> Vec<u8> {
@@ -255,12 +249,11 @@ pub(crate) fn verify_generated(cluster: &GeneratedCluster, flags: &[&str]) -> Va
             flag
         }
     });
-    run_json(
-        &["verify", "--state-dir", dir, "--format", "json"]
-            .into_iter()
-            .chain(flags)
-            .collect::<Vec<_>>(),
-    )
+    run(&["verify", "--state-dir", dir, "--format", "json"]
+        .into_iter()
+        .chain(flags)
+        .collect::<Vec<_>>())
+    .json()
 }
 
 /// Returns the distinct ids of all findings.

@@ -7,14 +7,15 @@ use std::path::{Path, PathBuf};
 use op_conductor_init::raft::{CURRENT_TERM, LogType};
 use serde_json::{Value, json};
 
-use crate::common::state::{V3_PAYLOAD, run_in};
+use crate::common::command::{run, run_in};
+use crate::common::state::V3_PAYLOAD;
 use crate::fixtures::command_line::split_args;
 use crate::fixtures::verify_report::{all_steps, step_command};
 use crate::verify::finding_ids::{
     CONFIGURATIONS_DIFFER, DIRECTORY_OF_OTHER_SERVER, SNAPSHOTS_OF_EARLIER_CLUSTER,
 };
 use crate::verify::findings::fixture::{
-    GeneratedCluster, encode, encode_voters, entry, run_json, severities, verify_generated,
+    GeneratedCluster, encode, encode_voters, entry, severities, verify_generated,
     with_cluster_members, with_timestamp,
 };
 
@@ -82,8 +83,7 @@ fn assert_commands_succeed(state_dir: &Path) {
              --output-dir {state}"
         ),
     ] {
-        let (code, stdout, stderr) = run_in(work_dir.path(), &split_args(&line));
-        assert_eq!(code, 0, "{line}\n{stdout}{stderr}");
+        run_in(work_dir.path(), &split_args(&line)).expect_exit(0);
     }
 }
 
@@ -146,9 +146,9 @@ fn copy_of_a_late_server_does_not_count_toward_the_quorum_of_a_recovery() {
     append(&cluster, "c", BLOCK_INDEX + 1, LogType::Command, V3_PAYLOAD);
     fs::copy(cluster.join("c/raft-log.db"), cluster.join("b/raft-log.db")).unwrap();
 
-    let (code, stdout, stderr) = run_in(cluster.path(), &["recover", "plan", "b", "c"]);
-    assert_eq!(code, 1, "{stdout}{stderr}");
-    assert!(stdout.contains(DIRECTORY_OF_OTHER_SERVER), "{stdout}");
+    run_in(cluster.path(), &["recover", "plan", "b", "c"])
+        .expect_exit(1)
+        .expect_in_stdout(DIRECTORY_OF_OTHER_SERVER);
 }
 
 #[test]
@@ -247,12 +247,13 @@ fn leftover_snapshot_that_the_log_continues_is_an_error_but_is_not_moved() {
 }
 
 fn verify_server_c(cluster: &GeneratedCluster) -> Value {
-    run_json(&[
+    run(&[
         "verify",
         cluster.join("c").to_str().unwrap(),
         "--format",
         "json",
     ])
+    .json()
 }
 
 fn moves_snapshots(report: &Value) -> bool {

@@ -5,7 +5,8 @@ use std::fs;
 use op_conductor_init::raft::{Index, LOGS_BUCKET, LogType};
 use op_conductor_init::state::dir::LOG_FILE;
 
-use crate::common::state::{V3_PAYLOAD, run_in};
+use crate::common::command::run_in;
+use crate::common::state::V3_PAYLOAD;
 use crate::fixtures::cluster::{BLOCK_HASH_OFFSET, BLOCK_NUMBER_OFFSET, patched};
 use crate::verify::finding_ids::{
     CONFIGURATIONS_DIFFER, CURRENT_TERM_BELOW_LOG, LOG_GAP, LOG_START_UNCOVERED,
@@ -190,12 +191,13 @@ fn gap_is_an_error_only_after_the_snapshot() {
         );
 
         // `log export` applies the same rule, and names the first index after the gap.
-        let (code, _, stderr) = run_in(cluster.path(), &["log", "export", "--state-dir", "a"]);
-        assert_eq!(code, if expected == "error" { 2 } else { 0 }, "{stderr}");
-        let names_first_index = stderr
+        let output = run_in(cluster.path(), &["log", "export", "--state-dir", "a"])
+            .expect_exit(if expected == "error" { 2 } else { 0 });
+        let names_first_index = output
+            .stderr
             .split(|character: char| !character.is_ascii_digit())
             .any(|digits| digits == "9");
-        assert!(stderr.contains("log import"), "{stderr}");
-        assert!(names_first_index, "{stderr}");
+        assert!(output.stderr.contains("log import"), "{output}");
+        assert!(names_first_index, "{output}");
     }
 }

@@ -6,13 +6,14 @@ use op_conductor_init::raft::{Index, LogType};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 
-use crate::common::state::{V3_PAYLOAD, run_in};
+use crate::common::command::{run, run_in};
+use crate::common::state::V3_PAYLOAD;
 use crate::common::temp_dir;
 use crate::verify::finding_ids::{
     COMMAND_UNFINISHED, EVEN_VOTER_COUNT, NO_UNSAFE_HEAD, PAGE_INVALID,
 };
 use crate::verify::findings::fixture::{
-    GeneratedCluster, command_entry, encode_voters, entry, run_json, severities, verify_generated,
+    GeneratedCluster, command_entry, encode_voters, entry, severities, verify_generated,
     with_timestamp,
 };
 
@@ -28,13 +29,14 @@ fn forecast_and_advice_fit_on_one_screen() {
     let root = usize::from(log[32 + 4096 * usize::from(log[64] < log[4096 + 64])]);
     log[root * 4096 + 8] ^= 1;
     fs::write(&path, log).unwrap();
-    let (code, text, _) = run_in(
+    let text = run_in(
         cluster.path(),
         &["verify", "--state-dir", ".", "--ignore", NO_UNSAFE_HEAD],
-    );
-    assert_eq!(code, 1, "{text}");
-    assert!(text.contains(PAGE_INVALID), "{text}");
-    assert!(text.contains("member remove b "), "{text}");
+    )
+    .expect_exit(1)
+    .expect_in_stdout(PAGE_INVALID)
+    .expect_in_stdout("member remove b ")
+    .stdout;
     let on_screen = text
         .lines()
         .skip_while(|line| !line.starts_with("Quorum:"))
@@ -48,10 +50,9 @@ fn forecast_and_advice_fit_on_one_screen() {
 fn leftover_staging_directory_is_reported_without_any_server() {
     let dir = temp_dir();
     let path = dir.path().to_str().unwrap();
-    let (code, _, stderr) = run_in(dir.path(), &["verify", "--state-dir", path]);
-    assert_eq!(code, 2, "{stderr}");
+    run_in(dir.path(), &["verify", "--state-dir", path]).expect_exit(2);
     fs::create_dir(dir.path().join(".op-conductor-init-x")).unwrap();
-    let report = run_json(&["verify", "--state-dir", path, "--format", "json"]);
+    let report = run(&["verify", "--state-dir", path, "--format", "json"]).json();
     assert_eq!(severities(&report, COMMAND_UNFINISHED), ["warning"]);
     assert_eq!(report["verdict"], "fine", "{report:#}");
     let steps = report["what_to_do"]["steps"].as_array().unwrap();
