@@ -2,14 +2,21 @@
 //! hashicorp/raft on it, and check that the initial leader wins the first election.
 //!
 //! The test uses only the command line and testcontainers. It shares no code with the `gate`
-//! command or with the other tests, so it checks the product independently of them. It needs Go and
-//! a Docker daemon:
+//! command, and shares only the helpers that start a program with the other tests, so it checks the
+//! product independently of them. It needs Go and a Docker daemon:
 //!
 //! ```sh
 //! cargo test --features gate --test round_trip
 //! ```
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "a test fails by panicking"
+)]
 
+#[allow(dead_code, reason = "this test checks only the exit status")]
+#[path = "common/output.rs"]
+mod output;
 #[allow(dead_code, reason = "this test uses only one of the helpers")]
 #[path = "common/program.rs"]
 mod program;
@@ -21,6 +28,8 @@ use serde::Deserialize;
 use testcontainers::core::WaitFor;
 use testcontainers::runners::AsyncRunner;
 use testcontainers::{ContainerAsync, GenericImage, ImageExt};
+
+use crate::output::Capture;
 
 const SERVERS: [&str; 3] = ["sequencer-1", "sequencer-2", "sequencer-3"];
 const INITIAL_LEADER: &str = "sequencer-2";
@@ -82,18 +91,23 @@ async fn initial_leader_wins_the_first_election() {
 /// Builds the image of the oracle, a small Go program around unmodified hashicorp/raft and
 /// raft-boltdb.
 fn build_oracle_image() {
-    run(Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/image.sh")).arg(RAFT_VERSION));
+    Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/image.sh"))
+        .arg(RAFT_VERSION)
+        .capture_lossy()
+        .expect_exit(0);
 }
 
 /// Runs `op-conductor-init generate`, which writes one directory for each server into `state_dir`.
 fn generate_state(state_dir: &Path) {
-    run(program::program()
+    program::program()
         .arg("generate")
         .args(["--nodes", &SERVERS.map(raft_address).join(",")])
         .args(["--server-ids", &SERVERS.join(",")])
         .args(["--initial-leader", INITIAL_LEADER])
         .arg("--output-dir")
-        .arg(state_dir));
+        .arg(state_dir)
+        .capture()
+        .expect_exit(0);
 }
 
 /// Starts one server on a copy of its generated directory, and waits until its output satisfies
@@ -137,13 +151,4 @@ fn host_name(id: &str) -> String {
 
 fn raft_address(id: &str) -> String {
     format!("{}:50050", host_name(id))
-}
-
-fn run(command: &mut Command) {
-    let output = command.output().unwrap();
-    assert!(
-        output.status.success(),
-        "{command:?} failed: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
 }
