@@ -103,7 +103,7 @@ fn wildcards_in_an_environment_file_are_expanded() {
             echo OP_CONDUCTOR_RAFT_SERVER_ID=b >env.d/20.env
             echo OP_CONDUCTOR_RAFT_SERVER_ID=a >env.d/10.env
             echo OP_CONDUCTOR_RAFT_SERVER_ID=c >env.d/30.env.old
-            echo OP_CONDUCTOR_RAFT_STORAGE_DIR=/hidden >env.d/.0.env
+            echo OP_CONDUCTOR_RAFT_STORAGE_DIR=/hidden | tee env.d/.0.env >env.d/.env
             program systemctl "printf %s 'Id=op-conductor.service
 LoadState=loaded
 ExecStart={{ argv[]=op-conductor ; }}

@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::symlink;
 
+use op_conductor_init::raft::STABLE_FILE;
 use serde_json::json;
 
 use super::kept_blocks::{severity, start_dead_client};
@@ -57,16 +58,23 @@ fn input_that_is_no_member_is_reported() {
 
 #[test]
 fn undo_point_that_cannot_be_opened_is_reported_as_not_checked() {
-    let cluster = StoppedCluster::new();
-    let old_dir = cluster.state.join(".replaced-20260131-235959/a");
-    fs::create_dir_all(&old_dir).unwrap();
-    // A loop of links fails for root too.
-    symlink(LOG_FILE, old_dir.join(LOG_FILE)).unwrap();
-    for command in [&["verify"][..], &["recover", "plan"]] {
-        let output = run_json(&[command, &[cluster.state_dir()]].concat())
-            .expect_exit(0)
-            .json();
-        assert_eq!(severity(&output, "NODE-037"), Some("note"), "{output}");
+    for (closed, intact) in [(LOG_FILE, STABLE_FILE), (STABLE_FILE, LOG_FILE)] {
+        let cluster = StoppedCluster::new();
+        let old_dir = cluster.state.join(".replaced-20260131-235959/a");
+        fs::create_dir_all(&old_dir).unwrap();
+        fs::copy(cluster.state.join("a").join(intact), old_dir.join(intact)).unwrap();
+        // A loop of links fails for root too.
+        symlink(closed, old_dir.join(closed)).unwrap();
+        for command in [&["verify"][..], &["recover", "plan"]] {
+            let output = run_json(&[command, &[cluster.state_dir()]].concat())
+                .expect_exit(0)
+                .json();
+            assert_eq!(
+                severity(&output, "NODE-037"),
+                Some("note"),
+                "{closed}: {output}"
+            );
+        }
     }
 }
 

@@ -1,14 +1,18 @@
-//! The checks against execution clients, as options of the library's operations.
+//! Refusals and the checks against execution clients, as users of the library see them.
 
+use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use op_conductor_init::head::Endpoint;
+use op_conductor_init::raft::STABLE_FILE;
 use op_conductor_init::recover::{
     self, ApplyOptions, ClientAddress, Destination, Error, HeadChoice, MemberChanges, Members,
     PlanOptions, PlanOutcome,
 };
 use op_conductor_init::report::Severity;
 use op_conductor_init::restore::{self, RestoreOptions};
+use op_conductor_init::salvage::{self, WhichLog, salvage};
 
 use super::StoppedCluster;
 use super::kept_blocks::{CLIENT_BLOCKS_DISCARDED, main_branch, start_client};
@@ -25,6 +29,82 @@ fn plan_with_clients(state: &Path, clients: &[ClientAddress]) -> PlanOutcome {
     let mut options = PlanOptions::new(&members, &HeadChoice::Base(None));
     options.clients = clients;
     recover::plan(recover::read_inputs(&[state]).unwrap().list, &options).unwrap()
+}
+
+#[test]
+fn only_a_plan_that_is_not_refused_has_an_accepted_file() {
+    let cluster = StoppedCluster::new();
+    let accepted = plan_with_clients(&cluster.state, &[]);
+    assert_eq!(accepted.accepted_file().unwrap().head.number, 101);
+
+    let refused = plan_with_clients(&cluster.state.join("a"), &[]);
+    let Err(Error::Refused {
+        refused_by,
+        findings,
+    }) = refused.accepted_file()
+    else {
+        panic!("{refused:?}");
+    };
+    assert!(refused_by.contains(&"RECOVER-001"), "{refused_by:?}");
+    assert_eq!(findings.len(), refused.findings.len());
+}
+
+#[test]
+fn refused_restore_is_an_error_and_changes_nothing() {
+    let cluster = StoppedCluster::new();
+    let backup = back_up(
+        &cluster.state.join("a"),
+        &cluster.dir.path().join("backups"),
+        &[],
+    );
+    let destination = cluster.dir.path().join("restored");
+    let mut options = RestoreOptions::new(&backup, &destination);
+
+    let error = restore::prepare(&options, &())
+        .unwrap()
+        .apply()
+        .unwrap_err();
+    assert!(error.is_refusal());
+    let restore::Error::Refused { refused_by, .. } = error else {
+        panic!("{error}");
+    };
+    assert_eq!(refused_by, ["GUARD-005"]);
+    assert!(!destination.join("a").exists());
+
+    let allow = ["GUARD-005".to_owned()];
+    options.allow = &allow;
+    let restored = restore::prepare(&options, &()).unwrap().apply().unwrap();
+    assert_eq!(restored.plan.nodes.len(), 1);
+    assert!(destination.join("a").exists());
+}
+
+#[test]
+fn salvage_that_may_have_lost_data_is_not_lossless() {
+    let cluster = StoppedCluster::new();
+    let server_dir = cluster.state.join("a");
+    let salvage_in_place = || {
+        let destination = salvage::Destination::InPlace;
+        salvage(
+            &server_dir,
+            WhichLog::Newest,
+            destination,
+            Duration::ZERO,
+            &(),
+        )
+        .unwrap()
+        .into_lossless()
+    };
+    assert_eq!(
+        salvage_in_place().unwrap().directory,
+        Some(server_dir.clone())
+    );
+
+    fs::write(server_dir.join(STABLE_FILE), [0xaa; 16384]).unwrap();
+    let Err(salvage::Error::PossibleLoss { id, findings }) = salvage_in_place() else {
+        panic!("the term and the vote are lost");
+    };
+    assert_eq!(id, "a");
+    assert!(!findings.is_empty());
 }
 
 #[test]
