@@ -61,7 +61,7 @@ impl Job {
     /// back.
     fn assert_fails(&self, command: &mut Command) {
         let output = command.capture().expect_no_signal();
-        let context = output.to_string();
+        let context = format!("{command:?}\n{output}");
         assert!(!output.status.success(), "{context}");
         self.assert_replaced(&context);
         for (name, bytes) in REPORT_FILES.iter().zip(&self.passing_reports) {

@@ -111,10 +111,10 @@ fn boolean_variables_accept_true_false_1_and_0() {
             dir.path(),
             &[&["generate"], &THREE_SERVER_FLAGS[..]].concat(),
         );
-        command
+        let output = command
             .env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", value)
-            .capture()
-            .expect_exit(0);
+            .capture();
+        assert_eq!(output.exit_code(), 0, "{value}: {output}");
         assert_eq!(
             dir.path().join("raft-state").exists(),
             is_written,

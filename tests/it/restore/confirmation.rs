@@ -102,9 +102,9 @@ fn only_yes_confirms_the_prompt() {
     fixture.set_stable("a", "Other", b"x");
     let before = read_file_tree(&fixture.state);
     for input in ["n\n", "\n", "yess\n", ""] {
-        let screen = restore_on_terminal(&fixture, input, "")
-            .expect_exit(1)
-            .stdout;
+        let output = restore_on_terminal(&fixture, input, "");
+        assert_eq!(output.exit_code(), 1, "{input:?}: {output}");
+        let screen = output.stdout;
         assert!(!screen.contains("error:"), "{input:?}: {screen}");
         assert!(!screen.contains("OK:"), "{input:?}: {screen}");
         assert!(read_file_tree(&fixture.state) == before, "{input:?}");
