@@ -11,6 +11,8 @@ mod action;
 mod failed_servers;
 mod final_check;
 mod leadership;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use action::{Action, Dependency, KeepRunningReason, PauseReason, Runbook};
 use failed_servers::{
