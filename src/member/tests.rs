@@ -219,6 +219,10 @@ fn nonvoter_is_promoted_once_it_has_the_log_and_could_take_over() {
     assert_eq!(promote(with_nonvoter()), "addServerAsVoter");
     assert_eq!(promote(with_nonvoter().behind("d", 20)), "wait: not_ready");
     assert_eq!(promote(with_nonvoter().paused(&["d"])), "wait: not_ready");
+    assert_eq!(
+        promote(with_nonvoter().unhealthy(&["d"])),
+        "wait: not_ready"
+    );
     let empty = with_nonvoter().conductors(&["d"], |response| response.members.clear());
     assert_eq!(promote(empty), "wait: not_joined");
     let standby = with_nonvoter().sequencing("a", Some(false)).paused(&ALL);
@@ -296,5 +300,37 @@ fn urls_that_lead_elsewhere_are_refused() {
     assert_eq!(
         decide_with(&swapped, &request, Some(&other), &[]),
         "wrong_server"
+    );
+}
+
+#[test]
+fn member_in_another_cluster_is_only_a_failed_voter_unless_a_bare_url_leads_to_it() {
+    let cluster = Cluster::with_voters(&["a", "b", "c", "d", "e"]);
+    let listed = cluster
+        .clone()
+        .server("b", |server| server.is_listed = true);
+    let local = cluster.clone().on_host("b");
+    for (cluster, is_derived) in [(cluster, true), (listed, false), (local, false)] {
+        let cluster = cluster.server("b", |server| {
+            server.conductor = Err(NoResponse::OtherCluster);
+            server.rpc.is_derived = is_derived;
+        });
+        assert_eq!(decide(&cluster, &remove("e")), "removeServer if confirmed");
+    }
+}
+
+#[test]
+fn refusal_describes_the_problem_of_the_server() {
+    let cluster = visible().paused(&["a"]);
+    let status = cluster.status();
+    let situation = Situation::new(&cluster.0, &status, &[]).unwrap();
+    let Err(obstacle) = situation.decide(&transfer("b"), None) else {
+        panic!("the paused leader would keep its sequencer");
+    };
+    assert!(
+        obstacle
+            .to_string()
+            .contains(&status.problems[0].to_string()),
+        "{obstacle}"
     );
 }

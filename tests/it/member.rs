@@ -1,5 +1,5 @@
-//! Tests the arguments and the output of `member` on a simulated cluster. tests/it/cluster_simulation
-//! runs it under random faults.
+//! Tests the arguments, the calls and the output of `member` on a simulated cluster.
+//! tests/it/cluster_simulation runs it under random faults.
 
 use std::fs;
 
@@ -106,8 +106,54 @@ fn removal_needs_a_member_and_a_confirmation() {
         site.member("remove x --if-present", 0)["result"],
         "unchanged"
     );
-    assert_eq!(site.member("remove c", 1)["reason"], "not_confirmed");
+    let unconfirmed = site.member("remove c", 1);
+    assert_eq!(unconfirmed["reason"], "not_confirmed");
+    assert!(unconfirmed["hint"].as_str().unwrap().contains("--yes"));
     assert_eq!(site.change_count(), 0);
+}
+
+#[test]
+fn removal_applies_only_to_the_membership_that_was_checked() {
+    let site = Site::start();
+    site.cluster.state().world.clusters[0].members_index = 7;
+    let report = site.member("remove c --yes", 0);
+    assert_eq!(report["calls"][0]["params"], json!(["c", 7]));
+    assert_eq!(report["not_checked"], json!([]));
+    assert_eq!(site.cluster.state().world.clusters[0].voters(), [0, 1]);
+}
+
+#[test]
+fn transfer_ends_once_the_target_produces_blocks() {
+    let site = Site::start();
+    let report = site.member("transfer c", 0);
+    assert_eq!(methods(&report), ["conductor_transferLeaderToServer"]);
+    assert_eq!(site.cluster.state().world.producers(), [2]);
+}
+
+#[test]
+fn transfer_that_halts_the_chain_is_undone() {
+    let site = Site::start();
+    {
+        // Nothing shows this fault before the start fails, and op-conductor stays healthy.
+        let world = &mut site.cluster.state().world;
+        world.servers[1].node.flags.has_conductor_url = false;
+        world.unsafe_interval_ms = u64::MAX;
+    }
+    let report = site.member("transfer b", 1);
+    assert_eq!(report["reason"], "moved_back", "{report}");
+    assert_eq!(site.cluster.state().world.producers(), [0]);
+}
+
+#[test]
+fn server_that_never_gets_the_log_is_not_promoted() {
+    let site = Site::start();
+    site.cluster.state().world.servers[3]
+        .conductor
+        .catches_up_at_ms = u64::MAX;
+    let address = site.cluster.state().world.servers[3].raft_address.clone();
+    let report = site.member(&format!("add d={address} --wait 1s"), 1);
+    assert_eq!(methods(&report), ["conductor_addServerAsNonvoter"]);
+    assert_eq!(site.cluster.state().world.clusters[0].voters(), [0, 1, 2]);
 }
 
 #[test]
