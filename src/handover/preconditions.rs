@@ -516,6 +516,20 @@ mod tests {
     }
 
     #[test]
+    fn sequencer_whose_conductor_is_a_follower_must_stop_if_both_have_one() {
+        let mut state = migration_state();
+        state.to.is_active = true;
+        state.from.has_conductor = true;
+        assert_eq!(state.sequencer_to_stop(), None);
+
+        state.from.start_obstacle = Some(crate::handover::initial_state::StartObstacle {
+            message: String::new(),
+            rejection: StartRejection::NotLeader,
+        });
+        assert_eq!(state.sequencer_to_stop().unwrap(), "old");
+    }
+
+    #[test]
     fn each_failed_precondition_has_its_own_error() {
         let error = error_after(|state| state.to.chain.genesis = Hash([2; 32]));
         assert!(matches!(error, Error::OtherChain { .. }));

@@ -238,3 +238,31 @@ fn instant_from_unix_time(seconds: u64) -> Instant {
     let now = Instant::now();
     now.checked_sub(age).unwrap_or(now)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::payload::Hash;
+    use crate::rpc::Endpoint;
+
+    #[test]
+    fn lead_is_the_time_since_a_later_block_was_first_seen() {
+        let start = Instant::now();
+        let seen = |number, second| ObservedBlock {
+            block: Block {
+                number,
+                hash: Hash([0; 32]),
+            },
+            observed_at: start + Duration::from_secs(second),
+        };
+        let node = OpNode::new(
+            Endpoint::new("http://op-node.invalid", []).unwrap(),
+            Duration::ZERO,
+        );
+        let mut branch = Branch::new(&node);
+        branch.heads = vec![seen(5, 0), seen(6, 2), seen(7, 4), seen(8, 6)];
+
+        assert_eq!(branch.lead_over(seen(6, 9)), Duration::from_secs(5));
+        assert_eq!(branch.lead_over(seen(8, 9)), Duration::ZERO);
+    }
+}

@@ -7,6 +7,7 @@ mod chain_progress;
 mod cli_output;
 mod fault_injection;
 mod gateway;
+mod late_faults;
 mod network;
 mod other_programs;
 mod preconditions;

@@ -4,7 +4,7 @@ use op_conductor_init::handover::{Cause, Error, dry_run};
 
 use super::chain_progress::run_failing_handover;
 use super::network::Role;
-use super::{LONG_TIMEOUT, Network, run_handover, run_program};
+use super::{LONG_TIMEOUT, Network, assert_handover_completes, run_handover, run_program};
 use crate::common::simulated_cluster::Failure;
 
 /// The errors for `rpc_modules` of kona-node, and of a gateway that allows few methods.
@@ -84,7 +84,8 @@ fn handover_to_the_node_of_a_follower_is_rolled_back() {
 
 #[test]
 fn only_op_node_can_take_over_without_the_proxy_of_the_leader() {
-    let [op_node, kona] = [Network::new(), kona_network(MODULES_ERRORS[0])].map(|network| {
+    let networks = [Network::new(), kona_network(MODULES_ERRORS[0])];
+    let [op_node, kona] = networks.each_ref().map(|network| {
         network
             .state()
             .reject(Role::Conductor, "admin_sequencerActive", "200 OK", "no");
@@ -92,6 +93,7 @@ fn only_op_node_can_take_over_without_the_proxy_of_the_leader() {
     });
     assert!(op_node.is_ok(), "{op_node:?}");
     assert!(matches!(kona, Err(Error::NoProxy { .. })), "{kona:?}");
+    assert_handover_completes(&networks[0], Role::Leader, "no proxy");
 }
 
 #[test]

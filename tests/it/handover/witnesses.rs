@@ -215,6 +215,20 @@ fn witness_that_hides_its_identity_counts_only_if_it_has_the_new_blocks() {
 }
 
 #[test]
+fn either_the_peer_id_or_a_stopped_sequencer_identifies_a_witness() {
+    for method in ["opp2p_self", "admin_sequencerActive"] {
+        let network = network_with_wrong_key();
+        network
+            .state()
+            .gateway(Role::ThirdNode.process())
+            .blocked_methods = vec![method];
+        let (error, _) =
+            run_failing_handover_with_witnesses(&network, &third_node(&network), |_, _| {});
+        assert!(error.is_refusal(), "{method}: {error}");
+    }
+}
+
+#[test]
 fn op_node_of_another_chain_is_no_witness() {
     let network = network_with_late_old_node();
     let config = json!({"genesis": {"l2": {"hash": Block::initial(9).hash()}}, "block_time": 1});
