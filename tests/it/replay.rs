@@ -81,7 +81,11 @@ impl Outage {
     }
 
     fn start_watcher(&self) -> Watcher {
-        let arguments = self.arguments(&self.cluster.state_dir(1), &["--watch"]);
+        self.start_watcher_with(&[])
+    }
+
+    fn start_watcher_with(&self, flags: &[&str]) -> Watcher {
+        let arguments = self.arguments(&self.cluster.state_dir(1), &[&["--watch"], flags].concat());
         let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
         let child = command(Path::new("/"), &arguments)
             .stdout(Stdio::piped())
@@ -221,6 +225,47 @@ fn reset_without_effect_asks_for_a_restart() {
     );
     assert_eq!(outage.call_count("admin_resetDerivationPipeline"), 1);
     assert_eq!(outage.call_count("admin_postUnsafePayload"), 0);
+}
+
+#[test]
+fn watcher_reports_a_reset_without_effect_and_does_not_repeat_it() {
+    let outage = Outage::new(|world| {
+        world.servers[1].node.reset_delay_ms = None;
+        kill_clients(world);
+    });
+    assert_eq!(
+        outage.start_watcher_with(&["--timeout=1s"]).first_events(4),
+        ["saved", "started", "reset", "waiting op_node_ahead"]
+    );
+    assert_eq!(outage.call_count("admin_resetDerivationPipeline"), 1);
+}
+
+#[test]
+fn slow_reset_is_awaited() {
+    let outage = Outage::new(|world| {
+        world.servers[1].node.reset_delay_ms = Some(8_000);
+        kill_clients(world);
+    });
+    assert_eq!(outage.replay(&["--yes"], 0)["result"], "replayed");
+}
+
+#[test]
+fn client_that_is_ahead_on_another_branch_is_not_up_to_date() {
+    let outage = Outage::new(|world| {
+        for server in SERVERS {
+            world.crash(Process::Conductor(server));
+        }
+        world.advance(1_000);
+        let node = &mut world.servers[1].node;
+        node.head = world
+            .blocks
+            .ancestor(node.head, node.head.number - 5)
+            .unwrap();
+        for _ in 0..20 {
+            node.head = world.blocks.add_child(node.head, 1, true);
+        }
+    });
+    assert_eq!(outage.replay(&["--yes"], 1)["reason"], "other_branch");
 }
 
 #[test]

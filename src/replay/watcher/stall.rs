@@ -105,5 +105,6 @@ mod tests {
         record(None);
         assert_eq!(record(Some(head(7))), Motion::Crashed);
         assert_eq!(record(Some(head(5))), Motion::Dropped(head(7)));
+        assert_eq!(record(Some(head(6))), Motion::Advanced);
     }
 }
