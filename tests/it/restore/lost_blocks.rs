@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use op_conductor_init::raft::LogType;
+use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LOG_FILE, LogType, STABLE_FILE};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -14,11 +14,11 @@ use super::{ABC, numbers_in, restore};
 use crate::backup::back_up;
 use crate::common::command::run;
 use crate::common::state::{
-    append_log_entry, create_test_cluster, read_file_tree, write_file_tree,
+    append_log_entry, create_test_cluster, put_store_value, read_file_tree, write_file_tree,
 };
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
-    Entry, block, block_chain, identical_servers, noops, zero_log_metas,
+    Cluster, Entry, block, block_chain, identical_servers, noops, zero_log_metas,
 };
 
 /// Returns a directory with a backup whose logs have `blocks` between many other entries, so that
@@ -159,6 +159,77 @@ fn undo_of_unchanged_servers_names_the_blocks_that_it_drops() {
         &[102, 104, 101],
     );
     replace(&kept, current.path());
+}
+
+#[test]
+fn undo_after_an_election_needs_no_override_only_if_it_brings_back_a_higher_block() {
+    for (descendant_count, is_refused) in [(3, false), (1, true)] {
+        let backups = temp_dir();
+        back_up(
+            identical_servers(&block_chain(1)).path(),
+            backups.path(),
+            &[],
+        );
+        let current = identical_servers(&[block_chain(descendant_count), noops(2, 1)].concat());
+        let flags = ["--force", "--format=json", "--allow", LOG_ROLLBACK];
+        let output = restore(backups.path(), current.path(), &flags)
+            .expect_exit(0)
+            .json();
+        for id in ABC {
+            let dir = current.path().join(id);
+            append_log_entry(&dir.join(LOG_FILE), 4, 3, LogType::Noop, None);
+            put_store_value(
+                &dir.join(STABLE_FILE),
+                CONF_BUCKET,
+                CURRENT_TERM.as_bytes(),
+                &3_u64.to_be_bytes(),
+            );
+        }
+
+        let kept = Path::new(output["replaced"].as_str().unwrap());
+        let plan = dry_run(kept, current.path(), &[]);
+        assert_eq!(plan["refused_by"] != json!([]), is_refused, "{plan:#}");
+    }
+}
+
+#[test]
+fn reorg_in_a_log_that_continues_the_current_one_discards_nothing() {
+    let orphan = include_bytes!("../../vectors/payload/v4.ssz").to_vec();
+    let before = [block_chain(0), vec![(2, (LogType::Command, orphan))]].concat();
+    let after = identical_servers(&[&before, &block_chain(2)[1..]].concat());
+    let backups = temp_dir();
+    back_up(after.path(), backups.path(), &[]);
+
+    let plan = dry_run(backups.path(), identical_servers(&before).path(), &[]);
+    assert!(!plan.to_string().contains("GUARD-"), "{plan:#}");
+}
+
+#[test]
+fn loss_on_a_single_server_is_reported_for_that_server() {
+    let current = Cluster::new();
+    for (id, descendant_count) in [("a", 1), ("b", 2), ("c", 1)] {
+        current.server(id, 2, &ABC, &block_chain(descendant_count));
+    }
+    let plan = dry_run(long_backup(&block_chain(1)).path(), current.path(), &[]);
+    let mut findings = plan["findings"].as_array().unwrap().iter();
+    let loss = findings.find(|finding| finding["id"] == LOG_ROLLBACK);
+    assert_eq!(loss.unwrap()["place"]["node"], "b", "{plan:#}");
+}
+
+#[test]
+fn server_of_another_cluster_in_the_same_directory_is_not_compared() {
+    let current = identical_servers(&block_chain(1));
+    let backups = temp_dir();
+    back_up(current.path(), backups.path(), &[]);
+    current.server(
+        "x",
+        9,
+        &["x", "y"],
+        &[noops(2, 10), block_chain(5)].concat(),
+    );
+
+    let plan = dry_run(backups.path(), current.path(), &[]);
+    assert_eq!(plan["refused_by"], json!([]), "{plan:#}");
 }
 
 #[test]
