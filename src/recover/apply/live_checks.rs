@@ -138,3 +138,29 @@ fn is_plan_applied(plan: &PlanFile, id: &str, directory: &Path) -> bool {
         Ok(AppliedState::Planned | AppliedState::USED_SINCE_PLAN)
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::raft::LOG_FILE;
+
+    #[test]
+    fn destination_is_the_server_only_if_it_has_its_name_or_its_files() {
+        let root = tempfile::tempdir().unwrap();
+        let [storage, named, volume] =
+            ["storage", "a", "volume"].map(|name| root.path().join(name));
+        for directory in [&storage, &named, &volume] {
+            fs::create_dir(directory).unwrap();
+        }
+        fs::write(volume.join(LOG_FILE), "").unwrap();
+
+        assert_eq!(server_directory(&storage, "a"), storage.join("a"));
+        assert_eq!(server_directory(&named, "a"), named);
+        assert_eq!(server_directory(&volume, "a"), volume);
+        // The storage directory can have the name of its server.
+        fs::create_dir(named.join("a")).unwrap();
+        assert_eq!(server_directory(&named, "a"), named.join("a"));
+    }
+}

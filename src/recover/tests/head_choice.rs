@@ -159,3 +159,37 @@ fn hash_is_checked_for_a_stored_head_but_not_for_a_given_one() {
         assert!(!reports_wrong_hash(inputs.clone(), &head), "{head:?}");
     }
 }
+
+#[test]
+fn last_proposal_is_known_to_be_uncommitted_until_the_source_compacts_its_place() {
+    let cluster = TestCluster::empty();
+    let common = [bootstrap(ABC), block(2, 5, BLOCK_100)];
+    cluster.write_server(
+        "a",
+        &[&common[..], &[block(3, 5, BLOCK_101)]].concat(),
+        5,
+        None,
+    );
+    let later = [noop(3, 6), block(4, 6, &child_of(BLOCK_100))];
+    for id in ["b", "c"] {
+        cluster.write_server(id, &[&common[..], &later].concat(), 6, None);
+    }
+
+    for (first_kept_index, expected_note) in [(1, "RECOVER-017"), (4, "RECOVER-018")] {
+        let mut inputs = cluster.inputs(ABC);
+        // A snapshot from before the proposal does not make it committed.
+        inputs[0].facts.snapshot = Some(Position {
+            term: Term(5),
+            index: Index(2),
+        });
+        for input in &mut inputs[1..] {
+            input
+                .recent_blocks
+                .retain(|block| block.index >= Index(first_kept_index));
+        }
+        let outcome = default_plan(inputs);
+        assert_eq!(outcome.refused_by, NO_IDS, "{:?}", outcome.findings);
+        let note = first_finding(&outcome.findings, expected_note);
+        assert!(note.is_some(), "{:?}", outcome.findings);
+    }
+}

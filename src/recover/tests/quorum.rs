@@ -162,3 +162,12 @@ fn unused_recovered_state_is_not_counted_once_another_server_is_used() {
         ["b", "c"]
     );
 }
+
+#[test]
+fn salvaged_state_is_not_counted_and_is_called_so() {
+    let mut inputs = TestCluster::with_three_voters().inputs(ABC);
+    inputs[1].origin = Origin::Backup;
+    inputs[1].state_origin = crate::state::StateOrigin::Salvaged;
+    let reason = exclusion_at(&inputs, 1).unwrap().to_string();
+    assert!(reason.starts_with("salvaged"), "{reason}");
+}

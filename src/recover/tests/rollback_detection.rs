@@ -236,6 +236,7 @@ fn replaced_state_expires_once_the_cluster_has_moved_on() {
     // These Unix times are in 2017 and 2023, and the replacement was in 2020.
     const BEFORE: i64 = 1_500_000_000;
     const AFTER: i64 = 1_700_000_000;
+    const REPLACED_AT: i64 = 1_580_515_199;
     let cluster = TestCluster::with_three_voters();
     let old_dir = keep_as_replaced(&cluster, ".replaced-20200131-235959");
 
@@ -244,6 +245,10 @@ fn replaced_state_expires_once_the_cluster_has_moved_on() {
         block(2, 2, BLOCK_100),
         BEFORE
     ));
+    assert!(
+        is_rolled_back_if_used(&cluster, block(2, 2, BLOCK_100), REPLACED_AT),
+        "a block from the second of the replacement may be older"
+    );
     assert!(!is_rolled_back_if_used(
         &cluster,
         block(2, 2, BLOCK_100),

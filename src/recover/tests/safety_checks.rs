@@ -4,6 +4,7 @@ use std::os::unix::fs::symlink;
 
 use super::*;
 use crate::payload::Release;
+use crate::report::FindingId;
 
 fn client_at(block: &[u8]) -> Option<ExecutionClient> {
     Some(ExecutionClient {
@@ -33,6 +34,32 @@ fn corrupt_source_is_an_error_and_another_corrupt_input_is_a_warning() {
         let finding = first_finding(&outcome.findings, "RECOVER-005").unwrap();
         assert_eq!(finding.severity, severity);
         assert_eq!(finding.place.node.as_deref(), Some(ABC[position]));
+    }
+}
+
+#[test]
+fn incomplete_salvage_asks_for_its_original_unless_that_is_an_input() {
+    let cluster = TestCluster::with_three_voters();
+    for (other_id, is_other_corrupt, expected) in
+        [("a", true, false), ("a", false, true), ("b", true, true)]
+    {
+        let mut salvaged = cluster.input("a");
+        salvaged.origin = Origin::Backup;
+        salvaged.facts.damage = vec![Damage {
+            id: FindingId::SalvagedState.code().to_owned(),
+            message: String::new(),
+        }];
+        let mut other = cluster.input(other_id);
+        if is_other_corrupt {
+            mark_corrupt(&mut other);
+        }
+
+        let findings = default_plan(vec![salvaged, other]).findings;
+        let asks = format!("{findings:?}").contains("was salvaged from");
+        assert_eq!(
+            asks, expected,
+            "{other_id}, {is_other_corrupt}: {findings:?}"
+        );
     }
 }
 

@@ -331,6 +331,25 @@ fn dead_bare_url_second_bare_url_and_unknown_id_are_errors() {
 }
 
 #[test]
+fn client_that_lags_on_the_planned_branch_is_fully_checked() {
+    let cluster = StoppedCluster::new();
+    for id in ["a", "b", "c"] {
+        cluster.store_blocks(id, &main_branch(105));
+    }
+    let client = start_client(main_branch(102));
+    let output = cluster
+        .recover(&format!("plan state --execution-rpc a={client}"))
+        .json();
+    assert_eq!(severity(&output, CLIENT_BEHIND), Some("error"));
+    // Only op-nodes are asked whether they sequence.
+    assert_eq!(severity(&output, NOT_CHECKED), None, "{output}");
+    assert!(
+        !output["findings"].to_string().contains("not checked"),
+        "{output}"
+    );
+}
+
+#[test]
 fn op_nodes_of_the_same_chain_are_checked_and_do_not_change_the_members() {
     let cluster = StoppedCluster::new();
     let stopped = start_op_node(main_branch(101), json!(false));
