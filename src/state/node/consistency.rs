@@ -259,7 +259,7 @@ fn check_ignored_snapshots(node: &Node) -> Vec<Finding> {
 ///
 /// Raft renames the directory when the snapshot is complete, so a healthy server briefly has one
 /// too. The remains of a crash look the same until that time has passed, and so does a fresh copy
-/// of them. A time that is unreadable or in the future counts as old.
+/// of them. A time that is unreadable counts as old.
 fn is_snapshot_in_progress(directory: &Path) -> bool {
     if directory
         .extension()
@@ -267,15 +267,14 @@ fn is_snapshot_in_progress(directory: &Path) -> bool {
     {
         return false;
     }
-    let Ok(modified) = directory
-        .metadata()
-        .and_then(|metadata| metadata.modified())
-    else {
-        return false;
-    };
-    modified
-        .elapsed()
-        .is_ok_and(|age| age < MAX_SNAPSHOT_DURATION)
+    match fs::metadata(directory).and_then(|metadata| metadata.modified()) {
+        // The clock of a network file system can be ahead of this host's.
+        Ok(modified) => {
+            modified.elapsed().unwrap_or_else(|ahead| ahead.duration()) < MAX_SNAPSHOT_DURATION
+        }
+        // Raft has finished or cancelled the snapshot since it was listed.
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
 }
 
 /// Returns the total length of the regular files that are directly in `directory`.
@@ -329,9 +328,9 @@ mod tests {
     use super::*;
     use crate::state::StateDir;
 
-    /// Creates snapshot directories of the given `age`, each with an invalid meta.json of two
-    /// bytes, and returns the findings about them.
-    fn ignored_findings(names: &[&str], age: Duration) -> Vec<Finding> {
+    /// Creates snapshot directories that were `modified` at that time, each with an invalid
+    /// meta.json of two bytes, and returns the findings about them.
+    fn ignored_findings(names: &[&str], modified: SystemTime) -> Vec<Finding> {
         let temp = tempfile::tempdir().unwrap();
         for name in names {
             let directory = temp.path().join(SNAPSHOTS_DIR).join(name);
@@ -339,7 +338,7 @@ mod tests {
             fs::write(directory.join("meta.json"), "{[").unwrap();
             File::open(directory)
                 .unwrap()
-                .set_modified(SystemTime::now() - age)
+                .set_modified(modified)
                 .unwrap();
         }
         let found = Node::load(&StateDir::new(temp.path()), CheckLevel::Content)
@@ -353,8 +352,9 @@ mod tests {
 
     #[test]
     fn more_than_three_ignored_snapshots_share_one_finding() {
-        assert_eq!(ignored_findings(&["1", "2", "3"], Duration::ZERO).len(), 3);
-        let all = ignored_findings(&["1", "2", "3", "4"], Duration::ZERO);
+        let now = SystemTime::now();
+        assert_eq!(ignored_findings(&["1", "2", "3"], now).len(), 3);
+        let all = ignored_findings(&["1", "2", "3", "4"], now);
         let [
             Finding {
                 count: 4, message, ..
@@ -373,9 +373,33 @@ mod tests {
 
     #[test]
     fn snapshot_in_progress_is_not_reported() {
-        let abandoned_age = MAX_SNAPSHOT_DURATION + Duration::from_secs(1);
-        assert_eq!(ignored_findings(&["1.tmp"], Duration::ZERO).len(), 0);
-        assert_eq!(ignored_findings(&["1.tmp"], abandoned_age).len(), 1);
-        assert_eq!(ignored_findings(&["1"], Duration::ZERO).len(), 1);
+        let now = SystemTime::now();
+        for (name, modified, expected_count) in [
+            ("1.tmp", now, 0),
+            ("1.tmp", now + Duration::from_mins(5), 0),
+            ("1.tmp", now + 2 * MAX_SNAPSHOT_DURATION, 1),
+            (
+                "1.tmp",
+                now - MAX_SNAPSHOT_DURATION - Duration::from_secs(1),
+                1,
+            ),
+            ("1", now, 1),
+        ] {
+            let findings = ignored_findings(&[name], modified);
+            assert_eq!(findings.len(), expected_count, "{name} {modified:?}");
+        }
+    }
+
+    #[test]
+    fn snapshot_that_is_finished_after_the_listing_is_not_reported() {
+        let temp = tempfile::tempdir().unwrap();
+        let unfinished = temp.path().join(SNAPSHOTS_DIR).join("1-5-9.tmp");
+        fs::create_dir_all(&unfinished).unwrap();
+        let node = Node::load(&StateDir::new(temp.path()), CheckLevel::Content).unwrap();
+        assert_eq!(node.snapshots.ignored.len(), 1);
+
+        fs::rename(&unfinished, unfinished.with_extension("")).unwrap();
+        let findings = check_ignored_snapshots(&node);
+        assert!(findings.is_empty(), "{findings:?}");
     }
 }
