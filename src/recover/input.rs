@@ -508,11 +508,16 @@ impl HeadTracker {
 /// reaches `index`, and otherwise from the log.
 pub(super) fn read_head(directory: &Path, index: Index) -> Result<Option<Vec<u8>>, Error> {
     let snapshots_path = StateDir::new(directory).snapshots_path();
-    if let Some(newest) = snapshots::list(&snapshots_path)?.listed.first()
-        && newest.index >= index
-    {
+    let (_, snapshot_head) = snapshots::read_consistently(&snapshots_path, |snapshots| {
+        let newest = snapshots
+            .listed
+            .first()
+            .filter(|meta| meta.index >= index)?;
         let state_file = snapshots_path.join(&newest.directory).join(STATE_FILE);
-        return Ok(Some(read_file(&state_file, MAX_HEAD_LEN)?));
+        Some(read_file(&state_file, MAX_HEAD_LEN))
+    })?;
+    if let Some(head) = snapshot_head {
+        return Ok(Some(head?));
     }
 
     let mut log = Entries::open(directory, index)?.with_single_entry_first_chunk();

@@ -170,18 +170,14 @@ fn gap_between(
 
 /// Returns the index of the newest snapshot, if Raft can load it.
 fn loadable_snapshot_index(snapshots_dir: &Path) -> Result<Option<Index>, IoError> {
-    let listed = snapshots::list(snapshots_dir)?.listed;
-    let Some(newest) = listed.first() else {
-        return Ok(None);
-    };
-    let findings = snapshots::check_all(snapshots_dir, std::slice::from_ref(newest));
-    if findings
-        .iter()
-        .any(|finding| finding.is_error_that(FindingId::prevents_start))
-    {
-        return Ok(None);
-    }
-    Ok(Some(newest.index))
+    let (_, index) = snapshots::read_consistently(snapshots_dir, |snapshots| {
+        let newest = snapshots.listed.first()?;
+        let prevents_start = snapshots::check(snapshots_dir, newest, true)
+            .iter()
+            .any(|finding| finding.is_error_that(FindingId::prevents_start));
+        (!prevents_start).then_some(newest.index)
+    })?;
+    Ok(index)
 }
 
 #[cfg(test)]

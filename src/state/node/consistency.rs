@@ -13,7 +13,7 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::corruption::REJOIN_HINT;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::path_kind::readable_entries;
-use crate::state::snapshots::{self, Ignored, MAX_CHECKED_SNAPSHOTS};
+use crate::state::snapshots::{Ignored, MAX_CHECKED_SNAPSHOTS};
 use crate::state::{CheckLevel, foreign_store, salvage_mark, swapped_databases};
 
 /// An unfinished snapshot that is older than this has been abandoned.
@@ -26,14 +26,11 @@ const MANY_SNAPSHOTS: usize = 10;
 /// Adds the findings that involve several files to `node`, and sets the server id on all of its
 /// findings.
 pub(super) fn add_findings(node: &mut Node, level: CheckLevel) {
-    if level != CheckLevel::Content {
-        let snapshots_dir = node.path.join(SNAPSHOTS_DIR);
-        node.findings
-            .extend(snapshots::check_all(&snapshots_dir, &node.snapshots.listed));
-        if let (Some(log), Some(stable)) = (node.known_log(), node.known_stable()) {
-            let findings = swapped_databases::check(&node.path, log, stable);
-            node.findings.extend(findings);
-        }
+    if level != CheckLevel::Content
+        && let (Some(log), Some(stable)) = (node.known_log(), node.known_stable())
+    {
+        let findings = swapped_databases::check(&node.path, log, stable);
+        node.findings.extend(findings);
     }
     downgrade_gaps_before_snapshot(node);
 

@@ -7,6 +7,7 @@ use std::io;
 
 use super::{Node, consistency};
 use crate::durable::{IoError, Presence, presence};
+use crate::payload::StoredHead;
 use crate::raft::Log;
 use crate::report::{Finding, FindingId};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
@@ -38,21 +39,13 @@ impl Node {
         // entries, so the snapshots are read after the log. Raft stores a term before it appends an
         // entry of that term, so the stable store is read last.
         let log = read_log_store(&dir.log_path(), level, visit)?;
-        let snapshots = match snapshots::list(&dir.snapshots_path()) {
-            Ok(snapshots) => snapshots,
-            // The consistency checks report a file in place of the directory.
-            Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => {
-                Snapshots::default()
-            }
-            Err(error) => return Err(error.into()),
-        };
+        let (snapshots, snapshot_content) = read_snapshots(&dir, level)?;
         let stable = read_stable_store(&dir.stable_path(), level)?;
 
-        let snapshot_head = newest_snapshot_head(dir.path(), &snapshots);
         let head = log
             .head
             .into_iter()
-            .chain(snapshot_head)
+            .chain(snapshot_content.head)
             .max_by_key(|stored| stored.head.number);
         let log_findings = log
             .findings
@@ -73,7 +66,10 @@ impl Node {
             head,
             payload_versions: log.payload_versions,
             snapshots,
-            findings: log_findings.chain(stable_findings).collect(),
+            findings: log_findings
+                .chain(stable_findings)
+                .chain(snapshot_content.findings)
+                .collect(),
         };
         consistency::add_findings(&mut node, level);
         Ok(node)
@@ -137,5 +133,34 @@ impl Node {
             findings: vec![finding.in_node(dir.id())],
             ..Node::default()
         }
+    }
+}
+
+/// What was read from the files of a server's snapshots.
+#[derive(Default)]
+struct SnapshotContent {
+    /// The unsafe head in the newest snapshot.
+    head: Option<StoredHead>,
+    findings: Vec<Finding>,
+}
+
+/// Lists and reads the snapshots of `dir`.
+fn read_snapshots(
+    dir: &StateDir,
+    level: CheckLevel,
+) -> Result<(Snapshots, SnapshotContent), IoError> {
+    let directory = dir.snapshots_path();
+    let result = snapshots::read_consistently(&directory, |snapshots| SnapshotContent {
+        head: newest_snapshot_head(dir.path(), snapshots),
+        findings: if level == CheckLevel::Content {
+            Vec::new()
+        } else {
+            snapshots::check_all(&directory, &snapshots.listed)
+        },
+    });
+    match result {
+        // The consistency checks report a file in place of the directory.
+        Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => Ok(Default::default()),
+        result => result,
     }
 }

@@ -14,12 +14,13 @@ use std::path::{Path, PathBuf};
 pub(crate) use reader::{BlockReader, EncodedBlock};
 use reverse_scan::{LoggedBlock, ReverseScan};
 
+use super::dir::SNAPSHOTS_DIR;
 use super::entries::{self, Entries, block_head};
 use super::saved_blocks::{Amount, BlockFile, SavedBlocks};
-use super::snapshots::newest_state_file;
+use super::snapshots;
 use crate::durable::{IoError, ReadError, list_replaced_dirs, parent};
 use crate::payload::{BlockRef, Hash, Head};
-use crate::raft::Index;
+use crate::raft::{Index, STATE_FILE};
 
 /// A reason why blocks could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -223,15 +224,15 @@ impl RaftChain {
 
 /// Returns the block of the newest snapshot, and the last index that it covers.
 fn read_snapshot(dir: &Path) -> Result<Option<(BlockFile, Index)>, Error> {
-    // A running server removes a snapshot as soon as it has taken the next one.
-    for _ in 0..2 {
-        if let Some((path, index)) = newest_state_file(dir)?
-            && let Some(file) = BlockFile::read(path)?
-        {
-            return Ok(Some((file, index)));
-        }
-    }
-    Ok(None)
+    let directory = dir.join(SNAPSHOTS_DIR);
+    let (_, newest) = snapshots::read_consistently(&directory, |snapshots| {
+        let Some(meta) = snapshots.listed.first() else {
+            return Ok(None);
+        };
+        let file = BlockFile::read(directory.join(&meta.id).join(STATE_FILE))?;
+        Ok(file.map(|file| (file, meta.index)))
+    })?;
+    newest
 }
 
 fn has_entry(dir: &Path, index: Index) -> Result<bool, Error> {

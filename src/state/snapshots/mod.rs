@@ -2,22 +2,22 @@
 //! file_snapshot.go)
 
 mod check;
+mod rotation;
 mod usability;
 
 use std::fs;
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::thread::sleep;
-use std::time::Duration;
 
 pub(super) use check::MAX_CHECKED_SNAPSHOTS;
 pub(crate) use check::check_all;
 pub use check::{StateFile, check};
+pub(crate) use rotation::read_consistently;
 
 use crate::durable::{IoError, ReadError, open_file, read_file};
 use crate::payload::{Head, StoredHead};
-use crate::raft::{self, Index, META_FILE, STATE_FILE, SnapshotMeta, decode_meta};
+use crate::raft::{self, META_FILE, STATE_FILE, SnapshotMeta, decode_meta};
 use crate::report::{Finding, FindingId};
 use crate::state::Error;
 use crate::state::dir::SNAPSHOTS_DIR;
@@ -29,15 +29,6 @@ const MAX_META_LEN: u64 = 16 << 20;
 /// The number of bytes that are read from state.bin at a time. The first read is enough to identify
 /// the block.
 const PEEK_LEN: u64 = 32 << 10;
-
-/// The delays between attempts to list snapshots while a directory has no meta.json. Removing a
-/// snapshot takes less time than their sum.
-const RETRY_DELAYS: [Duration; 4] = [
-    Duration::from_millis(1),
-    Duration::from_millis(5),
-    Duration::from_millis(20),
-    Duration::from_millis(100),
-];
 
 /// The snapshots of a server.
 #[derive(Debug, Clone, Default)]
@@ -70,10 +61,6 @@ impl Ignored {
         Finding::warning(FindingId::SnapshotIgnored, message)
             .in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
     }
-
-    fn is_meta_missing(&self) -> bool {
-        matches!(self, Ignored::Unreadable(error) if error.source.kind() == io::ErrorKind::NotFound)
-    }
 }
 
 /// Lists the snapshots in `directory`. A missing directory has none.
@@ -82,21 +69,7 @@ impl Ignored {
 /// than 0 and 1. It sorts by term, index and id, newest first. (file_snapshot.go List,
 /// getSnapshots)
 pub fn list(directory: &Path) -> Result<Snapshots, IoError> {
-    let mut snapshots = list_once(directory)?;
-    // A running server removes a snapshot after it has taken the next one, which this listing may
-    // have missed.
-    for delay in RETRY_DELAYS {
-        if !snapshots
-            .ignored
-            .iter()
-            .any(|(_, reason)| reason.is_meta_missing())
-        {
-            break;
-        }
-        sleep(delay);
-        snapshots = list_once(directory)?;
-    }
-    Ok(snapshots)
+    rotation::list_after_removal(directory)
 }
 
 /// Makes one attempt to list the snapshots in `directory`.
@@ -139,20 +112,14 @@ fn list_once(directory: &Path) -> Result<Snapshots, IoError> {
 
 /// Reads the unsafe heads of all snapshots in the server directory `path`, newest first.
 pub fn heads_of_snapshots(path: &Path) -> Result<Vec<StoredHead>, Error> {
-    let snapshots = list(&path.join(SNAPSHOTS_DIR))?;
-    Ok(snapshots
-        .listed
-        .iter()
-        .filter_map(|meta| read_snapshot_head(path, meta))
-        .collect())
-}
-
-/// Returns the state file of the newest snapshot in the server directory `path`, and the last index
-/// that it covers.
-pub(super) fn newest_state_file(path: &Path) -> Result<Option<(PathBuf, Index)>, IoError> {
-    let directory = path.join(SNAPSHOTS_DIR);
-    let newest = list(&directory)?.listed.into_iter().next();
-    Ok(newest.map(|meta| (directory.join(&meta.id).join(STATE_FILE), meta.index)))
+    let (_, heads) = read_consistently(&path.join(SNAPSHOTS_DIR), |snapshots| {
+        snapshots
+            .listed
+            .iter()
+            .filter_map(|meta| read_snapshot_head(path, meta))
+            .collect()
+    })?;
+    Ok(heads)
 }
 
 /// Reads the unsafe head of the newest snapshot in the server directory `path`.
@@ -350,33 +317,6 @@ mod tests {
             );
             assert!(list(directory.path()).unwrap().listed.is_empty(), "{index}");
         }
-    }
-
-    #[test]
-    fn snapshot_removed_during_listing_is_not_reported() {
-        let directory = tempfile::tempdir().unwrap();
-        let old = directory.path().join("3-9-1");
-        let new = directory.path().join("3-77-1");
-        // The old snapshot's meta.json has already been removed.
-        fs::create_dir(&old).unwrap();
-        let snapshots = std::thread::scope(|scope| {
-            scope.spawn(|| {
-                sleep(Duration::from_millis(3));
-                add_snapshot(
-                    directory.path(),
-                    "3-77-1.tmp",
-                    &GO_META.replace("3-77-1795395401949", "3-77-1"),
-                );
-                fs::rename(directory.path().join("3-77-1.tmp"), &new).unwrap();
-                fs::remove_dir(&old).unwrap();
-            });
-            list(directory.path()).unwrap()
-        });
-        assert_eq!(
-            (snapshots.listed.len(), snapshots.ignored.len()),
-            (1, 0),
-            "{snapshots:?}"
-        );
     }
 
     #[test]

@@ -15,9 +15,6 @@ use crate::cli::render::json::snapshot::{SnapshotCheckOutput, SnapshotJson, Snap
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::snapshots::{self, Snapshots, StateFile};
 
-/// The maximum number of times that the snapshots are read if a running server keeps removing them.
-const MAX_ATTEMPTS: u32 = 10;
-
 const HELP: &str = "\
 Examples:
   op-conductor-init snapshot ./raft-state/sequencer-1
@@ -78,7 +75,7 @@ impl Options {
     }
 
     fn list(&self, directory: &Path) -> Result<Verdict, Failure> {
-        let (snapshots, states) = read_with_retry(directory, read_state_files)?;
+        let (snapshots, states) = read_snapshots(directory, read_state_files)?;
         self.format.print(
             || text::render_list(&snapshots, &states),
             || SnapshotListOutput::new(&snapshots, &states),
@@ -88,7 +85,7 @@ impl Options {
 
     /// Shows the snapshot with this id or directory name, or by default the latest one.
     fn show(&self, directory: &Path, id: Option<&str>) -> Result<Verdict, Failure> {
-        let (snapshots, states) = read_with_retry(directory, read_state_files)?;
+        let (snapshots, states) = read_snapshots(directory, read_state_files)?;
         let selected = snapshots
             .listed
             .iter()
@@ -106,7 +103,7 @@ impl Options {
 
     /// Checks the snapshots that Raft lists, and reports those that it ignores.
     fn check(&self, directory: &Path) -> Result<Verdict, Failure> {
-        let (snapshots, mut findings) = read_with_retry(directory, |directory, snapshots| {
+        let (snapshots, mut findings) = read_snapshots(directory, |directory, snapshots| {
             snapshots::check_all(directory, &snapshots.listed)
         })?;
         let ignored = snapshots
@@ -134,28 +131,14 @@ impl Options {
     }
 }
 
-/// Lists the snapshots in `directory` and calls `read` on them. Starts again if a running server
-/// has removed one of them meanwhile.
-fn read_with_retry<T>(
+/// Lists the snapshots in `directory`, and calls `read` on them.
+fn read_snapshots<T>(
     directory: &Path,
     read: impl Fn(&Path, &Snapshots) -> T,
 ) -> Result<(Snapshots, T), Failure> {
-    let mut attempt = 1;
-    loop {
-        let snapshots = snapshots::list(directory)
-            .with_context(|| directory.display().to_string())
-            .map_err(Failure::new)?;
-        let result = read(directory, &snapshots);
-        if attempt == MAX_ATTEMPTS
-            || snapshots
-                .listed
-                .iter()
-                .all(|meta| directory.join(&meta.directory).is_dir())
-        {
-            return Ok((snapshots, result));
-        }
-        attempt += 1;
-    }
+    snapshots::read_consistently(directory, |snapshots| read(directory, snapshots))
+        .with_context(|| directory.display().to_string())
+        .map_err(Failure::new)
 }
 
 /// Reads the state.bin of each listed snapshot. An unreadable file gives `None`.
