@@ -3,6 +3,8 @@
 //! These names are a stored format, because a later release must recover what an earlier one left.
 
 use std::ffi::OsStr;
+use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -46,16 +48,24 @@ pub(super) fn has_prefix(name: &OsStr, prefix: &str) -> bool {
     name.as_encoded_bytes().starts_with(prefix.as_bytes())
 }
 
-/// Returns the names of the `.replaced-*` directories in `path`, unsorted. Read errors are ignored.
-pub(crate) fn list_replaced_dirs(path: &Path) -> Vec<String> {
-    let Ok(entries) = std::fs::read_dir(path) else {
-        return Vec::new();
+/// Returns the names of the `.replaced-*` directories in `path`, unsorted. There are none if `path`
+/// is not a directory.
+pub(crate) fn list_replaced_dirs(path: &Path) -> io::Result<Vec<String>> {
+    let entries = match fs::read_dir(path) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            return Ok(Vec::new());
+        }
+        entries => entries?,
     };
-    entries
-        .flatten()
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .filter(|name| name.starts_with(REPLACED_PREFIX))
-        .collect()
+    let mut names = Vec::new();
+    for entry in entries {
+        if let Ok(name) = entry?.file_name().into_string()
+            && name.starts_with(REPLACED_PREFIX)
+        {
+            names.push(name);
+        }
+    }
+    Ok(names)
 }
 
 /// Returns the name of a `.replaced-*` directory for the current time.
@@ -91,5 +101,21 @@ mod tests {
         for name in ["a", ".ssh", "replaced-1"] {
             assert!(!is_internal_name(name.as_ref()), "{name}");
         }
+    }
+
+    #[test]
+    fn directory_that_cannot_be_listed_is_not_taken_for_an_empty_one() {
+        let temp = tempfile::tempdir().unwrap();
+        fs::create_dir(temp.path().join(".replaced-1")).unwrap();
+        fs::write(temp.path().join("file"), "").unwrap();
+        // A loop of links fails for root too.
+        std::os::unix::fs::symlink("loop", temp.path().join("loop")).unwrap();
+
+        assert_eq!(list_replaced_dirs(temp.path()).unwrap(), [".replaced-1"]);
+        for name in ["missing", "file"] {
+            let names = list_replaced_dirs(&temp.path().join(name)).unwrap();
+            assert!(names.is_empty(), "{name}");
+        }
+        assert!(list_replaced_dirs(&temp.path().join("loop")).is_err());
     }
 }

@@ -237,7 +237,7 @@ pub(super) fn refuse_replaced_directory(state_dir: &Path) -> Result<(), Error> {
     let Some(replaced) = candidates.find(|candidate| is_replaced(candidate)) else {
         return Ok(());
     };
-    let mut undo_points = list_replaced_dirs(durable::parent(replaced));
+    let mut undo_points = list_replaced_dirs(durable::parent(replaced)).unwrap_or_default();
     undo_points.sort();
     Err(Error::IntoReplaced {
         path: state_dir.to_owned(),

@@ -47,12 +47,14 @@ impl ReplacedState {
 
         let mut found = ReplacedStates::default();
         for (root, inner) in [(storage_dir, Some(id)), (server_dir, None)] {
-            if let Err(error) = std::fs::read_dir(root)
-                && !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
-            {
-                found.unchecked.push(not_checked_note(id, root, error));
-            }
-            for name in list_replaced_dirs(root) {
+            let names = match list_replaced_dirs(root) {
+                Ok(names) => names,
+                Err(error) => {
+                    found.unchecked.push(not_checked_note(id, root, error));
+                    continue;
+                }
+            };
+            for name in names {
                 let point = root.join(name);
                 let path = inner.map_or_else(|| point.clone(), |id| point.join(id));
                 match can_be_read(&path) {

@@ -88,7 +88,8 @@ fn server_status(
 /// Returns the server records of every `.replaced-*` directory in `root` that has a valid record.
 fn recorded_servers_in(root: &Root) -> Vec<ServerRecord> {
     let mut servers = Vec::new();
-    for name in list_replaced_dirs(root.path()) {
+    // Without the records, a server that was replaced again counts as changed, which is the safe side.
+    for name in list_replaced_dirs(root.path()).unwrap_or_default() {
         if let Ok(Some(record)) = ReplacementRecord::read(&root.path().join(name)) {
             servers.extend(record.servers);
         }

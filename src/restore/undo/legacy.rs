@@ -198,7 +198,7 @@ fn has_changed(kept: &Path, current: &StateDir) -> Option<bool> {
     // The kept directory was last modified when the old state was moved into it.
     let replaced_at = modified_time(kept)?;
     let root = parent(kept);
-    for other in list_replaced_dirs(root) {
+    for other in list_replaced_dirs(root).ok()? {
         // After a later replacement, file times do not show whether the server has been used.
         if modified_time(&root.join(other))? > replaced_at {
             return None;

@@ -75,9 +75,12 @@ pub(crate) fn find_undo_points(state_dir: &Path) -> Result<Vec<UndoPoint>, Error
 }
 
 /// Returns the points directly in `directory`, with `prefix` before each name.
+///
+/// A directory that cannot be listed has none, because `lost+found` or a parent that belongs to
+/// another user must not prevent an undo.
 fn points_in(directory: &Path, prefix: &str) -> Vec<UndoPoint> {
     let mut points = Vec::new();
-    for directory_name in list_replaced_dirs(directory) {
+    for directory_name in list_replaced_dirs(directory).unwrap_or_default() {
         let name = point_name(&directory_name);
         points.push(UndoPoint {
             name: format!("{prefix}{name}"),

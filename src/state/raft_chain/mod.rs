@@ -123,7 +123,9 @@ impl RaftChain {
         self.saved_dir = saved_dir.map(Path::to_owned);
         if let Some(id) = self.dir.file_name() {
             let storage_dir = parent(&self.dir);
+            // Blocks that are only in a directory that cannot be listed are reported as missing.
             self.replaced_dirs = list_replaced_dirs(storage_dir)
+                .unwrap_or_default()
                 .iter()
                 .map(|name| storage_dir.join(name).join(id))
                 .collect();
