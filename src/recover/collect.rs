@@ -13,6 +13,7 @@ use super::input::{BlockLocation, Input, LoggedBlock, Origin, WhichHead};
 use super::rollback_check::mark_rolled_back;
 use crate::payload::{BlockRef, Head, StoredHead};
 use crate::raft::Term;
+use crate::report::{Finding, FindingId};
 use crate::state::{ServerDirs, StateOrigin};
 use crate::text::{check_version, decode_text};
 use crate::verify::{Claim, LogOutline, MajorityProof, StoredEntries};
@@ -56,6 +57,9 @@ pub struct CollectedServer {
     /// See [`Input::outline`]. Releases up to 0.6.0 did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     outline: Option<LogOutline>,
+    /// The messages of [`Input::unchecked`]. Releases up to 0.6.0 did not record them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    unchecked_replaced_state: Vec<String>,
 }
 
 /// Collects the facts about the servers in `path`, which is a server's directory or the parent of
@@ -94,6 +98,11 @@ impl CollectedServer {
             recent_blocks: input.recent_blocks[first..].to_vec(),
             origin: Some(input.origin),
             outline: Some(input.outline),
+            unchecked_replaced_state: input
+                .unchecked
+                .into_iter()
+                .map(|note| note.message)
+                .collect(),
             facts: input.facts,
             head_ssz,
             last_head_ssz,
@@ -114,6 +123,13 @@ impl CollectedServer {
         for bytes in highest.iter().chain(&last) {
             add_timestamp(&mut recent_blocks, bytes);
         }
+        let unchecked = self
+            .unchecked_replaced_state
+            .into_iter()
+            .map(|message| {
+                Finding::note(FindingId::ReplacedStateNotChecked, message).in_node(&self.facts.id)
+            })
+            .collect();
         let mut input = Input {
             hidden_tip: self.hidden_tip,
             recent_blocks,
@@ -122,7 +138,7 @@ impl CollectedServer {
             facts: self.facts,
             blocks: BlockLocation::Collected { highest, last },
             outline: LogOutline::default(),
-            unchecked: Vec::new(),
+            unchecked,
             is_origin_unknown,
             state_origin: match origin {
                 Origin::Backup => StateOrigin::Backup,

@@ -59,7 +59,7 @@ pub struct Input {
     pub(super) hidden_tip: Option<BlockRef>,
     /// What the log proves about the other servers, and what their proofs are tested against.
     pub(super) outline: LogOutline,
-    /// Notes about what could not be compared with the state.
+    /// Notes about replaced state that could not be compared with this state.
     pub(super) unchecked: Vec<Finding>,
     /// Whether the facts were collected by a release that did not record if they came from a copy.
     pub(super) is_origin_unknown: bool,

@@ -65,10 +65,22 @@ fn undo_point_that_cannot_be_opened_is_reported_as_not_checked() {
         fs::copy(cluster.state.join("a").join(intact), old_dir.join(intact)).unwrap();
         // A loop of links fails for root too.
         symlink(closed, old_dir.join(closed)).unwrap();
-        for command in [&["verify"][..], &["recover", "plan"]] {
-            let output = run_json(&[command, &[cluster.state_dir()]].concat())
-                .expect_exit(0)
-                .json();
+        let collected = cluster.path("collected.json");
+        cluster
+            .run(&[
+                "recover",
+                "collect",
+                cluster.state_dir(),
+                "--output",
+                &collected,
+            ])
+            .expect_exit(0);
+        for command in [
+            &["verify", cluster.state_dir()][..],
+            &["recover", "plan", cluster.state_dir()],
+            &["recover", "plan", &collected],
+        ] {
+            let output = run_json(command).expect_exit(0).json();
             assert_eq!(
                 severity(&output, "NODE-037"),
                 Some("note"),
