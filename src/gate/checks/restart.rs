@@ -104,7 +104,7 @@ impl CheckContext<'_> {
             .await
             .map_err(|error| error.after("all servers restarted with --raft.bootstrap"))?;
         if self.expects_sequencer() {
-            let warning = self.pause_warning().await;
+            let warning = self.pause_warning().await?;
             self.warnings.extend(warning);
         }
         self.use_profile(Profile::Checks).await?;
@@ -112,17 +112,20 @@ impl CheckContext<'_> {
     }
 
     /// Returns a warning unless op-conductor reports that it is not paused.
-    async fn pause_warning(&self) -> Option<String> {
+    async fn pause_warning(&self) -> CheckResult<Option<String>> {
         let id = self.state.nodes.first().map_or("", String::as_str);
-        let response = self.cluster.call(id, "conductor_paused", &json!([])).await;
-        let effect = match response.ok().and_then(|paused| paused.as_bool()) {
-            Some(false) => return None,
+        let is_paused = self.poll(|| async {
+            let response = self.cluster.call(id, "conductor_paused", &json!([])).await;
+            Ok(response.ok().and_then(|paused| paused.as_bool()))
+        });
+        let effect = match is_paused.await? {
+            Some(false) => return Ok(None),
             Some(true) => "starts paused and does not sequence until it is resumed",
             None => "does not report whether it has started paused",
         };
-        Some(format!(
+        Ok(Some(format!(
             "with --raft.bootstrap, the release {effect}; remove the setting once the cluster exists"
-        ))
+        )))
     }
 
     /// Stops all servers with SIGTERM, and returns a note on those that had to be killed, or an
