@@ -269,10 +269,10 @@ impl RestoreFlags {
             || RestoreOutput::new(RestoreStatus::Refused, plan, skipped, None),
         )?;
 
-        let error = anyhow!(
-            "refused by {}: nothing was changed",
-            plan.refused_by.join(", ")
-        );
+        let error = restore::Error::Refused {
+            refused_by: plan.refused_by.clone(),
+            findings: plan.findings.clone(),
+        };
         let remedy = restore::choose_restore_remedy(prepared);
         let hint = hints::refusal_hint(&remedy, plan, state_dir);
         Err(Failure::refused(error).hint(hint).after_printed_result())
