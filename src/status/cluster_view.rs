@@ -152,7 +152,7 @@ impl<'a> ClusterView<'a> {
     /// leadership after each health check, so the roles in one sample then prove nothing.
     ///
     /// One change is an ordinary failover, so two are required. Two manual transfers during a halt
-    /// look the same. If the samples have seen fewer changes, the servers are judged by their
+    /// look the same. If the samples have seen fewer changes, the diagnosis uses the servers'
     /// current roles.
     pub(super) fn is_leadership_rotating(&self) -> bool {
         // By URL, no head is visible if the op-nodes of all that become the leader are down.
