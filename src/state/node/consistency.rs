@@ -256,7 +256,7 @@ fn check_ignored_snapshots(node: &Node) -> Vec<Finding> {
 ///
 /// Raft renames the directory when the snapshot is complete, so a healthy server briefly has one
 /// too. The remains of a crash look the same until that time has passed, and so does a fresh copy
-/// of them. A time that is unreadable counts as old.
+/// of them. A directory whose time cannot be read counts as old, unless it is gone.
 fn is_snapshot_in_progress(directory: &Path) -> bool {
     if directory
         .extension()

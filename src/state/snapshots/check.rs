@@ -50,8 +50,8 @@ impl StateFile {
     }
 }
 
-/// Checks the `listed` snapshots of `directory`, which are sorted newest first. A snapshot that a
-/// running server removes during the check is skipped.
+/// Checks the `listed` snapshots of `directory`, which are sorted newest first. A snapshot whose
+/// directory is gone after the check is skipped, because a running server has replaced it.
 pub(crate) fn check_all(directory: &Path, listed: &[SnapshotMeta]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (position, meta) in listed.iter().take(MAX_CHECKED_SNAPSHOTS).enumerate() {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub(super) use check::MAX_CHECKED_SNAPSHOTS;
 pub(crate) use check::check_all;
 pub use check::{StateFile, check};
-pub(crate) use rotation::read_consistently;
+pub(crate) use rotation::{lacks_state_file, read_consistently};
 
 use crate::durable::{IoError, ReadError, open_file, read_file};
 use crate::payload::{Head, StoredHead};
@@ -69,7 +69,7 @@ impl Ignored {
 /// than 0 and 1. It sorts by term, index and id, newest first. (file_snapshot.go List,
 /// getSnapshots)
 pub fn list(directory: &Path) -> Result<Snapshots, IoError> {
-    rotation::list_after_removal(directory)
+    rotation::list_after_removal(directory, std::thread::sleep)
 }
 
 /// Makes one attempt to list the snapshots in `directory`.

@@ -3,13 +3,12 @@
 //! Raft writes a snapshot into `<id>.tmp`, renames that directory, and then removes the previous
 //! snapshot one file at a time. (hashicorp/raft file_snapshot.go Close, ReapSnapshots)
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
-use std::thread::sleep;
 use std::time::Duration;
 
-use super::{Ignored, Snapshots, list_once};
+use super::{Ignored, Snapshots, list, list_once};
 use crate::durable::{IoError, Presence, presence};
 use crate::raft::STATE_FILE;
 use crate::state::path_kind::readable_entries;
@@ -17,8 +16,8 @@ use crate::state::path_kind::readable_entries;
 /// The maximum number of times that the snapshots are read if the server keeps replacing them.
 const MAX_ATTEMPTS: u32 = 10;
 
-/// The delays between attempts to list snapshots while one of them is partly removed. Removing a
-/// snapshot takes less time than their sum.
+/// The delays between attempts to list snapshots while one of them is partly removed. A removal that
+/// takes longer than their sum looks like one that a crash has interrupted.
 const RETRY_DELAYS: [Duration; 4] = [
     Duration::from_millis(1),
     Duration::from_millis(5),
@@ -27,32 +26,35 @@ const RETRY_DELAYS: [Duration; 4] = [
 ];
 
 /// Lists the snapshots in `directory`, and calls `read` on them. Starts again if the server has
-/// finished or removed a snapshot meanwhile, because `read` may then have missed a file.
+/// finished a snapshot or removed a file meanwhile, because `read` may then have missed that file.
 pub(crate) fn read_consistently<T>(
     directory: &Path,
     read: impl Fn(&Snapshots) -> T,
 ) -> Result<(Snapshots, T), IoError> {
     let mut attempt = 1;
     loop {
-        let names = finished_names(directory);
-        let snapshots = list_after_removal(directory)?;
+        let before = finished_snapshots(directory);
+        let snapshots = list(directory)?;
         let result = read(&snapshots);
-        if attempt == MAX_ATTEMPTS || finished_names(directory) == names {
+        if attempt == MAX_ATTEMPTS || finished_snapshots(directory) == before {
             return Ok((snapshots, result));
         }
         attempt += 1;
     }
 }
 
-/// Lists the snapshots in `directory`. If one of them is partly removed, waits briefly for the
-/// server to remove the rest.
-pub(super) fn list_after_removal(directory: &Path) -> Result<Snapshots, IoError> {
+/// Lists the snapshots in `directory`. If one of them is partly removed, calls `wait` to give the
+/// server time to remove the rest.
+pub(super) fn list_after_removal(
+    directory: &Path,
+    wait: impl Fn(Duration),
+) -> Result<Snapshots, IoError> {
     let mut snapshots = list_once(directory)?;
     for delay in RETRY_DELAYS {
         if !has_partly_removed_snapshot(directory, &snapshots) {
             break;
         }
-        sleep(delay);
+        wait(delay);
         snapshots = list_once(directory)?;
     }
     Ok(snapshots)
@@ -65,18 +67,25 @@ fn has_partly_removed_snapshot(directory: &Path, snapshots: &Snapshots) -> bool 
         .iter()
         .any(|(_, reason)| matches!(reason, Ignored::Unreadable(error) if error.is_not_found()));
     lacks_meta
-        || snapshots.listed.iter().skip(1).any(|meta| {
-            let state_file = directory.join(&meta.directory).join(STATE_FILE);
-            matches!(presence(&state_file), Ok(Presence::Absent))
-        })
+        || snapshots
+            .listed
+            .iter()
+            .skip(1)
+            .any(|meta| lacks_state_file(&directory.join(&meta.directory)))
 }
 
-/// Returns the names in `directory`, except those of unfinished snapshots.
-fn finished_names(directory: &Path) -> BTreeSet<OsString> {
+/// Returns the names in `directory` except those of unfinished snapshots, and for each whether it
+/// lacks its state.bin.
+fn finished_snapshots(directory: &Path) -> BTreeMap<OsString, bool> {
     readable_entries(directory)
-        .map(|entry| entry.file_name())
-        .filter(|name| !name.as_encoded_bytes().ends_with(b".tmp"))
+        .filter(|entry| !entry.file_name().as_encoded_bytes().ends_with(b".tmp"))
+        .map(|entry| (entry.file_name(), lacks_state_file(&entry.path())))
         .collect()
+}
+
+/// Returns whether the directory `snapshot` is known to have no state.bin.
+pub(crate) fn lacks_state_file(snapshot: &Path) -> bool {
+    matches!(presence(&snapshot.join(STATE_FILE)), Ok(Presence::Absent))
 }
 
 #[cfg(test)]
@@ -122,6 +131,18 @@ mod tests {
     }
 
     #[test]
+    fn read_is_repeated_if_the_removal_begins_after_the_listing() {
+        let temp = tempfile::tempdir().unwrap();
+        let old = take_snapshot(temp.path(), 5);
+        take_snapshot(temp.path(), 9);
+        let (_, has_missed_file) = read_consistently(temp.path(), |_| {
+            fs::remove_file(old.join(STATE_FILE)).is_ok()
+        })
+        .unwrap();
+        assert!(!has_missed_file);
+    }
+
+    #[test]
     fn read_is_not_repeated_for_an_unfinished_snapshot() {
         let temp = tempfile::tempdir().unwrap();
         let read_count = Cell::new(0);
@@ -144,41 +165,26 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_is_partly_removed_if_either_file_is_missing() {
-        for (removed_file, expected) in [
-            ("1-5-1/meta.json", true),
-            ("1-5-1/state.bin", true),
-            // Raft never removes the newest snapshot.
-            ("1-9-1/state.bin", false),
-        ] {
+    fn listing_waits_for_a_removal_whichever_file_is_first() {
+        for first_file in [META_FILE, STATE_FILE] {
             let temp = tempfile::tempdir().unwrap();
-            take_snapshot(temp.path(), 5);
+            let old = take_snapshot(temp.path(), 5);
             take_snapshot(temp.path(), 9);
-            fs::remove_file(temp.path().join(removed_file)).unwrap();
-            let snapshots = list_once(temp.path()).unwrap();
-            assert_eq!(
-                has_partly_removed_snapshot(temp.path(), &snapshots),
-                expected,
-                "{removed_file}"
-            );
+            fs::remove_file(old.join(first_file)).unwrap();
+
+            let snapshots =
+                list_after_removal(temp.path(), |_| fs::remove_dir_all(&old).unwrap()).unwrap();
+            assert_eq!(indexes(&snapshots), [Index(9)], "{first_file}");
+            assert!(snapshots.ignored.is_empty(), "{snapshots:?}");
         }
     }
 
     #[test]
-    fn snapshot_removed_during_listing_is_not_reported() {
+    fn listing_does_not_wait_for_the_removal_of_the_newest_snapshot() {
         let temp = tempfile::tempdir().unwrap();
-        // The old snapshot's files have already been removed.
-        let old = temp.path().join("1-5-1");
-        fs::create_dir(&old).unwrap();
-        let snapshots = std::thread::scope(|scope| {
-            scope.spawn(|| {
-                sleep(Duration::from_millis(3));
-                take_snapshot(temp.path(), 9);
-                fs::remove_dir(&old).unwrap();
-            });
-            list_after_removal(temp.path()).unwrap()
-        });
-        assert_eq!(indexes(&snapshots), [Index(9)]);
-        assert!(snapshots.ignored.is_empty(), "{snapshots:?}");
+        fs::remove_file(take_snapshot(temp.path(), 5).join(STATE_FILE)).unwrap();
+        let snapshots =
+            list_after_removal(temp.path(), |_| panic!("Raft never removes it")).unwrap();
+        assert_eq!(indexes(&snapshots), [Index(5)]);
     }
 }
