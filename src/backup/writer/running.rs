@@ -166,8 +166,13 @@ impl BackupWriter<'_> {
             }
         }
 
-        for snapshot in &listed {
+        for (position, snapshot) in listed.iter().enumerate() {
             let name = &snapshot.directory;
+            // A server that was killed while it removed an older snapshot leaves this remainder
+            // until its next snapshot.
+            if position > 0 && snapshots::lacks_state_file(&source.join(name)) {
+                continue;
+            }
             match self.copy_snapshot(&source.join(name), &format!("{path}/{name}")) {
                 Ok(()) => {}
                 // Raft retains only one snapshot, and removes the previous one.

@@ -227,6 +227,22 @@ fn snapshot_that_is_replaced_during_the_copy_is_superseded_by_the_new_one() {
 }
 
 #[test]
+fn snapshot_without_a_state_file_is_left_out_unless_it_is_the_newest() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let node = state.join("a");
+    let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
+    add_snapshot(&node, 1, 1);
+
+    fs::remove_file(node.join("snapshots/1-1-1/state.bin")).unwrap();
+    let created = back_up_while(&node, &backups, || {});
+    assert_eq!(verify_backup(&created.path), Verification::CLEAN);
+    assert!(created.path.join("a/snapshots/1-2-1/state.bin").is_file());
+
+    fs::remove_file(node.join("snapshots/1-2-1/state.bin")).unwrap();
+    assert!(try_back_up_while(&node, &backups, || {}).is_err());
+}
+
+#[test]
 fn locked_server_is_copied_without_its_locks() {
     let (_dir, state, backups) = cluster_with_snapshots();
     let _locks = lock(&[StateDir::new(state.join("b"))], Duration::ZERO).unwrap();
