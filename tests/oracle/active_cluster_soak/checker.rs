@@ -202,12 +202,13 @@ impl<'a> SoakChecker<'a> {
             );
         }
 
-        // Another leader may replace an entry, unless its block was acknowledged.
+        // Another leader may replace an entry, unless its block was acknowledged. The head of a
+        // received snapshot is beyond the end of the log.
         let stats = self
             .run_json(&["log", "stats", "--state-dir", path_str(&server_dir)])
             .await;
         let head = &info_before["nodes"][0]["unsafe_head"];
-        if expect_u64(&head["number"]) <= acknowledged {
+        if expect_u64(&head["number"]) <= acknowledged && head["in_snapshot"] != true {
             let head_index = expect_u64(&head["index"]);
             assert!(
                 indexes.last().is_some_and(|last| *last >= head_index),

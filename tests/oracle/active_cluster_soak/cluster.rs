@@ -2,6 +2,7 @@
 //! are stopped or killed.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -229,6 +230,7 @@ impl SoakCluster {
             }
         }
         sleep(Duration::from_millis(random.below(9_000))).await;
+        remove_unfinished_snapshots(&self.state_dir().join(id));
         self.conductors.restart(id).await.unwrap();
     }
 
@@ -237,6 +239,17 @@ impl SoakCluster {
         self.conductors.tear_down().await.unwrap();
         assert_no_docker_leftovers(&self.site_name);
         self.temp_dir.close().unwrap();
+    }
+}
+
+/// Removes the `.tmp` snapshots of a stopped server, as the fix for SNAP-001 says. A kill can leave
+/// one, and `verify` rightly warns about it after ten minutes.
+fn remove_unfinished_snapshots(server_dir: &Path) {
+    for entry in fs::read_dir(server_dir.join("snapshots")).unwrap() {
+        let path = entry.unwrap().path();
+        if path.extension().is_some_and(|extension| extension == "tmp") {
+            fs::remove_dir_all(path).unwrap();
+        }
     }
 }
 
