@@ -43,8 +43,19 @@ fn compare_runs(fixture: &Fixture, line: &str) -> i32 {
         expected["dry_run"] = true.into();
         expected["replaced"] = Value::Null;
     }
-    assert_eq!(dry, expected, "{line}");
+    assert_eq!(without_process(dry), without_process(expected), "{line}");
     code
+}
+
+/// Removes the process that an error names as the user of a database. A child that another test is
+/// starting briefly shares the open files of this process, and can be named in its place.
+fn without_process(mut output: Value) -> Value {
+    if let Some(Value::String(message)) = output.pointer_mut("/error/message")
+        && let Some(position) = message.find(" by process ")
+    {
+        message.truncate(position);
+    }
+    output
 }
 
 /// Compares the runs of each of [`COMMANDS`] on a new fixture, and returns their exit statuses.
