@@ -89,9 +89,11 @@ build_tests() {
 }
 
 run_tier_1_tests() {
-    local targets
+    local targets core_count
     mapfile -t targets < <(tier_1_targets)
-    run_tests "${targets[@]}" --
+    # Many of these tests wait for a mock server or a timeout, so even two cores can run four at a time.
+    core_count=$(nproc)
+    run_tests "${targets[@]}" -- --test-threads "${RUST_TEST_THREADS:-$((core_count > 4 ? core_count : 4))}"
 }
 
 run_round_trip_oracle_tests() {
