@@ -202,14 +202,16 @@ impl<'a> SoakChecker<'a> {
             );
         }
 
-        // Another leader may replace an entry, unless its block was acknowledged. The head of a
-        // received snapshot is beyond the end of the log.
+        // Another leader may replace an entry, unless its block was acknowledged. The log never had
+        // the entry of a snapshot that the server received from the leader.
         let stats = self
             .run_json(&["log", "stats", "--state-dir", path_str(&server_dir)])
             .await;
         let head = &info_before["nodes"][0]["unsafe_head"];
-        if expect_u64(&head["number"]) <= acknowledged && head["in_snapshot"] != true {
-            let head_index = expect_u64(&head["index"]);
+        let head_index = expect_u64(&head["index"]);
+        let is_head_in_received_snapshot = head["in_snapshot"] == true
+            && info_before["nodes"][0]["last_index"].as_u64() < Some(head_index);
+        if expect_u64(&head["number"]) <= acknowledged && !is_head_in_received_snapshot {
             assert!(
                 indexes.last().is_some_and(|last| *last >= head_index),
                 "{info_before:#}\n{indexes:?}"
