@@ -149,9 +149,14 @@ pub(crate) fn parse_snapshot_name(name: &str) -> Option<[u64; 3]> {
     numbers?.try_into().ok()
 }
 
+/// Returns whether `name` is that of a snapshot directory that Raft has not finished.
+fn is_unfinished(name: &str) -> bool {
+    name.ends_with(".tmp")
+}
+
 /// Reads the meta.json of the snapshot in `directory`, or returns the reason why Raft ignores it.
 fn read_meta(directory: &Path, name: &str) -> Result<SnapshotMeta, Ignored> {
-    if name.ends_with(".tmp") {
+    if is_unfinished(name) {
         return Err(Ignored::Unfinished);
     }
     let text =

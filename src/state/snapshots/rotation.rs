@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{Ignored, Snapshots, list, list_once};
+use super::{Ignored, Snapshots, is_unfinished, list, list_once};
 use crate::durable::{IoError, Presence, presence};
 use crate::raft::STATE_FILE;
 use crate::state::path_kind::readable_entries;
@@ -78,7 +78,7 @@ fn has_partly_removed_snapshot(directory: &Path, snapshots: &Snapshots) -> bool 
 /// lacks its state.bin.
 fn finished_snapshots(directory: &Path) -> BTreeMap<OsString, bool> {
     readable_entries(directory)
-        .filter(|entry| !entry.file_name().as_encoded_bytes().ends_with(b".tmp"))
+        .filter(|entry| !is_unfinished(&entry.file_name().to_string_lossy()))
         .map(|entry| (entry.file_name(), lacks_state_file(&entry.path())))
         .collect()
 }
