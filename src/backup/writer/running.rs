@@ -168,8 +168,8 @@ impl BackupWriter<'_> {
 
         for (position, snapshot) in listed.iter().enumerate() {
             let name = &snapshot.directory;
-            // A server that was killed while it removed an older snapshot leaves this remainder
-            // until its next snapshot.
+            // If a server is killed while it removes an older snapshot, that snapshot's meta.json can
+            // remain until the next snapshot. Raft cannot load it, so it is not copied.
             if position > 0 && snapshots::lacks_state_file(&source.join(name)) {
                 continue;
             }

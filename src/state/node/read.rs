@@ -136,7 +136,7 @@ impl Node {
     }
 }
 
-/// What was read from the files of a server's snapshots.
+/// The unsafe head and the findings from the files of a server's snapshots.
 #[derive(Default)]
 struct SnapshotContent {
     /// The unsafe head in the newest snapshot.
