@@ -59,6 +59,13 @@ impl PayloadChecker {
         self.check_payload(index, term, data);
     }
 
+    /// Returns the highest block so far, and forgets it. The next block is not compared with the
+    /// previous one, because a gap in the log separates them.
+    pub(crate) fn end_segment(&mut self) -> Option<StoredHead> {
+        self.previous = None;
+        self.highest.take()
+    }
+
     /// Returns the highest block, the payload versions that occur, and the findings in log order.
     pub fn finish(self) -> (Option<StoredHead>, Vec<Version>, Vec<Finding>) {
         let mut findings = self.findings.finish();

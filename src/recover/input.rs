@@ -18,7 +18,8 @@ use crate::report::{Finding, Severity};
 use crate::state::block_scan::{may_hide_blocks, scan_blocks};
 use crate::state::entries::{Entries, block_head};
 use crate::state::{
-    CheckLevel, Node, ReplacedState, ServerDirs, StateDir, StateOrigin, lock_shared, snapshots,
+    CheckLevel, LogSegments, Node, ReplacedState, ServerDirs, StateDir, StateOrigin, lock_shared,
+    snapshots,
 };
 use crate::verify::{LogHistory, LogOutline};
 
@@ -215,7 +216,7 @@ impl Input {
         given_path: &Path,
     ) -> Result<(Input, Node, Option<Timestamp>), Error> {
         let snapshots = snapshots::list(&dir.snapshots_path())?;
-        let snapshot_index = snapshots.listed.first().map_or(Index(0), |meta| meta.index);
+        let snapshot_index = snapshots.latest_index();
 
         let mut builder = FactsBuilder::new(snapshot_index);
         let node = Node::read(dir, CheckLevel::Pages, &mut |entry| match entry {
@@ -343,6 +344,7 @@ struct FactsBuilder {
     highest_log_term: Term,
     heads: HeadTracker,
     log_blocks: VecDeque<LoggedBlock>,
+    segments: LogSegments,
     last_block_time: Option<Timestamp>,
     history: LogHistory,
 }
@@ -354,6 +356,7 @@ impl FactsBuilder {
             highest_log_term: Term(0),
             heads: HeadTracker::new(snapshot_index),
             log_blocks: VecDeque::new(),
+            segments: LogSegments::default(),
             last_block_time: None,
             history: LogHistory::default(),
         }
@@ -362,6 +365,7 @@ impl FactsBuilder {
     fn add_entry(&mut self, entry: &Log<'_>) {
         self.hash.add_entry(entry);
         self.history.add(entry);
+        self.segments.add(entry.index);
         self.highest_log_term = self.highest_log_term.max(entry.term);
         if entry.kind == LogType::Command {
             self.heads.apply_command(
@@ -388,7 +392,11 @@ impl FactsBuilder {
     fn recent_blocks(&self, node: &Node) -> Vec<LoggedBlock> {
         let snapshot_head = node.head_of_snapshot();
         let mut blocks = Vec::from_iter(snapshot_head.map(LoggedBlock::from));
-        blocks.extend(&self.log_blocks);
+        // If the snapshot has lost its block, superseded entries are the only evidence of what a
+        // plan may discard.
+        let snapshot_index = Index(snapshot_head.map_or(0, |stored| stored.index));
+        let start = self.segments.current_start(snapshot_index);
+        blocks.extend(self.log_blocks.iter().filter(|block| block.index >= start));
         let highest = self.heads.finish(snapshot_head).highest;
         if let Some(highest) = highest.map(LoggedBlock::from)
             && !blocks.contains(&highest)

@@ -232,11 +232,12 @@ impl CurrentServer {
                     block: stored.head,
                     index: Some(Index(stored.index)),
                 }));
-                // Raft never applies the entries that a snapshot covers.
+                // Raft never applies the entries that a snapshot covers. They are evidence only if
+                // the snapshot has lost its block.
                 let snapshot_index = node.snapshots.listed.first().map(|meta| meta.index);
                 server
                     .tips
-                    .extend(last.filter(|tip| tip.index > snapshot_index));
+                    .extend(last.filter(|tip| tip.index > snapshot_index || node.head.is_none()));
                 server.tips.dedup_by_key(|tip| tip.block);
                 // The snapshot of a recovery has the time 0 in its name.
                 let snapshot = node.snapshots.listed.first();

@@ -1,9 +1,11 @@
 //! Reads a server's log store completely, and summarizes and checks its entries.
 
+use std::cmp::Reverse;
 use std::path::Path;
 
 use super::Error;
 use super::entries::{self, Entries};
+use super::log_segments::LogSegments;
 use super::store::{CheckLevel, CheckedStore, ReadEvent, Store, read_store};
 use crate::bolt::Reader;
 use crate::durable::{IoError, open_file};
@@ -20,10 +22,34 @@ const MAX_CHUNKED_ATTEMPTS: u32 = 3;
 pub(super) struct LogStoreReport {
     pub(super) store: Store,
     pub(super) summary: LogSummary,
-    /// The highest unsafe head in the log.
-    pub(super) head: Option<StoredHead>,
+    segments: LogSegments,
+    /// The highest block of each segment.
+    segment_heads: Vec<StoredHead>,
     pub(super) payload_versions: Vec<Version>,
     pub(super) findings: Vec<Finding>,
+}
+
+impl LogStoreReport {
+    /// Forgets the blocks that the snapshot at `snapshot_index` has superseded, and the findings
+    /// about their order. Their corruption still counts, because a leader may read them.
+    pub(super) fn discard_superseded_blocks(&mut self, snapshot_index: Index) {
+        let Index(start) = self.segments.current_start(snapshot_index);
+        self.segment_heads.retain(|stored| stored.index >= start);
+        self.findings.retain(|finding| {
+            let is_about_order = finding.is_any(&[
+                FindingId::BlockNumberDecreases,
+                FindingId::DuplicateBlockNumber,
+                FindingId::ParentHashMismatch,
+            ]);
+            !is_about_order || finding.place.last_index.is_none_or(|last| last >= start)
+        });
+    }
+
+    /// Returns the first block that has the highest number.
+    pub(super) fn head(&self) -> Option<StoredHead> {
+        let heads = self.segment_heads.iter().copied();
+        heads.min_by_key(|stored| Reverse(stored.head.number))
+    }
 }
 
 /// A callback that receives each entry. `None` means that reading restarts from the first entry.
@@ -33,6 +59,9 @@ pub(super) type LogVisitor<'a> = &'a mut dyn FnMut(Option<&Log<'_>>);
 struct LogAnalyzer {
     entries: LogChecker,
     payloads: PayloadChecker,
+    segments: LogSegments,
+    /// The highest block of each finished segment.
+    segment_heads: Vec<StoredHead>,
 }
 
 impl LogAnalyzer {
@@ -41,6 +70,8 @@ impl LogAnalyzer {
         LogAnalyzer {
             entries: LogChecker::default(),
             payloads: PayloadChecker::new(check_hashes),
+            segments: LogSegments::default(),
+            segment_heads: Vec::new(),
         }
     }
 
@@ -53,6 +84,10 @@ impl LogAnalyzer {
             value,
             #[inline(always)]
             |log| {
+                if self.segments.has_gap_before(log.index) {
+                    self.segment_heads.extend(self.payloads.end_segment());
+                }
+                self.segments.add(log.index);
                 if log.kind == LogType::Command {
                     let data = log.data.as_deref().unwrap_or_default();
                     self.payloads.push(log.index.0, log.term.0, data);
@@ -63,16 +98,18 @@ impl LogAnalyzer {
     }
 
     /// Returns the report, in which the findings about entries and payloads follow `page_findings`.
-    fn finish(self, store: Store, page_findings: Vec<Finding>) -> LogStoreReport {
+    fn finish(mut self, store: Store, page_findings: Vec<Finding>) -> LogStoreReport {
         let (summary, entry_findings) = self.entries.finish();
         let (head, payload_versions, payload_findings) = self.payloads.finish();
+        self.segment_heads.extend(head);
         let mut findings = page_findings;
         findings.extend(entry_findings);
         findings.extend(payload_findings);
         LogStoreReport {
             store,
             summary,
-            head,
+            segments: self.segments,
+            segment_heads: self.segment_heads,
             payload_versions,
             findings,
         }

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 
-use super::entries::Entries;
+use super::entries::{Entries, block_head};
+use super::log_segments::LogSegments;
 use super::server_dirs::has_state;
 use super::snapshots::heads_of_snapshots;
 use crate::durable::{REPLACED_PREFIX, list_replaced_dirs, open_file, parent, parse_time_prefix};
@@ -82,19 +83,26 @@ impl ReplacedState {
     /// Returns the last block near the end of the log, or else that of the newest snapshot. A corrupt
     /// log has none: it is the usual reason for a replacement, and no evidence against its successor.
     pub(crate) fn last_block(&self) -> Option<Head> {
-        self.last_logged_block().or_else(|| {
-            let snapshot_heads = heads_of_snapshots(&self.path).ok()?;
-            snapshot_heads.first().map(|stored| stored.head)
-        })
+        let snapshot_heads = heads_of_snapshots(&self.path).unwrap_or_default();
+        let snapshot = snapshot_heads.first();
+        self.last_logged_block(Index(snapshot.map_or(0, |stored| stored.index)))
+            .or(snapshot.map(|stored| stored.head))
     }
 
-    fn last_logged_block(&self) -> Option<Head> {
+    /// Returns the last block near the end of the log, unless the snapshot has superseded it.
+    fn last_logged_block(&self, snapshot_index: Index) -> Option<Head> {
         let (_, last_index) = Entries::open(&self.path, Index(0)).ok()?.bounds().ok()??;
         [SHORT_SEARCH_LEN, LONG_SEARCH_LEN]
             .into_iter()
             .find_map(|search_len| {
                 let start = Index(last_index.0.saturating_sub(search_len));
-                Entries::open(&self.path, start).ok()?.last_block().ok()?
+                let mut entries = Entries::open(&self.path, start).ok()?;
+                let mut segments = LogSegments::<Option<Head>>::default();
+                while let Some(entry) = entries.next_log().ok()? {
+                    let last = segments.add(entry.index);
+                    *last = block_head(&entry).or(*last);
+                }
+                segments.current(snapshot_index).flatten().last().copied()
             })
     }
 }

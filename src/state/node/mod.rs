@@ -56,7 +56,8 @@ pub struct Node {
     pub log: LogSummary,
     /// The current term and the last vote.
     pub stable: StableState,
-    /// The highest unsafe head in the log and the newest snapshot.
+    /// The highest unsafe head in the log and the newest snapshot. Entries before a gap that the
+    /// snapshot covers do not count.
     pub head: Option<StoredHead>,
     /// The versions of the payloads in the log.
     pub payload_versions: Vec<Version>,

@@ -38,12 +38,13 @@ impl Node {
         // The order matters if the server is running. Raft takes a snapshot before it removes
         // entries, so the snapshots are read after the log. Raft stores a term before it appends an
         // entry of that term, so the stable store is read last.
-        let log = read_log_store(&dir.log_path(), level, visit)?;
+        let mut log = read_log_store(&dir.log_path(), level, visit)?;
         let (snapshots, snapshot_content) = read_snapshots(&dir, level)?;
         let stable = read_stable_store(&dir.stable_path(), level)?;
 
+        log.discard_superseded_blocks(snapshots.latest_index());
         let head = log
-            .head
+            .head()
             .into_iter()
             .chain(snapshot_content.head)
             .max_by_key(|stored| stored.head.number);

@@ -2,13 +2,15 @@
 //!
 //! The chain is followed backwards from the head by parent hashes. A block that has left the log
 //! may still be in the snapshot, among the saved blocks, or in a log that a recovery has replaced.
-//! The hashes make those sources as good as the log. Memory does not grow with the length of a log.
+//! It may also be in an entry that a snapshot has superseded. The hashes make those sources as good
+//! as the log. Memory does not grow with the length of a log.
 
 mod reader;
 mod reverse_scan;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 pub(crate) use reader::{BlockReader, EncodedBlock};
@@ -16,6 +18,7 @@ use reverse_scan::{LoggedBlock, ReverseScan};
 
 use super::dir::SNAPSHOTS_DIR;
 use super::entries::{self, Entries, block_head};
+use super::log_segments::LogSegments;
 use super::saved_blocks::{Amount, BlockFile, SavedBlocks};
 use super::snapshots;
 use crate::durable::{IoError, ReadError, list_replaced_dirs, parent};
@@ -69,39 +72,51 @@ pub(crate) enum Position {
     OtherBranch,
 }
 
+/// The blocks of a log segment that can be the head.
+#[derive(Default)]
+struct SegmentBlocks {
+    highest: Option<Head>,
+    last: Option<Head>,
+}
+
 impl RaftChain {
     /// Finds the head in the server directory `dir`, from the entry `start` on. Returns `None` if
     /// neither those entries nor the snapshot have a block.
     pub(crate) fn read(dir: &Path, start: Index) -> Result<Option<RaftChain>, Error> {
         let mut entries = Entries::open(dir, start)?;
-        let mut highest: Option<Head> = None;
-        let mut last = None;
+        let mut segments = LogSegments::<SegmentBlocks>::default();
         let mut end = Index(0);
         while let Some(entry) = entries.next_log()? {
             end = entry.index;
+            let segment = segments.add(entry.index);
             let Some(block) = block_head(&entry) else {
                 continue;
             };
-            if highest.is_none_or(|highest| block.number > highest.number) {
-                highest = Some(block);
+            if segment
+                .highest
+                .is_none_or(|highest| block.number > highest.number)
+            {
+                segment.highest = Some(block);
             }
-            last = Some((block, entry.index));
+            segment.last = Some(block);
         }
 
         // The snapshot is read last, because it replaces entries that are compacted in the meantime.
+        let (snapshot_index, snapshot_block) = read_snapshot(dir)?;
+        let last = segments
+            .current(snapshot_index)
+            .filter_map(|segment| segment.last)
+            .last();
+        let mut highest = segments
+            .current(snapshot_index)
+            .filter_map(|segment| segment.highest)
+            .min_by_key(|block| Reverse(block.number));
         let mut is_head_in_snapshot = false;
-        if let Some((file, index)) = read_snapshot(dir)? {
-            if highest.is_none_or(|highest| file.head.number >= highest.number) {
-                highest = Some(file.head);
-                is_head_in_snapshot = true;
-            }
-            // The last block proves no rollback if entries are missing between it and the snapshot.
-            // They may have been appended after the scan. Raft also keeps its old entries when it
-            // installs a leader's snapshot.
-            let precedes_snapshot = last.is_some_and(|(_, last_index)| last_index < index);
-            if precedes_snapshot && (end < index || !has_entry(dir, index)?) {
-                last = None;
-            }
+        if let Some(file) = snapshot_block
+            && highest.is_none_or(|highest| file.head.number >= highest.number)
+        {
+            highest = Some(file.head);
+            is_head_in_snapshot = true;
         }
 
         Ok(highest.map(|head| RaftChain {
@@ -110,7 +125,7 @@ impl RaftChain {
             end,
             head,
             is_head_in_snapshot,
-            superseding_block: last.map(|(block, _)| block).filter(|last| *last != head),
+            superseding_block: last.filter(|last| *last != head),
             saved_dir: None,
             replaced_dirs: Vec::new(),
         }))
@@ -203,7 +218,8 @@ impl RaftChain {
             .map(|saved| (saved.files, saved.unreadable))
             .unwrap_or_default();
         // The snapshot comes last, because the server may soon replace it.
-        files.extend(read_snapshot(&self.dir)?.map(|(file, _)| file));
+        let (_, snapshot_block) = read_snapshot(&self.dir)?;
+        files.extend(snapshot_block);
         // Each source can fill a gap of another one.
         loop {
             let found_before = walk.trace.amount;
@@ -224,22 +240,16 @@ impl RaftChain {
     }
 }
 
-/// Returns the block of the newest snapshot, and the last index that it covers.
-fn read_snapshot(dir: &Path) -> Result<Option<(BlockFile, Index)>, Error> {
+/// Returns the last index that the newest snapshot covers, and its block if that is readable.
+fn read_snapshot(dir: &Path) -> Result<(Index, Option<BlockFile>), Error> {
     let directory = dir.join(SNAPSHOTS_DIR);
-    let (_, newest) = snapshots::read_consistently(&directory, |snapshots| {
+    let (snapshots, block) = snapshots::read_consistently(&directory, |snapshots| {
         let Some(meta) = snapshots.listed.first() else {
             return Ok(None);
         };
-        let file = BlockFile::read(directory.join(&meta.id).join(STATE_FILE))?;
-        Ok(file.map(|file| (file, meta.index)))
+        BlockFile::read(directory.join(&meta.id).join(STATE_FILE))
     })?;
-    newest
-}
-
-fn has_entry(dir: &Path, index: Index) -> Result<bool, Error> {
-    let mut entries = Entries::open(dir, index)?.with_single_entry_first_chunk();
-    Ok(entries.next_log_up_to(index)?.is_some())
+    Ok((snapshots.latest_index(), block?))
 }
 
 /// The places of consecutive blocks that end with Raft's unsafe head.

@@ -158,6 +158,30 @@ fn entries_from_before_an_installed_snapshot_are_no_rollback() {
 }
 
 #[test]
+fn discarded_blocks_before_a_received_snapshot_are_not_in_the_chain() {
+    const SNAPSHOT: u64 = 1 << 50;
+    let old = [
+        (1, Some(block(4))),
+        (2, Some(block(5))),
+        (3, Some(fork(6, 6))),
+        (4, Some(fork(6, 7))),
+    ];
+    let new = [(SNAPSHOT + 1, None), (SNAPSHOT + 2, Some(block(6)))];
+    for (new_count, head) in [(0, 5), (1, 5), (2, 6)] {
+        let dir = tempfile::tempdir().unwrap();
+        write_entries(dir.path(), old.iter().chain(&new[..new_count]).copied());
+        write_snapshot(dir.path(), SNAPSHOT, block(5));
+
+        let chain = read(dir.path());
+        assert_eq!((chain.head, chain.superseding_block), (block(head), None));
+        assert_eq!(
+            blocks_after(&chain, block(3)),
+            Vec::from_iter((4..=head).map(block))
+        );
+    }
+}
+
+#[test]
 fn long_log_is_followed_across_windows_and_a_huge_gap() {
     let dir = tempfile::tempdir().unwrap();
     let blocks = (1..=3000).map(|number| (number, Some(block(number))));

@@ -36,6 +36,11 @@ impl Snapshots {
                 .any(|finding| finding.severity == Severity::Error)
     }
 
+    /// Returns the index of the latest snapshot that Raft lists, or 0 if there is none.
+    pub(crate) fn latest_index(&self) -> Index {
+        self.listed.first().map_or(Index(0), |latest| latest.index)
+    }
+
     /// Returns whether the latest snapshot that Raft lists includes the entry at `index`.
     pub(crate) fn covers_index(&self, index: Index) -> bool {
         self.listed
