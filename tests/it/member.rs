@@ -4,46 +4,14 @@
 use std::fs;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
 use crate::common::command::run_in;
 use crate::common::output::RunOutput;
-use crate::common::simulated_cluster::{Layout, Process, SimulatedCluster, World};
+use crate::common::simulated_cluster::Layout;
 use crate::common::strict_schema;
-
-/// The voters a, b and c, an empty server d, and a members file that lists all four.
-struct Site {
-    cluster: SimulatedCluster,
-    dir: TempDir,
-}
+use crate::fixtures::site::Site;
 
 impl Site {
-    fn start() -> Site {
-        let mut world = World::new(1_000, 100_000);
-        let [a, b, c, d] = ["a", "b", "c", "d"].map(|id| world.add_server(id));
-        world.form_cluster(&[a, b, c]);
-        world.activate_cluster(0);
-        world.servers[d].node.flags = world.servers[c].node.flags;
-        world.start_empty_conductor(d);
-        world.advance(10_000);
-        let cluster = SimulatedCluster::start(world, Layout::SeparateHosts);
-
-        let mut config = "[networks.test]\nsequencers = ['a', 'b', 'c', 'd']\n".to_owned();
-        let servers = cluster.state().world.servers.clone();
-        for (index, server) in servers.iter().enumerate() {
-            config += &format!(
-                "[sequencers.{}]\nraft_addr = '{}'\nconductor_rpc_url = '{}'\nnode_rpc_url = '{}'\n",
-                server.id,
-                server.raft_address,
-                cluster.url(Process::Conductor(index)),
-                cluster.url(Process::Node(index)),
-            );
-        }
-        let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("config.toml"), config).unwrap();
-        Site { cluster, dir }
-    }
-
     fn run(&self, line: &str, exit_status: i32) -> RunOutput {
         run_in(self.dir.path(), &Vec::from_iter(line.split(' '))).expect_exit(exit_status)
     }
@@ -73,7 +41,7 @@ fn methods(report: &Value) -> Vec<&str> {
 
 #[test]
 fn dry_run_names_the_calls_of_the_real_run_and_sends_none() {
-    let site = Site::start();
+    let site = Site::start(Layout::SeparateHosts);
     let add = format!(
         "add d={}",
         site.cluster.state().world.servers[3].raft_address
@@ -100,7 +68,7 @@ fn dry_run_names_the_calls_of_the_real_run_and_sends_none() {
 
 #[test]
 fn removal_needs_a_member_and_a_confirmation() {
-    let site = Site::start();
+    let site = Site::start(Layout::SeparateHosts);
     assert_eq!(site.member("remove x", 1)["reason"], "not_a_member");
     assert_eq!(
         site.member("remove x --if-present", 0)["result"],
@@ -114,7 +82,7 @@ fn removal_needs_a_member_and_a_confirmation() {
 
 #[test]
 fn removal_applies_only_to_the_membership_that_was_checked() {
-    let site = Site::start();
+    let site = Site::start(Layout::SeparateHosts);
     site.cluster.state().world.clusters[0].members_index = 7;
     let report = site.member("remove c --yes", 0);
     assert_eq!(report["calls"][0]["params"], json!(["c", 7]));
@@ -124,7 +92,7 @@ fn removal_applies_only_to_the_membership_that_was_checked() {
 
 #[test]
 fn transfer_ends_once_the_target_produces_blocks() {
-    let site = Site::start();
+    let site = Site::start(Layout::SeparateHosts);
     let report = site.member("transfer c", 0);
     assert_eq!(methods(&report), ["conductor_transferLeaderToServer"]);
     assert_eq!(site.cluster.state().world.producers(), [2]);
@@ -132,7 +100,7 @@ fn transfer_ends_once_the_target_produces_blocks() {
 
 #[test]
 fn transfer_that_halts_the_chain_is_undone() {
-    let site = Site::start();
+    let site = Site::start(Layout::SeparateHosts);
     {
         // Nothing shows this fault before the start fails, and op-conductor stays healthy.
         let world = &mut site.cluster.state().world;
@@ -146,7 +114,7 @@ fn transfer_that_halts_the_chain_is_undone() {
 
 #[test]
 fn server_that_never_gets_the_log_is_not_promoted() {
-    let site = Site::start();
+    let site = Site::start(Layout::SeparateHosts);
     site.cluster.state().world.servers[3]
         .conductor
         .catches_up_at_ms = u64::MAX;
@@ -158,7 +126,7 @@ fn server_that_never_gets_the_log_is_not_promoted() {
 
 #[test]
 fn list_is_valid_input_for_generate() {
-    let site = Site::start();
+    let site = Site::start(Layout::SeparateHosts);
     let list = site.member("list", 0);
     fs::write(site.dir.path().join("members.json"), list.to_string()).unwrap();
     site.run("generate --members members.json --output-dir state", 0);

@@ -1,9 +1,8 @@
 //! Tests `replay` on a simulated cluster. tests/it/cluster_simulation combines its watcher with
 //! random faults.
 
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -11,6 +10,7 @@ use serde_json::{Value, json};
 use crate::common::command::{command, run_in};
 use crate::common::simulated_cluster::{Block, Layout, Process, SimulatedCluster, World};
 use crate::common::strict_schema;
+use crate::fixtures::watcher::Watcher;
 
 const SERVERS: [usize; 3] = [0, 1, 2];
 const LOST_COUNT: u64 = 20;
@@ -112,30 +112,6 @@ impl Outage {
     fn assert_nothing_posted(&self) {
         assert_eq!(self.call_count("admin_postUnsafePayload"), 0);
         assert_eq!(self.call_count("admin_resetDerivationPipeline"), 0);
-    }
-}
-
-/// A watcher, which is killed when this is dropped.
-struct Watcher(Child);
-
-impl Watcher {
-    /// Reads the first lines, checks their schema, and returns the event and reason of each.
-    fn first_events(&mut self, count: usize) -> Vec<String> {
-        let lines = BufReader::new(self.0.stdout.as_mut().unwrap()).lines();
-        let events = lines.take(count).map(|line| {
-            let event: Value = serde_json::from_str(&line.unwrap()).unwrap();
-            jsonschema::validate(&strict_schema("replay-watch"), &event).unwrap();
-            let words = [&event["event"], &event["reason"]];
-            Vec::from_iter(words.into_iter().filter_map(Value::as_str)).join(" ")
-        });
-        events.collect()
-    }
-}
-
-impl Drop for Watcher {
-    fn drop(&mut self) {
-        _ = self.0.kill();
-        self.0.wait().unwrap();
     }
 }
 
