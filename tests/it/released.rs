@@ -12,6 +12,7 @@ mod replay;
 
 use std::fs::File;
 use std::path::Path;
+use std::process::Stdio;
 use std::{env, fs, thread};
 
 use json_shape::{find_incompatibilities, parse_json_values, shape};
@@ -21,6 +22,7 @@ use replay::{LineResult, replay_line};
 use crate::common::output::Capture;
 use crate::common::program::PROGRAM;
 use crate::common::state::read_file_tree;
+use crate::fixtures::watcher::Watcher;
 
 #[test]
 fn library_programs_of_each_release_compile_and_run() {
@@ -96,6 +98,54 @@ fn gate_accepts_the_flags_added_in_0_6_0() {
     replay::parse_command(PROGRAM, dir.path(), released)
         .capture()
         .expect_exit(0);
+}
+
+#[cfg(feature = "gate")]
+#[test]
+fn gate_accepts_the_flags_added_in_0_7_0() {
+    let dir = crate::common::temp_dir();
+    let released = "gate --fail-on warning --format markdown --help";
+    replay::parse_command(PROGRAM, dir.path(), released)
+        .capture()
+        .expect_exit(0);
+}
+
+/// A watcher that overlooked the saved block 101 would save it again, and one that overlooked block
+/// 100 would report it as missing. One that could not read watcher.json would begin by standing down.
+#[test]
+fn watcher_continues_with_the_directories_of_0_7_0() {
+    let archive = zstd::decode_all(&include_bytes!("../released/0.7.0.tar.zst")[..]).unwrap();
+    let dir = crate::common::temp_dir();
+    replay::unpack_named_directories(&archive, dir.path(), "watched");
+    let stored = read_file_tree(dir.path());
+
+    let url = conductor::start_behind();
+    let watchers = [
+        ("", "waiting not_imported"),
+        (
+            "--saved-blocks watched/paused",
+            "waiting operator_took_over",
+        ),
+        ("--saved-blocks watched/reorg", "waiting blocks_dropped"),
+    ]
+    .map(|(flags, event)| {
+        let line = format!(
+            "replay --watch watched/raft/a {flags} --format json --node-rpc {url} \
+             --execution-rpc {url} --conductor-rpc {url}"
+        );
+        let mut command = replay::parse_command(PROGRAM, dir.path(), &line);
+        (
+            Watcher(command.stdout(Stdio::piped()).spawn().unwrap()),
+            event,
+        )
+    });
+    for (mut watcher, event) in watchers {
+        assert_eq!(watcher.first_events(2), ["started", event]);
+    }
+    let files = read_file_tree(dir.path());
+    for (path, content) in &stored {
+        assert!(files.get(path) == Some(content), "{path} has changed");
+    }
 }
 
 /// Replays the `.commands` file of a release with the current program, and returns the regressions.

@@ -1,11 +1,14 @@
 //! A mock op-conductor that is the only member of its cluster, for the commands that run `status
-//! URL`.
+//! URL` or `replay`.
 
 use std::net::SocketAddr;
+use std::sync::Mutex;
 
-use serde_json::json;
+use op_conductor_init::payload::Head;
+use serde_json::{Value, json};
 
 use crate::common::http_server::{ErrorObject, Response, RpcResult, exchange, serve_connections};
+use crate::common::state::V3_PAYLOAD;
 
 /// The time on the mock's clock, in seconds since the Unix epoch. `status` computes a block's age
 /// from the `Date` header.
@@ -27,6 +30,52 @@ pub(super) fn start(chain: Chain) -> String {
         exchange(stream, |request| {
             Response::json_rpc(request, |method, _| execute(method, chain, address))
                 .with_date(CLOCK_SECONDS)
+        })
+    });
+    format!("http://{address}")
+}
+
+/// Starts a halted server whose op-node and client are at block 99, and can import block 100.
+pub(super) fn start_behind() -> String {
+    let block_100 = Head::peek(V3_PAYLOAD).unwrap();
+    let head = Mutex::new(Head {
+        number: 99,
+        hash: block_100.parent_hash,
+        ..block_100
+    });
+    let address = serve_connections(move |stream| {
+        let address = stream.local_addr()?;
+        exchange(stream, |request| {
+            let mut head = head.lock().unwrap();
+            let Head {
+                number,
+                hash,
+                timestamp,
+                ..
+            } = *head;
+            Response::json_rpc(request, |method, params| match method {
+                "admin_postUnsafePayload" => {
+                    assert_eq!(
+                        params[0]["executionPayload"]["blockHash"],
+                        json!(block_100.hash)
+                    );
+                    *head = block_100;
+                    Ok(Value::Null)
+                }
+                "conductor_paused" => Ok(json!(false)),
+                "optimism_outputAtBlock" => {
+                    Err("failed to get L2 block ref with sync status: not found".into())
+                }
+                "optimism_syncStatus" => Ok(json!({
+                    "unsafe_l2": {"number": number, "hash": hash, "timestamp": timestamp},
+                })),
+                "eth_getBlockByNumber" => Ok(json!({
+                    "number": format!("{number:#x}"),
+                    "hash": hash,
+                    "timestamp": format!("{timestamp:#x}"),
+                })),
+                _ => execute(method, Chain::Halted, address),
+            })
         })
     });
     format!("http://{address}")

@@ -73,7 +73,7 @@ fn is_same_key(old: &str, new: &str) -> bool {
     old == new
 }
 
-/// Reduces a value to its keys and types. Only the strings of [`ENUM_KEYS`] keep their values.
+/// Reduces a value to its keys and types. Only enumerations keep their values.
 pub(super) fn shape(value: &Value) -> Value {
     match value {
         Value::Null => Value::Null,
@@ -83,7 +83,9 @@ pub(super) fn shape(value: &Value) -> Value {
         Value::Object(fields) => {
             let mut shapes = serde_json::Map::new();
             for (key, field) in fields {
-                let is_enum = field.is_string() && ENUM_KEYS.contains(&key.as_str());
+                // The result of a command is an enumeration, but that of a step is a message.
+                let is_result = key == "result" && fields.contains_key("format_version");
+                let is_enum = field.is_string() && (is_result || ENUM_KEYS.contains(&key.as_str()));
                 let field_shape = if is_enum { field.clone() } else { shape(field) };
                 shapes.insert(key.clone(), field_shape);
             }

@@ -13,9 +13,11 @@ use tempfile::NamedTempFile;
 use super::conductor::{self, Chain};
 use crate::common::output::Capture;
 use crate::common::program::launcher;
+use crate::common::simulated_cluster::{Layout, Process};
 use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::{BLOCK_100, start_client_at};
+use crate::fixtures::site::Site;
 use crate::handover::Network;
 
 /// The result of a line. The status and the output are those of the last command that ran.
@@ -158,6 +160,8 @@ struct Mocks {
     _network: Option<Network>,
     /// The file of `{members}` is deleted when this is dropped.
     _members_file: Option<NamedTempFile>,
+    /// The cluster of `{site}` stops when this is dropped.
+    _site: Option<Site>,
 }
 
 impl Mocks {
@@ -176,6 +180,14 @@ impl Mocks {
         if line.contains("{halted}") {
             urls.push(("{halted}", conductor::start(Chain::Halted)));
         }
+        if line.contains("{behind}") {
+            urls.push(("{behind}", conductor::start_behind()));
+        }
+
+        let site = line
+            .contains("{site")
+            .then(|| Site::start(Layout::Localhost));
+        urls.extend(site.iter().flat_map(site_placeholders));
 
         let mut members_file = None;
         if line.contains("{members}") {
@@ -197,6 +209,7 @@ impl Mocks {
             urls,
             _network: network,
             _members_file: members_file,
+            _site: site,
         }
     }
 
@@ -208,6 +221,21 @@ impl Mocks {
         }
         line
     }
+}
+
+/// Returns each placeholder of `site` with its value.
+fn site_placeholders(site: &Site) -> Vec<(&'static str, String)> {
+    let config = site.dir.path().join("config.toml");
+    let mut placeholders = vec![
+        ("{site}", config.display().to_string()),
+        ("{site-b-node}", site.cluster.url(Process::Node(1))),
+        ("{site-d-node}", site.cluster.url(Process::Node(3))),
+    ];
+    let names = ["{site-a}", "{site-b}", "{site-c}", "{site-d}"];
+    for (name, server) in names.into_iter().zip(&site.cluster.state().world.servers) {
+        placeholders.push((name, server.raft_address.clone()));
+    }
+    placeholders
 }
 
 /// Writes a config.toml of op-conductor-ops for the mock at `url`, which also serves as op-node.
@@ -243,7 +271,7 @@ fn mask_timestamps(text: &str) -> String {
 }
 
 /// Unpacks the top-level directories of `archive` whose names appear in `line`.
-fn unpack_named_directories(archive: &[u8], dir: &Path, line: &str) {
+pub(super) fn unpack_named_directories(archive: &[u8], dir: &Path, line: &str) {
     let mut replaced_dirs = Vec::new();
     for entry in tar::Archive::new(Cursor::new(archive))
         .entries_with_seek()

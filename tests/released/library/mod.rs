@@ -25,6 +25,8 @@ mod discriminants_0_5_0;
 mod errors_0_4_0;
 #[path = "0.1.0/files.rs"]
 mod files_0_1_0;
+#[path = "0.7.0/fixed_types.rs"]
+mod fixed_types_0_7_0;
 #[path = "0.1.0/generate.rs"]
 mod generate_0_1_0;
 #[path = "0.2.0/generate.rs"]
@@ -49,6 +51,8 @@ mod outlook_0_3_0;
 mod page_0_2_0;
 #[path = "0.2.0/recover.rs"]
 mod recover_0_2_0;
+#[path = "0.7.0/refusals.rs"]
+mod refusals_0_7_0;
 #[path = "0.6.0/repair.rs"]
 mod repair_0_6_0;
 #[path = "0.3.0/shapes.rs"]
@@ -57,11 +61,13 @@ mod shapes_0_3_0;
 mod transfer_0_1_0;
 #[path = "0.4.0/undo.rs"]
 mod undo_0_4_0;
+#[path = "0.7.0/witnesses.rs"]
+mod witnesses_0_7_0;
 
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 27] = [
+pub(crate) const PROGRAMS: [(&str, Main); 30] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -89,4 +95,7 @@ pub(crate) const PROGRAMS: [(&str, Main); 27] = [
     ("0.5.0/lifecycle.rs", lifecycle_0_5_0::main),
     ("0.6.0/client_checks.rs", client_checks_0_6_0::main),
     ("0.6.0/repair.rs", repair_0_6_0::main),
+    ("0.7.0/fixed_types.rs", fixed_types_0_7_0::main),
+    ("0.7.0/refusals.rs", refusals_0_7_0::main),
+    ("0.7.0/witnesses.rs", witnesses_0_7_0::main),
 ];
