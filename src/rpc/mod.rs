@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | [`ExecutionClient`] | reads blocks | no |
 //! | [`ConductorClient`], [`OpNodeClient`] | query one op-conductor or op-node | no |
-//! | [`StatusClient`] | sends batches of queries, without a proxy | no |
+//! | [`StatusClient`] | sends queries, alone or in a batch, without a proxy | no |
 //! | [`ConductorControl`], [`OpNodeControl`] | pause op-conductors, stop and start sequencers | yes |
 //! | [`ReplayClient`] | posts blocks to op-node, without a proxy | yes |
 //!

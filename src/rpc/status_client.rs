@@ -93,7 +93,7 @@ pub(crate) enum BatchError {
     ConnectionFailed,
     /// The HTTP status is not 200. The body is dropped, because it may repeat a secret.
     HttpStatus(u16),
-    /// The response is not a JSON-RPC batch.
+    /// The body is not a JSON-RPC response to the request.
     InvalidResponse,
 }
 
@@ -126,10 +126,15 @@ impl BatchResponse {
         NodeProgram::recognize(modules, self.result(Query::SyncStatus).as_ref())
     }
 
-    /// Decodes the response to `queries`. Returns `None` if it is not a list, or has an unknown id.
+    /// Decodes the response to `queries`. Returns `None` if it does not have the form of the
+    /// request, or has an unknown id.
     fn decode(queries: &[Query], body: &[u8]) -> Option<BatchResponse> {
+        let responses: Vec<Value> = match queries {
+            [_] => vec![serde_json::from_slice(body).ok()?],
+            _ => serde_json::from_slice(body).ok()?,
+        };
         let mut decoded = BatchResponse::default();
-        for mut response in serde_json::from_slice::<Vec<Value>>(body).ok()? {
+        for mut response in responses {
             let id = usize::try_from(response.get("id")?.as_u64()?).ok()?;
             let query = *queries.get(id)?;
             if let Some(message) = response.pointer("/error/message").and_then(Value::as_str) {
@@ -156,7 +161,7 @@ impl BatchResponse {
     }
 }
 
-/// A client that can send nothing but batches of [`Query`]. Failed requests are not repeated.
+/// A client that can send nothing but the calls of [`Query`]. Failed requests are not repeated.
 #[derive(Debug)]
 pub(crate) struct StatusClient {
     timeout: Duration,
@@ -174,13 +179,15 @@ impl StatusClient {
 
     /// Sends `queries` to `address` in one request. `ips` are the addresses of its host, which are
     /// tried in order until one accepts the connection.
+    ///
+    /// Send an execution client one query at a time, because it may not accept a batch.
     pub(crate) fn query(
         &self,
         address: &RpcAddress,
         ips: &[IpAddr],
         queries: &[Query],
     ) -> Result<BatchResponse, BatchError> {
-        let (body, clock) = self.send(address, ips, encode_batch(queries))?;
+        let (body, clock) = self.send(address, ips, encode_queries(queries))?;
         let decoded = BatchResponse::decode(queries, &body).ok_or(BatchError::InvalidResponse)?;
         Ok(BatchResponse { clock, ..decoded })
     }
@@ -247,7 +254,13 @@ impl StatusClient {
 }
 
 /// Returns the body of a request. The position of each query is its JSON-RPC id.
-fn encode_batch(queries: &[Query]) -> String {
+///
+/// A single query is a plain call, because the URL of an execution client can lead to rollup-boost,
+/// which fails on any batch. (rollup-boost's proxy.rs ProxyService::call)
+fn encode_queries(queries: &[Query]) -> String {
+    if let [query] = queries {
+        return request_object(0, query.method(), &query.params()).to_string();
+    }
     let calls = queries
         .iter()
         .enumerate()
@@ -329,7 +342,7 @@ mod tests {
             Query::Block(1),
             Query::Syncing,
         ];
-        let calls: Vec<Value> = serde_json::from_str(&encode_batch(&queries)).unwrap();
+        let calls: Vec<Value> = serde_json::from_str(&encode_queries(&queries)).unwrap();
         assert_eq!(calls.len(), queries.len());
         for call in calls {
             assert!(
@@ -346,7 +359,7 @@ mod tests {
             (-32001, "rpc method is not whitelisted"),
             (-32000, "Method not allowed"),
         ] {
-            let body = json!([{"id": 0, "error": {"code": code, "message": message}}]).to_string();
+            let body = json!({"id": 0, "error": {"code": code, "message": message}}).to_string();
             let response = BatchResponse::decode(&[Query::LatestBlock], body.as_bytes()).unwrap();
             assert_eq!(
                 response.error(Query::LatestBlock),

@@ -613,14 +613,14 @@ fn membership_in_an_unknown_format_is_an_error() {
     }
 }
 
-/// Returns a response to a batch whose only result is true.
-fn leader_batch_response() -> String {
-    format_response("200 OK", r#"[{"jsonrpc":"2.0","id":0,"result":true}]"#)
+/// Returns a response to a single query, whose result is true.
+fn leader_response() -> String {
+    format_response("200 OK", r#"{"jsonrpc":"2.0","id":0,"result":true}"#)
 }
 
 #[test]
 fn status_client_connects_to_the_address_that_the_caller_resolves() {
-    let server = MockServer::responding(leader_batch_response());
+    let server = MockServer::responding(leader_response());
     let address = RpcAddress::parse(
         &server.url.replace("127.0.0.1", "n1.invalid"),
         &["X-Key: 7"],
@@ -651,7 +651,7 @@ fn start_https_server(response: String) -> String {
 
 #[test]
 fn status_client_trusts_the_certificates_in_ssl_cert_file() {
-    let address = RpcAddress::from_url(&start_https_server(leader_batch_response())).unwrap();
+    let address = RpcAddress::from_url(&start_https_server(leader_response())).unwrap();
     let mut client = StatusClient::new(LONG_TIMEOUT);
 
     client.trust_store.cert_file = Some(format!("{TLS_DIR}/missing.pem").into());
@@ -669,7 +669,7 @@ fn status_client_trusts_the_certificates_in_ssl_cert_file() {
 
 #[test]
 fn status_client_trusts_the_ca_file_of_an_address() {
-    let mut address = RpcAddress::from_url(&start_https_server(leader_batch_response())).unwrap();
+    let mut address = RpcAddress::from_url(&start_https_server(leader_response())).unwrap();
     address.ca_file = Some(format!("{TLS_DIR}/ca.pem").into());
     let response = StatusClient::new(LONG_TIMEOUT).query(
         &address,
@@ -681,7 +681,7 @@ fn status_client_trusts_the_ca_file_of_an_address() {
 
 #[test]
 fn endpoint_trusts_its_ca_file() {
-    let endpoint = Endpoint::new(&start_https_server(leader_batch_response()), []).unwrap();
+    let endpoint = Endpoint::new(&start_https_server(leader_response()), []).unwrap();
     let endpoint = endpoint
         .with_timeout(LONG_TIMEOUT)
         .with_ca_file(Some(format!("{TLS_DIR}/ca.pem").into()));

@@ -177,6 +177,30 @@ fn op_node_that_has_outlived_its_client_is_reset_once() {
     assert!(outage.client_number() >= outage.head.number - 1);
 }
 
+/// A reset also needs the client's answer to `eth_syncing`.
+#[test]
+fn client_behind_rollup_boost_gets_the_blocks() {
+    let outage = Outage::new(kill_clients);
+    outage
+        .cluster
+        .state()
+        .gateway(Process::Client(1))
+        .refuses_batches = true;
+    assert_eq!(outage.replay(&["--yes"], 0)["resets_op_node"], true);
+    assert!(outage.client_number() >= outage.head.number - 1);
+}
+
+#[test]
+fn watcher_replays_to_a_client_behind_rollup_boost() {
+    let outage = Outage::after_power_failure();
+    outage
+        .cluster
+        .state()
+        .gateway(Process::Client(1))
+        .refuses_batches = true;
+    assert_eq!(outage.start_watcher().first_events(3)[2], "replaying");
+}
+
 #[test]
 fn follower_whose_client_has_lost_one_block_catches_up_with_a_running_chain() {
     let outage = Outage::new(|world| {

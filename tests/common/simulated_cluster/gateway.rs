@@ -55,6 +55,8 @@ pub(crate) struct Gateway {
     pub(crate) required_header: Option<(&'static str, &'static str)>,
     /// The methods that the gateway does not pass on.
     pub(crate) blocked_methods: Vec<&'static str>,
+    /// Whether a batch ends the connection, as in rollup-boost. (proxy.rs ProxyService::call)
+    pub(crate) refuses_batches: bool,
     /// The failure of every request, none of which reaches the process.
     pub(crate) outage: Option<Failure>,
     /// The difference between the gateway's clock, which sets the `Date` header, and the server's.

@@ -329,6 +329,9 @@ impl State {
         }
 
         let request = request.json();
+        if request.is_array() && self.gateway(process).refuses_batches {
+            return Response::Disconnect;
+        }
         let mut request_failure = None;
         let body = json_rpc_body(&request, |method, params| {
             let call = Call {
