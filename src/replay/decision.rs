@@ -51,7 +51,7 @@ pub(super) struct Plan {
 pub(super) enum Assurance {
     /// The leader produces this chain already, so the op-node only catches up.
     CatchUp,
-    /// Every voter is in order and idle. A sequencer at another site still cannot be seen.
+    /// Every member is in order and idle. A sequencer outside the cluster still cannot be seen.
     IdleCluster,
     Doubt(Obstacle),
 }
@@ -189,6 +189,7 @@ fn find_later_block(situation: &Situation) -> Option<Obstacle> {
 }
 
 /// Returns the sign that an operator has taken over a cluster whose leader produces no blocks.
+/// The pause of a nonvoter is no such sign, because a standby site may always be paused.
 pub(super) fn find_intervention(cluster: &Survey) -> Option<Obstacle> {
     if cluster.producer.is_some() {
         return None;
@@ -205,31 +206,32 @@ pub(super) fn find_intervention(cluster: &Survey) -> Option<Obstacle> {
     })
 }
 
-/// Returns the reason why not all voters can be seen, if there is one.
-pub(super) fn find_unseen_voter(cluster: &Survey) -> Option<Obstacle> {
-    let mut voters = cluster
+/// Returns the reason why not all members can be seen, if there is one. Nonvoters count too,
+/// because a standby site can consist of them, and can take over with an override.
+pub(super) fn find_unseen_member(cluster: &Survey) -> Option<Obstacle> {
+    let mut members = cluster
         .servers
         .iter()
-        .filter(|server| server.is_voter)
+        .filter(|server| server.is_member)
         .peekable();
-    if voters.peek().is_none() {
+    if members.peek().is_none() {
         return Some(Obstacle::MembersUnknown);
     }
-    let server = voters.find(|voter| !voter.is_confirmed)?.name.clone();
-    Some(Obstacle::VoterUnreachable { server })
+    let server = members.find(|member| !member.is_confirmed)?.name.clone();
+    Some(Obstacle::MemberUnreachable { server })
 }
 
 /// Returns the first reason why a cluster without a producing leader may not be idle. A host that
 /// continues with an override behind a broken link looks exactly like a host that is off.
 fn find_doubt(cluster: &Survey) -> Option<Obstacle> {
-    if let Some(doubt) = find_intervention(cluster).or_else(|| find_unseen_voter(cluster)) {
+    if let Some(doubt) = find_intervention(cluster).or_else(|| find_unseen_member(cluster)) {
         return Some(doubt);
     }
     cluster.servers.iter().find_map(|server| {
         let name = server.name.clone();
         if server.is_sequencing {
             Some(Obstacle::OtherSequencer { server: name })
-        } else if server.is_voter && server.has_later_block.is_none() {
+        } else if server.is_member && server.has_later_block.is_none() {
             Some(Obstacle::OpNodeUnknown { server: name })
         } else {
             None

@@ -55,7 +55,7 @@ pub(crate) enum Obstacle {
     #[error("the members of the cluster are not known")]
     MembersUnknown,
     #[error("op-conductor on {server} does not respond as a member of this cluster")]
-    VoterUnreachable { server: String },
+    MemberUnreachable { server: String },
     #[error("op-conductor on {server} is paused")]
     ConductorPaused { server: String },
     #[error("{server} has a leader override")]
@@ -100,7 +100,7 @@ impl Obstacle {
             Obstacle::AdminApiMissing => "admin_api_missing",
             Obstacle::OpNodeAhead { .. } => "op_node_ahead",
             Obstacle::OpNodeSequencing => "op_node_sequencing",
-            Obstacle::MembersUnknown | Obstacle::VoterUnreachable { .. } => "voter_unreachable",
+            Obstacle::MembersUnknown | Obstacle::MemberUnreachable { .. } => "voter_unreachable",
             Obstacle::ConductorPaused { .. } => "conductor_paused",
             Obstacle::LeaderOverride { .. } => "leader_override",
             Obstacle::OpNodeUnknown { .. } => "op_node_unknown",
@@ -153,7 +153,7 @@ impl Obstacle {
                  --rpc.enable-proxy=false, give the op-node URLs in --members"
             }
             Obstacle::NotConfirmed => &format!("confirm that {NO_OTHER_SEQUENCER}, and add --yes"),
-            Obstacle::VoterUnreachable { .. }
+            Obstacle::MemberUnreachable { .. }
             | Obstacle::ConductorPaused { .. }
             | Obstacle::LeaderOverride { .. }
             | Obstacle::OperatorTookOver

@@ -27,6 +27,7 @@ pub(super) fn info(head: Head) -> BlockInfo {
 fn power_failure() -> Situation {
     let voter = |name: &str| SurveyedServer {
         name: name.to_owned(),
+        is_member: true,
         is_voter: true,
         is_confirmed: true,
         has_later_block: Some(false),
@@ -186,9 +187,34 @@ fn doubt_stops_the_watcher_but_not_an_operator() {
         assert_eq!(unattended(&situation, &history), Some(expected));
     }
 
-    let silent_nonvoter =
+    let silent_nonmember =
         changed(|situation| situation.cluster.servers.push(SurveyedServer::default()));
-    assert_eq!(unattended(&silent_nonvoter, &history), None);
+    assert_eq!(unattended(&silent_nonmember, &history), None);
+}
+
+#[test]
+fn nonvoter_is_checked_like_a_voter_but_may_be_paused() {
+    let history = History::default();
+    let standby = changed(|situation| {
+        situation.cluster.servers[2].is_voter = false;
+        situation.cluster.servers[2].is_paused = true;
+    });
+    assert_eq!(unattended(&standby, &history), None);
+
+    let cases: [Case<SurveyedServer>; 5] = [
+        (|s| s.is_confirmed = false, "voter_unreachable"),
+        (|s| s.has_override = true, "leader_override"),
+        (|s| s.is_sequencing = true, "other_sequencer"),
+        (|s| s.has_later_block = None, "op_node_unknown"),
+        (|s| s.has_later_block = Some(true), "later_block"),
+    ];
+    for (change, expected) in cases {
+        let mut situation = standby.clone();
+        change(&mut situation.cluster.servers[2]);
+        let result =
+            decide(&situation).and_then(|plan| check_unattended(&plan, &history, &situation));
+        assert_eq!(result.unwrap_err().id(), expected);
+    }
 }
 
 #[test]

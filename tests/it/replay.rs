@@ -8,7 +8,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::common::command::{command, run_in};
-use crate::common::simulated_cluster::{Block, Layout, Process, SimulatedCluster, World};
+use crate::common::simulated_cluster::{Block, Failure, Layout, Process, SimulatedCluster, World};
 use crate::common::strict_schema;
 use crate::fixtures::watcher::Watcher;
 
@@ -45,6 +45,15 @@ impl Outage {
 
     fn after_power_failure() -> Outage {
         Outage::new(fail_power)
+    }
+
+    /// Returns a power failure after which the third server is a paused nonvoter.
+    fn with_standby() -> Outage {
+        Outage::new(|world| {
+            world.clusters[0].members[2].is_voter = false;
+            fail_power(world);
+            world.servers[2].conductor.is_paused = true;
+        })
     }
 
     fn arguments(&self, source: &Path, flags: &[&str]) -> Vec<String> {
@@ -423,6 +432,48 @@ fn watcher_saves_the_blocks_for_an_operator_while_a_host_is_off() {
         (&report["result"], &report["doubt"]),
         (&json!("replayed"), &json!("voter_unreachable"))
     );
+}
+
+#[test]
+fn watcher_waits_for_a_nonvoter_that_may_have_taken_over() {
+    let cut_off = Outage::with_standby();
+    cut_off
+        .cluster
+        .state()
+        .gateway(Process::Conductor(2))
+        .outage = Some(Failure::Disconnect);
+    let recovered_alone = Outage::with_standby();
+    recovered_alone.cluster.state().world.form_cluster(&[2]);
+
+    for outage in [cut_off, recovered_alone] {
+        assert_eq!(
+            outage.start_watcher().first_events(3)[1..],
+            ["started voter_unreachable", "waiting voter_unreachable"]
+        );
+        outage.assert_nothing_posted();
+        assert_eq!(outage.replay(&["--yes"], 0)["doubt"], "voter_unreachable");
+    }
+}
+
+#[test]
+fn watcher_waits_for_a_nonvoter_whose_blocks_are_unknown() {
+    let outage = Outage::with_standby();
+    outage.cluster.state().world.crash(Process::Node(2));
+    assert_eq!(
+        outage.start_watcher().first_events(3)[2],
+        "waiting op_node_unknown"
+    );
+    outage.assert_nothing_posted();
+}
+
+#[test]
+fn watcher_replays_while_a_nonvoter_is_paused() {
+    let outage = Outage::with_standby();
+    assert_eq!(
+        outage.start_watcher().first_events(4),
+        ["saved", "started", "replaying", "replayed"]
+    );
+    assert!(outage.client_number() >= outage.head.number - 1);
 }
 
 #[test]

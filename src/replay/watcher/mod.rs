@@ -18,7 +18,7 @@ use event::EventLog;
 pub(crate) use event::{Event, Task};
 use stall::{Motion, StallDetector};
 
-use super::decision::{Assurance, Plan, decide, find_intervention, find_unseen_voter};
+use super::decision::{Assurance, Plan, decide, find_intervention, find_unseen_member};
 use super::history::{History, StandDownReason, block_time};
 use super::posting::Posting;
 use super::situation::{Examination, Situation};
@@ -80,7 +80,7 @@ impl Watcher<'_> {
         self.stall.record(client_head, Duration::ZERO);
         self.read_and_save(client_head);
         let cluster = survey_cluster(&self.replay.cluster, None);
-        self.log.add(&Event::Started(find_unseen_voter(&cluster)));
+        self.log.add(&Event::Started(find_unseen_member(&cluster)));
         self.log.end_stall();
     }
 

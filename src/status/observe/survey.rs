@@ -45,6 +45,8 @@ pub(crate) struct Survey {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct SurveyedServer {
     pub name: String,
+    /// Whether the server is in the membership, as a voter or as a nonvoter.
+    pub is_member: bool,
     pub is_voter: bool,
     /// Whether op-conductor runs and has responded as this member of this cluster.
     pub is_confirmed: bool,
@@ -133,6 +135,7 @@ fn summarize(
         .zip(later_blocks)
         .map(|(server, has_later_block)| SurveyedServer {
             name: server.key().as_str().to_owned(),
+            is_member: server.member.is_some(),
             is_voter: server.is_voter(),
             is_confirmed: is_confirmed(server),
             is_paused: server.is_paused() == Some(true),

@@ -123,7 +123,7 @@ impl Checker {
             let has_dropped_blocks = !world.blocks.contains(head, history.client_head)
                 && !node.is_client_down
                 && node.client_head.is_none();
-            self.has_cause_to_stand_down |= conductor.is_paused || conductor.has_override;
+            self.has_cause_to_stand_down |= is_paused_voter(world, index) || conductor.has_override;
             if head != history.client_head {
                 history.client_head = head;
                 history.client_moved_at_ms = now_ms;
@@ -157,17 +157,17 @@ impl Checker {
         if raft.leader.is_some_and(|leader| world.is_producing(leader)) {
             return None;
         }
-        raft.voters().into_iter().find_map(|voter| {
-            let conductor = &world.servers[voter].conductor;
+        raft.servers().into_iter().find_map(|server| {
+            let conductor = &world.servers[server].conductor;
             let doubts = [
                 ("does not run", conductor.liveness != Liveness::Running),
-                ("is unreachable", self.unreachable_servers.contains(&voter)),
+                ("is unreachable", self.unreachable_servers.contains(&server)),
                 ("is in another cluster", conductor.cluster != Some(0)),
-                ("is paused", conductor.is_paused),
+                ("is paused", is_paused_voter(world, server)),
                 ("has an override", conductor.has_override),
             ];
             let (doubt, _) = doubts.iter().find(|(_, applies)| *applies)?;
-            Some(format!("the op-conductor of n{voter} {doubt}"))
+            Some(format!("the op-conductor of n{server} {doubt}"))
         })
     }
 
@@ -268,6 +268,11 @@ impl Checker {
         }
         self.changes.drain(..).try_for_each(|change| change.check())
     }
+}
+
+/// Returns whether a server is a paused voter. The watchers must ignore the pause of a nonvoter.
+pub(super) fn is_paused_voter(world: &World, server: usize) -> bool {
+    world.servers[server].conductor.is_paused && world.clusters[0].voters().contains(&server)
 }
 
 fn violation(check: &'static str, detail: impl Display, severity: Severity) -> Violation {

@@ -152,10 +152,7 @@ impl WatchedCluster<'_> {
                 });
             }
             Incident::OverrideBehindPartition | Incident::ForgottenOverride => {
-                self.cut_power(&others)?;
-                self.continue_with_override(voter, incident);
-                self.pass(DOWN_MS)?;
-                self.boot(&others);
+                self.take_over(voter, incident)?;
             }
             Incident::Rollback => self.roll_back_by_runbook(voter)?,
             Incident::WatchedRollback => self.roll_back_under_watchers()?,
@@ -229,6 +226,22 @@ impl WatchedCluster<'_> {
                 world.push_blocks_out_of_logs(0);
             }
         });
+    }
+
+    /// Lets one server continue while the others have no power. That is the nonvoter if there is
+    /// one, as on a standby site, and otherwise `voter`.
+    fn take_over(&mut self, voter: usize, incident: Incident) -> Result<(), Violation> {
+        let raft = &self.world().clusters[0];
+        let nonvoter = raft.members.iter().find(|member| !member.is_voter);
+        let survivor = nonvoter.map_or(voter, |member| member.server);
+        let mut others = raft.servers();
+        others.retain(|&server| server != survivor);
+
+        self.cut_power(&others)?;
+        self.continue_with_override(survivor, incident);
+        self.pass(DOWN_MS)?;
+        self.boot(&others);
+        Ok(())
     }
 
     fn continue_with_override(&mut self, server: usize, incident: Incident) {

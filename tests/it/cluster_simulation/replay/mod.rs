@@ -5,6 +5,7 @@ mod checker;
 mod incidents;
 mod watchers;
 
+use checker::is_paused_voter;
 use incidents::{INCIDENTS, Incident};
 use watchers::WatchedCluster;
 
@@ -382,7 +383,7 @@ fn is_sound(world: &World, server: usize) -> bool {
         && conductor.cluster == Some(0)
         && conductor.partition == 0
         && conductor.has_proxy
-        && !(conductor.is_builder_down || conductor.is_paused || conductor.has_override);
+        && !(conductor.is_builder_down || is_paused_voter(world, server) || conductor.has_override);
     is_node_sound && is_conductor_sound && world.clusters[0].members[server].has_right_address()
 }
 
