@@ -42,6 +42,10 @@ impl Situation<'_> {
             }
         };
         if self.is_foreign(entry, response) {
+            // The leader is in this cluster, so its URL must be wrong, and not its state.
+            if entry.id == self.leader.id {
+                return Err(wrong_server("a server of another cluster"));
+            }
             return Err(Obstacle::OtherCluster(id()));
         }
         if response.has_override {
@@ -114,12 +118,12 @@ impl Situation<'_> {
     /// A new server that was started with `--raft.bootstrap` lists only itself, perhaps with the id
     /// and the address that this cluster has for it. Its own entry therefore proves nothing. A
     /// server with state must list another member of this cluster, and must not name a leader from
-    /// outside it. The sole member of a real cluster cannot be told from such a server, and counts
-    /// as foreign too.
+    /// outside it. In a cluster of one, the server's own entry is all that can be compared.
     fn is_foreign(&self, entry: &Server, response: &ConductorObservation) -> bool {
         let observations = self.view.observations;
+        let has_same_members = response.members.iter().eq(observations.members());
         let has_common_member = response.members.iter().any(|known| {
-            known.id != entry.id
+            (known.id != entry.id || has_same_members)
                 && observations
                     .members()
                     .any(|member| member.id == known.id && member.address == known.address)

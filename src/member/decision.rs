@@ -227,7 +227,9 @@ impl Situation<'_> {
         }
         if server.id == self.leader.id {
             let announced = candidate.announced_address.as_deref();
-            if !announced.is_some_and(|address| has_address(entry, address)) {
+            let is_announced = announced.is_some_and(|address| has_address(entry, address));
+            // The only voter cannot hand over first, and keeps its quorum at any address.
+            if !is_announced && self.voter_count() > 1 {
                 return Err(Obstacle::AddressOfLeader(server.id.clone()));
             }
         } else {

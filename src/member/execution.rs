@@ -136,7 +136,7 @@ pub(crate) fn run(
         request: task.request.clone(),
         report: Report::default(),
         is_attached: false,
-        first_members: None,
+        known_members: Vec::new(),
         pending: None,
         step_started: Instant::now(),
     };
@@ -200,8 +200,8 @@ struct Run<'a> {
     report: Report,
     /// Whether the observations include the URLs of the server that the request names.
     is_attached: bool,
-    /// The members when a leader was first seen.
-    first_members: Option<Vec<Server>>,
+    /// The members when a leader was first seen, and any entry that the leader has got since.
+    known_members: Vec<Server>,
     pending: Option<Pending>,
     step_started: Instant,
 }
@@ -231,11 +231,13 @@ impl Run<'_> {
         let situation = Situation::new(observations, &status, &task.allowed)?;
         // Each observation identifies the cluster anew.
         let members = &self.report.members;
-        let first_members = self.first_members.get_or_insert_with(|| members.clone());
+        if self.known_members.is_empty() {
+            self.known_members.clone_from(members);
+        }
         if !members.iter().any(|member| {
-            first_members
+            self.known_members
                 .iter()
-                .any(|first| first.address == member.address)
+                .any(|known| known.address == member.address)
         }) {
             return Err(Obstacle::SeveralClusters);
         }
@@ -424,6 +426,10 @@ impl Run<'_> {
             }
             (Request::Remove { may_be_absent, .. }, MemberCall::Remove { .. }) => {
                 *may_be_absent = true;
+            }
+            // A cluster of one has no other address by which it could be recognized.
+            (Request::SetAddress(entry), _) if entry.id == situation.leader.id => {
+                self.known_members.push(entry.clone());
             }
             _ => {}
         }

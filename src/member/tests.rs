@@ -262,6 +262,34 @@ fn new_address_must_be_one_that_other_servers_can_reach() {
 }
 
 #[test]
+fn only_voter_is_told_from_a_namesake_that_has_bootstrapped_itself() {
+    let cluster = Cluster::with_voters(&["a"]).with_members_file();
+    let moved = Server {
+        address: "new:50050".to_owned(),
+        ..voter("a")
+    };
+    let itself = candidate(response_of(&cluster, "a"));
+    let namesake = candidate(ConductorObservation {
+        members: vec![moved.clone()],
+        ..response_of(&cluster, "a")
+    });
+    for (request, expected) in [
+        (Request::Add(voter("a")), "done"),
+        (Request::Add(moved.clone()), "other_address"),
+        (Request::SetAddress(moved), "addServerAsNonvoter"),
+    ] {
+        assert_eq!(
+            decide_with(&cluster, &request, Some(&itself), &[]),
+            expected
+        );
+        assert_eq!(
+            decide_with(&cluster, &request, Some(&namesake), &[]),
+            "wrong_server"
+        );
+    }
+}
+
+#[test]
 fn sequencer_of_a_migration_is_neither_drained_nor_made_the_leader() {
     let migration = visible()
         .paused(&ALL)

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::common::command::run_in;
 use crate::common::output::RunOutput;
-use crate::common::simulated_cluster::Layout;
+use crate::common::simulated_cluster::{Layout, Process};
 use crate::common::strict_schema;
 use crate::fixtures::site::Site;
 
@@ -122,6 +122,44 @@ fn server_that_never_gets_the_log_is_not_promoted() {
     let report = site.member(&format!("add d={address} --wait 1s"), 1);
     assert_eq!(methods(&report), ["conductor_addServerAsNonvoter"]);
     assert_eq!(site.cluster.state().world.clusters[0].voters(), [0, 1, 2]);
+}
+
+/// Returns a site whose only member is a, with an outdated Raft address. The other servers are empty.
+fn site_with_one_moved_voter() -> Site {
+    let site = Site::start(Layout::SeparateHosts);
+    {
+        let world = &mut site.cluster.state().world;
+        world.clusters[0].members.truncate(1);
+        world.clusters[0].members[0].has_old_address = true;
+        world.start_empty_conductor(1);
+        world.start_empty_conductor(2);
+    }
+    site
+}
+
+#[test]
+fn only_voter_gets_a_new_address_and_can_be_added_again() {
+    let site = site_with_one_moved_voter();
+    let address = site.cluster.state().world.servers[0].raft_address.clone();
+    assert_eq!(
+        site.member(&format!("set-address a={address}"), 0)["result"],
+        "changed"
+    );
+    assert!(site.cluster.state().world.clusters[0].members[0].has_right_address());
+    assert_eq!(
+        site.member(&format!("add a={address}"), 0)["result"],
+        "unchanged"
+    );
+}
+
+#[test]
+fn only_voter_gets_a_new_address_without_a_members_file() {
+    let site = site_with_one_moved_voter();
+    let address = site.cluster.state().world.servers[0].raft_address.clone();
+    let url = site.cluster.url(Process::Conductor(0));
+    let flags = format!("--conductor-rpc {url} --server-rpc {url} --timeout 10s");
+    site.run(&format!("member set-address a={address} {flags}"), 0);
+    assert!(site.cluster.state().world.clusters[0].members[0].has_right_address());
 }
 
 #[test]
