@@ -17,7 +17,7 @@ mod tests;
 mod transfer;
 
 pub(crate) use decision::is_accepted;
-pub(crate) use obstacle::{Confirmation, Obstacle, Risk};
+pub(crate) use obstacle::{Confirmation, NO_LEADER_HINT, Obstacle, Risk};
 
 use crate::raft::Server;
 

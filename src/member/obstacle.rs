@@ -1,10 +1,15 @@
 //! The reasons why a cluster is not changed, or does not reach the goal, each with the way forward.
 
+use super::Request;
 use crate::rpc::MemberCallError;
 use crate::status::next_step::NO_OTHER_SEQUENCER;
 use crate::status::observation::NoResponse;
 
 const RUN_STATUS: &str = "run `status`, and follow its next step";
+/// The hint for a cluster without a responding leader, which `member list` prints too.
+pub(crate) const NO_LEADER_HINT: &str = "run `status`, and follow its next step. On the host of a \
+                                         new server, name the cluster with --conductor-rpc or \
+                                         --members";
 
 /// A refusal that an operator can overrule with `--allow`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -160,13 +165,10 @@ impl Obstacle {
         Risk::from_id(self.id())
     }
 
-    /// Returns what the operator can do.
-    pub(crate) fn hint(&self) -> &'static str {
-        match self {
-            Obstacle::NoLeader => {
-                "run `status`, and follow its next step. On the host of a new server, name the \
-                 cluster with --conductor-rpc or --members"
-            }
+    /// Returns what the operator can do, with the flags that the command for `request` has.
+    pub(crate) fn hint(&self, request: &Request) -> String {
+        let hint = match self {
+            Obstacle::NoLeader => NO_LEADER_HINT,
             Obstacle::NotProducing
             | Obstacle::Unsafe(_)
             | Obstacle::NoStandby(_)
@@ -188,10 +190,11 @@ impl Obstacle {
                  --allow last_peer"
             }
             Obstacle::NotConfirmed(_) => "if that is so, add --yes",
-            Obstacle::NotAMember(_) => {
-                "compare the id with `member list`. `member remove --if-present` accepts a server \
-                 that is already gone"
+            Obstacle::NotAMember(_) if matches!(request, Request::Remove { .. }) => {
+                "compare the id with `member list`. To accept a server that is already gone, add \
+                 --if-present"
             }
+            Obstacle::NotAMember(_) => "compare the id with `member list`",
             Obstacle::NotAVoter(_) => "promote it with `member add` first",
             Obstacle::AlreadyAVoter(_) => "to make it a nonvoter, run `member remove` first",
             Obstacle::OtherAddress { .. } => {
@@ -201,30 +204,37 @@ impl Obstacle {
             Obstacle::AddressInUse(_) => {
                 "give the --consensus.advertised of the server itself, or remove that member first"
             }
+            Obstacle::UnusableAddress { id, .. } if request.id() != Some(id) => {
+                "first correct the address of that member with `member set-address`"
+            }
             Obstacle::UnusableAddress { .. } => {
                 "give an address at which all other servers reach it"
             }
-            Obstacle::AddressOfLeader(_) => "run `member drain` for it first",
-            Obstacle::ServerRpcUnknown(_) => {
-                "give it in --server-rpc or --members, or run this command on the server's host, \
-                 with its --raft.server.id as the id"
-            }
-            Obstacle::ServerUnreachable { .. } => {
+            Obstacle::AddressOfLeader(_) => "first move leadership away with `member transfer`",
+            Obstacle::ServerRpcUnknown(_) => &format!(
+                "give it in {}, or run this command on the server's host, with its \
+                 --raft.server.id as the id",
+                conductor_url_flags(request)
+            ),
+            Obstacle::ServerUnreachable { .. } => &format!(
                 "start op-conductor there. If its RPC listens on loopback, forward the port and \
-                 give it in --server-rpc, or run this command on that host"
-            }
+                 give it in {}, or run this command on that host",
+                conductor_url_flags(request)
+            ),
             Obstacle::OtherCluster(_) => {
-                "check the URLs. If they are right, stop the server, move its directory away, and \
-                 start it with --raft.bootstrap=false"
+                "check the URLs, and run `status` on that server's host. Only if no chain depends \
+                 on its state, stop the server, and run `member remove` if it is a member here. \
+                 Then move its directory away, and start it with --raft.bootstrap=false"
             }
             Obstacle::WrongServer { .. } | Obstacle::OtherFollower(_) => {
                 "correct the id or the URL"
             }
             Obstacle::EmptyVoter(_) => "run `member remove` for it, and then `member add`",
-            Obstacle::OpNodeNotVisible(_) => {
-                "give its URL in --members or --node-rpc, or run this command on that host. If you \
-                 have checked that it follows the chain, add --allow op_node_not_visible"
-            }
+            Obstacle::OpNodeNotVisible(_) => &format!(
+                "give its URL in {}, or run this command on that host. If you have checked that \
+                 it follows the chain, add --allow op_node_not_visible",
+                op_node_url_flags(request)
+            ),
             Obstacle::NotReady { .. } => {
                 "repair or resume that server, and repeat this command. To accept the risk, add \
                  --allow not_ready"
@@ -245,6 +255,25 @@ impl Obstacle {
                 "run `status` on the target's host, and compare its --raft.server.id with `member \
                  list`"
             }
+        };
+        hint.to_owned()
+    }
+}
+
+/// Returns the flags in which the command for `request` takes the URL of one op-conductor.
+fn conductor_url_flags(request: &Request) -> &'static str {
+    match request {
+        Request::Add(_) | Request::SetAddress(_) => "--members or --server-rpc",
+        Request::Remove { .. } | Request::Transfer(_) | Request::Drain(_) => "--members",
+    }
+}
+
+/// Returns the flags in which the command for `request` takes the URL of one op-node.
+fn op_node_url_flags(request: &Request) -> &'static str {
+    match request {
+        Request::Add(_) | Request::SetAddress(_) | Request::Transfer(Some(_)) => {
+            "--members or --node-rpc"
         }
+        Request::Remove { .. } | Request::Transfer(None) | Request::Drain(_) => "--members",
     }
 }

@@ -163,6 +163,24 @@ fn only_voter_gets_a_new_address_without_a_members_file() {
 }
 
 #[test]
+fn hint_offers_node_rpc_only_to_a_command_that_accepts_it() {
+    let site = Site::start(Layout::SeparateHosts);
+    let url = site.cluster.url(Process::Conductor(0));
+    for (command, is_offered) in [
+        ("transfer b", true),
+        ("transfer", false),
+        ("drain a", false),
+        ("remove a", false),
+    ] {
+        let line = format!("member {command} --conductor-rpc {url} --timeout 10s --json");
+        let report = site.run(&line, 1).json();
+        assert_eq!(report["reason"], "op_node_not_visible");
+        let hint = report["hint"].as_str().unwrap();
+        assert_eq!(hint.contains("--node-rpc"), is_offered, "{command}: {hint}");
+    }
+}
+
+#[test]
 fn list_is_valid_input_for_generate() {
     let site = Site::start(Layout::SeparateHosts);
     let list = site.member("list", 0);

@@ -14,6 +14,8 @@ pub(crate) mod info;
 pub(crate) mod log;
 pub(crate) mod man;
 pub(super) mod member;
+#[cfg(test)]
+mod obstacle_hint_tests;
 pub(crate) mod pages;
 pub(crate) mod recover;
 pub(crate) mod replay;

@@ -20,7 +20,7 @@ use crate::cli::render::output::notice;
 use crate::cli::render::prompt::confirm;
 use crate::cluster::{check_address, check_id};
 use crate::member::execution::{self, Event, Task};
-use crate::member::{Obstacle, Request, Risk};
+use crate::member::{NO_LEADER_HINT, Obstacle, Request, Risk};
 use crate::raft::{Server, Suffrage};
 use crate::rpc::RpcAddress;
 use crate::status::observe::{Connection, NoCluster, RpcTarget, ServerUrls, StatusTimeouts};
@@ -291,7 +291,7 @@ impl ClusterOptions {
         let report = execution::list(&mut self.connect()?).map_err(to_failure)?;
         if report.members.is_empty() {
             let error = anyhow!("no op-conductor has reported the members");
-            return Err(Failure::new(error).hint(Obstacle::NoLeader.hint()));
+            return Err(Failure::new(error).hint(NO_LEADER_HINT));
         }
         self.format.print(
             || text::render_members(&report),
@@ -334,7 +334,7 @@ impl ChangeOptions {
         let summary = text::summary(&task, &report);
         format.print(
             || text::render(&task, &report, &summary),
-            || ChangeOutput::new(&report, self.dry_run, &summary),
+            || ChangeOutput::new(&task, &report, &summary),
         )?;
         Ok(match report.obstacle {
             None => Verdict::Passed,

@@ -76,7 +76,7 @@ pub(super) fn render(task: &Task, report: &Report, summary: &str) -> String {
         if !report.calls.is_empty() {
             text += &format!("\n{}\n", render_members(report));
         }
-        return text + &wrap("hint: ", 6, obstacle.hint());
+        return text + &wrap("hint: ", 6, &obstacle.hint(&task.request));
     }
 
     let has_changed_members = !task.is_dry_run

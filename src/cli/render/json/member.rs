@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::member::Obstacle;
-use crate::member::execution::{CallRecord, Report, Unchecked};
+use crate::member::execution::{CallRecord, Report, Task, Unchecked};
 use crate::raft::Suffrage;
 use crate::rpc::MemberCallError;
 
@@ -44,7 +44,7 @@ pub(crate) struct ChangeOutput<'a> {
     can_allow: bool,
     needs_confirmation: bool,
     message: &'a str,
-    hint: Option<&'static str>,
+    hint: Option<String>,
     calls: Vec<CallJson<'a>>,
     #[serde(flatten)]
     cluster: ListOutput<'a>,
@@ -60,11 +60,11 @@ struct CallJson<'a> {
 }
 
 impl<'a> ChangeOutput<'a> {
-    pub(crate) fn new(report: &'a Report, is_dry_run: bool, message: &'a str) -> ChangeOutput<'a> {
+    pub(crate) fn new(task: &Task, report: &'a Report, message: &'a str) -> ChangeOutput<'a> {
         let obstacle = report.obstacle.as_ref();
         let result = match obstacle {
             None if report.calls.is_empty() => "unchanged",
-            None if is_dry_run => "would_change",
+            None if task.is_dry_run => "would_change",
             None => "changed",
             Some(_) if report.is_unknown() => "unknown",
             Some(_) if report.calls.is_empty() => "refused",
@@ -84,7 +84,7 @@ impl<'a> ChangeOutput<'a> {
             needs_confirmation: report.confirmation.is_some()
                 || matches!(obstacle, Some(Obstacle::NotConfirmed(_))),
             message,
-            hint: obstacle.map(Obstacle::hint),
+            hint: obstacle.map(|obstacle| obstacle.hint(&task.request)),
             calls: report.calls.iter().map(CallJson::new).collect(),
             cluster: ListOutput::new(report),
             not_checked: not_checked.collect(),
