@@ -23,9 +23,11 @@ pub(crate) const RUN_VERIFY_HINT: &str =
 
 /// The commands that send a backup to another host. The upload gets its final name only if both
 /// sides of the pipe succeed, so that an empty or partial archive never replaces a good one.
+/// Both names contain that of the host, because several hosts may upload at the same time.
 const UPLOAD_COMMANDS: &str = "  set -o pipefail
-  op-conductor-init backup DIR - | rclone rcat REMOTE:PATH/partial &&
-    rclone moveto REMOTE:PATH/partial REMOTE:PATH/$(date +%Y%m%d-%H%M%S).tar.zst";
+  to=REMOTE:PATH/$(uname -n)
+  op-conductor-init backup DIR - | rclone rcat $to.partial &&
+    rclone moveto $to.partial $to-$(date +%Y%m%d-%H%M%S).tar.zst";
 
 /// Returns the hint for a backup that is meant to leave this host.
 pub(crate) fn upload_hint() -> Message {

@@ -21,40 +21,60 @@ moveto) mv "${2##*/}" "${3##*/}" ;;
 esac
 "#;
 const SSH: &str = "#!/bin/sh\ncd remote && shift && eval \"$*\"\n";
+const UNAME: &str = "#!/bin/sh\necho \"$HOSTNAME\"\n";
+/// All uploads happen in the same second.
+const DATE: &str = "#!/bin/sh\necho 20260131-235959\n";
 
-fn run_script(dir: &Path, script: &str) -> RunOutput {
+fn run_script(dir: &Path, host: &str, script: &str) -> RunOutput {
     launcher("bash")
         .args(["-c", script])
         .current_dir(dir)
         .env("PATH", search_path(&[dir]))
+        .env("HOSTNAME", host)
         .capture()
 }
 
 /// Asserts that `script` uploads a valid backup of `./state`. Once that state is corrupt, the script
-/// must fail, and leave the uploaded archives as they are.
+/// must fail, and leave the uploaded archives as they are. Two hosts must not share a file name.
 fn assert_uploads_safely(script: &str) {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());
     let remote = dir.path().join("remote");
     fs::create_dir(&remote).unwrap();
-    for (name, content) in [("rclone", RCLONE), ("ssh", SSH)] {
+    for (name, content) in [
+        ("rclone", RCLONE),
+        ("ssh", SSH),
+        ("uname", UNAME),
+        ("date", DATE),
+    ] {
         let path = dir.path().join(name);
         fs::write(&path, content).unwrap();
         fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
     }
 
-    run_script(dir.path(), script).expect_exit(0);
+    let hosts = ["seq-1", "seq-2"];
+    for host in hosts {
+        run_script(dir.path(), host, script).expect_exit(0);
+    }
     let uploaded = read_file_tree(&remote);
-    let names: Vec<&String> = uploaded.keys().collect();
-    assert!(
-        matches!(names[..], [name] if name.ends_with(".tar.zst")),
-        "{names:?}"
-    );
-    assert_eq!(verify_backup(&remote.join(names[0])), Verification::CLEAN);
+    assert_eq!(uploaded.len(), hosts.len(), "{:?}", uploaded.keys());
+    for name in uploaded.keys() {
+        assert!(name.ends_with(".tar.zst"), "{name}");
+        assert_eq!(verify_backup(&remote.join(name)), Verification::CLEAN);
+    }
 
     set_file_len(&state.join("b/raft-log.db"), 9000);
-    run_script(dir.path(), script).expect_exit(1);
+    for host in hosts {
+        run_script(dir.path(), host, script).expect_exit(1);
+    }
+    // Each failed upload leaves its temporary file.
     let mut after_failure = read_file_tree(&remote);
+    assert_eq!(
+        after_failure.len(),
+        2 * hosts.len(),
+        "{:?}",
+        after_failure.keys()
+    );
     after_failure.retain(|name, _| name.ends_with(".tar.zst"));
     assert!(after_failure == uploaded, "{:?}", after_failure.keys());
 }
