@@ -93,9 +93,9 @@ impl Error {
                  --output-dir, or back up the existing state before you replace it"
             }
             Error::BesideRun { .. } => {
-                "start this server with an empty directory and --raft.bootstrap=false, then call \
-                 conductor_addServerAsVoter on the leader. If the cluster has lost its quorum, use \
-                 `recover plan`"
+                "start this server with an empty directory and --raft.bootstrap=false, then run \
+                 `member add`. If it is still a member, run `member remove` before you start it. \
+                 If the cluster has lost its quorum, use `recover plan`"
             }
             Error::Unfit { hint, .. } => hint,
             Error::Read(state::Error::Io(error))

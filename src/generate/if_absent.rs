@@ -311,8 +311,7 @@ impl Configurations<'_> {
                 member_ids.join(", ")
             ),
             "mount this server's own volume. If this server is meant to join that cluster, move \
-             the state elsewhere, start op-conductor with an empty directory, and call \
-             conductor_addServerAsVoter on the leader",
+             the state elsewhere, start op-conductor with an empty directory, and run `member add`",
         ))
     }
 

@@ -8,14 +8,13 @@ use super::ManualCalls;
 use super::initial_state::{InitialState, Side};
 use super::nodes::{Block, Conductor, OpNode};
 use crate::payload::Hash;
-use crate::raft::Configuration;
 use crate::rpc::{RpcError, StartRejection};
 use crate::text::one_line;
 
 /// The next step if an op-conductor of the old cluster is not listed.
 const OMITTED_MEMBER_HINT: &str = "list every op-conductor of the old cluster, because one that is not \
     paused could start a second sequencer. If a server has failed, make sure that it cannot start \
-    again, remove it with conductor_removeServer on the old leader, and run `handover` without it";
+    again, remove it from the old cluster with `member remove`, and run `handover` without it";
 
 /// The next step if the old cluster has an active sequencer whose URL is not known.
 const TWO_SEQUENCERS_HINT: &str = "two active sequencers fork the chain. Pause the op-conductors, and \
@@ -608,13 +607,6 @@ impl Error {
         match self {
             Error::BothActive { .. } => Some(stop_hint(&[initial.sequencer_to_stop()?], calls)),
             Error::NoStart { .. } => Some(start_hint(initial.to.start_rejection()?).to_owned()),
-            Error::NotAll { .. } => {
-                let leader = initial
-                    .cluster(Side::Old)
-                    .into_iter()
-                    .find(|conductor| conductor.is_leader)?;
-                Some(omitted_member_hint(&leader.url, &leader.members, calls))
-            }
             Error::Silent { url: to, cause } => {
                 let way_back = WayBack {
                     to,
@@ -827,7 +819,7 @@ impl Error {
             Error::Conductor { .. } => {
                 "check the URL, and check that op-conductor is running. If the server has failed, keep it \
                  shut down and omit its URL. To leave a cluster with a failed server for another cluster, \
-                 first remove that server with conductor_removeServer"
+                 first remove that server with `member remove`"
             }
             Error::NoMethod { hint, .. } => hint,
             Error::OtherProgram { .. } => "check the host and port of the URL",
@@ -852,9 +844,9 @@ impl Error {
             }
             Error::OtherSequencer => "set --from to the op-node that is the active sequencer",
             Error::BothHaveConductor => {
-                "to transfer leadership within a cluster, call conductor_transferLeaderToServer on \
-                 the leader. To move sequencing to another cluster, pass the op-conductor of --to \
-                 with --conductor, and every other op-conductor of both clusters with --follower"
+                "to transfer leadership within a cluster, run `member transfer`. To move \
+                 sequencing to another cluster, pass the op-conductor of --to with --conductor, \
+                 and every other op-conductor of both clusters with --follower"
             }
             Error::BothWait { from } => {
                 let from = one_line(from);
@@ -878,7 +870,7 @@ impl Error {
             }
             Error::NotLeader { .. } => {
                 "pass the leader's op-node and op-conductor, or transfer leadership with \
-                 conductor_transferLeaderToServer"
+                 `member transfer`"
             }
             Error::OtherLeader { .. } => {
                 "wait until this op-conductor has joined the cluster. If it does not join, check \
@@ -887,7 +879,7 @@ impl Error {
             Error::NoQuorum { .. } => {
                 "pass each of the other running op-conductors with --follower URL, including any \
                  nonvoters, which do not count toward the quorum. Remove nonvoters that are down with \
-                 conductor_removeServer"
+                 `member remove`"
             }
             Error::NotAll { .. } => OMITTED_MEMBER_HINT,
             Error::Unhealthy { .. } => {
@@ -949,6 +941,7 @@ impl Error {
                     "keep this sequencer, and do not start the old one, which would discard blocks. \
                      Run `handover` again when the old op-node responds and has caught up"
                 }
+                // `member transfer` can refuse a target that is already sequencing.
                 Cause::LeaderNotSequencing { .. } => {
                     "transfer leadership to the op-conductor of this sequencer with \
                      conductor_transferLeaderToServer, and run `handover` again with that \
@@ -1060,30 +1053,6 @@ fn stop_hint(candidates: &[&String], calls: ManualCalls<'_>) -> String {
         "two active sequencers fork the chain. {instruction}:\n{}\nIf you stopped the wrong \
          sequencer, run `handover` again, which starts the op-node in --to",
         commands.join("\n")
-    )
-}
-
-/// Returns the instructions for an old cluster that is not listed completely, with the command that
-/// removes a failed server on the leader at `leader_url`.
-fn omitted_member_hint(
-    leader_url: &str,
-    members: &Configuration,
-    calls: ManualCalls<'_>,
-) -> String {
-    let ids: Vec<String> = members
-        .servers
-        .iter()
-        .map(|server| one_line(&server.id))
-        .collect();
-    // With the configuration version 0, Raft applies the change to any version.
-    let remove = calls.command(
-        leader_url,
-        "conductor_removeServer",
-        &[json!("SERVER_ID"), json!(0)],
-    );
-    format!(
-        "{OMITTED_MEMBER_HINT}. Replace SERVER_ID with the id of the failed server (one of {}):\n{remove}",
-        ids.join(", ")
     )
 }
 

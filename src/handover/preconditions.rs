@@ -380,7 +380,6 @@ mod tests {
     use std::mem::swap;
 
     use super::*;
-    use crate::handover::ManualCalls;
     use crate::handover::initial_state::OpNodeFacts;
     use crate::payload::Hash;
     use crate::raft::Suffrage;
@@ -696,13 +695,5 @@ mod tests {
             state.check_preconditions(),
             Err(Error::NotAll { all: 2, given: 1 })
         ));
-        let hint = Error::NotAll { all: 2, given: 1 }
-            .specific_hint(&state, ManualCalls::default())
-            .unwrap();
-        let (_, command) = hint.split_once("curl ").unwrap();
-        assert!(
-            command.contains("conductor_removeServer") && command.contains(" x "),
-            "{hint}"
-        );
     }
 }

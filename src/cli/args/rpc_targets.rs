@@ -182,7 +182,8 @@ fn members_failure(path: &Path, error: RpcTargetError) -> Failure {
         RpcTargetError::InvalidUrl { cause, .. } if matches!(*cause, RpcError::Header { .. }) => Failure::new(*cause).context(HEADER_FLAG),
         RpcTargetError::InvalidUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)),
         RpcTargetError::MissingUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)).hint(
-            "give the config.toml of op-conductor-ops. To compare the membership with another kind of file, use --expect",
+            "give the config.toml of op-conductor-ops. To compare the membership with another kind \
+             of file, use `status --expect`",
         ),
     }
 }

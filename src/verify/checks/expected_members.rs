@@ -110,7 +110,7 @@ fn compare_member(actual: &Server, expected: &Server) -> Vec<Finding> {
 }
 
 fn mismatch_error(id: FindingId, message: String) -> Finding {
-    let hint = "correct the file of expected members, or change the cluster's members by calling \
-                conductor_addServerAsVoter or conductor_removeServer on the leader";
+    let hint = "correct the file of expected members, or change the cluster's members with \
+                `member add`, `member remove` or `member set-address`";
     Finding::error(id, message).hint(hint)
 }

@@ -281,8 +281,8 @@ fn shared_address_error(member: &Server, foreign_id: &str) -> Finding {
          Both leaders replicate to the server at that address, so blocks can be lost"
     );
     let hint = format!(
-        "find out whether {id} or {foreign_id} listens at {address}, and remove the other one by \
-         calling conductor_removeServer on the leader of its cluster"
+        "find out whether {id} or {foreign_id} listens at {address}, and remove the other one \
+         from its cluster with `member remove`"
     );
     Finding::error(FindingId::AddressSharedByClusters, message).hint(hint)
 }

@@ -189,8 +189,8 @@ pub(crate) fn check_addresses(members: &Configuration, nodes: &[&Node]) -> Vec<F
             "once another voter is added, this member will be unreachable at {:?}: {problem}",
             voter.address
         );
-        let hint = "before you add a voter, call conductor_addServerAsVoter on this server with \
-                    its own id and a reachable address";
+        let hint = "before you add a voter, restart this server with a reachable address in \
+                    --consensus.advertised, and run `member set-address` on its host";
         findings.push(
             Finding::warning(FindingId::MemberUnreachable, message)
                 .in_node(&voter.id)

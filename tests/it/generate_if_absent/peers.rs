@@ -60,7 +60,7 @@ fn lost_volume_stays_empty_while_another_server_is_the_leader() {
 }
 
 #[test]
-fn new_member_gets_no_state_but_the_rpc_call_that_adds_it() {
+fn new_member_gets_no_state_but_the_command_that_adds_it() {
     let url = start_mock_conductor(ABC, &["b"]);
     for extra_flags in [&FOUR_SERVERS[..], &[]] {
         let volume = Volume::new();
@@ -69,13 +69,12 @@ fn new_member_gets_no_state_but_the_rpc_call_that_adds_it() {
             .expect_exit(0)
             .single_line();
         let address = if extra_flags.is_empty() {
-            "<host:port>"
+            "HOST:PORT"
         } else {
             "d.example:50050"
         };
-        let call = format!("\"d\", \"{address}\", 0");
-        assert!(output.contains("conductor_addServerAsVoter"), "{output}");
-        assert!(output.contains(&call), "{output}");
+        let command = format!("`member add d={address}`");
+        assert!(output.contains(&command), "{output}");
         assert!(read_files(&volume.data()).is_empty());
     }
 }

@@ -64,7 +64,7 @@ fn failed_precondition_is_refused_before_anything_changes() {
     });
     assert!(matches!(error, Error::NoStart { .. }), "{error:?}");
 
-    let error = assert_refused("conductor_transferLeaderToServer", |state| {
+    let error = assert_refused("`member transfer`", |state| {
         state.world.clusters[0].leader = Some(Role::Follower.server());
     });
     assert!(

@@ -167,7 +167,7 @@ fn single_server_is_not_generated_next_to_used_servers() {
         .expect_exit(1)
         .stderr;
     assert!(describes_used_state(&stderr), "{stderr}");
-    assert!(stderr.contains("conductor_addServerAsVoter"), "{stderr}");
+    assert!(stderr.contains("`member add`"), "{stderr}");
     assert!(!stderr.contains("--force"), "{stderr}");
     assert_unchanged(&fixture.state, &before);
     fixture

@@ -94,7 +94,7 @@ fn lose_one_volume_while_cluster_runs(cluster: &mut PodCluster) {
 fn scale_up_and_down(cluster: &mut PodCluster) {
     cluster.log_event("scale up");
     let output = cluster.start_pods(&[EXTRA_POD]);
-    assert!(output.contains("conductor_addServerAsVoter"), "{output}");
+    assert!(output.contains("`member"), "{output}");
     cluster.add_member(EXTRA_POD);
     cluster.assert_chain_continues();
 

@@ -802,13 +802,13 @@ fn check_reachability(
         .iter()
         .any(|server| !server.rpc.is_derived && server.conductor == Err(NoResponse::Timeout))
     {
-        text += ". For a slow gateway, raise --timeout";
+        text += ". For a slow gateway, run `status` with a higher --timeout";
     }
     if silent
         .iter()
         .any(|server| server.conductor == Err(NoResponse::Unconfirmed))
     {
-        text += ". To say which URL belongs to which server, use --members";
+        text += ". To say which URL belongs to which server, use `status --members`";
     }
     if is_quorum_at_risk {
         text += ". If these servers are lost, follow `explain runbooks/disaster-recovery`";
@@ -949,10 +949,9 @@ fn follow_runbook(runbook: Runbook) -> RenderedStep {
              `explain \"Remove a server\"`"
         }
         Runbook::ChangeAddress => {
-            "Correct the address on the leader, which needs no halt. Call \
-             conductor_addServerAsVoter for a voter, and conductor_addServerAsNonvoter for a \
-             nonvoter. `status --verbose` shows the addresses, and `explain wrong_raft_address` \
-             has the details"
+            "Correct the address with `member set-address`, which needs no halt. \
+             `status --verbose` shows the addresses, and `explain wrong_raft_address` has the \
+             details"
         }
         Runbook::RecoverAddresses => {
             "Give the servers their old Raft addresses back if you can, because no leader can be \

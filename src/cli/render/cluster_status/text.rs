@@ -46,6 +46,11 @@ pub(crate) fn render_text_without_steps(reports: &[ClusterReport], verbosity: Ve
 /// already reported.
 pub(crate) fn render_one_line(report: &ClusterReport, reported_ids: &[&str]) -> Option<String> {
     let status = report.status()?;
+    // The status does not show errors in the files of a running server, so its word would mislead.
+    if status.state == State::Healthy && !reported_ids.is_empty() {
+        let production = describe_production(status);
+        return Some(paragraph(&format!("The chain is {production}.")));
+    }
     if !status.is_degraded_only_by(reported_ids) {
         return None;
     }
@@ -484,7 +489,7 @@ fn assumed_ready<'a>(
 /// their URLs have been given.
 fn how_to_see_op_nodes(servers: &[&ServerObservation], observations: &Observations) -> String {
     if !observations.all_servers().any(|server| server.is_listed) {
-        return " To check them, use --members.".to_owned();
+        return " To check them, use `status --members`.".to_owned();
     }
     let missing: Vec<&String> = servers
         .iter()

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use clap::Args;
 
-use self::text::{ADD_VOTER_METHOD, SkipMessage};
+use self::text::SkipMessage;
 use super::{Options, unknown_server_failure};
 use crate::cli::args::secret::{self, Secret};
 use crate::cli::failure::Failure;
@@ -121,10 +121,10 @@ impl Options {
                 message: text::waiting_message(id),
             })),
             EmptyServerDecision::StartedTooEarly(node) => Err(started_too_early(&node.path)),
-            EmptyServerDecision::NotAMember => Err(unknown_server_failure(id).hint(format!(
+            EmptyServerDecision::NotAMember => Err(unknown_server_failure(id).hint(
                 "--server-ids must list all servers for the first start. To add a server to a \
-                 running cluster, pass --peer-rpc URL, and call {ADD_VOTER_METHOD} on the leader"
-            ))),
+                 running cluster, pass --peer-rpc URL, and then run `member add`",
+            )),
         }
     }
 

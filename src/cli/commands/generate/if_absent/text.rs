@@ -3,13 +3,11 @@
 use std::path::Path;
 
 use super::IfAbsentOptions;
-use crate::cli::render::text::{ResultWord, fields, paragraph, result_line};
+use crate::cli::render::text::{ResultWord, fields, paragraph, result_line, shell_quote};
 use crate::cluster::canonical_address;
 use crate::generate::Join;
 use crate::raft::Configuration;
 use crate::state::Node;
-
-pub(super) const ADD_VOTER_METHOD: &str = "conductor_addServerAsVoter";
 
 const FIRST_START_STILL_SET: &str = "--first-start is still set, although the cluster has already \
                                      run. Unset it as soon as all servers are running. Otherwise \
@@ -76,10 +74,7 @@ pub(super) fn waiting_message(id: &str) -> SkipMessage {
     let summary = format!(
         "server {id} has an empty log, and waits for a leader to replicate to it. Nothing changed."
     );
-    let advice = format!(
-        "If server {id} is not a member yet, call {ADD_VOTER_METHOD} on the leader with its id \
-         and address."
-    );
+    let advice = format!("If server {id} is not a member yet, add it with `member add`.");
     SkipMessage {
         result_word: ResultWord::Ok,
         summary,
@@ -98,19 +93,21 @@ pub(super) fn joining_message(join: &Join, id: &str, requested: &Configuration) 
 
     let address = requested
         .server(id)
-        .map_or("<host:port>", |server| server.address.as_str());
-    let add_voter =
-        format!("call {ADD_VOTER_METHOD} on the leader with the parameters {id:?}, {address:?}, 0");
+        .map_or("HOST:PORT", |server| server.address.as_str());
+    let entry = shell_quote(&format!("{id}={address}"));
     let advice = match &join.other_address {
+        // `member set-address` refuses an empty voter, which would vote without its log.
         Some(stored_address) => format!(
-            "The cluster knows server {id} by another address, {stored_address}. To update the \
-             address, {add_voter}."
+            "The cluster knows server {id} by another address, {stored_address}. Remove it with \
+             `member remove`. Once op-conductor is running, run `member add {entry}`."
         ),
         None if join.is_member => format!(
             "Server {id} is a member, so the leader will replicate its log as soon as \
              op-conductor starts."
         ),
-        None => format!("Server {id} is not a member. To add it, {add_voter}."),
+        None => format!(
+            "Server {id} is not a member. Once op-conductor is running, run `member add {entry}`."
+        ),
     };
 
     let is_ready = join.is_member && join.other_address.is_none();
@@ -140,12 +137,6 @@ pub(super) fn kept_message(
         .members()
         .map(|members| members.configuration)
         .unwrap_or_default();
-    let new_ids: Vec<&str> = requested
-        .servers
-        .iter()
-        .map(|server| server.id.as_str())
-        .filter(|id| stored.server(id).is_none())
-        .collect();
 
     let mut notes = Vec::new();
     if options.first_start && node.has_been_used() {
@@ -153,11 +144,8 @@ pub(super) fn kept_message(
         notes.push(Note::Command(UNSET_FIRST_START));
     }
     notes.extend(own_membership_note(id, &stored, requested));
-    if is_outdated && new_ids.is_empty() {
+    if is_outdated {
         notes.push(Note::Paragraph(OUTDATED_STATE.to_owned()));
-    }
-    if !new_ids.is_empty() && stored.server(id).is_some() {
-        notes.push(new_servers_note(&new_ids));
     }
 
     SkipMessage {
@@ -181,7 +169,7 @@ fn own_membership_note(
     let Some(stored_server) = stored.server(id) else {
         return Some(Note::Paragraph(format!(
             "According to this state, server {id} is not a member of the cluster. To re-add it, \
-             call {ADD_VOTER_METHOD} on the leader with its id and address."
+             run `member add` once op-conductor is running."
         )));
     };
     let requested_server = requested.server(id)?;
@@ -193,16 +181,6 @@ fn own_membership_note(
          The flags apply only to the first start.",
         stored_server.address
     )))
-}
-
-/// Returns the note for servers that the flags list but the stored configuration does not.
-fn new_servers_note(new_ids: &[&str]) -> Note {
-    let is_or_are = if new_ids.len() == 1 { "is" } else { "are" };
-    Note::Paragraph(format!(
-        "The flags list {}, which {is_or_are} not in the stored configuration. The flags apply \
-         only to the first start, so call {ADD_VOTER_METHOD} on the leader for each new server.",
-        new_ids.join(", ")
-    ))
 }
 
 /// Describes the origin of unused state, or the term, last index and unsafe head of used state.
