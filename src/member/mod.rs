@@ -9,6 +9,7 @@
 
 mod candidate;
 mod decision;
+mod drain_forecast;
 pub(crate) mod execution;
 mod obstacle;
 mod situation;
@@ -17,6 +18,7 @@ mod tests;
 mod transfer;
 
 pub(crate) use decision::is_accepted;
+pub(crate) use drain_forecast::DrainForecast;
 pub(crate) use obstacle::{Confirmation, NO_LEADER_HINT, Obstacle, Risk};
 
 use crate::raft::Server;

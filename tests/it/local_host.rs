@@ -379,3 +379,43 @@ fn conductor_in_a_container_needs_no_access_to_the_parent_directories_on_the_hos
         &["warning NODE-007; volumes/state/a: note NODE-032;"],
     );
 }
+
+/// Defines the stopped services of two clusters, whose servers both have the id `a`.
+const SERVICES_OF_TWO_CLUSTERS: &str = r#"
+    "$BINARY" generate --quiet --nodes x:1,y:1,z:1 --server-ids a,b,c --initial-leader a \
+        --output-dir other
+    unit() {
+        printf 'Id=op-conductor-%s.service\nLoadState=loaded\n' "$1"
+        echo "ExecStart={ argv[]=op-conductor --raft.server.id=a --raft.storage.dir=$PWD/$1 ; }"
+    }
+    program systemctl "echo '$(unit state; echo; unit other)'"
+"#;
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn plain_verify_checks_the_files_of_each_cluster() {
+    for (corrupt, intact) in [("state", "other"), ("other", "state")] {
+        let output = run_on_new_host(&format!(
+            "{SERVICES_OF_TWO_CLUSTERS} truncate -s 9000 {corrupt}/a/raft-log.db; run verify"
+        ));
+        assert!(output.contains("-- stdout FAILED: "), "{output}");
+        let (failed, passed) = output.split_once("State files: no errors").unwrap();
+        assert_contains(failed, &[&format!("/{corrupt}/a"), "BOLT-006"]);
+        assert_contains(passed, &[&format!("/{intact}/a"), "status 1"]);
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root, unshare and jq"]
+fn plain_verify_lists_forbidden_files_as_not_checked() {
+    let script = r#"
+        chown -R 4712 other && chmod 755 state state/a && chmod 600 state/a/raft-log.db
+        cp "$BINARY" tool
+        setpriv --reuid 4712 --regid 4712 --clear-groups env -i PATH="$PWD/bin" \
+            ./tool verify --json | jq -c '[.counts.errors, .local_files[].not_checked]'
+    "#;
+    assert_contains(
+        &run_on_new_host(&format!("{SERVICES_OF_TWO_CLUSTERS}{script}")),
+        &[r#"[0,null,"permission denied"]"#],
+    );
+}

@@ -24,6 +24,9 @@ use crate::status::observe::{
 };
 use crate::verify::Report;
 
+/// The situation in the JSON output, if it describes only running clusters.
+pub(super) const NO_FILES_CHECKED: &str = "No state files were checked. See `live`.";
+
 /// The output format for a running cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Format {
@@ -228,7 +231,7 @@ struct OutputWithError<T> {
 /// Prints the JSON output of `verify`, without any results for state files.
 fn print_as_json(clusters: &[ClusterReport], verdict: Verdict) -> Result<(), Failure> {
     let empty_report = Report::from_findings(Vec::new());
-    let plan = RenderedPlan::without_steps("No state files were checked. See `live`.");
+    let plan = RenderedPlan::without_steps(NO_FILES_CHECKED);
     let live = cluster_status::to_json(clusters);
     let mut output =
         json::verify_output(Path::new(""), &empty_report, None, 0, &plan, &live, verdict);

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use super::condition;
 use super::step::{self, MemberAddress, RepairStep, ServerDir, VerifyCommand, only_if};
+use crate::member::DrainForecast;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
 use crate::state::dir::is_backup;
@@ -25,6 +26,8 @@ pub(crate) struct Invocation<'a> {
     /// The local systemd services that start op-conductor on the checked directories, by server
     /// id.
     pub services: BTreeMap<String, String>,
+    /// The members that are running on the checked directories, by server id.
+    pub running: BTreeMap<String, DrainForecast>,
 }
 
 /// The cluster for which steps are planned.
@@ -116,6 +119,15 @@ impl<'a> RepairContext<'a> {
         self.invocation.leader_rpc.is_some()
     }
 
+    /// Returns whether one of the `steps` stops a running member. The drain that precedes such a
+    /// step checks that the other servers keep a leader.
+    pub(super) fn needs_drain(&self, steps: &[RepairStep]) -> bool {
+        steps
+            .iter()
+            .filter_map(RepairStep::stopped_server)
+            .any(|id| self.invocation.running.contains_key(id))
+    }
+
     /// Returns the `.replaced-<time>` directories that have newer blocks than the current state,
     /// each with the servers to which that applies.
     pub(super) fn newer_replaced_state(&self) -> BTreeMap<PathBuf, Vec<ServerDir>> {
@@ -180,14 +192,15 @@ impl<'a> RepairContext<'a> {
     /// Returns two alternatives: `if_available` for when the `unchecked` servers can run, and the
     /// steps of `plan_if_lost` for when they are lost.
     ///
-    /// If a leader has responded, only the first alternative remains, without its condition.
+    /// If a leader has responded, or a drain checks for one, only the first alternative remains,
+    /// without its condition.
     pub(super) fn branch_on_availability(
         &self,
         unchecked: &[String],
         if_available: Vec<RepairStep>,
         plan_if_lost: impl FnOnce() -> Vec<RepairStep>,
     ) -> Vec<RepairStep> {
-        if self.has_leader() {
+        if self.has_leader() || self.needs_drain(&if_available) {
             return if_available;
         }
 

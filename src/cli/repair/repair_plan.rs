@@ -94,10 +94,7 @@ mod tests {
                 "command": "op-conductor-init verify",
             })
         );
-        assert_eq!(
-            steps[1]["text"],
-            "Only if c is lost: Remove server c from the cluster."
-        );
+        assert_eq!(steps[1]["text"], "Only if c is lost: Remove member c.");
 
         let text = plan.to_text(Verbosity::Verbose);
         assert_eq!(text.matches("c is lost").count(), 1, "{text}");

@@ -253,7 +253,7 @@ fn directory_with_an_unknown_name_may_belong_to_the_absent_member() {
         let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
         let steps = steps_text(&report);
         assert!(steps.contains(&format!("mv ./{name} ./c\n")), "{steps}");
-        assert!(!steps.contains("Remove server"), "{steps}");
+        assert!(!steps.contains("Remove member"), "{steps}");
         fs::rename(cluster.path().join(name), cluster.path().join("c")).unwrap();
     }
 

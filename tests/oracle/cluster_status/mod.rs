@@ -12,6 +12,7 @@ mod incidents;
 mod operator;
 mod power_failure;
 mod report;
+mod running_repair;
 mod server_faults;
 mod transfers;
 mod two_clusters;
@@ -49,7 +50,9 @@ async fn server_faults_are_diagnosed_and_printed_commands_repair_them() {
     run_alone(
         "server_faults_are_diagnosed_and_printed_commands_repair_them",
         || {
-            run_scenarios(&mut start_healthy_cluster(), server_faults::SCENARIOS);
+            let mut cluster = start_healthy_cluster();
+            run_scenarios(&mut cluster, server_faults::SCENARIOS);
+            run_scenarios(&mut cluster, running_repair::SCENARIOS);
         },
     )
     .await;

@@ -1,12 +1,15 @@
-//! The `verify` command, which checks state files. With a URL or without an argument, it checks a
-//! running cluster, as `status` does.
+//! The `verify` command, which checks state files. Without an argument, it checks those of this
+//! host together with their running clusters. With a URL, it does the same as `status`.
 
 mod execution_clients;
 mod forecast;
 mod html;
 mod input_errors;
+mod local_host;
+mod local_output;
 mod options;
 mod output;
+mod running_members;
 mod state_files;
 mod summary;
 mod text;
@@ -16,7 +19,8 @@ use std::path::PathBuf;
 pub(super) use options::CheckOptions;
 pub(crate) use summary::result_word;
 
-use super::running_cluster::Targets;
+use self::state_files::LocalConductors;
+use super::running_cluster::{Targets, query_local_clusters};
 use crate::cli::args::argv::Argv;
 use crate::cli::args::rpc_targets;
 use crate::cli::failure::{Failure, Verdict};
@@ -44,9 +48,10 @@ Examples:
     op-conductor-init verify /data/raft/sequencer-1 \\
       --preflight --user 1000:1000
 
-With a directory, `verify` checks state files. With URLs or without an
-argument, it checks the running cluster, as `status` does. It changes nothing
-and takes no locks, so it is safe to use on running servers.
+With a directory, `verify` checks state files. Without an argument, it checks
+the files of this host's op-conductors and their running cluster, and fails if
+either has a problem. With URLs, it does the same as `status`. It changes
+nothing and takes no locks, so it is safe to use on running servers.
 
 An error means that op-conductor would fail, lose data or fork the chain. A
 warning means that op-conductor works, but may not behave as you expect. Run
@@ -56,7 +61,8 @@ Exit status:
   0  OK or WARNING: the checked servers have no errors
   1  FAILED: an error was found, or a warning with --fail-on warning
   2  nothing was checked: no state, invalid arguments, or an I/O error
-  For a running cluster, the exit status is that of `status`.";
+  With URLs, the exit status is that of `status`. The same applies without an
+  argument, unless the files fail.";
 
 /// Check Raft state files for problems, and show how to fix them
 #[derive(Debug, clap::Args)]
@@ -65,8 +71,8 @@ pub(crate) struct Options {
     /// State directory, backup or op-conductor URL to check. A state directory is one server's
     /// directory (<storage dir>/<server id>) or a directory that contains several. From a
     /// directory of backups, the latest backup is checked. Repeat the flag to check copies
-    /// from several hosts as one cluster. By default, the op-conductors that run on
-    /// this host are queried
+    /// from several hosts as one cluster. By default, the files and the cluster of this host's
+    /// op-conductors are checked
     #[arg(long, value_name = "DIR")]
     state_dir: Vec<PathBuf>,
 
@@ -91,6 +97,12 @@ impl Options {
             }
             None => {
                 self.checks.refuse_unused_headers()?;
+                let processes = Processes::for_discovery();
+                let discovery = processes.discover();
+                if !discovery.conductors.is_empty() {
+                    return check_local_host(&self.checks, format, &discovery, &processes);
+                }
+                // `status` explains why no op-conductor was found.
                 Targets::Local
             }
         };
@@ -100,7 +112,7 @@ impl Options {
             .run(&targets)
     }
 
-    /// Returns whether the flags call for the state files of the local op-conductors to be checked.
+    /// Returns whether the flags ask for a verdict on the local state files alone.
     fn requires_state_files(&self) -> bool {
         let checks = &self.checks;
         checks.state_file_flag().is_some()
@@ -111,6 +123,23 @@ impl Options {
     }
 }
 
+/// Checks the running clusters and the state files of the op-conductors of this host.
+fn check_local_host(
+    options: &CheckOptions,
+    format: CiFormat,
+    discovery: &Discovery,
+    processes: &Processes,
+) -> Result<Verdict, Failure> {
+    for gap in &discovery.gaps {
+        notice(format_args!("note: {gap}"));
+    }
+    // The clusters come first, because their check finds a volume on which a read would hang.
+    let clusters = query_local_clusters(&discovery.conductors, processes);
+    let outcome = local_host::check(options, &discovery.conductors, processes, &clusters)?;
+    local_output::print_outcome(&outcome, format, options.verbosity())?;
+    Ok(outcome.verdict())
+}
+
 /// Checks the state files in `dirs` or, if that is empty, those of the op-conductors of this host.
 pub(super) fn check_state_files(
     options: &CheckOptions,
@@ -119,28 +148,28 @@ pub(super) fn check_state_files(
 ) -> Result<Verdict, Failure> {
     options.refuse_unused_headers()?;
     let processes = Processes::for_discovery();
-    let Discovery {
-        mut conductors,
-        gaps,
-    } = processes.discover();
+    let Discovery { conductors, gaps } = processes.discover();
     // The steps cannot stop a service that was overlooked.
     for gap in gaps.iter().filter(|gap| gap.concerns_services()) {
         notice(format_args!("note: {gap}"));
     }
-    if !dirs.is_empty() {
-        conductors.retain(|conductor| dirs.iter().any(|dir| conductor.uses_directory(dir)));
-        return state_files::check(options, format, dirs, conductors, &processes);
+    let mut checked = conductors.clone();
+    let mut dirs = dirs.to_vec();
+    if dirs.is_empty() {
+        dirs.extend(checked.iter().filter_map(|conductor| conductor.dir.clone()));
+    } else {
+        checked.retain(|conductor| dirs.iter().any(|dir| conductor.uses_directory(dir)));
     }
-
-    let dirs: Vec<PathBuf> = conductors
-        .iter()
-        .filter_map(|conductor| conductor.dir.clone())
-        .collect();
     if dirs.is_empty() {
         let error = anyhow::anyhow!(
             "no state directory was given, and no op-conductor was found on this host"
         );
         return Err(Failure::new(error).hint("give the state directory, as in `verify DIR`"));
     }
-    state_files::check(options, format, &dirs, conductors, &processes)
+    let local = LocalConductors {
+        checked: &checked,
+        all: &conductors,
+        processes: &processes,
+    };
+    state_files::check(options, format, &dirs, local)
 }

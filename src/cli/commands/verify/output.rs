@@ -20,7 +20,7 @@ use crate::report::Severity;
 use crate::verify::{Report, VolumeForecast};
 
 /// Everything that a check of state files has found and concluded.
-pub(super) struct StateCheckOutcome {
+pub(super) struct StateCheckOutcome<'a> {
     pub verdict: Verdict,
     /// The checked directories or backups, as the operator named them.
     pub state_dirs: Vec<PathBuf>,
@@ -35,14 +35,32 @@ pub(super) struct StateCheckOutcome {
     /// The volumes, if `--preflight` was given.
     pub volumes: Option<Vec<VolumeForecast>>,
     /// The status of the running clusters that use the checked directories.
-    pub clusters: Vec<ClusterReport>,
+    pub clusters: &'a [ClusterReport],
     /// Whether the steps for the running clusters are shown instead of those for the files.
     pub has_live_priority: bool,
 }
 
-impl StateCheckOutcome {
+impl StateCheckOutcome<'_> {
+    pub(super) fn headline(&self) -> Headline {
+        Headline::new(
+            &self.report,
+            self.diagnosis.repair(),
+            self.verdict,
+            self.live_state(),
+        )
+    }
+
+    /// Renders the complete text report.
+    pub(super) fn to_text(&self, verbosity: Verbosity) -> String {
+        join_sections([
+            self.files_text(&self.headline(), verbosity),
+            self.plan.to_text(verbosity),
+            self.clusters_text(verbosity),
+        ])
+    }
+
     /// Returns the checked path or, if there are several, a comma-separated list of them.
-    fn displayed_path(&self) -> PathBuf {
+    pub(super) fn displayed_path(&self) -> PathBuf {
         if let [dir] = self.state_dirs.as_slice() {
             return dir.clone();
         }
@@ -88,7 +106,7 @@ impl StateCheckOutcome {
     /// Returns one line on the running cluster, if its status would only repeat the errors of the
     /// files.
     fn live_summary(&self, verbosity: Verbosity) -> Option<String> {
-        let [cluster] = self.clusters.as_slice() else {
+        let [cluster] = self.clusters else {
             return None;
         };
         if verbosity == Verbosity::Verbose || self.has_live_priority {
@@ -111,9 +129,9 @@ impl StateCheckOutcome {
             return String::new();
         }
         let text = if self.has_live_priority {
-            cluster_status::render_text(&self.clusters, verbosity)
+            cluster_status::render_text(self.clusters, verbosity)
         } else {
-            cluster_status::render_text_without_steps(&self.clusters, verbosity)
+            cluster_status::render_text_without_steps(self.clusters, verbosity)
         };
         if text.is_empty() {
             text
@@ -127,7 +145,7 @@ impl StateCheckOutcome {
 pub(super) fn write_outcome(
     options: &CheckOptions,
     format: CiFormat,
-    outcome: &StateCheckOutcome,
+    outcome: &StateCheckOutcome<'_>,
 ) -> Result<(), Failure> {
     let report = &outcome.report;
     if let Some(file) = &options.junit {
@@ -137,20 +155,11 @@ pub(super) fn write_outcome(
         )?;
     }
 
-    let headline = Headline::new(
-        report,
-        outcome.diagnosis.repair(),
-        outcome.verdict,
-        outcome.live_state(),
-    );
+    let headline = outcome.headline();
     set_quiet_report(report, &headline);
     if let Some(file) = &options.html {
         let next_steps = outcome.plan.to_text(Verbosity::Normal);
-        let full_report = join_sections([
-            outcome.files_text(&headline, Verbosity::Verbose),
-            outcome.plan.to_text(Verbosity::Verbose),
-            outcome.clusters_text(Verbosity::Verbose),
-        ]);
+        let full_report = outcome.to_text(Verbosity::Verbose);
         write_report(
             "--html",
             file,
@@ -164,22 +173,18 @@ pub(super) fn write_outcome(
 fn print_outcome(
     format: CiFormat,
     verbosity: Verbosity,
-    outcome: &StateCheckOutcome,
+    outcome: &StateCheckOutcome<'_>,
     headline: &Headline,
 ) -> Result<(), Failure> {
     match format {
-        CiFormat::Text => print(&join_sections([
-            outcome.files_text(headline, verbosity),
-            outcome.plan.to_text(verbosity),
-            outcome.clusters_text(verbosity),
-        ])),
+        CiFormat::Text => print(&outcome.to_text(verbosity)),
         CiFormat::Json => print_json(&json::verify_output(
             &outcome.displayed_path(),
             &outcome.report,
             outcome.volumes.as_deref(),
             outcome.ignored_count,
             &outcome.plan,
-            &cluster_status::to_json(&outcome.clusters),
+            &cluster_status::to_json(outcome.clusters),
             outcome.verdict,
         )),
         CiFormat::Github => {

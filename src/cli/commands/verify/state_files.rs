@@ -7,6 +7,7 @@ use super::execution_clients::{clients_at_read_time, query_clients, refuse_unkno
 use super::input_errors::{read_failure, refuse_duplicate_servers};
 use super::options::CheckOptions;
 use super::output::{StateCheckOutcome, write_outcome};
+use super::running_members::forecast_drains;
 use crate::cli::args::state_source::StateSource;
 use crate::cli::args::values;
 use crate::cli::commands::running_cluster::query_local_clusters;
@@ -70,13 +71,21 @@ struct HostFacts {
     volumes: Option<Vec<VolumeForecast>>,
 }
 
-/// Checks the state in `dirs`, which the local `conductors` use, and writes all requested output.
+/// The op-conductors of this host.
+#[derive(Clone, Copy)]
+pub(super) struct LocalConductors<'a> {
+    /// Those that use the checked directories.
+    pub checked: &'a [ConductorProcess],
+    pub all: &'a [ConductorProcess],
+    pub processes: &'a Processes,
+}
+
+/// Checks the state in `dirs`, and writes all requested output.
 pub(super) fn check(
     options: &CheckOptions,
     format: CiFormat,
     dirs: &[PathBuf],
-    mut conductors: Vec<ConductorProcess>,
-    processes: &Processes,
+    local: LocalConductors<'_>,
 ) -> Result<Verdict, Failure> {
     check_distinct_reports(options.junit.as_deref(), options.html.as_deref())?;
     let expected = options.read_expected()?;
@@ -85,12 +94,18 @@ pub(super) fn check(
     let sources = open_sources(options, dirs)?;
 
     // Gather the facts. The other queries need to know which servers the files belong to.
-    let files = read_state(options, format, &sources, &conductors, processes)?;
+    let files = read_state(options, format, &sources, local.checked, local.processes)?;
     let unmet_expectations = match &expected {
         Some(expected) => expected.compare(&files)?,
         None => Vec::new(),
     };
-    let (host, host_check) = inspect_host(options, &files.nodes, &sources, &conductors, processes)?;
+    let (host, host_check) = inspect_host(
+        options,
+        &files.nodes,
+        &sources,
+        local.checked,
+        local.processes,
+    )?;
     let clients = clients_at_read_time(&options.clients, clients_before, &files)?;
     refuse_unknown_servers(&clients, &files)?;
 
@@ -105,12 +120,38 @@ pub(super) fn check(
 
     // The peers of a stopped server are queried only to improve a repair. A preflight check never
     // queries them, because the start of op-conductor waits for it.
+    let mut queried = local.checked.to_vec();
     if state.report.counts().errors == 0 || options.preflight {
-        conductors.retain(|conductor| conductor.pid.is_some());
+        queried.retain(|conductor| conductor.pid.is_some());
     }
-    let outcome = conclude(options, state, &sources, &conductors, processes);
+    let clusters = query_local_clusters(&queried, local.processes);
+    let state_dirs = sources
+        .iter()
+        .map(|source| source.display_path.clone())
+        .collect();
+    let outcome = conclude(options, state, state_dirs, local, &clusters);
     write_outcome(options, format, &outcome)?;
     Ok(outcome.verdict)
+}
+
+/// Returns the outcome for the verified `files` of local op-conductors, whose `clusters` have
+/// already been queried.
+pub(super) fn conclude_local<'a>(
+    options: &CheckOptions,
+    files: Report,
+    local: LocalConductors<'_>,
+    clusters: &'a [ClusterReport],
+) -> Result<StateCheckOutcome<'a>, Failure> {
+    let state_dirs = files.nodes.iter().map(|node| node.path.clone()).collect();
+    let (host, host_check) =
+        inspect_host(options, &files.nodes, &[], local.checked, local.processes)?;
+    let report = files.with_facts(ExternalFacts {
+        unmet_expectations: Vec::new(),
+        host: host_check,
+        clients: Vec::new(),
+    });
+    let state = CheckedState::new(report, &[], host, false);
+    Ok(conclude(options, state, state_dirs, local, clusters))
 }
 
 /// Opens the directories, and unpacks those that are backups.
@@ -236,26 +277,21 @@ fn is_affected(conductor: &ConductorProcess, problem: &HostProblem) -> bool {
     conductor.service.is_some() || (conductor.pid.is_some() && !problem.is_read_only())
 }
 
-/// Queries the clusters of the `conductors`, plans the repair, and decides the verdict.
-fn conclude(
+/// Plans the repair, and decides the verdict.
+fn conclude<'a>(
     options: &CheckOptions,
     state: CheckedState,
-    sources: &[StateSource],
-    conductors: &[ConductorProcess],
-    processes: &Processes,
-) -> StateCheckOutcome {
-    let state_dirs: Vec<PathBuf> = sources
-        .iter()
-        .map(|source| source.display_path.clone())
-        .collect();
-    let clusters = query_local_clusters(conductors, processes);
-    let has_live_priority = running_cluster_takes_priority(&state.report, conductors, &clusters);
+    state_dirs: Vec<PathBuf>,
+    local: LocalConductors<'_>,
+    clusters: &'a [ClusterReport],
+) -> StateCheckOutcome<'a> {
+    let has_live_priority = running_cluster_takes_priority(&state.report, local.checked, clusters);
 
     // The repair is planned before `--ignore` is applied, because a hidden finding is still true.
     let plan = if has_live_priority {
         RenderedPlan::without_steps("The running cluster needs attention. See `live`.")
     } else {
-        plan_state_repair(options, &state, &state_dirs, &clusters)
+        plan_state_repair(options, &state, &state_dirs, local, clusters)
     };
 
     let mut report = state.report;
@@ -305,6 +341,7 @@ fn plan_state_repair(
     options: &CheckOptions,
     state: &CheckedState,
     state_dirs: &[PathBuf],
+    local: LocalConductors<'_>,
     clusters: &[ClusterReport],
 ) -> RenderedPlan {
     let invocation = Invocation {
@@ -315,6 +352,7 @@ fn plan_state_repair(
             .iter()
             .find_map(|cluster| usable_leader_rpc(cluster, &state.report)),
         services: state.host.services.clone(),
+        running: forecast_drains(local.checked, local.all, clusters),
     };
     plan_repair(&state.report, &state.diagnosis, &invocation).render()
 }

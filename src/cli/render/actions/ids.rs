@@ -51,6 +51,7 @@ pub(crate) enum ActionId {
     RestoreReplacedState,
     RestoreDeletedDatabases,
     CutLog,
+    DrainServer,
     StopAllServers,
     StopServers,
     StartServers,

@@ -11,6 +11,7 @@ mod tests;
 mod text;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 pub(crate) use ci_reports::{print_for_github, write_report_files};
 pub(crate) use json::to_json;
@@ -23,7 +24,7 @@ use super::text::shell_quote_path;
 use crate::cli::failure::{ErrorJson, Verdict};
 use crate::host::VisibilityGap;
 use crate::status::cluster_status::{ClusterStatus, State};
-use crate::status::observation::Observations;
+use crate::status::observation::{LocalServer, Observations};
 use crate::status::observe::LocalCluster;
 use crate::status::timeline::Goal;
 use crate::status::{choose_next_step, classify};
@@ -144,7 +145,16 @@ impl ClusterReport {
         }
     }
 
-    fn observations(&self) -> Option<&Observations> {
+    /// Returns the observed server of this host that has the state directory `dir`.
+    pub(crate) fn local_server(&self, dir: &Path) -> Option<&LocalServer> {
+        self.observations()?
+            .all_servers()
+            .filter_map(|server| server.local.as_ref())
+            .find(|local| local.dir.as_deref() == Some(dir))
+    }
+
+    /// Returns the observations, or `None` if the cluster could not be queried.
+    pub(crate) fn observations(&self) -> Option<&Observations> {
         match &self.outcome {
             CheckOutcome::Checked { observations, .. } => Some(observations),
             CheckOutcome::Unchecked { .. } => None,

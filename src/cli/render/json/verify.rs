@@ -70,11 +70,17 @@ pub(crate) fn verify_output<'a, Steps: Serialize, Status: Serialize>(
 }
 
 impl<'a, Steps, Status> VerifyOutput<'a, Steps, Status> {
+    /// Replaces the forecast of the report.
+    pub(crate) fn with_forecast(mut self, forecast: &'a StartupForecast) -> Self {
+        self.outlook = ForecastJson::new(forecast);
+        self
+    }
+
     /// Replaces the forecast with a summary of a running cluster. Without state files, the forecast
     /// would report that no leader can be elected, even for a healthy cluster.
     pub(crate) fn with_running_outlook(mut self, status: &'a ClusterStatus) -> Self {
         let outlook = &mut self.outlook;
-        outlook.good = status.state == State::Healthy;
+        outlook.good = status.state == State::Healthy && self.verdict == Verdict::Passed;
         if status.leader.is_some() {
             outlook.lead = ElectionJson::with_leaders("one", status.leader.as_slice());
         }

@@ -3,6 +3,7 @@
 mod addresses;
 mod cluster_file;
 mod directories;
+mod drain;
 mod healthy_state;
 mod host_problems;
 mod membership;
@@ -96,7 +97,7 @@ pub(crate) fn plan_repair(
     if !recommendation.unresolved.is_empty() {
         steps.push(step::verify_unresolved(&recommendation.unresolved));
     }
-    RepairPlan::new(situation, steps)
+    RepairPlan::new(situation, drain::guard_stops(steps, &context))
 }
 
 /// Returns the steps for a repair outside the members' Raft state.

@@ -166,7 +166,7 @@ fn rejoin_steps(
         steps.push(step::stop_for_rejoin(&context.server_dir(server.id)));
     }
     // A leader that has responded shows that enough peers are running.
-    if !peers.is_empty() && !context.has_leader() {
+    if !peers.is_empty() && !context.has_leader() && !context.needs_drain(&steps) {
         steps.push(step::ensure_running(peers));
     }
     for server in servers {

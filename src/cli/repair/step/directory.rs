@@ -18,7 +18,9 @@ pub(crate) fn swap_databases(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and swap the names of its two databases.");
     let command = dir.stop_and_run(&shell::swap_databases_command(&dir.path));
-    RepairStep::new(ActionId::SwapDatabases, Starts::NoServer, text).command(command)
+    RepairStep::new(ActionId::SwapDatabases, Starts::NoServer, text)
+        .stops(dir)
+        .command(command)
 }
 
 pub(crate) fn salvage_in_place(dir: &ServerDir) -> RepairStep {
@@ -29,14 +31,18 @@ pub(crate) fn salvage_in_place(dir: &ServerDir) -> RepairStep {
     );
     let path = shell_quote_path(&dir.path);
     let command = dir.stop_and_run(&format!("op-conductor-init salvage {path} --in-place"));
-    RepairStep::new(ActionId::SalvageInPlace, Starts::Manually, text).command(command)
+    RepairStep::new(ActionId::SalvageInPlace, Starts::Manually, text)
+        .stops(dir)
+        .command(command)
 }
 
 pub(crate) fn compact(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and compact its databases.");
     let command = dir.stop_and_run(&compact_in_place_command(Some(&dir.path)));
-    RepairStep::new(ActionId::Compact, Starts::NoServer, text).command(command)
+    RepairStep::new(ActionId::Compact, Starts::NoServer, text)
+        .stops(dir)
+        .command(command)
 }
 
 /// Compacts a log on a full volume. That volume has no space for a second file, so the log is
@@ -58,7 +64,9 @@ pub(crate) fn compact_via_other_volume(
     let compact = format!("op-conductor-init compact {path} --output-dir OTHER-DISK");
     let copy_back = format!("cp OTHER-DISK/{}/raft-log.db {path}", shell_quote(&dir.id));
     let command = dir.stop_and_run(&format!("{compact} && {copy_back} && sync"));
-    RepairStep::new(ActionId::Compact, Starts::NoServer, text).command(command)
+    RepairStep::new(ActionId::Compact, Starts::NoServer, text)
+        .stops(dir)
+        .command(command)
 }
 
 /// Moves nested state up one level. Any Raft files at the upper level are moved aside first.
@@ -73,14 +81,18 @@ pub(crate) fn move_state_up(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and move its state up one level.");
     let command = dir.stop_and_run(&commands.join(" && "));
-    RepairStep::new(ActionId::MoveStateUp, Starts::NoServer, text).command(command)
+    RepairStep::new(ActionId::MoveStateUp, Starts::NoServer, text)
+        .stops(dir)
+        .command(command)
 }
 
 pub(crate) fn move_snapshots_aside(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and move its snapshots aside.");
     let command = dir.stop_and_run(&shell::move_snapshots_aside_command(&dir.path));
-    RepairStep::new(ActionId::MoveSnapshotsAside, Starts::NoServer, text).command(command)
+    RepairStep::new(ActionId::MoveSnapshotsAside, Starts::NoServer, text)
+        .stops(dir)
+        .command(command)
 }
 
 /// Completes an interrupted replacement with any command that writes state. `state_dir` is `None`

@@ -72,7 +72,7 @@ pub(crate) enum AddPurpose {
 }
 
 pub(crate) fn remove_server(id: &str, leader: &LeaderRpc) -> RepairStep {
-    let mut text = format!("Remove server {} from the cluster.", one_line(id));
+    let mut text = format!("Remove member {}.", one_line(id));
     text += &leader.placeholder_note();
     // If no member is known, the step already has the condition that the cluster is running.
     if matches!(leader, LeaderRpc::Candidates(addresses) if !addresses.is_empty()) {

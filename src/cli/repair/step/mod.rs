@@ -49,6 +49,8 @@ pub(crate) struct RepairStep {
     means: Means,
     /// The ids of the servers that a script must start.
     started_servers: Vec<String>,
+    /// The id of the server that the step stops while the rest of its cluster keeps running.
+    stopped_server: Option<String>,
     /// The conditions that must all be true, from the most general to the most specific.
     conditions: Vec<Condition>,
     /// Whether the step is only a precaution, or addresses a failure of which there is no sign.
@@ -88,6 +90,7 @@ impl RepairStep {
             text: text.into(),
             means: Means::Manual,
             started_servers,
+            stopped_server: None,
             conditions: Vec::new(),
             is_optional: false,
             is_always_printed: false,
@@ -104,6 +107,28 @@ impl RepairStep {
     fn rpc(mut self, call: RpcCall) -> RepairStep {
         self.means = Means::Rpc(call);
         self
+    }
+
+    /// Records that the step stops the server of `dir`, which must be drained if it is running.
+    fn stops(mut self, dir: &ServerDir) -> RepairStep {
+        self.stopped_server = Some(dir.id.clone());
+        self
+    }
+
+    pub(super) fn stopped_server(&self) -> Option<&str> {
+        self.stopped_server.as_deref()
+    }
+
+    /// Makes the step apply in the same circumstances as `other`.
+    pub(super) fn in_branch_of(mut self, other: &RepairStep) -> RepairStep {
+        self.conditions.clone_from(&other.conditions);
+        self.is_optional = other.is_optional;
+        self
+    }
+
+    /// Returns whether `other` applies whenever this step does.
+    pub(super) fn is_in_branch_of(&self, other: &RepairStep) -> bool {
+        self.conditions.starts_with(&other.conditions) && (self.is_optional || !other.is_optional)
     }
 
     fn always_printed(mut self) -> RepairStep {

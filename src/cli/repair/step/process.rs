@@ -1,11 +1,12 @@
-//! Steps that start and stop op-conductor.
+//! Steps that start, drain and stop op-conductor.
 //!
-//! The command depends on how op-conductor is deployed, so a step has one only if the systemd
-//! service of its server is known.
+//! The command depends on how op-conductor is deployed, so a start or a stop has one only if the
+//! systemd service of its server is known.
 
 use super::{RepairStep, ServerDir, Starts};
 use crate::cli::render::actions::{ActionId, systemctl_command};
 use crate::cli::render::server_lists::{ids_with_noun, ids_with_verb, join_with_and, join_with_or};
+use crate::cli::render::shell::member_command;
 use crate::cli::render::text::shell_quote;
 use crate::raft::Server;
 use crate::state::Node;
@@ -56,11 +57,57 @@ pub(crate) fn stop(servers: &[String]) -> RepairStep {
 pub(crate) fn stop_for_rejoin(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on server {id}, and keep it stopped.");
-    let step = RepairStep::new(ActionId::StopServers, Starts::NoServer, text);
+    let step = RepairStep::new(ActionId::StopServers, Starts::NoServer, text).stops(dir);
     match &dir.service {
         Some(service) => step.command(systemctl_command("stop", service)),
         None => step,
     }
+}
+
+/// Moves leadership away from the running server `id`, and checks that it can be stopped.
+pub(crate) fn drain(id: &str) -> RepairStep {
+    drain_with_flags(id, "")
+}
+
+/// Drains server `id` from a host that does not see enough of the other servers.
+pub(crate) fn drain_with_members_file(id: &str) -> RepairStep {
+    let mut step = drain_with_flags(id, " --members config.toml");
+    step.text += " If you have no config.toml of op-conductor-ops, omit the flag, and follow the \
+                  command's hint.";
+    step
+}
+
+fn drain_with_flags(id: &str, flags: &str) -> RepairStep {
+    let text = format!(
+        "Drain server {}, and continue only if that succeeds.",
+        one_line(id)
+    );
+    let command = member_command("drain", id, flags).unwrap_or_else(|| {
+        format!(
+            "op-conductor-init member drain{flags} -- {}",
+            shell_quote(id)
+        )
+    });
+    RepairStep::new(ActionId::DrainServer, Starts::NoServer, text).command(command)
+}
+
+/// Adds a reminder to a step that stops a server, if it is not known whether that server runs.
+pub(crate) fn with_drain_reminder(mut stop: RepairStep) -> RepairStep {
+    stop.text += " If it is running, run `member drain` first.";
+    stop
+}
+
+/// Takes the place of a repair that would stop server `id`, whose drain is refused for `reason`.
+pub(crate) fn check_cluster_before_stop(id: &str, reason: &str) -> RepairStep {
+    let text = format!(
+        "Keep {id} running, because it cannot be drained: {}. Repair the cluster first, as \
+         `status` advises. If that is not possible, the repair needs a halt: stop {id} or, if \
+         the quorum is lost, follow `explain runbooks/disaster-recovery`.",
+        one_line(reason),
+        id = one_line(id)
+    );
+    RepairStep::new(ActionId::CheckRunningCluster, Starts::NoServer, text)
+        .command("op-conductor-init status")
 }
 
 /// Starts op-conductor on those of the `servers` where it is not running.

@@ -1,0 +1,91 @@
+//! Predicts the result of `member drain`, for advice that stops a running server.
+
+use super::situation::{Situation, Step};
+use super::{Obstacle, Request};
+use crate::status::cluster_status::ClusterStatus;
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::Observations;
+
+/// The expected result of `member drain` for one server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum DrainForecast {
+    Succeeds,
+    /// No obstacle is known, but the command needs the URLs of the other servers.
+    NeedsMembersFile,
+    /// The command is refused. The reason is a clause without a full stop.
+    Refused(String),
+}
+
+impl DrainForecast {
+    /// Returns the forecast for server `id`, or `None` if it takes no part in the cluster, and so
+    /// can be stopped without a drain.
+    pub(crate) fn new(
+        id: &str,
+        observations: &Observations,
+        status: &ClusterStatus,
+    ) -> Option<DrainForecast> {
+        let server = observations.server(id)?;
+        let is_empty = server
+            .response()
+            .is_some_and(|response| response.members.is_empty());
+        let is_down = ClusterView::new(observations).is_down(server);
+        if is_down || server.member.is_none() || server.is_in_other_cluster() || is_empty {
+            return None;
+        }
+
+        let step = Situation::new(observations, status, &[])
+            .and_then(|situation| situation.decide(&Request::Drain(id.to_owned()), None));
+        Some(match step {
+            Ok(Step::Done | Step::Send(_, None)) => DrainForecast::Succeeds,
+            Ok(Step::Send(_, Some(_))) => {
+                DrainForecast::Refused(Obstacle::NotProducing.to_string())
+            }
+            Err(Obstacle::OpNodeNotVisible(_)) => DrainForecast::NeedsMembersFile,
+            // The other servers are up, but their RPC servers cannot be reached from here.
+            Err(Obstacle::NoLeader | Obstacle::QuorumUnproven { .. })
+                if status.problems.is_empty() =>
+            {
+                DrainForecast::NeedsMembersFile
+            }
+            Ok(Step::Wait(obstacle)) | Err(obstacle) => {
+                DrainForecast::Refused(obstacle.to_string())
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::tests::builder::Cluster;
+
+    fn forecast(cluster: &Cluster, id: &str) -> Option<DrainForecast> {
+        DrainForecast::new(id, &cluster.0, &cluster.status())
+    }
+
+    #[test]
+    fn only_the_leader_needs_to_see_the_other_op_nodes() {
+        let cluster = Cluster::healthy();
+        assert_eq!(
+            forecast(&cluster, "a"),
+            Some(DrainForecast::NeedsMembersFile)
+        );
+        assert_eq!(forecast(&cluster, "b"), Some(DrainForecast::Succeeds));
+        assert_eq!(
+            forecast(&cluster.with_members_file(), "a"),
+            Some(DrainForecast::Succeeds)
+        );
+    }
+
+    #[test]
+    fn stopped_voter_needs_no_drain_and_prevents_that_of_the_others() {
+        let cluster = Cluster::healthy().with_members_file().down("c");
+        assert_eq!(forecast(&cluster, "c"), None);
+        for id in ["a", "b"] {
+            assert!(
+                matches!(forecast(&cluster, id), Some(DrainForecast::Refused(_))),
+                "{id}"
+            );
+        }
+    }
+}
