@@ -157,11 +157,14 @@ fn files_containing(needle: &str) -> Vec<PathBuf> {
 }
 
 /// Reads all Rust files in `src/` except those of unit tests, which may use any module.
-fn read_sources() -> Sources {
+pub(crate) fn read_sources() -> Sources {
     let mut sources = Sources::new();
     let mut pending = vec![PathBuf::from("src")];
     while let Some(path) = pending.pop() {
-        if path.file_stem().is_some_and(|stem| stem == "tests") {
+        if path
+            .file_stem()
+            .is_some_and(|stem| stem.to_string_lossy().ends_with("tests"))
+        {
             continue;
         }
         if path.is_dir() {
