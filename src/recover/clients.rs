@@ -37,6 +37,8 @@ pub struct ClientAddress {
     pub(crate) kind: ClientKind,
     /// The endpoint, or the reason why there is none.
     pub(crate) endpoint: Result<Endpoint, String>,
+    /// Whether the user has asked for this client to be checked, and so relies on its answer.
+    pub(crate) is_requested: bool,
 }
 
 /// The answers of one client.
@@ -44,6 +46,8 @@ pub struct ClientAddress {
 pub(crate) struct ObservedClient {
     pub(crate) server: Option<String>,
     pub(crate) kind: ClientKind,
+    /// See [`ClientAddress::is_requested`].
+    pub(super) is_requested: bool,
     /// The latest block, or the reason why the client was not checked.
     pub(crate) latest: Result<BlockRef, String>,
     /// The client's blocks at the heights that the recovery compares.
@@ -95,6 +99,7 @@ pub(super) fn find_local_clients(dirs: &[&Path]) -> Vec<ClientAddress> {
             Some(ClientAddress {
                 server: Some(conductor.id.clone()),
                 kind,
+                is_requested: false,
                 endpoint: Ok(endpoint),
             })
         }));
@@ -190,6 +195,7 @@ impl ClientAddress {
         ClientAddress {
             server: Some(server_id.to_owned()),
             kind: ClientKind::ExecutionClient,
+            is_requested: true,
             endpoint: Ok(endpoint),
         }
     }
@@ -202,6 +208,7 @@ impl ClientAddress {
         ObservedClient {
             server: self.server.clone(),
             kind: self.kind,
+            is_requested: self.is_requested,
             latest,
             ancestors: Vec::new(),
             payload: None,

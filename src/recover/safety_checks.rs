@@ -156,7 +156,8 @@ fn check_quorum(
 /// The operator has accepted RECOVER-001 in the belief that the clients have the later blocks.
 fn check_any_client_answered(coverage: &Coverage, clients: &[ObservedClient]) -> Option<Finding> {
     let has_answer = clients.iter().any(|client| client.latest.is_ok());
-    if coverage.has_quorum() || clients.is_empty() || has_answer {
+    let expects_answer = clients.iter().any(|client| client.is_requested);
+    if coverage.has_quorum() || !expects_answer || has_answer {
         return None;
     }
     let message = "no client has answered, so the plan may lack blocks that they have";

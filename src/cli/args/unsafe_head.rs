@@ -275,6 +275,7 @@ pub(crate) fn resolve_clients(
         clients.push(ClientAddress {
             server: server_id.map(str::to_owned),
             kind: ClientKind::ExecutionClient,
+            is_requested: true,
             endpoint: Ok(resolve_endpoint(EXECUTION_RPC_FLAG, &url, headers)?),
         });
     }

@@ -1,11 +1,13 @@
 //! Tests that a recovery keeps the blocks of all inputs and clients, or names those it discards.
 
 use std::net::TcpListener;
+use std::sync::mpsc;
 
 use serde_json::json;
 
 use super::*;
 use crate::common::command::{command, run_in};
+use crate::common::http_server::{Response, serve};
 use crate::common::log_corruption::corrupt_block;
 use crate::common::output::{Capture, RunOutput};
 use crate::fixtures::command_line::run_line;
@@ -78,7 +80,7 @@ pub(super) fn severity<'a>(output: &'a Value, id: &str) -> Option<&'a str> {
 
 impl StoppedCluster {
     /// Stores the blocks after 100 in a server's log, in [`LEADER_TERM`].
-    fn store_blocks(&self, id: &str, blocks: &[Envelope]) {
+    pub(super) fn store_blocks(&self, id: &str, blocks: &[Envelope]) {
         let log = self.state.join(id).join(LOG_FILE);
         for (index, block) in (5..).zip(&blocks[1..]) {
             append_log_entry(
@@ -108,7 +110,7 @@ impl StoppedCluster {
     }
 
     /// Runs `recover` with these arguments and JSON output.
-    fn recover(&self, arguments: &str) -> RunOutput {
+    pub(super) fn recover(&self, arguments: &str) -> RunOutput {
         let line = format!("recover {arguments} --format json");
         run_line(self.dir.path(), &line).expect_json()
     }
@@ -373,7 +375,45 @@ fn op_nodes_of_the_same_chain_are_checked_and_do_not_change_the_members() {
         let output = cluster.recover("plan state --op-nodes config.toml").json();
         assert_eq!(output["refused_by"], refused_by, "{output}");
         assert_eq!(output["plan"]["members"], output["plan"]["members_before"]);
+
+        for flags in ["", " --op-nodes config.toml"] {
+            let with_members = cluster
+                .recover(&format!("plan state --members config.toml{flags}"))
+                .json();
+            assert_eq!(with_members["refused_by"], refused_by, "{with_members}");
+            assert_eq!(with_members["clients"], output["clients"]);
+        }
     }
+}
+
+#[test]
+fn op_nodes_of_the_members_get_no_header_and_need_not_answer() {
+    let cluster = StoppedCluster::new();
+    let (sender, has_header) = mpsc::channel();
+    let address = serve(move |request| {
+        _ = sender.send(request.header("x-key").is_some());
+        Response::new("401 Unauthorized", "")
+    });
+    let mut config = "[networks.main]\nsequencers = ['a', 'b']\n".to_owned();
+    for (id, scheme) in [("a", "http"), ("b", "ws")] {
+        config += &format!(
+            "[sequencers.{id}]\nraft_addr = '{id}:1'\nnode_rpc_url = '{scheme}://{address}'\n"
+        );
+    }
+    fs::write(cluster.path("config.toml"), config).unwrap();
+
+    let plan = "plan state/a --members config.toml --allow RECOVER-001,RECOVER-002";
+    let output = cluster.recover(plan).expect_exit(0).json();
+    assert_eq!(severity(&output, NOT_CHECKED), Some("warning"));
+    assert_eq!(output["clients"].as_array().unwrap().len(), 2);
+
+    let client = start_client(main_branch(101));
+    cluster
+        .recover(&format!(
+            "{plan} --execution-rpc a={client} --rpc-header x-key:secret"
+        ))
+        .expect_exit(0);
+    assert_eq!(has_header.try_iter().max(), Some(false));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The flags of `recover plan` that set the members of the recovered cluster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::anyhow;
@@ -49,7 +49,8 @@ pub(super) struct MemberOptions {
     nodes: Option<Vec<String>>,
 
     /// File that lists all members: cluster.json, op-conductor-ops' config.toml, Raft's
-    /// peers.json, or the response of conductor_clusterMembership
+    /// peers.json, or the response of conductor_clusterMembership. The op-nodes of a config.toml are
+    /// checked as with --op-nodes, but get no --rpc-header
     #[arg(long, value_name = "FILE", conflicts_with_all = ["set", "add", "remove"])]
     members: Option<PathBuf>,
 
@@ -64,15 +65,27 @@ impl MemberOptions {
         self.initial_leader.as_deref()
     }
 
+    /// Returns the path and the content of `--members`. Call this only once, because the file can be
+    /// a pipe.
+    pub(super) fn read_file(&self) -> Result<Option<(&Path, MembersFile)>, Failure> {
+        let Some(path) = &self.members else {
+            return Ok(None);
+        };
+        Ok(Some((path, members_file::read("--members", path)?)))
+    }
+
     /// Returns the complete member list if the flags give one, and otherwise the changes to the
     /// stored members.
-    pub(super) fn choose_members(&self, inputs: &[Input]) -> Result<Members, Failure> {
+    pub(super) fn choose_members(
+        &self,
+        file: Option<&(&Path, MembersFile)>,
+        inputs: &[Input],
+    ) -> Result<Members, Failure> {
         let mut servers = if let (Some(ids), Some(addresses)) = (&self.server_ids, &self.nodes) {
             voters_from_lists(ids, addresses)?
-        } else if let Some(path) = &self.members {
-            let file = members_file::read("--members", path)?;
+        } else if let Some((path, file)) = file {
             let list = self
-                .select_network(&file, inputs)
+                .select_network(file, inputs)
                 .and_then(MemberList::with_valid_addresses)
                 .map_err(|error| members_file::to_failure("--members", path, error))?;
             list.servers.clone()

@@ -3,6 +3,7 @@
 
 mod member_options;
 mod next_steps;
+mod op_nodes;
 mod summary;
 mod tables;
 mod text;
@@ -15,9 +16,8 @@ use clap::{ArgAction, ArgGroup, ValueEnum};
 
 use self::member_options::MemberOptions;
 use super::output_file;
-use crate::cli::args::members_file;
 use crate::cli::args::shared::FormatOption;
-use crate::cli::args::unsafe_head::{HeadOptions, resolve_endpoint};
+use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::commands::backups::report_skipped;
 use crate::cli::commands::restore::other_leader_hint;
 use crate::cli::failure::{Failure, Message, Verdict};
@@ -30,8 +30,8 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::durable::{Presence, presence};
 use crate::payload::Release;
 use crate::recover::{
-    self, Assessment, ClientAddress, ClientKind, ExecutionClient, GUARDS, HeadChoice, Inputs,
-    PlanOptions, PlanRemedy, WhichHead,
+    self, Assessment, ExecutionClient, GUARDS, HeadChoice, Inputs, PlanOptions, PlanRemedy,
+    WhichHead,
 };
 
 const HELP: &str = "\
@@ -82,8 +82,6 @@ respond is listed as not checked. One URL without an id makes that client's bloc
 and that client must respond. Requests time out after 10 s. Credentials in the URL are sent as \
 basic authentication, and @FILE reads the URL from a file. http_proxy, https_proxy, all_proxy and \
 no_proxy apply, except to loopback addresses";
-
-const OP_NODES_FLAG: &str = "--op-nodes";
 
 /// Create a recovery plan from the surviving state, and report possible data loss
 ///
@@ -245,11 +243,16 @@ impl Options {
 
     /// Creates the plan that the flags describe, and runs its safety checks.
     fn create_plan(&self, inputs: &Inputs) -> Result<Assessment, Failure> {
-        let members = self.members.choose_members(&inputs.list)?;
+        let members_file = self.members.read_file()?;
+        let members = self
+            .members
+            .choose_members(members_file.as_ref(), &inputs.list)?;
         let (head, client) = self.choose_head()?;
         let mut addresses = self.head_options.clients()?;
-        addresses.extend(self.read_op_nodes(inputs)?);
-        if addresses.is_empty() && !self.head_options.headers().is_empty() {
+        addresses.extend(self.read_op_nodes(members_file.as_ref(), &inputs.list)?);
+        if !addresses.iter().any(|address| address.is_requested)
+            && !self.head_options.headers().is_empty()
+        {
             return Err(Failure::new(anyhow!(
                 "--rpc-header requires --execution-rpc or --op-nodes"
             )));
@@ -263,40 +266,6 @@ impl Options {
         options.release = self.release;
         options.allow = &self.allow;
         Ok(recover::assess(inputs.list.clone(), &options)?)
-    }
-
-    /// Returns the op-nodes that the file of `--op-nodes` lists.
-    fn read_op_nodes(&self, inputs: &Inputs) -> Result<Vec<ClientAddress>, Failure> {
-        let Some(path) = &self.op_nodes else {
-            return Ok(Vec::new());
-        };
-        let file = members_file::read(OP_NODES_FLAG, path)?;
-        let list = self
-            .members
-            .select_network(&file, &inputs.list)
-            .map_err(|error| members_file::to_failure(OP_NODES_FLAG, path, error))?;
-
-        let headers = self.head_options.headers();
-        let mut addresses = Vec::new();
-        for server in &list.servers {
-            let endpoint = match file.sequencer_setting(&server.id, "node_rpc_url") {
-                Some(url) => Ok(
-                    resolve_endpoint(OP_NODES_FLAG, &url.to_owned().into(), headers)?
-                        .with_ca_file(file.ca_file(path)),
-                ),
-                None => Err("the file has no node_rpc_url for it".to_owned()),
-            };
-            addresses.push(ClientAddress {
-                server: Some(server.id.clone()),
-                kind: ClientKind::OpNode,
-                endpoint,
-            });
-        }
-        if addresses.iter().all(|address| address.endpoint.is_err()) {
-            let error = anyhow!("{OP_NODES_FLAG}: {} has no node_rpc_url", path.display());
-            return Err(Failure::new(error).hint("give the config.toml of op-conductor-ops"));
-        }
-        Ok(addresses)
     }
 
     /// Returns the choice of unsafe head, and the execution client's latest block if one was given.

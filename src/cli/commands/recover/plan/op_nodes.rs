@@ -1,0 +1,118 @@
+//! Finds the op-nodes that `recover plan` queries, in the files of `--op-nodes` and `--members`.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+
+use super::Options;
+use crate::cli::args::members_file;
+use crate::cli::args::unsafe_head::resolve_endpoint;
+use crate::cli::failure::Failure;
+use crate::cluster::MembersFile;
+use crate::recover::{ClientAddress, ClientKind, Input};
+use crate::rpc::Endpoint;
+
+const OP_NODES_FLAG: &str = "--op-nodes";
+const NO_URL: &str = "the file has no node_rpc_url for it";
+
+/// What a file says about the op-node of one server.
+struct ListedOpNode {
+    id: String,
+    url: Option<String>,
+    ca_file: Option<PathBuf>,
+}
+
+impl Options {
+    /// Returns the op-nodes of `--op-nodes`, followed by the other ones of `--members`.
+    pub(super) fn read_op_nodes(
+        &self,
+        members: Option<&(&Path, MembersFile)>,
+        inputs: &[Input],
+    ) -> Result<Vec<ClientAddress>, Failure> {
+        let mut requested = Vec::new();
+        if let Some(path) = &self.op_nodes {
+            let file = members_file::read(OP_NODES_FLAG, path)?;
+            requested = self.list_op_nodes(OP_NODES_FLAG, path, &file, inputs)?;
+            if requested.is_empty() {
+                let error = anyhow!("{OP_NODES_FLAG}: {} has no node_rpc_url", path.display());
+                return Err(Failure::new(error).hint("give the config.toml of op-conductor-ops"));
+            }
+        }
+
+        let headers = self.head_options.headers();
+        let mut addresses = Vec::new();
+        for op_node in &requested {
+            let endpoint = match &op_node.url {
+                Some(url) => Ok(resolve_endpoint(
+                    OP_NODES_FLAG,
+                    &url.clone().into(),
+                    headers,
+                )?),
+                None => Err(NO_URL.to_owned()),
+            };
+            addresses.push(op_node.to_address(endpoint));
+        }
+
+        let Some((path, file)) = members else {
+            return Ok(addresses);
+        };
+        for op_node in self.list_op_nodes("--members", path, file, inputs)? {
+            if requested
+                .iter()
+                .any(|other| other.id == op_node.id && other.url == op_node.url)
+            {
+                continue;
+            }
+            // The headers can hold credentials, which the user has not meant for these URLs.
+            let endpoint = match &op_node.url {
+                Some(url) => Endpoint::new(url, []).map_err(|error| error.to_string()),
+                None => Err(NO_URL.to_owned()),
+            };
+            addresses.push(ClientAddress {
+                is_requested: false,
+                ..op_node.to_address(endpoint)
+            });
+        }
+        Ok(addresses)
+    }
+
+    /// Returns an item for each server in the file of `flag`, or nothing if no server has a URL.
+    fn list_op_nodes(
+        &self,
+        flag: &str,
+        path: &Path,
+        file: &MembersFile,
+        inputs: &[Input],
+    ) -> Result<Vec<ListedOpNode>, Failure> {
+        let list = self
+            .members
+            .select_network(file, inputs)
+            .map_err(|error| members_file::to_failure(flag, path, error))?;
+
+        let mut op_nodes = Vec::new();
+        for server in &list.servers {
+            op_nodes.push(ListedOpNode {
+                id: server.id.clone(),
+                url: file
+                    .sequencer_setting(&server.id, "node_rpc_url")
+                    .map(str::to_owned),
+                ca_file: file.ca_file(path),
+            });
+        }
+        if op_nodes.iter().all(|op_node| op_node.url.is_none()) {
+            return Ok(Vec::new());
+        }
+        Ok(op_nodes)
+    }
+}
+
+impl ListedOpNode {
+    fn to_address(&self, endpoint: Result<Endpoint, String>) -> ClientAddress {
+        ClientAddress {
+            server: Some(self.id.clone()),
+            kind: ClientKind::OpNode,
+            endpoint: endpoint.map(|endpoint| endpoint.with_ca_file(self.ca_file.clone())),
+            is_requested: true,
+        }
+    }
+}
