@@ -206,23 +206,13 @@ fn describe_copy(origin: &StateOrigin) -> &'static str {
 }
 
 impl Exclusion {
-    /// Returns whether the server's own log may be longer than this input shows.
+    /// Returns whether the server may have a longer log than this input shows. Empty or older state
+    /// can stand in for a disk that returns later.
     pub(super) fn may_hide_entries(&self) -> bool {
-        match self {
-            Exclusion::Missing
-            | Exclusion::Copy(_)
-            | Exclusion::Superseded
-            | Exclusion::Running
-            | Exclusion::Corrupt
-            | Exclusion::CorruptAndGenerated => true,
-            Exclusion::Empty
-            | Exclusion::StartedAnew
-            | Exclusion::Generated
-            | Exclusion::RecoveredButUnused { .. }
-            | Exclusion::NotRecovered { .. }
-            | Exclusion::RolledBack { .. }
-            | Exclusion::LostCandidacy { .. } => false,
-        }
+        !matches!(
+            self,
+            Exclusion::RecoveredButUnused { .. } | Exclusion::NotRecovered { .. }
+        )
     }
 
     /// Returns whether the server may have lost entries or votes that it had acknowledged.

@@ -6,28 +6,33 @@ use super::input::Input;
 use super::quorum_coverage::exclusion_reason;
 use super::source_server::SourceServer;
 use crate::raft::{Index, MAX_INDEX_OR_TERM, Term};
-use crate::state::TERM_DISTANCE;
+use crate::state::{EPOCH_LEN, TERM_DISTANCE};
 
-/// Distance between the highest known index and the snapshot's index, if the inputs lack the
-/// current, intact state of a member.
+/// Distance between the highest known index and the snapshot's index without its offset, if the
+/// inputs lack the current, intact state of a member.
 ///
-/// That member may have entries which no other server received, such as the last entries of a
-/// failed leader. If it had an entry at the snapshot's index, it would compare that entry with the
-/// snapshot, and reject all later entries forever. (hashicorp/raft raft.go appendEntries, state.go
-/// getLastEntry)
-///
-/// The value is a safety margin, not a bound that Raft guarantees. It does not protect a member
-/// whose log is at least this far ahead of all inputs.
+/// That member may be a failed leader, whose last entries no other server has received. Those must
+/// not look as if the old cluster had continued after the plan was made.
 const MISSING_MEMBER_INDEX_DISTANCE: u64 = 16;
+
+/// No offset raises an index or a term above this value. A cluster then stays below 2^53, up to
+/// which every JSON parser reads integers exactly.
+const MAX_SHIFTED_VALUE: u64 = 1 << 52;
 
 /// The lowest stored index or term that is too close to Raft's limit for a recovery. Enough terms
 /// for two recoveries must remain.
 const OVERFLOW_THRESHOLD: u64 = MAX_INDEX_OR_TERM - 2 * TERM_DISTANCE;
 
 /// Returns an index and a term above everything that any input has stored.
+///
+/// If a member's state is missing, both also exceed what that member can have reached before the
+/// block `head_number`, even after another recovery. With an entry at the snapshot's index, the
+/// member would reject all later entries. With a later term, it could win an election.
+/// (hashicorp/raft raft.go appendEntries, requestVote)
 pub(super) fn choose_snapshot_position(
     inputs: &[Input],
     source: &SourceServer<'_>,
+    head_number: u64,
 ) -> Result<Position, Error> {
     let mut highest_index = 0;
     let mut highest_term = 0;
@@ -53,13 +58,24 @@ pub(super) fn choose_snapshot_position(
                     .is_some_and(|reason| reason.may_hide_entries())
         })
     });
-    let index_distance = if has_all_members {
-        1
-    } else {
-        MISSING_MEMBER_INDEX_DISTANCE
-    };
+    let term = highest_term + TERM_DISTANCE;
+    if has_all_members {
+        return Ok(Position {
+            term: Term(term),
+            index: Index(highest_index + 1),
+        });
+    }
+
+    // Each block has an epoch of its own, because two plans from one backup differ only in their
+    // heads. Inputs that have reached that epoch get the next one.
+    let index = highest_index + MISSING_MEMBER_INDEX_DISTANCE;
+    let wanted_epochs = head_number
+        .saturating_sub(highest_term / EPOCH_LEN)
+        .saturating_add(1);
+    let available_epochs = MAX_SHIFTED_VALUE.saturating_sub(index.max(term)) / EPOCH_LEN;
+    let offset = wanted_epochs.min(available_epochs) * EPOCH_LEN;
     Ok(Position {
-        term: Term(highest_term + TERM_DISTANCE),
-        index: Index(highest_index + index_distance),
+        term: Term(term + offset),
+        index: Index(index + offset),
     })
 }

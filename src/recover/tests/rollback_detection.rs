@@ -203,9 +203,8 @@ fn server_behind_its_replaced_state_is_rolled_back() {
 
 #[test]
 fn snapshot_does_not_cover_a_replaced_entry_of_a_later_term() {
-    // The recovery's snapshot has term 1006.
-    let (cluster, _) = TestCluster::recovered();
-    for (term, expected) in [(1006, false), (1007, true)] {
+    let (cluster, file) = TestCluster::recovered();
+    for (term, expected) in [(file.term.0, false), (file.term.0 + 1, true)] {
         cluster.write_server(
             ".replaced-20260131-235959/a",
             &[bootstrap(ABC), noop(2, term)],

@@ -15,28 +15,9 @@ pub(crate) use self::read::is_not_regular_file;
 use crate::payload::{StoredHead, Version};
 use crate::raft::{ConfigurationAt, Index, LogSummary, SnapshotMeta, StableState, Suffrage, Term};
 use crate::report::Finding;
+use crate::state::recovery_position::TERM_DISTANCE;
 use crate::state::snapshots::{Snapshots, newest_snapshot_head};
 use crate::state::store::Store;
-
-/// The distance between the term of a recovery and the highest term that any server has seen.
-///
-/// Servers that continue without the recovery must never create an entry with its index and term.
-/// With a distance of 1, the first entry of their next leader could be one. Raft would then treat
-/// that entry as the recovery's snapshot, and leave those servers with their old unsafe head.
-///
-/// A generated cluster keeps the same distance from its first entries, so that a server that is
-/// bootstrapped again on its own does not reach the cluster's terms.
-pub(crate) const TERM_DISTANCE: u64 = 1000;
-
-/// Returns whether a server whose log ends at `last` has data that a recovery plan did not see.
-///
-/// That is the case if the server has reached the index of the recovery's `snapshot`, or a term
-/// above all those that the plan saw.
-pub(crate) fn is_ahead_of_recovery(last: (Index, Term), snapshot: (Index, Term)) -> bool {
-    let (last_index, last_term) = last;
-    let (snapshot_index, snapshot_term) = snapshot;
-    last_index >= snapshot_index || last_term.0.saturating_add(TERM_DISTANCE) > snapshot_term.0
-}
 
 /// The Raft state that was read from one server directory.
 ///

@@ -9,8 +9,8 @@ use super::log_matching::read_content_hash;
 use crate::cluster::canonical_address;
 use crate::raft::{Configuration, Index, LogType, Server, Term};
 use crate::report::{Finding, FindingId};
-use crate::state::Node;
 use crate::state::entries::Entries;
+use crate::state::{Node, epoch_offset};
 use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::log_reread::{ConsecutiveBlocks, map_entries};
 use crate::verify::node_queries::{
@@ -138,13 +138,26 @@ impl<'a> CommittedEntry<'a> {
         let last_shared = self
             .holders
             .iter()
-            .map(|holder| log.last_shared_index(*holder))
+            .map(|holder| last_index_known_to(*holder, log))
             .max()?;
         let blocks = ConsecutiveBlocks::find(log.node, Index(last_shared.0.saturating_add(1)))?;
         Some(format!(
             "consecutive blocks {} to {}",
             blocks.first_number, blocks.last_number
         ))
+    }
+}
+
+/// Returns the last index of `log` that the history of `holder` may include.
+fn last_index_known_to(holder: ServerLog<'_>, log: ServerLog<'_>) -> Index {
+    let last_shared = log.last_shared_index(holder);
+    let Some(snapshot) = newest_snapshot(holder.node) else {
+        return last_shared;
+    };
+    // The indexes that a recovery has skipped are no compacted entries.
+    match epoch_offset(last_term(log.node), (snapshot.index, snapshot.term)) {
+        0 => last_shared,
+        offset => last_shared.min(Index(snapshot.index.0 - offset)),
     }
 }
 
