@@ -74,7 +74,7 @@ pub(super) struct History {
 }
 
 /// Generates the state of `nodes` in `work_dir/state`, with s1 as the initial leader.
-fn generate_state(nodes: &[LoopbackNode], work_dir: &Path) {
+pub(super) fn generate_state(nodes: &[LoopbackNode], work_dir: &Path) {
     let head_path = work_dir.join("head.ssz");
     std::fs::write(&head_path, BLOCK_100).unwrap();
     let addresses: Vec<&str> = nodes

@@ -5,6 +5,7 @@
 pub(crate) mod conductor;
 mod histories;
 mod recovered_cluster;
+mod returned_host;
 mod verify_expect;
 
 use std::path::{Path, PathBuf};
