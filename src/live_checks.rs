@@ -39,9 +39,9 @@ impl OtherLeader {
              replaced, {id} would lose votes and log entries but still take part in elections"
         );
         let hint = format!(
-            "start {id} with its existing state. If that state is lost or corrupt, keep {id} \
-             stopped, call conductor_removeServer at {rpc}, start {id} with an empty directory, \
-             and call conductor_addServerAsVoter"
+            "keep {id} stopped, and replace it with `member remove` and `member add`, as `explain \
+             runbooks/replace-server` shows. The leader is at {rpc}. Intact state needs no \
+             replacement, unless the cluster was recovered without {id}"
         );
         Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint)
     }

@@ -1,6 +1,6 @@
 //! Errors of planning and applying a recovery.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use const_hex::FromHexError;
 
@@ -272,11 +272,10 @@ impl Error {
 }
 
 impl Error {
-    /// Returns the id and the directory of a server whose state has changed since the plan was
-    /// created, if that is the error.
-    pub(crate) fn changed_server(&self) -> Option<(&str, &Path)> {
+    /// Returns the id of a server whose state the plan has not seen, if that is the error.
+    pub(crate) fn unseen_server(&self) -> Option<&str> {
         match self {
-            Error::RanAgain { id, path } => Some((id, path)),
+            Error::RanAgain { id, .. } | Error::Unseen { id, .. } => Some(id),
             _ => None,
         }
     }
@@ -295,8 +294,8 @@ impl Error {
                  enabled), or --execution-rpc URL"
             }
             Error::NoLeader { .. } => {
-                "pass --initial-leader ID with a voter that can start. If there is none, make this \
-                 server the only member with --server-ids ID --nodes HOST:PORT"
+                "pass --initial-leader ID with a voter that can start. To choose other voters, list \
+                 all members with --members FILE"
             }
             Error::NoConfiguration => {
                 "list all members with --members, or with --server-ids and --nodes"
@@ -305,16 +304,13 @@ impl Error {
                 "pass only the directories of one cluster, as in `recover plan DIR/a DIR/b`"
             }
             Error::Forgotten { .. } => {
-                "remove the server and re-add it with an empty directory. If it has not run since \
+                "replace the server with `member remove` and `member add`. If it has not run since \
                  the plan was created, apply the plan to it with --only ID"
             }
-            Error::RanAgain { .. } => {
-                "create a new plan that includes this directory, and apply it to all servers. To \
-                 discard this state instead, move it away"
-            }
-            Error::Unseen { .. } => {
-                "this state may have newer blocks, so create a new plan that includes it. To \
-                 discard it instead, move it away"
+            Error::RanAgain { .. } | Error::Unseen { .. } => {
+                "this state may have newer blocks, so create a new plan that includes it, and apply \
+                 that to all servers. If the recovered cluster is already running, follow `explain \
+                 runbooks/replace-server` instead"
             }
             Error::Existing { .. } => {
                 "pass a new directory, or omit --output-dir to replace the state that the plan was \

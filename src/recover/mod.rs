@@ -85,7 +85,7 @@ pub use head_choice::{ExecutionClient, HeadChoice};
 pub use input::{Input, Origin, WhichHead};
 pub use input_paths::{Inputs, read_inputs};
 pub use members::{MemberChanges, Members};
-pub(crate) use pending_servers::{has_readable_block, unrecovered_servers};
+pub(crate) use pending_servers::{may_have_later_block, unrecovered_servers};
 pub use plan_file::{PlanFile, PlannedHead, PlannedInput, PlannedServer};
 pub(crate) use planning::{Assessment, assess};
 pub use planning::{PlanOptions, PlanOutcome, plan};

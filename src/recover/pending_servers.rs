@@ -5,7 +5,9 @@ use std::path::Path;
 use super::applied_state::{AppliedState, applied_state};
 use super::apply::ApplyOutcome;
 use super::plan_file::PlanFile;
-use crate::state::{CheckLevel, Node, ServerDirs, StateDir};
+use crate::raft::LOG_FILE;
+use crate::state::block_scan::scan_blocks;
+use crate::state::{CheckLevel, Node, ServerDirs};
 
 /// Returns the ids of the plan's servers in `directory` that `applied` did not select, and that
 /// still have their old state. A server whose state is unreadable is omitted.
@@ -34,9 +36,17 @@ pub(crate) fn unrecovered_servers(
     unrecovered
 }
 
-/// Returns whether the log of the server in `directory` is readable and has a block, so that a new
-/// plan could use it.
-pub(crate) fn has_readable_block(directory: &Path) -> bool {
-    Node::load(&StateDir::new(directory), CheckLevel::Content)
-        .is_ok_and(|node| node.known_log().is_some() && node.head.is_some())
+/// Returns whether `node` may hold a block above the head of the `recovered` servers. Its log is
+/// searched byte by byte, because it may be corrupt.
+pub(crate) fn may_have_later_block<'a>(
+    node: &Node,
+    recovered: impl Iterator<Item = &'a Node>,
+) -> bool {
+    let planned_number = recovered
+        .filter_map(|server| Some(server.head?.head.number))
+        .max();
+    scan_blocks(&node.path.join(LOG_FILE))
+        .into_iter()
+        .chain(node.head.map(|stored| stored.head))
+        .any(|block| Some(block.number) > planned_number)
 }

@@ -224,6 +224,7 @@ impl ClusterScan {
         findings.extend(log_matching::check(self.logs_with_digests())?);
         findings.extend(unused_state::check(nodes));
         findings.extend(recovery_plans::check(nodes));
+        findings.extend(recovery_plans::check_missed_recovery(nodes));
         findings.extend(votes::check_lost_candidacies(logs));
         findings.extend(missing_servers::check_unchecked_members(nodes, checked_ids));
         findings.extend(membership::check_outdated(logs));

@@ -218,6 +218,7 @@ finding_ids! {
     MembershipChangePending = "CLUSTER-027", Cluster, Imminent;
     LeftoverCopy = "CLUSTER-028", Cluster, Imminent;
     RecoveryPlansDiffer = "CLUSTER-029", Cluster, Other;
+    RecoveryMissed = "CLUSTER-030", Cluster, Other;
 
     RecoveryMayLoseEntries = "RECOVER-001", RecoveryCheck, Other;
     RecoveryRisksSplitBrain = "RECOVER-002", RecoveryCheck, Other;

@@ -1,12 +1,12 @@
-//! Checks that all recovered servers were written by one recovery plan.
+//! Checks that all recovered servers were written by one recovery plan, and that none has missed it.
 //!
 //! Each plan has its own initial leader and unsafe head. In a mix of two plans, the order in which
 //! the servers start decides which of them takes effect.
 
 use crate::raft::SnapshotMeta;
 use crate::report::{Finding, FindingId};
-use crate::state::Node;
-use crate::verify::node_queries::newest_snapshot;
+use crate::state::{EPOCH_LEN, Node, epoch_offset};
+use crate::verify::node_queries::{last_term, members_of, most_up_to_date, newest_snapshot};
 use crate::verify::vote_records::stored_vote;
 
 /// The part of a server's unused state that is the same for all servers of a plan.
@@ -48,6 +48,38 @@ impl AppliedPlan<'_> {
             None
         }
     }
+}
+
+/// Warns about members whose state is from before a recovery from which the cluster has continued.
+///
+/// Only a recovery that lacked a member's state is detected, because it skips an epoch.
+pub(crate) fn check_missed_recovery(nodes: &[Node]) -> Vec<Finding> {
+    let used = nodes
+        .iter()
+        .filter(|node| node.has_been_used() && node.is_intact());
+    let Some(newest) = most_up_to_date(used.clone()) else {
+        return Vec::new();
+    };
+    let members = members_of([newest]);
+    let mut findings = Vec::new();
+    for node in used.filter(|node| members.server(&node.id).is_some()) {
+        // An ordinary election can cross into the next epoch too, but skips few terms.
+        let skipped_terms = last_term(newest).0.saturating_sub(last_term(node).0);
+        if skipped_terms < EPOCH_LEN / 2 || epoch_offset(last_term(node), newest.last()) == 0 {
+            continue;
+        }
+        let message = format!(
+            "this state is from before a recovery, and server {} has continued from that recovery",
+            newest.id
+        );
+        let hint = "keep this server stopped, and follow `explain runbooks/replace-server`";
+        findings.push(
+            Finding::warning(FindingId::RecoveryMissed, message)
+                .in_node(&node.id)
+                .hint(hint),
+        );
+    }
+    findings
 }
 
 /// Reports the first two servers whose unused state comes from different plans. The finding is

@@ -6,8 +6,9 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM};
-use op_conductor_init::state::dir::STABLE_FILE;
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
+use super::kept_blocks::main_branch;
 use super::{LATER_TERM, NOT_PLANNED_STATE, StoppedCluster};
 use crate::common::command::run;
 use crate::common::program::program;
@@ -162,4 +163,31 @@ fn killed_apply_is_finished_by_the_next_one() {
         killed_count > 0,
         "no invocation was killed before it finished"
     );
+}
+
+#[test]
+fn corrupt_state_that_the_plan_has_not_seen_leads_to_a_new_plan() {
+    let stopped = StoppedCluster::new();
+    stopped.plan(&[stopped.state_dir().to_owned()]);
+    stopped.store_blocks("a", &main_branch(105));
+    let log = stopped.state.join("a").join(LOG_FILE);
+    let mut bytes = fs::read(&log).unwrap();
+    bytes[..8192].fill(0);
+    fs::write(log, bytes).unwrap();
+
+    let plan = stopped.path("plan.json");
+    let apply = run(&["recover", "apply", &plan, stopped.state_dir()])
+        .expect_exit(1)
+        .expect_in_stderr("op-conductor-init recover plan ");
+    let verify = run(&["verify", stopped.state_dir(), "--expect", &plan]).expect_exit(1);
+    for output in [apply, verify] {
+        assert!(!output.text().contains("mv "), "{output}");
+    }
+
+    // The new plan names the blocks, and replaces the state once their loss is accepted.
+    stopped.recover("plan state").expect_exit(1);
+    stopped
+        .recover("plan state --output new.json --allow RECOVER-003")
+        .expect_exit(0);
+    stopped.recover("apply new.json state").expect_exit(0);
 }

@@ -8,6 +8,7 @@ mod leftovers;
 mod library;
 mod output;
 mod plan;
+mod returned_host;
 
 use std::fs;
 use std::path::PathBuf;

@@ -338,3 +338,23 @@ fn plan_for_freshly_generated_state_suggests_generate() {
     .expect_in_stdout(ENTRIES_MAY_BE_LOST)
     .expect_in_stdout("`generate`");
 }
+
+#[test]
+fn plan_does_not_offer_a_single_voter() {
+    let stopped = StoppedCluster::new();
+    let survivor = stopped.server("a");
+    let plan = [
+        "recover",
+        "plan",
+        &survivor,
+        "--allow",
+        "RECOVER-001,RECOVER-002",
+    ];
+    let output = stopped.run(&plan).expect_exit(0);
+    assert!(!output.stdout.contains("--remove"), "{output}");
+
+    let output = stopped
+        .run(&[&plan[..], &["--nonvoters", "a"]].concat())
+        .expect_exit(2);
+    assert!(!output.stderr.contains("--server-ids"), "{output}");
+}

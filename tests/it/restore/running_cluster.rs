@@ -153,7 +153,10 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
     let before = read_file_tree(&dir.join("state"));
     let restore = "restore backups state --force";
     let apply = "recover apply plan.json --state-dir state --only a";
-    for line in [restore, apply] {
+    for (line, next_command) in [
+        (restore, "op-conductor-init verify\n"),
+        (apply, "explain runbooks/replace-server\n"),
+    ] {
         let output = host.run(line).expect_exit(1).text();
         assert!(
             output.contains(&format!("error[{CLUSTER_HAS_LEADER}]")),
@@ -161,7 +164,7 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
         );
         assert!(output.contains(&addresses[1]), "{output}");
         assert!(!output.contains("--allow"), "{output}");
-        assert!(output.ends_with("op-conductor-init verify\n"), "{output}");
+        assert!(output.ends_with(next_command), "{output}");
         assert!(read_file_tree(&dir.join("state")) == before);
     }
 

@@ -458,12 +458,21 @@ fn recovery_plan_for_other_state_is_refused_with_the_next_command() {
     // A server has become unreadable.
     fs::write(fixture.state.join("a/raft-log.db"), "noise").unwrap();
     let stderr = run_in(dir, &apply).expect_exit(1).stderr;
-    assert!(
-        stderr.ends_with("\n  mv state/a state/.a-old\n"),
-        "{stderr}"
-    );
+    assert!(stderr.ends_with("--output plan-2.json\n"), "{stderr}");
 
-    // The suggested command solves that.
-    fs::rename(fixture.state.join("a"), fixture.state.join(".a-old")).unwrap();
-    run_in(dir, &apply).expect_exit(0);
+    // A new plan that includes the state can replace it.
+    run_in(
+        dir,
+        &[
+            "recover",
+            "plan",
+            "state",
+            "--output",
+            "plan-2.json",
+            "--allow",
+            "RECOVER-001",
+        ],
+    )
+    .expect_exit(0);
+    run_in(dir, &["recover", "apply", "plan-2.json", "state"]).expect_exit(0);
 }

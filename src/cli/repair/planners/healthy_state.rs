@@ -105,6 +105,13 @@ pub(super) fn plan_for_warnings(
     for id in &warnings.copied {
         steps.push(step::rejoin_if_copied(id));
     }
+    let returned: Vec<String> = context
+        .findings(FindingId::RecoveryMissed)
+        .filter_map(|finding| finding.place.node.clone())
+        .collect();
+    if !returned.is_empty() {
+        steps.push(step::rejoin_one_at_a_time(&returned));
+    }
     steps.extend(restore_fault_tolerance(context));
     steps.extend(fix_storage_warnings(context));
     steps.extend(start_in_order(warnings, context));

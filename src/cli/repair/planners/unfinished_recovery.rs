@@ -3,6 +3,7 @@
 use super::recovery_dry_run::find_flags_by_dry_run;
 use crate::cli::repair::step::{self, BeforeApply, MoveReason};
 use crate::cli::repair::{RepairContext, RepairPlan, condition, situation};
+use crate::recover::may_have_later_block;
 use crate::report::Severity;
 use crate::state::Node;
 
@@ -31,7 +32,10 @@ pub(super) fn plan_expected_recovery(
 ) -> RepairPlan {
     let mut steps = Vec::new();
     for id in pending {
-        let before = if context.node(id).is_some_and(cannot_be_plan_input) {
+        let before = if context
+            .node(id)
+            .is_some_and(|node| can_be_moved_aside(node, context))
+        {
             BeforeApply::MoveDirectoryAside
         } else {
             BeforeApply::KeepDirectory
@@ -59,6 +63,16 @@ pub(super) fn plan_expected_recovery(
         situation::plan_not_applied(pending)
     };
     RepairPlan::new(situation, steps)
+}
+
+/// Returns whether the directory would make `recover apply` refuse, although it has no later block.
+fn can_be_moved_aside(node: &Node, context: &RepairContext<'_>) -> bool {
+    let recovered = context
+        .report
+        .nodes
+        .iter()
+        .filter(|other| other.is_recovered());
+    cannot_be_plan_input(node) && !may_have_later_block(node, recovered)
 }
 
 /// Returns whether the plan must have been made from another directory than this one, because this

@@ -224,7 +224,8 @@ pub(crate) fn apply_expected_plan(
 /// Advises against the plan given to `--expect`, because it is outdated.
 pub(crate) fn discard_plan(command: &VerifyCommand<'_>) -> RepairStep {
     let text = "Do not apply the plan to any server. Run `verify` without --expect to get the \
-                steps for servers that already have the plan's state.";
+                steps for servers that already have the plan's state. If the recovered cluster is \
+                already running, follow `explain runbooks/replace-server` instead.";
     RepairStep::new(ActionId::DiscardRecoveryPlan, Starts::NoServer, text)
         .command(command.without_flags())
 }

@@ -10,7 +10,7 @@ use clap::ArgGroup;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
 use crate::cli::args::unsafe_head::resolve_clients;
-use crate::cli::commands::restore::{other_leader_hint, plan_hint};
+use crate::cli::commands::restore::plan_hint;
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::{findings_text, set_quiet_findings};
 use crate::cli::render::json::recover::ApplyOutput;
@@ -18,7 +18,6 @@ use crate::cli::render::output::{notice, notice_paragraph};
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
 };
-use crate::cli::render::shell::move_aside_command;
 use crate::cli::render::text::name_list;
 use crate::durable::{Presence, presence, read_input};
 use crate::recover::{
@@ -50,7 +49,8 @@ new state is read back and compared with the plan.
 
 Applying the same plan again changes nothing. However, if a server loses its
 disk after the recovered cluster has started, do not apply the plan to it again.
-Remove the server and re-add it with an empty directory.
+Replace it, as `explain runbooks/replace-server` shows. The same applies to a
+lost host that returns with its old state.
 
 Exit status:
   0  the state was written, the plan was already applied, or the dry run passed
@@ -239,8 +239,8 @@ fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
 
 /// Converts an error to a failure, with the details and the next step that the command line adds.
 fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
-    if let Some((id, path)) = error.changed_server() {
-        let hint = changed_state_hint(id, path, directory);
+    if let Some(id) = error.unseen_server() {
+        let hint = unseen_state_hint(id, directory);
         return Failure::from(error).hint(hint);
     }
     match &error {
@@ -261,7 +261,10 @@ fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
 /// Returns the next step after the checks `refused_by` have failed.
 fn refusal_hint(refused_by: &[&str]) -> Message {
     if refused_by.contains(&FindingId::RestoreClusterHasLeader.code()) {
-        return other_leader_hint();
+        return Message::with_command(
+            "if the other servers were recovered, do not start this one on its old state. Replace it:",
+            "op-conductor-init explain runbooks/replace-server",
+        );
     }
     format!(
         "create a new plan with --execution-rpc ID=URL for every server. If the recovered cluster \
@@ -271,21 +274,14 @@ fn refusal_hint(refused_by: &[&str]) -> Message {
     .into()
 }
 
-/// Returns the next step if the state of server `id` in `path` is not the plan's input.
-fn changed_state_hint(id: &str, path: &Path, directory: &Path) -> Message {
-    if recover::has_readable_block(path) {
-        let text = format!(
-            "server {id} may have newer blocks. Create a new plan from the current state, and add \
-             the inputs of this one"
-        );
-        plan_hint(&text, &[directory])
-    } else {
-        Message::with_command(
-            "this state has no readable block. If the plan has the execution clients' latest block, \
-             move the state away and apply the plan again:",
-            &move_aside_command(path, id),
-        )
-    }
+/// Returns the next step if the state of server `id` is not an input of the plan.
+fn unseen_state_hint(id: &str, directory: &Path) -> Message {
+    let text = format!(
+        "if the recovered cluster is already running, replace server {id} as `explain \
+         runbooks/replace-server` shows. Otherwise, this state may have newer blocks, even if it is \
+         corrupt. Create a new plan from the state of every host, and add the inputs of this plan"
+    );
+    plan_hint(&text, &[directory])
 }
 
 /// Warns about other servers in the directory that still have their old state, in case `--only`

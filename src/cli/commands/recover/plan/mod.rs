@@ -43,9 +43,9 @@ Examples:
   Preview a recovery and its possible data loss, without writing a plan:
     op-conductor-init recover plan ./old/sequencer-1 ./old/sequencer-3
 
-  Shrink a cluster to one server:
+  Leave out a member that is lost for good:
     op-conductor-init recover plan ./old --output plan.json \\
-      --remove sequencer-2,sequencer-3
+      --remove sequencer-4
 
   Grow a cluster from one server to three, at new addresses:
     op-conductor-init recover plan ./old --output plan.json \\

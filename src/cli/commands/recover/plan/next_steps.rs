@@ -54,6 +54,16 @@ fn missing_members_step(file: &PlanFile) -> Option<NextStep> {
     if missing.is_empty() {
         return None;
     }
+    let remaining_voters = file.members.iter().filter(|server| {
+        server.suffrage == Suffrage::Voter && !missing.contains(&server.id.as_str())
+    });
+    // op-conductor stops sequencing permanently when its op-node has no peers.
+    if remaining_voters.count() < 2 {
+        return Some(NextStep::new(format!(
+            "Provide a host for {}. If you cannot, see `explain runbooks/disaster-recovery`.",
+            missing.join(", ")
+        )));
+    }
     Some(NextStep::new(format!(
         "Provide a host for {}, or plan again with {}.",
         missing.join(", "),
@@ -114,8 +124,8 @@ fn start_step(file: &PlanFile, verbosity: Verbosity) -> NextStep {
         .filter(|server| server.suffrage == Suffrage::Voter);
     if voters.count() == 1 {
         instruction += " A single op-conductor stops permanently when its op-node loses its only \
-                        peer. Until there are three servers again, remove both \
-                        --conductor.enabled and --sequencer.stopped from op-node's flags.";
+                        peer. If only one host is left, do not use this plan, and see `explain \
+                        runbooks/disaster-recovery`.";
     }
     NextStep::new(instruction)
 }

@@ -15,7 +15,7 @@ use crate::rpc::Endpoint;
 const OP_NODES_FLAG: &str = "--op-nodes";
 const NO_URL: &str = "the file has no node_rpc_url for it";
 
-/// What a file says about the op-node of one server.
+/// The settings that a file lists for one server's op-node.
 struct ListedOpNode {
     id: String,
     url: Option<String>,
