@@ -61,6 +61,8 @@ fn local_follower_down(cluster: &mut LocalCluster, [follower, _]: &Followers) {
     cluster.stop_conductor_service(follower);
     let report = cluster.wait_for_lost_server(Viewpoint::Server(follower), follower, "server_down");
     assert_eq!(report.command(), "systemctl start op-conductor");
+    // The step makes an exception for state from before a recovery.
+    assert!(report.text.contains("runbooks/replace-server"));
 
     let server_dir = cluster.server_dir(follower).display().to_string();
     cluster

@@ -21,7 +21,7 @@ use crate::status::next_step::{
     Action, ChosenStep, Dependency, KeepRunningReason, NO_OTHER_SEQUENCER, PauseReason, Runbook,
 };
 use crate::status::observation::{
-    AnnouncedAddress, ChainProgress, NoResponse, Observations, ServerKey,
+    AnnouncedAddress, ChainProgress, NoResponse, Observations, ServerKey, ServerObservation,
 };
 use crate::status::observe::NotObserved;
 use crate::status::problem::ProblemCause;
@@ -505,11 +505,21 @@ fn describe_choice(observations: &Observations) -> String {
 
 fn start_conductor(server: &ServerKey, observations: &Observations) -> RenderedStep {
     let command = commands::supervisor_command(supervisor(server, observations), "start");
-    step(
-        ActionId::StartServers,
-        &format!("Start op-conductor on {}", one_line(server.as_str())),
-        command,
-    )
+    let id = one_line(server.as_str());
+    // op-conductor's RPC shows no term or index, so only the operator knows about a recovery.
+    let has_leader = observations
+        .servers
+        .iter()
+        .any(ServerObservation::responds_as_leader);
+    let text = if has_leader {
+        format!(
+            "If the cluster was recovered without {id}, follow `explain runbooks/replace-server`. \
+             Otherwise, start op-conductor on {id}"
+        )
+    } else {
+        format!("Start op-conductor on {id}")
+    };
+    step(ActionId::StartServers, &text, command)
 }
 
 fn restart_conductor(server: &ServerKey, observations: &Observations) -> RenderedStep {
