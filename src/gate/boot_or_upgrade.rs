@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::target::{ParseTargetError, Target};
-use crate::payload::RELEASES;
+use crate::payload::Release;
 
 /// The limitation of a cluster in which only some servers support pre-votes.
 /// (hashicorp/raft 1.7.0 raft.go preElectSelf; 1.6.1 net_transport.go handleCommand closes the
@@ -84,7 +84,9 @@ fn parse_target_or_image(text: &str) -> Result<Target, ParseTargetError> {
         Err(ParseTargetError::Release(_)) if could_be_image => Ok(Target::Image(text.to_owned())),
         // For a name such as op-conductor:v0.10.0, testing that image says more than testing a
         // similar known release.
-        Ok(Target::Conductor(release)) if text.contains(':') && !RELEASES.contains(&release) => {
+        Ok(Target::Conductor(release))
+            if text.contains(':') && !Release::all().contains(&release) =>
+        {
             Ok(Target::Image(text.to_owned()))
         }
         result => result,

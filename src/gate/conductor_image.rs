@@ -14,7 +14,7 @@ use super::sequencer_containers::SequencerUrls;
 use super::settings::{Phase, ReleaseSettings};
 use super::target::Target;
 use super::{Cause, Error, RPC_PORT, START_TIMEOUT, owned_arguments, poll_until};
-use crate::payload::{Feature, RELEASES, Release};
+use crate::payload::{Feature, Release};
 
 /// The path of the rollup configuration in the container, without the leading slash.
 pub(super) const ROLLUP_CONFIG_PATH: &str = "gate/rollup.json";
@@ -210,7 +210,7 @@ impl ConductorImage {
 /// Returns the release that the table lists under the version which an image reports.
 fn find_listed_release(version: &str) -> Option<Release> {
     Release::find(version)
-        .filter(|release| version != PLACEHOLDER_VERSION && RELEASES.contains(release))
+        .filter(|release| version != PLACEHOLDER_VERSION && Release::all().contains(release))
 }
 
 /// Returns the arguments that may have to precede op-conductor's flags, most likely first.

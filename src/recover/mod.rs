@@ -90,8 +90,8 @@ pub use plan_file::{PlanFile, PlannedHead, PlannedInput, PlannedServer};
 pub(crate) use planning::{Assessment, assess};
 pub use planning::{PlanOptions, PlanOutcome, plan};
 pub use quorum_coverage::{Coverage, Uncounted};
-#[doc(hidden)]
-pub use safety_checks::GUARDS;
 pub(crate) use safety_checks::PlanRemedy;
+#[doc(hidden)]
+pub use safety_checks::{GUARDS, SAFETY_CHECKS};
 pub use source_server::SourceServer;
 pub use verify_expect::compare_with_plan;

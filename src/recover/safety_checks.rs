@@ -22,7 +22,7 @@ use crate::report::{Finding, FindingId};
 use crate::text::flag_with_value;
 
 /// The ids of the safety checks that refuse a plan unless they are overridden.
-pub const GUARDS: [&str; 11] = [
+pub const SAFETY_CHECKS: &[&str] = &[
     FindingId::RecoveryMayLoseEntries.code(),
     FindingId::RecoveryRisksSplitBrain.code(),
     FindingId::RecoveryChangesHead.code(),
@@ -35,6 +35,9 @@ pub const GUARDS: [&str; 11] = [
     FindingId::RecoveryDiscardsClientBlocks.code(),
     FindingId::RecoveryNoClientAnswered.code(),
 ];
+
+/// The [`SAFETY_CHECKS`] of release 0.7.0. The length is part of the type and never changes.
+pub const GUARDS: [&str; 11] = *SAFETY_CHECKS.first_chunk().expect("the list only grows");
 
 /// The decisions of a plan, before they are checked.
 pub(super) struct DraftPlan<'a> {

@@ -47,7 +47,7 @@ pub(crate) use refused_restore::{
 };
 pub use rename::Rename;
 #[doc(hidden)]
-pub use safety_checks::GUARDS;
+pub use safety_checks::{GUARDS, SAFETY_CHECKS};
 use undo::Undo;
 pub(crate) use undo::{PointContent, UndoPoint, find_undo_points, has_record, point_name};
 

@@ -34,7 +34,7 @@ use crate::state::{Node, Replacement, StateOrigin, Validity, dir};
 use crate::text::flag_with_value;
 
 /// The ids of the safety checks that refuse a restore unless they are overridden.
-pub const GUARDS: [&str; 13] = [
+pub const SAFETY_CHECKS: &[&str] = &[
     FindingId::RestoreServerRunning.code(),
     FindingId::RestoreLowersTerm.code(),
     FindingId::RestoreLosesVote.code(),
@@ -49,6 +49,9 @@ pub const GUARDS: [&str; 13] = [
     FindingId::RestoreKeepsOldAddress.code(),
     FindingId::RestoreClusterHasLeader.code(),
 ];
+
+/// The [`SAFETY_CHECKS`] of release 0.7.0. The length is part of the type and never changes.
+pub const GUARDS: [&str; 13] = *SAFETY_CHECKS.first_chunk().expect("the list only grows");
 
 /// Locks the servers, and starts a plan with the safety checks that must pass before anything is
 /// staged: no server is running (GUARD-001), and the new state fits beside the old (GUARD-009).
@@ -102,7 +105,7 @@ pub(super) fn lock_and_check_space(
 fn apply_overrides(plan: &mut RestorePlan, allow: &[String]) {
     // An error in the backup does not refuse the restore by itself. GUARD-007 does that for it.
     plan.refused_by = apply_allow_list(&mut plan.findings, allow, |finding| {
-        finding.severity == Severity::Error && GUARDS.contains(&finding.id)
+        finding.severity == Severity::Error && SAFETY_CHECKS.contains(&finding.id)
     });
 }
 

@@ -9,7 +9,7 @@ use crate::backup::{self, Backup};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::print;
 use crate::cli::render::text::shell_quote;
-use crate::payload::RELEASES;
+use crate::payload::Release;
 use crate::report::explain;
 use crate::state::ServerDirs;
 
@@ -170,7 +170,7 @@ fn add_value_candidates(arg: Arg) -> Arg {
     let candidates = match (flag, value_name) {
         (_, "ID|WORDS") | ("ignore", _) => finding_ids(),
         ("node" | "only" | "remove", "ID") => vec![SERVER_IDS_PLACEHOLDER],
-        (_, "RELEASE" | "TARGET") => RELEASES.iter().map(|release| release.name).collect(),
+        (_, "RELEASE" | "TARGET") => Release::all().iter().map(|release| release.name).collect(),
         _ => return arg,
     };
     arg.value_parser(candidates)

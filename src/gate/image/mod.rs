@@ -15,7 +15,7 @@ pub(super) use self::user::User;
 use super::docker::{check_docker, connect, is_not_found};
 use super::target::Target;
 use super::{Cause, Error, OnProgress};
-use crate::payload::RELEASES;
+use crate::payload::Release;
 
 /// An image that is present on the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub(crate) async fn find_meaning(name: &str, target: &Target) -> Result<TargetMe
         return Ok(TargetMeaning::Unique(target.clone()));
     }
     match connect().await?.inspect_image(name).await {
-        Ok(_) if RELEASES.contains(release) => Ok(TargetMeaning::Ambiguous {
+        Ok(_) if Release::all().contains(release) => Ok(TargetMeaning::Ambiguous {
             image: format!("docker.io/library/{name}"),
             release: release.name,
         }),

@@ -178,7 +178,7 @@ fn is_top_level_go_file(path: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::payload::{RELEASES, TestStatus};
+    use crate::payload::{Release, TestStatus};
 
     /// The directories of the oracle that contain only build output or material for tests.
     const NOT_EMBEDDED_DIRS: [&str; 8] = [
@@ -263,7 +263,7 @@ mod tests {
 
     #[test]
     fn module_files_match_the_release_table() {
-        for release in RELEASES {
+        for release in Release::all() {
             let TestStatus::Built { module, .. } = release.test_status() else {
                 continue;
             };

@@ -10,10 +10,14 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::sync::{Mutex, PoisonError};
 
-pub use table::RELEASES;
+use table::KNOWN_RELEASES;
 use tag::VersionTag;
 
 use super::Version;
+
+/// The ten oldest known releases. The length is part of the type and never changes, so prefer
+/// [`Release::all`].
+pub const RELEASES: [Release; 10] = *KNOWN_RELEASES.first_chunk().expect("the table only grows");
 
 /// A release of op-conductor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,7 +122,10 @@ const IMAGE_REPOSITORY: &str = "us-docker.pkg.dev/oplabs-tools-artifacts/images/
 
 /// The error for a name that does not identify a release.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected a release of op-conductor, but found {found:?} (known releases: {})", RELEASES.map(|release| release.name).join(", "))]
+#[error(
+    "expected a release of op-conductor, but found {found:?} (known releases: {})",
+    known_names()
+)]
 #[non_exhaustive]
 pub struct UnknownRelease {
     /// The name that was given.
@@ -136,6 +143,11 @@ impl FromStr for Release {
 }
 
 impl Release {
+    /// Returns the known releases, oldest first. Later versions of this crate know more of them.
+    pub const fn all() -> &'static [Release] {
+        KNOWN_RELEASES
+    }
+
     /// Returns whether the release was built and tested on generated state. The released name is
     /// [`Release::tried`].
     pub(crate) const fn test_status(&self) -> TestStatus {
@@ -145,7 +157,7 @@ impl Release {
     /// Finds a release by its name or module tag, with or without the `v`. An image reference or a
     /// Git tag is accepted too.
     ///
-    /// A version that is not in [`RELEASES`] is assumed to behave like the one before it, and
+    /// A version that is not in [`Release::all`] is assumed to behave like the one before it, and
     /// [`Release::tried`] records that assumption.
     pub fn find(name: &str) -> Option<Release> {
         let tag = VersionTag::from_reference(name)?;
@@ -201,7 +213,7 @@ impl Release {
     /// Returns the newest release that has an op-conductor version number and can be built.
     pub const fn newest() -> Release {
         // A const function cannot search the table, so a test checks this index.
-        RELEASES[7]
+        KNOWN_RELEASES[7]
     }
 
     /// Returns the release to build in order to test this one: itself, or one that is assumed to
@@ -231,16 +243,18 @@ impl Release {
 
     /// Returns the oldest release that decodes payloads of this version. All later releases do too.
     pub fn first_that_reads(version: Version) -> Option<Release> {
-        RELEASES
-            .into_iter()
+        KNOWN_RELEASES
+            .iter()
+            .copied()
             .find(|release| release.can_read(version))
     }
 
     /// Describes the releases that decode payloads of this version, as in `v0.5.1-rc.3 and later`.
     pub fn describe_readers(version: Version) -> String {
         // Users know op-conductor's own version numbers, not the tags of the Go module.
-        let oldest_name = RELEASES
-            .into_iter()
+        let oldest_name = KNOWN_RELEASES
+            .iter()
+            .copied()
             .filter(|release| release.can_read(version))
             .flat_map(Release::names)
             .find(|name| VersionTag::parse(name).is_some_and(|tag| !tag.is_module_tag()));
@@ -251,11 +265,17 @@ impl Release {
     }
 }
 
+/// Returns the names of the known releases, separated by commas.
+fn known_names() -> String {
+    let names: Vec<&str> = KNOWN_RELEASES.iter().map(|release| release.name).collect();
+    names.join(", ")
+}
+
 /// Returns the known tags of the same numbering scheme as `tag`, in ascending order, each with its
 /// release.
 fn known_tags_comparable_with(tag: VersionTag) -> Vec<(VersionTag, Release)> {
     let mut known = Vec::new();
-    for release in RELEASES {
+    for &release in KNOWN_RELEASES {
         for known_tag in release.names().filter_map(VersionTag::parse) {
             if known_tag.is_module_tag() == tag.is_module_tag() {
                 known.push((known_tag, release));

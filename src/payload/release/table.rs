@@ -15,7 +15,7 @@ const V3_ONLY_FAULT: &str = "supports only Ecotone payloads (V3), so it does not
 /// The known releases, oldest first. None of them reads a block from before Ecotone, which has no
 /// beacon root. (op-conductor/consensus/raft_fsm.go unmarshalSSZ of each tag; the release notes for
 /// dates and names)
-pub const RELEASES: [Release; 10] = [
+pub(super) const KNOWN_RELEASES: &[Release] = &[
     Release {
         also: &["v0.0.1", "v0.1.0", "v1.9.3", "v1.10.0"],
         raft: "1.7.1",

@@ -13,7 +13,7 @@ fn isthmus_payloads_need_a_newer_release() {
 
 #[test]
 fn later_releases_read_every_payload_version_of_earlier_ones() {
-    for pair in RELEASES.windows(2) {
+    for pair in Release::all().windows(2) {
         assert!(
             pair[0]
                 .reads
@@ -27,7 +27,7 @@ fn later_releases_read_every_payload_version_of_earlier_ones() {
 
 #[test]
 fn names_and_aliases_are_unique() {
-    let mut all: Vec<&str> = RELEASES
+    let mut all: Vec<&str> = Release::all()
         .iter()
         .flat_map(|release| release.names())
         .collect();
@@ -39,7 +39,7 @@ fn names_and_aliases_are_unique() {
 
 #[test]
 fn newest_is_the_last_buildable_release_with_its_own_version_number() {
-    let expected = RELEASES.iter().rfind(|release| {
+    let expected = Release::all().iter().rfind(|release| {
         matches!(release.tried, TestStatus::Built { module, .. } if module != release.name)
     });
     const NEWEST: Release = Release::newest();
@@ -96,7 +96,7 @@ fn release_between_two_formats_is_assumed_to_read_the_newer_one() {
 
 #[test]
 fn every_stand_in_is_a_tested_release() {
-    for nearest in RELEASES
+    for nearest in Release::all()
         .iter()
         .filter_map(|release| release.tried.stand_in())
     {
@@ -194,5 +194,8 @@ fn documented_table_matches_the_code() {
         .lines()
         .filter(|line| line.starts_with("| v"))
         .collect();
-    assert_eq!(rows, RELEASES.map(markdown_row));
+    assert_eq!(
+        rows,
+        Vec::from_iter(Release::all().iter().copied().map(markdown_row))
+    );
 }

@@ -244,8 +244,17 @@ mod tests {
 
     #[test]
     fn public_lists_of_safety_checks_are_complete() {
-        assert_eq!(codes_of(Category::RestoreCheck), crate::restore::GUARDS);
-        assert_eq!(codes_of(Category::RecoveryCheck), crate::recover::GUARDS);
-        assert_eq!(codes_of(Category::CutCheck), crate::salvage::CUT_GUARDS);
+        assert_eq!(
+            codes_of(Category::RestoreCheck),
+            crate::restore::SAFETY_CHECKS
+        );
+        assert_eq!(
+            codes_of(Category::RecoveryCheck),
+            crate::recover::SAFETY_CHECKS
+        );
+        assert_eq!(
+            codes_of(Category::CutCheck),
+            crate::salvage::CUT_SAFETY_CHECKS
+        );
     }
 }

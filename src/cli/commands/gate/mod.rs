@@ -44,7 +44,7 @@ use crate::gate::{
     self, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer, Settings, Stack,
     StateCopy, Status, Target, TargetReport, Upgrade, VerbatimFlag,
 };
-use crate::payload::{RELEASES, Release};
+use crate::payload::Release;
 use crate::report::junit;
 use crate::text::one_line;
 
@@ -552,8 +552,9 @@ impl Options {
             .iter()
             .all(|report| report.outcome == Status::Passed);
         if self.uses_default_target() && all_passed {
-            let newer = RELEASES
-                .into_iter()
+            let newer = Release::all()
+                .iter()
+                .copied()
                 .rev()
                 .take_while(|release| *release != Release::newest());
             jobs.extend(newer.map(|release| Job::Boot(Target::Conductor(release))));

@@ -14,7 +14,7 @@ use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::replacement_notices::{report_interrupted_replacement, undo_instructions};
 use crate::cli::render::text::{ResultWord, paragraph, result_line};
 use crate::raft::Index;
-use crate::salvage::{CUT_GUARDS, Cut, cut_log_in_mode};
+use crate::salvage::{CUT_SAFETY_CHECKS, Cut, cut_log_in_mode};
 use crate::state::RunMode;
 
 const HELP: &str = "\
@@ -46,7 +46,7 @@ pub(crate) struct Options {
     after: u64,
 
     /// Override the safety check with this id. Can be repeated
-    #[arg(long, value_name = "ID", value_parser = PossibleValuesParser::new(CUT_GUARDS), ignore_case = true, value_delimiter = ',')]
+    #[arg(long, value_name = "ID", value_parser = PossibleValuesParser::new(CUT_SAFETY_CHECKS), ignore_case = true, value_delimiter = ',')]
     allow: Vec<String>,
 
     /// Run all checks on a temporary copy, and change nothing. The exit status is that of a real

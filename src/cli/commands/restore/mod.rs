@@ -30,8 +30,8 @@ use crate::cli::render::replacement_notices::{
 };
 use crate::cli::render::text::name_list;
 use crate::restore::{
-    self, BackupChoice, Error, GUARDS, LatestBackup, PreparedRestore, Rename, RestoreOptions,
-    RestorePlan, Restored,
+    self, BackupChoice, Error, LatestBackup, PreparedRestore, Rename, RestoreOptions, RestorePlan,
+    Restored, SAFETY_CHECKS,
 };
 use crate::state::Validity;
 
@@ -106,7 +106,7 @@ pub(super) struct RestoreFlags {
     dry_run: bool,
 
     /// Override the safety check with this id. Can be repeated
-    #[arg(long, value_name = "ID", value_parser = PossibleValuesParser::new(GUARDS), ignore_case = true, value_delimiter = ',')]
+    #[arg(long, value_name = "ID", value_parser = PossibleValuesParser::new(SAFETY_CHECKS), ignore_case = true, value_delimiter = ',')]
     allow: Vec<String>,
 
     /// State directory of other servers in the cluster, used to check that the backup is not older

@@ -30,7 +30,7 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::durable::{Presence, presence};
 use crate::payload::Release;
 use crate::recover::{
-    self, Assessment, ExecutionClient, GUARDS, HeadChoice, Inputs, PlanOptions, PlanRemedy,
+    self, Assessment, ExecutionClient, HeadChoice, Inputs, PlanOptions, PlanRemedy, SAFETY_CHECKS,
     WhichHead,
 };
 
@@ -107,7 +107,7 @@ pub(crate) struct Options {
     release: Option<Release>,
 
     /// Override the safety check with this id. Repeatable
-    #[arg(long, value_name = "ID", value_parser = PossibleValuesParser::new(GUARDS), ignore_case = true, value_delimiter = ',')]
+    #[arg(long, value_name = "ID", value_parser = PossibleValuesParser::new(SAFETY_CHECKS), ignore_case = true, value_delimiter = ',')]
     allow: Vec<String>,
 
     /// Show every input, client and member, and the full text of allowed checks
