@@ -6,7 +6,7 @@ use super::NO_PROGRESS;
 use super::error::Error;
 use super::verification::verify;
 use crate::payload::BlockRef;
-use crate::report::with_sources;
+use crate::report::{FindingId, with_sources};
 use crate::state::Validity;
 use crate::verify::{Report, latest_head};
 
@@ -19,14 +19,16 @@ pub(super) enum Grade {
     WrongBlockHash,
     /// Nothing is corrupt, but there is an error about the cluster that was backed up.
     ClusterError,
-    /// The backup passes `backups verify`.
+    /// The backup passes `backups verify`, but has blocks whose content this tool cannot check.
+    UncheckedBlocks,
+    /// The backup passes `backups verify`, and every block was checked.
     Valid,
 }
 
 impl Grade {
     /// Returns whether nothing in the backup is corrupt.
     pub(super) fn is_intact(self) -> bool {
-        matches!(self, Grade::ClusterError | Grade::Valid)
+        self >= Grade::ClusterError
     }
 }
 
@@ -73,7 +75,12 @@ impl Condition {
     /// Grades a backup by the findings of its verification.
     fn from_report(report: &Report) -> Condition {
         let validity = Validity::new(&report.findings);
-        let grade = if validity.passes() {
+        let has_unchecked_blocks = report.findings.iter().any(|finding| {
+            finding.is_any(&[FindingId::NewerPayloadFormat, FindingId::BlockHashMismatch])
+        });
+        let grade = if validity.passes() && has_unchecked_blocks {
+            Grade::UncheckedBlocks
+        } else if validity.passes() {
             Grade::Valid
         } else if validity.is_intact() {
             Grade::ClusterError

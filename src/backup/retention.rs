@@ -73,7 +73,7 @@ enum Retention {
     /// The backup is one of the newest `keep`.
     KeepWithinLimit,
     /// The backup is in better condition than every newer one. That preserves the newest backup
-    /// that passes verification, and the one that `restore` chooses.
+    /// that passes verification, the newest fully verified one, and the one that `restore` chooses.
     KeepBetterThanNewer,
     /// Raft cannot start from any backup of these servers, so any of them may be needed for
     /// salvage.
@@ -184,7 +184,7 @@ fn apply_limit<'a>(entries: &[&'a CatalogEntry], keep: usize) -> Result<Vec<Deci
         }
     }
 
-    let lacks_valid_backup = excess_count > 0 && best_grade != Grade::Valid;
+    let lacks_valid_backup = excess_count > 0 && best_grade < Grade::UncheckedBlocks;
     let mut decisions = Vec::new();
     for (position, &entry) in entries.iter().enumerate() {
         let retention = if position >= excess_count {
@@ -241,8 +241,8 @@ fn keep_most_advanced(decisions: &mut [Decision<'_>]) -> Result<(), Error> {
             match decisions[position].entry.condition()?.grade {
                 Grade::Unusable => {}
                 Grade::WrongBlockHash | Grade::ClusterError => best = best.or(Some(position)),
-                Grade::Valid if is_kept[position] => break,
-                Grade::Valid => {
+                Grade::UncheckedBlocks | Grade::Valid if is_kept[position] => break,
+                Grade::UncheckedBlocks | Grade::Valid => {
                     best = Some(position);
                     break;
                 }

@@ -1,7 +1,6 @@
 //! The private copy of the state that the gate boots, with addresses that work on a container
 //! network.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -10,13 +9,11 @@ use super::boot_or_upgrade::Job;
 use super::node_spec::RaftAddress;
 use super::{Error, POLL_INTERVAL, SAMPLE_HEAD};
 use crate::durable::{TempDir, temp_dir};
-use crate::payload::{Head, StoredHead};
-use crate::raft::{Configuration, Index, STATE_FILE};
+use crate::payload::Head;
+use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity};
 use crate::restore::rewrite_members::{NewNames as _, rewrite_members};
 use crate::state::copy::copy_state;
-use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::entries::Entries;
 use crate::state::{Node, ServerDirs, StateDir, StateLock, lock_shared};
 use crate::verify::{self, verify};
 
@@ -305,7 +302,7 @@ fn read_unsafe_head(
     let Some((node, stored)) = highest else {
         return Ok(None);
     };
-    match read_envelope(node, stored) {
+    match node.read_head_envelope() {
         Some(payload) => Ok(Some((stored.head, payload))),
         None => Err(format!(
             "entry {} of {} cannot be read",
@@ -314,8 +311,8 @@ fn read_unsafe_head(
     }
 }
 
-/// Returns whether `finding` reports a command that is not a block, on one of `servers`, at
-/// `min_index` or later.
+/// Returns whether `finding` reports a command that this tool cannot decode, on one of `servers`,
+/// at `min_index` or later.
 ///
 /// A finding without an index or without a server matches any.
 fn reports_undecodable_command(finding: &Finding, servers: &[&Node], min_index: u64) -> bool {
@@ -328,35 +325,21 @@ fn reports_undecodable_command(finding: &Finding, servers: &[&Node], min_index: 
         .node
         .as_ref()
         .is_none_or(|id| servers.iter().any(|node| node.id == *id));
-    finding.is(FindingId::CommandNotAPayload) && is_in_range && is_on_server
-}
-
-/// Reads the encoded envelope of a server's unsafe head from its latest snapshot or from its log.
-fn read_envelope(node: &Node, stored: StoredHead) -> Option<Vec<u8>> {
-    if stored.in_snapshot {
-        let snapshot = node.snapshots.listed.first()?;
-        let path = node
-            .path
-            .join(SNAPSHOTS_DIR)
-            .join(&snapshot.id)
-            .join(STATE_FILE);
-        return fs::read(path).ok();
-    }
-    let mut entries = Entries::open(&node.path, Index(stored.index))
-        .ok()?
-        .with_single_entry_first_chunk();
-    let entry = entries.next_log().ok()??;
-    Some(entry.data?.into_owned())
+    finding.is_any(&[FindingId::CommandNotAPayload, FindingId::NewerPayloadFormat])
+        && is_in_range
+        && is_on_server
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::cluster::{ClusterSpec, SpecText};
     use crate::generate::{self, WriteOptions};
     use crate::plan::Plan;
-    use crate::raft::META_FILE;
-    use crate::state::dir::LOG_FILE;
+    use crate::raft::{META_FILE, STATE_FILE};
+    use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
 
     /// Generates the state of the servers `a`, `b` and `c` at these addresses, with `b` as the
     /// initial leader.

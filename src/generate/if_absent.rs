@@ -95,7 +95,9 @@ fn inspect_directory(
         ));
     }
     if has_state(dir.path())? {
-        return validate_state(Node::load(dir, CheckLevel::Pages)?, spec, root);
+        let mut node = Node::load(dir, CheckLevel::Pages)?;
+        node.detect_newer_format();
+        return validate_state(node, spec, root);
     }
 
     let mut foreign_names = dir.contents()?.unwrap_or_default();

@@ -3,18 +3,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::head::{EXTRA_DATA_OFFSET, ROOT_LEN, array_at};
+use super::head::{
+    EXTRA_DATA_OFFSET, MAX_EXTRA_DATA_LEN, ROOT_LEN, TRANSACTIONS_OFFSET, WITHDRAWALS_OFFSET,
+    has_longer_layout, position_at,
+};
 use super::{EnvelopeError, Hash, Head, Hex, PayloadError, Uint, Version};
 
 // The limits that Go enforces when it decodes. (op-service/eth/ssz.go UnmarshalSSZ,
 // maxTransactionsPerPayload, maxWithdrawalsPerPayload)
-const MAX_EXTRA_DATA_LEN: usize = 32;
 pub(crate) const MAX_TRANSACTIONS: usize = 1 << 20;
 const MAX_WITHDRAWALS: usize = 16;
-
-// The fields of the fixed part that hold the positions of the two lists.
-const TRANSACTIONS_OFFSET: usize = ROOT_LEN + 504;
-const WITHDRAWALS_OFFSET: usize = ROOT_LEN + 508;
 
 /// The size of a field that holds a position in SSZ.
 const POSITION_LEN: usize = 4;
@@ -79,24 +77,29 @@ impl<'a> Block<'a> {
     /// Decodes an envelope. It accepts exactly what op-conductor accepts. (op-service/eth/ssz.go
     /// ExecutionPayloadEnvelope.UnmarshalSSZ)
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Block<'a>, EnvelopeError> {
-        let version = Head::peek(bytes)?.version;
+        let Head {
+            version, number, ..
+        } = Head::peek(bytes)?;
         if matches!(version, Version::V1 | Version::V2) {
             return Err(EnvelopeError::BeforeEcotone(version));
         }
+        if has_longer_layout(bytes) {
+            return Err(classify_longer_layout(bytes, number));
+        }
+        Block::decode_as(bytes, version)
+    }
 
+    /// Decodes an envelope in the layout of `version`, whatever length it declares for its fixed
+    /// part. The caller must have checked that `bytes` hold the fixed part of that version.
+    fn decode_as(bytes: &'a [u8], version: Version) -> Result<Block<'a>, EnvelopeError> {
         // The three variable fields follow each other, so each one ends where the next one starts.
-        let [extra_data_start, transactions_start, withdrawals_start] =
-            [EXTRA_DATA_OFFSET, TRANSACTIONS_OFFSET, WITHDRAWALS_OFFSET]
-                .map(|field| ROOT_LEN + u32::from_le_bytes(array_at(bytes, field)) as usize);
+        let extra_data_start = ROOT_LEN + version.fixed_len() as usize;
         let extra_data = bytes
-            .get(extra_data_start..transactions_start)
+            .get(extra_data_start..position_at(bytes, TRANSACTIONS_OFFSET))
             .ok_or(invalid_offsets("bytes of extra data"))?;
-        let transactions = bytes
-            .get(transactions_start..withdrawals_start)
-            .and_then(decode_transactions)
-            .ok_or(invalid_offsets("transactions"))?;
+        let transactions = read_transactions(bytes)?;
         let withdrawals = bytes
-            .get(withdrawals_start..)
+            .get(position_at(bytes, WITHDRAWALS_OFFSET)..)
             .and_then(decode_withdrawals)
             .ok_or(invalid_offsets("withdrawals"))?;
 
@@ -190,6 +193,32 @@ impl Header {
             timestamp: self.timestamp.into(),
         }
     }
+}
+
+/// Returns the error for block `number`, whose fixed part is longer than any known one. The error
+/// says whether the envelope is corrupt, or may belong to a later hard fork.
+fn classify_longer_layout(bytes: &[u8], number: u64) -> EnvelopeError {
+    // The withdrawals are not checked, because new variable fields may follow them.
+    if let Err(error) = read_transactions(bytes) {
+        return error;
+    }
+    // One flipped bit can turn a part of the extra data into fixed fields.
+    match Block::decode_as(bytes, Version::V4).and_then(Block::check_hash) {
+        Ok(_) => EnvelopeError::CorruptLayout { number },
+        Err(_) => EnvelopeError::NewerLayout {
+            number,
+            fixed_len: position_at(bytes, EXTRA_DATA_OFFSET) - ROOT_LEN,
+        },
+    }
+}
+
+/// Returns the transactions of an envelope. The caller must have checked the length of its fixed
+/// part.
+fn read_transactions(bytes: &[u8]) -> Result<Vec<&[u8]>, EnvelopeError> {
+    bytes
+        .get(position_at(bytes, TRANSACTIONS_OFFSET)..position_at(bytes, WITHDRAWALS_OFFSET))
+        .and_then(decode_transactions)
+        .ok_or(invalid_offsets("transactions"))
 }
 
 /// Decodes the beacon root and the fixed part. The caller must have checked their length.

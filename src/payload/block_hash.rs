@@ -68,8 +68,30 @@ impl<T> Default for BlockHasher<T> {
 }
 
 impl<T: Copy> BlockHasher<T> {
+    /// Decodes an envelope, and adds its block to the batch. Returns the results that are ready, in
+    /// the order of the calls. [`BlockHasher::finish_batch`] returns the remaining ones.
+    pub(crate) fn push(
+        &mut self,
+        id: T,
+        bytes: &[u8],
+    ) -> Vec<(T, Result<HashMatch, EnvelopeError>)> {
+        match Block::decode(bytes) {
+            Ok(block) => self.add(id, block),
+            Err(error) => {
+                let mut results = self.finish_batch();
+                results.push((id, Err(error)));
+                return results;
+            }
+        }
+        if self.is_full() {
+            self.finish_batch()
+        } else {
+            Vec::new()
+        }
+    }
+
     /// Adds a block to the batch. Its transactions are not borrowed beyond this call.
-    pub(crate) fn add(&mut self, id: T, block: Block<'_>) {
+    fn add(&mut self, id: T, block: Block<'_>) {
         let transactions = self.tries.add(&block.transactions);
         let withdrawals = add_withdrawals_trie(&mut self.tries, &block.withdrawals);
         self.blocks.push(PendingBlock {
@@ -81,7 +103,7 @@ impl<T: Copy> BlockHasher<T> {
     }
 
     /// Returns whether the batch is large enough for an efficient [`BlockHasher::finish_batch`].
-    pub(crate) fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.tries.node_count() + NODES_PER_HEADER * self.blocks.len() > MAX_BATCH_NODES
     }
 
@@ -150,6 +172,19 @@ impl<T: Copy> BlockHasher<T> {
         let headers = ranges.into_iter().map(|range| &encoded[range]);
         keccak256_each(headers, |position, hash| hashes[position] = Hash(hash));
         hashes
+    }
+}
+
+impl Block<'_> {
+    /// Checks the hash of this block alone. [`BlockHasher`] is faster for many blocks.
+    pub(crate) fn check_hash(self) -> Result<HashMatch, EnvelopeError> {
+        let mut hasher = BlockHasher::default();
+        hasher.add((), self);
+        let ((), result) = hasher
+            .finish_batch()
+            .pop()
+            .expect("the batch has one block");
+        result
     }
 }
 

@@ -36,7 +36,7 @@ pub struct PayloadChecker {
 
 impl PayloadChecker {
     /// Creates a checker. Unless `check_hashes` is set, it reads only the fixed part of each
-    /// payload.
+    /// payload, and so detects neither corrupt content nor a newer format.
     pub fn new(check_hashes: bool) -> PayloadChecker {
         PayloadChecker {
             hash_workers: check_hashes.then(HashWorkers::default),
@@ -107,7 +107,7 @@ impl PayloadChecker {
             self.versions.push(head.version);
         }
         if let Some(workers) = &mut self.hash_workers {
-            workers.add(index, data);
+            workers.add(index, head, data);
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use serde_json::{Value, json};
 
 use super::block::Block;
-use super::block_hash::{BlockHasher, EMPTY_WITHDRAWALS_ROOT};
+use super::block_hash::EMPTY_WITHDRAWALS_ROOT;
 use super::{Bytes, Hash, Head, NotAPayload, Version};
 
 /// A parent beacon block root and a payload of Ecotone or later.
@@ -61,6 +61,13 @@ pub enum EnvelopeError {
         claimed: Hash,
         computed: Hash,
     },
+    #[error(
+        "block {number} has a longer layout than this release of op-conductor-init knows (its \
+         fixed-size part has {fixed_len} bytes)"
+    )]
+    NewerLayout { number: u64, fixed_len: usize },
+    #[error("block {number} declares a wrong length for its fixed-size part")]
+    CorruptLayout { number: u64 },
 }
 
 /// An error in the variable part of a payload.
@@ -128,7 +135,7 @@ impl Envelope {
         header.timestamp = u64::from(header.timestamp).saturating_add(2).into();
         block.transactions = transactions.to_vec();
         // The block still has its parent's hash, so the check fails and reports the correct one.
-        if let Err(EnvelopeError::Hash { computed, .. }) = check_hash(block.clone()) {
+        if let Err(EnvelopeError::Hash { computed, .. }) = block.clone().check_hash() {
             block.header.hash = computed;
         }
         Envelope::new(&block)
@@ -169,23 +176,12 @@ impl Envelope {
 
     /// Recomputes the block's hash from its content and compares it with the stored hash.
     pub fn check_hash(&self) -> Result<HashMatch, EnvelopeError> {
-        check_hash(self.block())
+        self.block().check_hash()
     }
 
     fn block(&self) -> Block<'_> {
         Block::decode(&self.bytes).expect("the constructor validated the bytes")
     }
-}
-
-/// Checks the hash of a single block.
-fn check_hash(block: Block<'_>) -> Result<HashMatch, EnvelopeError> {
-    let mut hasher = BlockHasher::default();
-    hasher.add((), block);
-    let ((), result) = hasher
-        .finish_batch()
-        .pop()
-        .expect("the batch has one block");
-    result
 }
 
 #[cfg(test)]

@@ -5,7 +5,10 @@ use std::ops::Range;
 use std::sync::{LazyLock, Mutex, PoisonError, mpsc};
 use std::{mem, thread};
 
-use super::{Block, BlockHasher, EnvelopeError, HashMatch};
+use super::{
+    BlockHasher, EnvelopeError, HashMatch, Head, InvalidBlock, NewerFormatDetector,
+    POSSIBLE_HARD_FORK_HINT, newer_format_warning,
+};
 use crate::report::{Finding, FindingId, Findings};
 
 /// The number of payload bytes that a worker receives at a time. Hashing them takes about a hundred
@@ -24,14 +27,17 @@ pub(super) struct HashWorkers {
     current_batch: Batch,
     /// The workers that are checking a batch, ordered from the oldest batch to the newest.
     busy_workers: VecDeque<Worker>,
+    /// This identifies a block by its log index.
+    detector: NewerFormatDetector<u64>,
     findings: Findings,
 }
 
 impl HashWorkers {
     /// Adds the payload of the entry at `index`. This blocks if the batch is full and all workers
     /// are busy.
-    pub(super) fn add(&mut self, index: u64, payload: &[u8]) {
-        self.current_batch.push(index, payload);
+    pub(super) fn add(&mut self, index: u64, head: Head, payload: &[u8]) {
+        self.current_batch
+            .push(LoggedBlock { index, head }, payload);
         if self.current_batch.bytes.len() < BATCH_LEN {
             return;
         }
@@ -56,6 +62,18 @@ impl HashWorkers {
         last_batch.check();
         while self.wait_for_oldest_worker().is_some() {}
         self.collect_results(last_batch);
+
+        let tail = self.detector.finish();
+        for block in &tail.invalid_blocks {
+            let mut finding = invalid_block_finding(block);
+            if tail.may_start_hard_fork {
+                finding = finding.hint(POSSIBLE_HARD_FORK_HINT);
+            }
+            self.findings.add(finding);
+        }
+        if tail.has_newer_format {
+            self.findings.add(newer_format_warning());
+        }
         self.findings.finish()
     }
 
@@ -83,9 +101,12 @@ impl HashWorkers {
 
     /// Records the findings of a checked batch, and reuses its memory as the current batch.
     fn collect_results(&mut self, mut batch: Batch) {
-        for (index, result) in batch.results.drain(..) {
-            if let Some(finding) = finding_for(result) {
-                self.findings.add(finding.at_index(index));
+        for (LoggedBlock { index, head }, result) in batch.results.drain(..) {
+            if result == Ok(HashMatch::OnlyAsIsthmus) {
+                self.findings.add(isthmus_in_v3_warning().at_index(index));
+            }
+            for block in self.detector.push(index, head, result) {
+                self.findings.add(invalid_block_finding(&block));
             }
         }
         self.current_batch = batch;
@@ -123,61 +144,64 @@ impl Worker {
     }
 }
 
+/// The identity of a block, and the index of its entry.
+#[derive(Debug, Clone, Copy)]
+struct LoggedBlock {
+    index: u64,
+    head: Head,
+}
+
 /// Carries payloads to a worker, and their results back.
 #[derive(Debug, Default)]
 struct Batch {
     /// The concatenated payloads.
     bytes: Vec<u8>,
-    /// The log index of each payload, and its range in `bytes`.
-    payloads: Vec<(u64, Range<usize>)>,
-    hasher: BlockHasher<u64>,
-    /// The log index of each checked payload, and its result.
-    results: Vec<(u64, Result<HashMatch, EnvelopeError>)>,
+    /// Each block, and the range of its payload in `bytes`.
+    payloads: Vec<(LoggedBlock, Range<usize>)>,
+    hasher: BlockHasher<LoggedBlock>,
+    /// Each checked block and its result, in log order.
+    results: Vec<(LoggedBlock, Result<HashMatch, EnvelopeError>)>,
 }
 
 impl Batch {
-    fn push(&mut self, index: u64, payload: &[u8]) {
+    fn push(&mut self, logged: LoggedBlock, payload: &[u8]) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(payload);
-        self.payloads.push((index, start..self.bytes.len()));
+        self.payloads.push((logged, start..self.bytes.len()));
     }
 
     /// Decodes and hashes all payloads, and replaces them with their results.
     fn check(&mut self) {
-        for (index, range) in self.payloads.drain(..) {
-            match Block::decode(&self.bytes[range]) {
-                Ok(block) => self.hasher.add(index, block),
-                Err(error) => self.results.push((index, Err(error))),
-            }
-            if self.hasher.is_full() {
-                self.results.extend(self.hasher.finish_batch());
-            }
+        for (logged, range) in self.payloads.drain(..) {
+            self.results
+                .extend(self.hasher.push(logged, &self.bytes[range]));
         }
         self.results.extend(self.hasher.finish_batch());
         self.bytes.clear();
     }
 }
 
-/// Converts the result for one payload into a finding. Returns `None` if the payload is valid.
-fn finding_for(result: Result<HashMatch, EnvelopeError>) -> Option<Finding> {
-    match result {
-        Ok(HashMatch::ForAll) => None,
-        Ok(HashMatch::OnlyAsIsthmus) => {
-            let message = "this Isthmus block is stored as payload V3 because the chain has never \
-                           had a withdrawal. The leader can build on it, but op-node rejects it \
-                           if op-conductor posts it to an execution client that is behind";
-            Some(Finding::warning(FindingId::IsthmusBlockInV3, message))
-        }
-        Err(error @ EnvelopeError::Hash { .. }) => {
-            let message = format!(
-                "{error}. The entry is corrupt, so execution clients will reject this block"
-            );
-            let hint = "run `log diff` to compare the entry with another server's log";
-            Some(Finding::error(FindingId::BlockHashMismatch, message).hint(hint))
-        }
-        Err(error) => {
+fn isthmus_in_v3_warning() -> Finding {
+    let message = "this Isthmus block is stored as payload V3 because the chain has never had a \
+                   withdrawal. The leader can build on it, but op-node rejects it if op-conductor \
+                   posts it to an execution client that is behind";
+    Finding::warning(FindingId::IsthmusBlockInV3, message)
+}
+
+fn invalid_block_finding(block: &InvalidBlock<u64>) -> Finding {
+    let InvalidBlock {
+        id: index, error, ..
+    } = block;
+    let consequence = match error {
+        EnvelopeError::Hash { .. } => "execution clients will reject this block",
+        EnvelopeError::CorruptLayout { .. } => "op-conductor ignores it",
+        _ => {
             let message = format!("{error}. op-conductor ignores this entry");
-            Some(Finding::warning(FindingId::CommandNotAPayload, message))
+            return Finding::warning(FindingId::CommandNotAPayload, message).at_index(*index);
         }
-    }
+    };
+    let message = format!("{error}. The entry is corrupt, so {consequence}");
+    Finding::error(FindingId::BlockHashMismatch, message)
+        .hint("run `log diff` to compare the entry with another server's log")
+        .at_index(*index)
 }

@@ -16,11 +16,19 @@ const TIMESTAMP_OFFSET: usize = ROOT_LEN + 428;
 /// This field holds the position of the extra data, which equals the length of the fixed part.
 pub(super) const EXTRA_DATA_OFFSET: usize = ROOT_LEN + 436;
 const BLOCK_HASH_OFFSET: usize = ROOT_LEN + 472;
+// These fields hold the positions of the two lists.
+pub(super) const TRANSACTIONS_OFFSET: usize = ROOT_LEN + 504;
+pub(super) const WITHDRAWALS_OFFSET: usize = ROOT_LEN + 508;
+
+/// The limit that Go enforces when it decodes. (op-service/eth/ssz.go UnmarshalSSZ)
+pub(super) const MAX_EXTRA_DATA_LEN: usize = 32;
 
 /// The length of an envelope with the shortest fixed part.
 const MIN_LEN: usize = ROOT_LEN + 508;
 
 /// The version of an execution payload, which depends on the OP Stack hard fork.
+///
+/// Programs may match this enum exhaustively, so it gets no further variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub enum Version {
     /// The original version, from Bedrock.
@@ -29,7 +37,8 @@ pub enum Version {
     V2,
     /// Ecotone added blob gas and the parent beacon block root.
     V3,
-    /// Isthmus added the withdrawals root.
+    /// Isthmus added the withdrawals root. This also stands for any later layout that begins with
+    /// the fields of V4. [`Envelope::decode`](super::Envelope::decode) tells the two apart.
     V4,
 }
 
@@ -109,6 +118,8 @@ impl Head {
 
     /// Reads the number, hashes and timestamp from an encoded envelope. The variable part and the
     /// block hash are not validated.
+    ///
+    /// Hard forks only append fields, so this also reads a layout that is newer than this crate.
     #[inline]
     pub fn peek(bytes: &[u8]) -> Result<Head, NotAPayload> {
         let version = detect_version(bytes)?;
@@ -157,9 +168,31 @@ pub(super) fn detect_version(bytes: &[u8]) -> Result<Version, NotAPayload> {
         .find(|version| version.fixed_len() == fixed_len)
     {
         Some(version) => Ok(version),
+        None if has_longer_layout(bytes) => Ok(Version::V4),
         None if has_version_byte(bytes) => Err(NotAPayload::VersionByte),
         None => Err(NotAPayload::FixedLen { found: fixed_len }),
     }
+}
+
+/// Returns whether the fixed part of an envelope is longer than that of V4, and the positions of its
+/// variable fields agree with that length. `bytes` may be only the start of the envelope.
+pub(crate) fn has_longer_layout(bytes: &[u8]) -> bool {
+    let known_end = ROOT_LEN + Version::V4.fixed_len() as usize;
+    if bytes.len() < known_end {
+        return false;
+    }
+    let extra_data_start = position_at(bytes, EXTRA_DATA_OFFSET);
+    let transactions_start = position_at(bytes, TRANSACTIONS_OFFSET);
+    let extra_data_len = transactions_start.checked_sub(extra_data_start);
+    extra_data_start > known_end
+        && extra_data_len.is_some_and(|len| len <= MAX_EXTRA_DATA_LEN)
+        && transactions_start <= position_at(bytes, WITHDRAWALS_OFFSET)
+}
+
+/// Returns the position in the envelope to which the field at `offset` points. The caller must have
+/// checked the length of `bytes`.
+pub(super) fn position_at(bytes: &[u8], offset: usize) -> usize {
+    ROOT_LEN.saturating_add(u32::from_le_bytes(array_at(bytes, offset)) as usize)
 }
 
 /// Detects op-conductor's earliest format, which had a version byte in place of the beacon root.
@@ -173,7 +206,7 @@ fn has_version_byte(bytes: &[u8]) -> bool {
 }
 
 /// Returns the `LEN` bytes at `offset`. The caller must have checked the length of `bytes`.
-pub(super) fn array_at<const LEN: usize>(bytes: &[u8], offset: usize) -> [u8; LEN] {
+fn array_at<const LEN: usize>(bytes: &[u8], offset: usize) -> [u8; LEN] {
     bytes[offset..offset + LEN]
         .try_into()
         .expect("the range has LEN bytes")

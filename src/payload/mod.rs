@@ -9,6 +9,9 @@
 //! [`Head::peek`] reads only the fixed part, and is fast enough for long logs. [`Envelope`] decodes
 //! everything and can recompute the block hash. [`Release`] describes which payload versions each
 //! release of op-conductor reads.
+//!
+//! A later hard fork can append fields or change the block hash. The number, hashes and timestamp of
+//! such a block can still be read, and [`PayloadChecker`] reports it as newer, and not as corrupt.
 
 mod ancestry;
 mod block;
@@ -21,6 +24,7 @@ mod hash_workers;
 mod head;
 mod hex;
 mod keccak;
+mod newer_format;
 mod release;
 pub(crate) mod rlp;
 mod trie;
@@ -38,11 +42,15 @@ pub use envelope::{Envelope, EnvelopeError, HashMatch, PayloadError};
 pub(crate) use fate::Fate;
 #[cfg(test)]
 pub(crate) use head::BLOCK_NUMBER_OFFSET;
+pub(crate) use head::has_longer_layout;
 pub use head::{Head, NotAPayload, Version};
 #[doc(hidden)]
 pub use hex::Bytes;
 pub use hex::Hash;
 pub(crate) use hex::Hex;
+pub(crate) use newer_format::{
+    InvalidBlock, NewerFormatDetector, POSSIBLE_HARD_FORK_HINT, UPGRADE_HINT, newer_format_warning,
+};
 #[cfg(feature = "gate")]
 pub(crate) use release::Feature;
 pub use release::{RELEASES, Release, TestStatus, UnknownRelease};

@@ -6,7 +6,7 @@ use const_hex::FromHexError;
 
 use crate::cluster::SpecErrors;
 use crate::durable::{IoError, ReadError};
-use crate::payload::{EnvelopeError, Head};
+use crate::payload::{EnvelopeError, Head, UPGRADE_HINT};
 use crate::raft::{Index, Term};
 use crate::report::Finding;
 use crate::state::{self, dir, entries};
@@ -95,7 +95,7 @@ pub enum Error {
     )]
     UnclearHead { highest: u64, last: u64 },
     /// The unsafe head is not a valid execution payload envelope. `from` describes its origin.
-    #[error("invalid unsafe head from {from}: {source}")]
+    #[error("cannot use the unsafe head from {from}")]
     Head { from: String, source: EnvelopeError },
     /// The plan contradicts itself.
     #[error("the plan is inconsistent: {0}")]
@@ -283,7 +283,13 @@ impl Error {
     /// Returns the next step to suggest to the user, if one is known.
     pub fn hint(&self) -> Option<&'static str> {
         Some(match self {
-            Error::NoHead => "pass the unsafe head with --execution-rpc URL or --unsafe-head FILE",
+            Error::Head {
+                source: EnvelopeError::NewerLayout { .. },
+                ..
+            } => UPGRADE_HINT,
+            Error::NoHead | Error::Head { .. } => {
+                "pass the unsafe head with --execution-rpc URL or --unsafe-head FILE"
+            }
             Error::NoEntries => {
                 "add the state of other servers, or a backup. If there is none, move the \
                  directories away, and run `generate` with --execution-rpc to continue from an \
@@ -344,6 +350,10 @@ impl Error {
             | Error::RanAgain { .. }
             | Error::Unseen { .. }
             | Error::Existing { .. }
+            | Error::Head {
+                source: EnvelopeError::NewerLayout { .. },
+                ..
+            }
             | Error::Refused { .. } => true,
             Error::State(error) => error.is_refusal(),
             Error::Durable(error) => error.is_refusal(),

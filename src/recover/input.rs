@@ -12,7 +12,7 @@ use super::content_hash::ContentHash;
 use super::facts::{Damage, History, Position, ServerFacts, StoredBlock, last_entry};
 use super::replacement_traces::{ReplacementTraces, rollback_evidence};
 use crate::durable::{self, read_file};
-use crate::payload::{BlockRef, Envelope, Hash, Head, StoredHead};
+use crate::payload::{BlockRef, Envelope, EnvelopeError, Hash, Head, StoredHead};
 use crate::raft::{Index, Log, LogType, STATE_FILE, Term};
 use crate::report::{Finding, Severity};
 use crate::state::block_scan::{may_hide_blocks, scan_blocks};
@@ -26,9 +26,6 @@ use crate::verify::{LogHistory, LogOutline};
 /// Number of blocks at the end of a log whose identities are kept in memory. With op-conductor's
 /// defaults, a log has fewer than 20,000 entries.
 const MAX_RECENT_BLOCKS: usize = 50_000;
-
-/// Size limit for a snapshot's `state.bin`. The largest blocks have a few MiB.
-const MAX_HEAD_LEN: u64 = 256 << 20;
 
 /// Where an input was read from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -475,9 +472,14 @@ impl HeadTracker {
     }
 
     /// Records the block in a command entry. Like op-conductor, this skips data that cannot be
-    /// decoded.
+    /// decoded. A block with a newer layout counts, because the release that wrote it decodes it.
     fn apply_command(&mut self, index: Index, term: Term, data: &[u8]) {
-        if index <= self.snapshot_index || Envelope::decode(data).is_err() {
+        if index <= self.snapshot_index
+            || !matches!(
+                Envelope::decode(data),
+                Ok(_) | Err(EnvelopeError::NewerLayout { .. })
+            )
+        {
             return;
         }
         let Ok(head) = Head::peek(data) else { return };
@@ -522,7 +524,7 @@ pub(super) fn read_head(directory: &Path, index: Index) -> Result<Option<Vec<u8>
             .first()
             .filter(|meta| meta.index >= index)?;
         let state_file = snapshots_path.join(&newest.directory).join(STATE_FILE);
-        Some(read_file(&state_file, MAX_HEAD_LEN))
+        Some(read_file(&state_file, snapshots::MAX_STATE_LEN))
     })?;
     if let Some(head) = snapshot_head {
         return Ok(Some(head?));

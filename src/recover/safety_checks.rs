@@ -418,9 +418,12 @@ fn is_incomplete_salvage(input: &Input) -> bool {
 fn corrupt_head_finding(source: &SourceServer<'_>, error: &EnvelopeError) -> Finding {
     Finding::error(
         FindingId::RecoverySourceCorrupt,
-        format!("the stored unsafe head is corrupt: {error}"),
+        format!("the stored unsafe head is corrupt, or newer than this tool: {error}"),
     )
-    .hint("pass --execution-rpc URL to continue from an execution client's latest block")
+    .hint(
+        "if `verify` reports PAY-012, upgrade op-conductor-init. Otherwise pass --execution-rpc \
+         URL to continue from an execution client's latest block",
+    )
     .in_node(source.id())
 }
 

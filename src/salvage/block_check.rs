@@ -6,7 +6,9 @@ use std::fs::File;
 
 use super::EntryId;
 use crate::bolt::{self, Reader};
-use crate::payload::{Block, BlockHasher, Envelope, Head, PayloadChecker};
+use crate::payload::{
+    Block, BlockHasher, EnvelopeError, HashMatch, Head, NewerFormatDetector, PayloadChecker,
+};
 use crate::raft::codec::{decode_configuration, decode_log, decode_peers};
 use crate::raft::{Index, LOGS_BUCKET, Log, LogType, Term};
 use crate::report::{Finding, FindingId};
@@ -28,6 +30,8 @@ pub(super) struct BlockReport {
     pub(super) corrupt_entries: BTreeMap<Index, Term>,
     /// The first finding about a block that does not follow its predecessor.
     pub(super) chain_break: Option<Finding>,
+    /// Whether the log ends with blocks in a newer format, whose content cannot be checked.
+    pub(super) has_newer_format: bool,
 }
 
 /// Checks all entries of the log store `file`.
@@ -41,13 +45,14 @@ pub(super) fn check_blocks(file: &File) -> Result<BlockReport, bolt::Error> {
 /// Checks the entries of a log in order.
 #[derive(Debug, Default)]
 struct BlockChecker {
-    valid_count: u64,
+    has_block: bool,
     corrupt: BTreeMap<Index, Term>,
     /// Commands that do not contain a block.
     non_blocks: BTreeMap<Index, Term>,
     chain: PayloadChecker,
     /// Blocks that wait to be hashed in one batch.
-    pending_hashes: BlockHasher<EntryId>,
+    pending_hashes: BlockHasher<(EntryId, Head)>,
+    detector: NewerFormatDetector<EntryId>,
 }
 
 impl BlockChecker {
@@ -62,10 +67,10 @@ impl BlockChecker {
         if log.kind == LogType::Command {
             let data = log.data.as_deref().unwrap_or_default();
             self.chain.push(log.index.0, log.term.0, data);
-            if let Ok(block) = Block::decode(data) {
-                self.pending_hashes.add(id, block);
-                if self.pending_hashes.is_full() {
-                    self.check_pending_hashes();
+            if let Ok(head) = Head::peek(data) {
+                self.has_block = true;
+                for ((id, head), result) in self.pending_hashes.push((id, head), data) {
+                    self.record_block(id, head, result);
                 }
                 return;
             }
@@ -73,36 +78,37 @@ impl BlockChecker {
         self.record(id, EntryIntegrity::from_log(&log));
     }
 
-    fn check_pending_hashes(&mut self) {
-        for (id, hash_check) in self.pending_hashes.finish_batch() {
-            let integrity = if hash_check.is_ok() {
-                EntryIntegrity::ValidBlock
-            } else {
-                EntryIntegrity::Corrupt
-            };
-            self.record(id, integrity);
+    fn record_block(&mut self, id: EntryId, head: Head, result: Result<HashMatch, EnvelopeError>) {
+        for block in self.detector.push(id, head, result) {
+            self.record(block.id, EntryIntegrity::Corrupt);
         }
     }
 
     /// Records the result for one entry, within the limit of [`MAX_RECORDED_ENTRIES`].
     fn record(&mut self, id: EntryId, integrity: EntryIntegrity) {
         match integrity {
-            EntryIntegrity::ValidBlock => self.valid_count += 1,
             EntryIntegrity::Corrupt if self.corrupt.len() < MAX_RECORDED_ENTRIES => {
                 self.corrupt.insert(id.index, id.term);
             }
             EntryIntegrity::NotABlock if self.non_blocks.len() < MAX_RECORDED_ENTRIES => {
                 self.non_blocks.insert(id.index, id.term);
             }
-            EntryIntegrity::Corrupt | EntryIntegrity::NotABlock | EntryIntegrity::Unverifiable => {}
+            _ => {}
         }
     }
 
     fn finish(mut self) -> BlockReport {
-        self.check_pending_hashes();
+        for ((id, head), result) in self.pending_hashes.finish_batch() {
+            self.record_block(id, head, result);
+        }
+        let tail = std::mem::take(&mut self.detector).finish();
+        for block in tail.invalid_blocks {
+            self.record(block.id, EntryIntegrity::Corrupt);
+        }
+
         // A log that has nothing but other commands belongs to another program. In any other log, a
         // command without a block is corrupt.
-        let is_conductor_log = self.valid_count > 0 || !self.corrupt.is_empty();
+        let is_conductor_log = self.has_block || !self.corrupt.is_empty();
         if is_conductor_log {
             self.corrupt.append(&mut self.non_blocks);
         }
@@ -113,6 +119,7 @@ impl BlockChecker {
         BlockReport {
             corrupt_entries: self.corrupt,
             chain_break,
+            has_newer_format: tail.has_newer_format,
         }
     }
 }
@@ -126,7 +133,8 @@ pub(super) enum EntryIntegrity {
     Corrupt,
     /// The entry is a command that does not contain a block.
     NotABlock,
-    /// The entry has no hash to check, because it is one of Raft's own or cannot be decoded.
+    /// The entry has no hash to check, because it is one of Raft's own, has a newer layout, or
+    /// cannot be decoded.
     Unverifiable,
 }
 
@@ -162,8 +170,9 @@ impl EntryIntegrity {
         if Head::peek(data).is_err() {
             return EntryIntegrity::NotABlock;
         }
-        match Envelope::decode(data).and_then(|envelope| envelope.check_hash()) {
+        match Block::decode(data).and_then(Block::check_hash) {
             Ok(_) => EntryIntegrity::ValidBlock,
+            Err(EnvelopeError::NewerLayout { .. }) => EntryIntegrity::Unverifiable,
             Err(_) => EntryIntegrity::Corrupt,
         }
     }

@@ -3,9 +3,11 @@
 
 use super::EntryId;
 use super::block_check::BlockReport;
+use super::entry_ranges::EntryRange;
 use super::last_transaction::LogBounds;
 use super::snapshot_repair::RebuiltFile;
 use crate::bolt::{Check, Problem};
+use crate::payload::newer_format_warning;
 use crate::raft::Index;
 use crate::report::{Category, Finding, FindingId, Severity};
 use crate::state::corruption_finding;
@@ -189,6 +191,18 @@ pub(super) fn block_defects(report: &BlockReport) -> Vec<Finding> {
         });
     }
     findings
+}
+
+/// Reports that the salvaged `ranges` have blocks whose content cannot be checked.
+///
+/// That is a possible loss if entries come from unreachable pages, because only a block's hash would
+/// show that bbolt has reused a part of them.
+pub(super) fn newer_format(ranges: &[EntryRange]) -> Finding {
+    let mut finding = newer_format_warning();
+    if ranges.iter().any(|range| !range.origin.is_reachable()) {
+        finding.severity = Severity::Error;
+    }
+    finding
 }
 
 /// Reports two different entries that have the same index and term.

@@ -165,6 +165,9 @@ fn stage_newest_log(
 
     let mut losses = selected.possible_losses;
     losses.extend(findings::block_defects(&block_report));
+    if block_report.has_newer_format {
+        losses.push(findings::newer_format(&selected.ranges));
+    }
     losses.extend(conflict.map(findings::conflicting_entry));
 
     // A corrupt entry that the snapshot covers is dropped with all earlier ones. That loses

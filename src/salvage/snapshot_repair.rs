@@ -89,9 +89,10 @@ impl NewestSnapshot {
         let (file, bytes) = match (&self.meta, &self.state) {
             // A valid meta.json identifies the state by its size and checksum.
             (Some(meta), _) => (STATE_FILE, find_state_in_log(meta, log)?),
-            // Without meta.json, only the block hash can prove that state.bin is intact.
+            // Without meta.json, only the block hash or the log can prove that state.bin is intact.
             (None, Some(state))
-                if EntryIntegrity::from_payload(state) == EntryIntegrity::ValidBlock =>
+                if EntryIntegrity::from_payload(state) == EntryIntegrity::ValidBlock
+                    || is_in_log(state, log)? =>
             {
                 (META_FILE, self.rebuild_meta(state, log)?)
             }
@@ -166,6 +167,15 @@ fn find_state_in_log(
         }
     })?;
     Ok(state)
+}
+
+/// Returns whether a command in `log` has exactly the data `state`.
+fn is_in_log(state: &[u8], log: &Reader<File>) -> Result<bool, bolt::Error> {
+    let mut is_found = false;
+    visit_entries(log, &mut |entry| {
+        is_found |= entry.kind == LogType::Command && entry.data.as_deref() == Some(state);
+    })?;
+    Ok(is_found)
 }
 
 /// Calls `visit` for every entry of the log store that can be decoded.

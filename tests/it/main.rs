@@ -40,6 +40,7 @@ mod fuzz_corpus;
 mod generate;
 mod generate_if_absent;
 mod handover;
+mod hard_fork;
 mod hints;
 mod hostile_input;
 mod info;

@@ -30,7 +30,7 @@ pub fn payload(input: &[u8]) {
 /// Checks `block` after the valid sample blocks, so that several blocks are hashed at once.
 fn is_valid_in_batch(block: &[u8]) -> bool {
     /// The findings for a block that cannot be decoded or has a wrong hash.
-    const INVALID_BLOCK_IDS: [&str; 2] = ["PAY-001", "PAY-003"];
+    const INVALID_BLOCK_IDS: [&str; 3] = ["PAY-001", "PAY-003", "PAY-012"];
 
     let mut checker = PayloadChecker::new(true);
     for (index, block) in (1..).zip(SAMPLE_BLOCKS.into_iter().chain([block])) {

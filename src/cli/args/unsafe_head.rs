@@ -14,7 +14,7 @@ use crate::cli::render::output::notice;
 use crate::head::{
     BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, fetch_head, load,
 };
-use crate::payload::{EnvelopeError, HashMatch, Head};
+use crate::payload::{EnvelopeError, HashMatch, Head, UPGRADE_HINT};
 use crate::recover::{ClientAddress, ClientKind};
 
 const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
@@ -383,8 +383,10 @@ fn hint_for_load_error(error: &Error) -> Option<&'static str> {
     match error {
         Error::Envelope(EnvelopeError::Hash { .. }) => Some(
             "the block was modified, or belongs to a hard fork that this release does not \
-             support. To accept the block anyway, add --no-hash-check",
+             support. After a hard fork, upgrade op-conductor-init, because this release would \
+             leave out the new fields. To accept the block anyway, add --no-hash-check",
         ),
+        Error::Envelope(EnvelopeError::NewerLayout { .. }) => Some(UPGRADE_HINT),
         Error::UnencodableTransaction { .. } => Some(
             "use --execution-rpc URL, which fetches the raw transaction, or pass the block as an SSZ \
              envelope or as a response of engine_getPayload",

@@ -19,6 +19,7 @@ use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail};
 use crate::durable::temp_dir;
 use crate::gate::state_copy::describe_finding;
 use crate::gate::{Error, POLL_INTERVAL};
+use crate::payload::has_longer_layout;
 use crate::report::{Finding, FindingId, Severity, with_sources};
 use crate::state::{CheckLevel, Node, StateDir};
 
@@ -344,7 +345,15 @@ impl CheckContext<'_> {
         let root = temp_dir("gate")?;
         let directory = root.path().join(id);
         self.cluster.copy_out(id, &directory).await?;
-        read_state(&directory)
+        let node = read_state(&directory)?;
+        if node
+            .read_head_envelope()
+            .is_some_and(|bytes| has_longer_layout(&bytes))
+        {
+            let reason = format!("{id} stored a block in an unknown format");
+            return Err(Error::UndecodableHead { reason }.into());
+        }
+        Ok(node)
     }
 
     /// Waits until every running server names the leader, as tools ask any server for it.

@@ -8,7 +8,7 @@ use super::{CheckContext, CheckResult, fail};
 use crate::durable::{TempDir, temp_dir};
 use crate::gate::Error;
 use crate::gate::state_copy::describe_finding;
-use crate::report::{Severity, with_sources};
+use crate::report::{FindingId, Severity, with_sources};
 use crate::verify::{self, Report};
 
 impl CheckContext<'_> {
@@ -52,11 +52,10 @@ impl CheckContext<'_> {
 
     /// Fails if `verify` reports an error, or if a server lacks the last committed block.
     fn evaluate_report(&self, report: &Report) -> CheckResult {
-        if let Some(error) = report
-            .findings
-            .iter()
-            .find(|finding| finding.severity == Severity::Error)
-        {
+        // The gate commits only blocks that it can check, so the release has altered any others.
+        if let Some(error) = report.findings.iter().find(|finding| {
+            finding.severity == Severity::Error || finding.is(FindingId::NewerPayloadFormat)
+        }) {
             return fail(format!("verify reports {}", describe_finding(error)));
         }
         let Some(expected) = self.last_block() else {

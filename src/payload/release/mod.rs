@@ -241,6 +241,15 @@ impl Release {
         self.reads.contains(&version)
     }
 
+    /// Returns whether the release is later than all known ones, so that it may decode formats that
+    /// this tool does not know.
+    pub(crate) fn is_later_than_known(&self) -> bool {
+        VersionTag::parse(self.name).is_some_and(|tag| {
+            let known = known_tags_comparable_with(tag);
+            known.iter().all(|(known_tag, _)| *known_tag < tag)
+        })
+    }
+
     /// Returns the oldest release that decodes payloads of this version. All later releases do too.
     pub fn first_that_reads(version: Version) -> Option<Release> {
         KNOWN_RELEASES

@@ -135,6 +135,7 @@ finding_ids! {
     CrashedAtFirstSnapshot = "PAY-009", Chain, Other;
     ExecutionClientMismatch = "PAY-010", Chain, Other;
     ChainReorged = "PAY-011", Chain, Other;
+    NewerPayloadFormat = "PAY-012", Chain, Other;
 
     RestoreServerRunning = "GUARD-001", RestoreCheck, Other;
     RestoreLowersTerm = "GUARD-002", RestoreCheck, Other;

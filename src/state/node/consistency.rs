@@ -33,6 +33,12 @@ pub(super) fn add_findings(node: &mut Node, level: CheckLevel) {
         node.findings.extend(findings);
     }
     downgrade_gaps_before_snapshot(node);
+    if level == CheckLevel::Structure {
+        node.findings.extend(node.check_snapshot_hash());
+    }
+    if node.has_newer_format() {
+        node.report_newer_format_once();
+    }
 
     // The order matters, because some checks consider the findings of earlier ones.
     for name in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR] {

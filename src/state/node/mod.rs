@@ -2,6 +2,7 @@
 
 mod consistency;
 mod growth;
+mod head_format;
 mod read;
 mod readability;
 

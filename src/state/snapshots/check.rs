@@ -1,11 +1,12 @@
 //! Checks whether Raft and op-conductor can load a snapshot.
 
+use std::fmt::Display;
 use std::io::{self, Read};
 use std::path::Path;
 
-use super::PEEK_LEN;
+use super::{BlockDefect, PEEK_LEN, find_block_defect};
 use crate::durable::{Presence, open_file, presence};
-use crate::payload::{Head, NotAPayload};
+use crate::payload::{Head, NotAPayload, newer_format_warning};
 use crate::raft::codec::decode_peers;
 use crate::raft::{CRC64, META_FILE, SNAPSHOTS_DIR, STATE_FILE, SnapshotMeta};
 use crate::report::{Finding, FindingId, Severity};
@@ -83,7 +84,7 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
     checker.check_name();
     checker.check_configuration();
     checker.check_peers();
-    checker.check_state_file(&directory.join(&meta.directory));
+    checker.check_state_file(directory);
     checker.findings
 }
 
@@ -173,10 +174,12 @@ impl SnapshotChecker<'_> {
     }
 
     /// Checks that state.bin has the checksum and size in meta.json, and holds a payload.
-    fn check_state_file(&mut self, snapshot_dir: &Path) {
+    fn check_state_file(&mut self, directory: &Path) {
         let meta = self.meta;
-        let state = match StateFile::read(snapshot_dir) {
-            Ok(state) => state,
+        let content = StateFile::read(&directory.join(&meta.directory))
+            .and_then(|state| Ok((state, find_block_defect(directory, meta)?)));
+        let (state, defect) = match content {
+            Ok(content) => content,
             Err(error) => {
                 let message = format!(
                     "Raft cannot load the snapshot, because {STATE_FILE} cannot be read: {error}"
@@ -212,13 +215,21 @@ impl SnapshotChecker<'_> {
             );
             self.report(FindingId::SnapshotSizeMismatch, Severity::Warning, message);
         }
-        if let Err(error) = state.head {
-            let message = format!(
-                "op-conductor cannot restore the snapshot and does not start, because \
-                 {STATE_FILE} is invalid: {error}"
-            );
-            self.report(FindingId::SnapshotNotAPayload, self.load_severity, message);
+        match (state.head, defect) {
+            (Err(error), _) => self.report_invalid_payload(&error),
+            (Ok(_), Some(BlockDefect::CorruptLayout(error))) => self.report_invalid_payload(&error),
+            (Ok(_), Some(BlockDefect::NewerLayout)) => self.findings.push(newer_format_warning()),
+            // The content is reported together with that of the blocks in the log.
+            (Ok(_), None | Some(BlockDefect::CorruptContent(_) | BlockDefect::OtherHash(_))) => {}
         }
+    }
+
+    fn report_invalid_payload(&mut self, error: &dyn Display) {
+        let message = format!(
+            "op-conductor cannot restore the snapshot and does not start, because {STATE_FILE} is \
+             invalid: {error}"
+        );
+        self.report(FindingId::SnapshotNotAPayload, self.load_severity, message);
     }
 
     /// Adds a finding that is located in this snapshot. Errors get the advice to re-add the server.

@@ -1,6 +1,7 @@
 //! Lists the snapshots of a server in the same way as Raft's `FileSnapshotStore`. (hashicorp/raft
 //! file_snapshot.go)
 
+mod block;
 mod check;
 mod rotation;
 mod usability;
@@ -10,6 +11,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
+pub(super) use block::{BlockDefect, find_block_defect};
 pub(super) use check::MAX_CHECKED_SNAPSHOTS;
 pub(crate) use check::check_all;
 pub use check::{StateFile, check};
@@ -25,6 +27,9 @@ use crate::state::path_kind::LOST_FOUND;
 
 /// Maximum length of meta.json. A file for 100,000 servers is shorter.
 const MAX_META_LEN: u64 = 16 << 20;
+
+/// Maximum length of a state.bin that is read whole. The largest blocks have a few MiB.
+pub(crate) const MAX_STATE_LEN: u64 = 256 << 20;
 
 /// The number of bytes that are read from state.bin at a time. The first read is enough to identify
 /// the block.

@@ -122,9 +122,11 @@ impl ClusterModel<'_> {
     /// Returns the releases that can decode all stored heads, if the requested release cannot.
     pub(super) fn releases_that_read_heads(&self) -> Option<String> {
         let release = self.report.release?;
-        let versions = self
-            .report
-            .nodes
+        let nodes = &self.report.nodes;
+        if nodes.iter().any(|node| node.has_newer_format_than(release)) {
+            return Some("releases that support the latest hard fork".to_owned());
+        }
+        let versions = nodes
             .iter()
             .filter_map(unsafe_head)
             .map(|head| head.version);

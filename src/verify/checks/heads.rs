@@ -31,10 +31,30 @@ pub(crate) fn check_payloads(nodes: &[Node], release: Option<Release>) -> Vec<Fi
 
     if let Some(release) = release {
         for node in nodes {
-            findings.extend(check_payload_versions(node, release));
+            if node.has_newer_format_than(release) {
+                findings.push(newer_format_error(node, release));
+            } else {
+                findings.extend(check_payload_versions(node, release));
+            }
         }
     }
     findings
+}
+
+/// Reports that the known `release` is not known to decode the newer format that `node` has.
+fn newer_format_error(node: &Node, release: Release) -> Finding {
+    let message = format!(
+        "the latest blocks have a newer format than op-conductor {} is known to support",
+        release.name
+    );
+    let finding = Finding::error(FindingId::PayloadUnreadableByRelease, message)
+        .in_node(&node.id)
+        .hint("use the op-conductor release that wrote these blocks, or a later one");
+    if node.has_newer_snapshot_layout() {
+        finding.in_file(SNAPSHOTS_DIR)
+    } else {
+        finding
+    }
 }
 
 /// Reports the payload versions in the log and in the newest snapshot that `release` cannot decode.

@@ -71,7 +71,11 @@ impl Sequence {
         let sequencing = Sequence::from_state(leaders);
         // This also hides a reorg, because such a release never compares the head with a client.
         if let Some(head) = sequencing.head()
-            && release.is_some_and(|release| !release.can_read(head.version))
+            && let Some(release) = release
+            && (!release.can_read(head.version)
+                || leaders
+                    .iter()
+                    .any(|node| node.has_newer_format_than(release)))
         {
             return Sequence::Unread { head };
         }

@@ -66,7 +66,7 @@ impl PruneOptions {
         for name in &pruned.last_sound {
             notice(format_args!(
                 "note: also kept {name}, because no newer backup of the same servers passes \
-                 verification"
+                 verification with all blocks checked"
             ));
         }
         for name in &pruned.most_advanced {

@@ -131,7 +131,7 @@ fn read_server(
         last_index(dir).map_or(0, |last| last.0.saturating_sub(max_entries as u64));
 
     let mut last_entries = VecDeque::new();
-    let node = Node::read(dir, CheckLevel::Content, &mut |log: Option<&Log<'_>>| {
+    let mut node = Node::read(dir, CheckLevel::Content, &mut |log: Option<&Log<'_>>| {
         // `None` means that the read starts again from the beginning of the log.
         let Some(log) = log else {
             last_entries.clear();
@@ -147,6 +147,7 @@ fn read_server(
         last_entries.push_back(summarize_entry(log));
     })
     .map_err(Failure::new)?;
+    node.detect_newer_format();
     let is_corrupt = node.findings.iter().any(Finding::is_corrupt_database)
         || has_corrupt_freelist(&dir.log_path())
         || has_corrupt_freelist(&dir.stable_path());

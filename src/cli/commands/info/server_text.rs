@@ -81,7 +81,7 @@ fn verbose_fields(node: &Node) -> String {
         text += &field("Voted for", &address);
     }
     if let Some(stored) = &node.head {
-        text += &head_detail_fields(stored);
+        text += &head_detail_fields(node, stored);
     }
 
     let candidacy = node.candidacy();
@@ -111,20 +111,21 @@ fn verbose_fields(node: &Node) -> String {
 }
 
 /// Renders where the unsafe head is stored, and which releases can decode it.
-fn head_detail_fields(stored: &StoredHead) -> String {
+fn head_detail_fields(node: &Node, stored: &StoredHead) -> String {
     let source = if stored.in_snapshot {
         "snapshot"
     } else {
         "log entry"
     };
     let location = format!("{source} at index {}, term {}", stored.index, stored.term);
-    let version = stored.head.version;
-    let releases = Release::describe_readers(version);
-    field("Head source", &location)
-        + &field(
-            "Head format",
-            &format!("{version}, readable by op-conductor {releases}"),
-        )
+    let format = if node.has_newer_format() {
+        "newer than this tool".to_owned()
+    } else {
+        let version = stored.head.version;
+        let releases = Release::describe_readers(version);
+        format!("{version}, readable by op-conductor {releases}")
+    };
+    field("Head source", &location) + &field("Head format", &format)
 }
 
 /// Renders one `Label:  value` line. A long value continues on the next lines, aligned with its

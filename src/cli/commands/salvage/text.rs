@@ -7,7 +7,7 @@ use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::shell::{CLIENTS_FLAG, CLIENTS_NOTE};
 use crate::cli::render::text::{ResultWord, fields, result_line, shell_quote_path, table};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::salvage::{Origin, Salvaged, Span};
 use crate::state::RunMode;
 
@@ -46,7 +46,16 @@ fn outcome_line(salvaged: &Salvaged, mode: RunMode) -> String {
         RunMode::Real => "salvaged",
         RunMode::DryRun => "a run without --dry-run would salvage",
     };
-    if salvaged.nothing_lost
+    let has_unchecked_blocks = salvaged
+        .possible_losses()
+        .iter()
+        .any(|finding| finding.is(FindingId::NewerPayloadFormat));
+    if salvaged.nothing_lost && has_unchecked_blocks {
+        result_line(
+            ResultWord::Warning,
+            &format!("{verb} all entries of server {id}, but not all blocks can be checked"),
+        )
+    } else if salvaged.nothing_lost
         && salvaged.corruption().is_empty()
         && salvaged.possible_losses().is_empty()
     {

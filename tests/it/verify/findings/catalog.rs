@@ -21,6 +21,7 @@ use serde_json::Value;
 use crate::common::state::V3_PAYLOAD;
 use crate::common::{create_unreadable_file, strict_schema, temp_dir};
 use crate::fixtures::cluster::{BLOCK_HASH_OFFSET, BLOCK_NUMBER_OFFSET, encode_members, patched};
+use crate::fixtures::hard_fork::with_longer_layout;
 use crate::verify::findings::fixture::{
     GeneratedCluster, V3_ISTHMUS, V4, at_index_3, command_entry, encode, encode_voters, entry,
     finding_ids, generate, verify_generated, with_cluster_members, with_timestamp,
@@ -208,6 +209,9 @@ const CASES: &[Case] = &[
     ("PAY-002", &[], |_| ()),
     ("PAY-003", &[], |cluster| {
         cluster.put_log("a", 3, &command_entry(3, b"x"));
+    }),
+    ("PAY-012", &[], |cluster| {
+        cluster.put_log("a", 3, &command_entry(3, &with_longer_layout(V4)));
     }),
     ("PAY-004", &[], |cluster| {
         cluster.put_log("a", 3, &command_entry(3, V4));

@@ -23,6 +23,10 @@ const OUTDATED_STATE: &str = "This state was generated with other members or ano
                               directories of all servers elsewhere, then start the servers again \
                               with --first-start.";
 
+const NEWER_FORMAT: &str = "The latest blocks have a format that is newer than this tool \
+                            (PAY-012). This does not affect op-conductor, but you must upgrade \
+                            op-conductor-init to check, replay or recover those blocks.";
+
 /// The explanation of why no state was generated, and advice for the operator.
 pub(super) struct SkipMessage {
     result_word: ResultWord,
@@ -139,6 +143,9 @@ pub(super) fn kept_message(
         .unwrap_or_default();
 
     let mut notes = Vec::new();
+    if node.has_newer_format() {
+        notes.push(Note::Paragraph(NEWER_FORMAT.to_owned()));
+    }
     if options.first_start && node.has_been_used() {
         notes.push(Note::Paragraph(FIRST_START_STILL_SET.to_owned()));
         notes.push(Note::Command(UNSET_FIRST_START));

@@ -1,0 +1,113 @@
+//! Combines the log and the snapshot of a server to tell blocks in a newer format from corrupt ones.
+
+use super::Node;
+use crate::durable::read_file;
+use crate::payload::{Block, POSSIBLE_HARD_FORK_HINT, Release, newer_format_warning};
+use crate::raft::{Index, STATE_FILE};
+use crate::report::{Finding, FindingId};
+use crate::state::CheckLevel;
+use crate::state::corruption::REJOIN_HINT;
+use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
+use crate::state::entries::Entries;
+use crate::state::log_store::read_log_store;
+use crate::state::snapshots::{BlockDefect, MAX_STATE_LEN, find_block_defect};
+
+impl Node {
+    /// Returns whether blocks in a newer format were found. That needs a read with
+    /// [`CheckLevel::Structure`], or a call of [`Node::detect_newer_format`].
+    pub(crate) fn has_newer_format(&self) -> bool {
+        self.findings
+            .iter()
+            .any(|finding| finding.is(FindingId::NewerPayloadFormat))
+    }
+
+    /// Returns whether blocks were found whose format is also newer than `release`.
+    pub(crate) fn has_newer_format_than(&self, release: Release) -> bool {
+        self.has_newer_format() && !release.is_later_than_known()
+    }
+
+    /// Reads the newest snapshot, and returns whether its block has a newer layout.
+    pub(crate) fn has_newer_snapshot_layout(&self) -> bool {
+        matches!(self.snapshot_block_defect(), Some(BlockDefect::NewerLayout))
+    }
+
+    /// Reads the newest snapshot, and reports a block that does not match its hash. The findings of
+    /// the log and the snapshots must be present, because they may already explain that.
+    pub(super) fn check_snapshot_hash(&self) -> Option<Finding> {
+        const ID: FindingId = FindingId::BlockHashMismatch;
+        if self
+            .findings
+            .iter()
+            .any(|finding| finding.is_any(&[ID, FindingId::SnapshotChecksumMismatch]))
+        {
+            return None;
+        }
+        let finding = match self.snapshot_block_defect()? {
+            BlockDefect::CorruptContent(error) => {
+                Finding::error(ID, format!("{error}. The snapshot's block is corrupt"))
+                    .hint(REJOIN_HINT)
+            }
+            BlockDefect::OtherHash(error) if !self.has_newer_format() => {
+                let message =
+                    format!("{error}. The snapshot's block is corrupt, or newer than this tool");
+                Finding::warning(ID, message).hint(POSSIBLE_HARD_FORK_HINT)
+            }
+            _ => return None,
+        };
+        let name = &self.newest_snapshot()?.directory;
+        Some(finding.in_file(&format!("{SNAPSHOTS_DIR}/{name}")))
+    }
+
+    /// Checks the block of the newest snapshot. An unreadable snapshot has a finding of its own.
+    fn snapshot_block_defect(&self) -> Option<BlockDefect> {
+        find_block_defect(&self.path.join(SNAPSHOTS_DIR), self.newest_snapshot()?).ok()?
+    }
+
+    /// Adds the warning about a newer format to a server that was read without checking its block
+    /// hashes. The log is read again only if the unsafe head fails its check.
+    pub(crate) fn detect_newer_format(&mut self) {
+        let is_head_invalid = self
+            .read_head_envelope()
+            .is_some_and(|bytes| Block::decode(&bytes).and_then(Block::check_hash).is_err());
+        if is_head_invalid && (self.has_newer_snapshot_layout() || self.has_newer_format_in_log()) {
+            self.report_newer_format_once();
+        }
+    }
+
+    /// Replaces the warnings about a newer format in single files with one about the server.
+    pub(super) fn report_newer_format_once(&mut self) {
+        self.findings
+            .retain(|finding| !finding.is(FindingId::NewerPayloadFormat));
+        self.findings.push(newer_format_warning().in_node(&self.id));
+    }
+
+    fn has_newer_format_in_log(&self) -> bool {
+        let log = read_log_store(
+            &self.path.join(LOG_FILE),
+            CheckLevel::Structure,
+            &mut |_| {},
+        );
+        log.is_ok_and(|log| {
+            log.findings
+                .iter()
+                .any(|finding| finding.is(FindingId::NewerPayloadFormat))
+        })
+    }
+
+    /// Reads the encoded envelope of the unsafe head from the newest snapshot or from the log.
+    pub(crate) fn read_head_envelope(&self) -> Option<Vec<u8>> {
+        let stored = self.head?;
+        if stored.in_snapshot {
+            let snapshot_dir = self
+                .path
+                .join(SNAPSHOTS_DIR)
+                .join(&self.newest_snapshot()?.id);
+            return read_file(&snapshot_dir.join(STATE_FILE), MAX_STATE_LEN).ok();
+        }
+        let mut entries = Entries::open(&self.path, Index(stored.index))
+            .ok()?
+            .with_single_entry_first_chunk();
+        let entry = entries.next_log().ok()??;
+        Some(entry.data?.into_owned())
+    }
+}
