@@ -263,7 +263,7 @@ pub(crate) fn compare_nodes(manifest: &Manifest, report: &Report) -> Vec<Finding
     let mut findings = Vec::new();
     for entry in &manifest.nodes {
         let node = report.nodes.iter().find(|node| node.id == entry.id);
-        if node.is_some_and(|node| NodeInfo::from(node) == entry.info) {
+        if node.is_some_and(|node| is_described_by(NodeInfo::from(node), entry, manifest)) {
             continue;
         }
         let message =
@@ -277,6 +277,15 @@ pub(crate) fn compare_nodes(manifest: &Manifest, report: &Report) -> Vec<Finding
         );
     }
     findings
+}
+
+/// Returns whether `entry` of `manifest` describes a server whose files have the summary `found`.
+fn is_described_by(mut found: NodeInfo, entry: &NodeEntry, manifest: &Manifest) -> bool {
+    // The head that a release finds depends on the formats that it knows.
+    if manifest.tool_version != env!("CARGO_PKG_VERSION") {
+        found.unsafe_head.clone_from(&entry.info.unsafe_head);
+    }
+    found == entry.info
 }
 
 /// Removes the finding that the last log entries are on one server only, if that server was running
