@@ -248,7 +248,7 @@ pub(super) struct OtherTip<'a> {
     pub(super) input: &'a Input,
     pub(super) block: LoggedBlock,
     /// The encoded block, if it is readable and matches its hash.
-    payload: Option<Vec<u8>>,
+    pub(super) payload: Option<Vec<u8>>,
     pub(super) commitment: Commitment,
 }
 
@@ -315,7 +315,7 @@ impl<'a> SeenBlocks<'a> {
             // An entry with the same index and term is the same entry. If this version of it fails
             // its hash, it is corruption and not a branch.
             let is_corrupt_duplicate =
-                payload.is_none() && source_blocks.iter().any(|own| own.is_same_entry(&block));
+                payload.is_none() && source_blocks.iter().any(|own| own.may_be_copy_of(&block));
             if !is_corrupt_duplicate {
                 other_tips.push(OtherTip {
                     input,

@@ -14,7 +14,7 @@ use super::replacement_traces::{ReplacementTraces, rollback_evidence};
 use crate::durable::{self, read_file};
 use crate::payload::{BlockRef, Envelope, EnvelopeError, Hash, Head, StoredHead};
 use crate::raft::{Index, Log, LogType, STATE_FILE, Term};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::block_scan::{may_hide_blocks, scan_blocks};
 use crate::state::entries::{Entries, block_head};
 use crate::state::{
@@ -115,6 +115,13 @@ impl LoggedBlock {
     /// Returns whether Raft takes both for the same entry.
     pub(super) fn is_same_entry(&self, other: &LoggedBlock) -> bool {
         self.index == other.index && self.term == other.term
+    }
+
+    /// Returns whether either can be a corrupt copy of the other. A cluster that was generated again
+    /// reuses indexes and terms, but for blocks that have neither hash in common.
+    pub(super) fn may_be_copy_of(&self, other: &LoggedBlock) -> bool {
+        self.is_same_entry(other)
+            && (self.hash == other.hash || self.parent_hash == other.parent_hash)
     }
 
     /// Returns whether both are the same entry, and hold the same block.
@@ -223,10 +230,11 @@ impl Input {
         })?;
         builder.history.discard_superseded_configurations(&node);
         let last_block_time = builder.last_block_time;
-        let input = Input {
+        let undecodable = builder.take_undecodable_tip();
+        let mut input = Input {
             origin: Origin::Directory,
             path: given_path.to_owned(),
-            hidden_tip: find_hidden_tip(dir, &node),
+            hidden_tip: find_hidden_tip(dir, &node).or(undecodable.map(BlockRef::from)),
             recent_blocks: builder.recent_blocks(&node),
             outline: LogOutline::new(&node, &builder.history),
             facts: builder.finish(&node),
@@ -235,6 +243,12 @@ impl Input {
             is_origin_unknown: false,
             state_origin: StateOrigin::Live,
         };
+        if let Some(block) = undecodable {
+            input.facts.corruption_mut().push(Damage {
+                id: FindingId::BlockHashMismatch.code().to_owned(),
+                message: format!("the block at index {} cannot be decoded", block.index),
+            });
+        }
         Ok((input, node, last_block_time))
     }
 
@@ -383,6 +397,23 @@ impl FactsBuilder {
                 in_snapshot: false,
             }));
         }
+    }
+
+    /// Removes the blocks after the last one that op-conductor can decode, and returns the last of
+    /// them. They cannot be the head, so they must not hide the intact copies of other servers.
+    fn take_undecodable_tip(&mut self) -> Option<LoggedBlock> {
+        let last_applied = self
+            .heads
+            .last
+            .map_or(self.heads.snapshot_index, |stored| Index(stored.index));
+        let mut tip = None;
+        while let Some(block) = self
+            .log_blocks
+            .pop_back_if(|block| block.index > last_applied)
+        {
+            tip = tip.or(Some(block));
+        }
+        tip
     }
 
     /// Returns the value of [`Input::recent_blocks`].

@@ -66,6 +66,10 @@ fn check_other_tip(seen: &SeenBlocks<'_>, tip: &OtherTip<'_>, head: BlockRef) ->
             );
             let hint = if fate == Fate::OtherChain {
                 OTHER_CHAIN_HINT
+            } else if tip.payload.is_none() {
+                "this block is corrupt, or newer than this tool. After a hard fork, upgrade \
+                 op-conductor-init. Otherwise pass an execution client that has the block as a \
+                 bare --execution-rpc URL"
             } else {
                 "check which branch the execution clients have. To keep this one, pass such a \
                  client as a bare --execution-rpc URL, or plan from this input alone. Allow this \

@@ -61,7 +61,7 @@ fn mark_corrupt_heads(inputs: &mut [Input]) {
         let mut all_blocks = inputs.iter().flat_map(|other| &other.recent_blocks);
         if input.read_valid_head(tip).is_none()
             && all_blocks.any(|other| {
-                !other.in_snapshot && other.is_same_entry(&tip) && !other.is_same_block(&tip)
+                !other.in_snapshot && other.may_be_copy_of(&tip) && !other.is_same_block(&tip)
             })
         {
             inputs[position].facts.corruption_mut().push(Damage {

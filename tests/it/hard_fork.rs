@@ -350,3 +350,48 @@ fn backup_in_which_release_0_7_0_overlooked_the_newer_blocks_is_valid() {
     fs::write(dir.path().join("old.tar.zst"), archive).unwrap();
     assert_succeeds_with_one_warning(run_line(dir.path(), "backups verify old.tar.zst"));
 }
+
+#[test]
+fn newer_blocks_of_another_generation_are_not_discarded_as_corrupt() {
+    for fork in FORKS {
+        let blocks = forked_blocks(fork);
+        let old = workspace(&blocks[..OLD_COUNT], None);
+        let regenerated = workspace(&blocks[OLD_COUNT..2 * OLD_COUNT], None);
+        run_line(regenerated.path(), "backup state backups").expect_exit(0);
+        copy_dir(
+            &regenerated.path().join("backups"),
+            &old.path().join("backups"),
+        );
+        let output = run_line(old.path(), "recover plan state backups").expect_exit(1);
+        assert!(output.text().contains("RECOVER-003"), "{output}");
+    }
+}
+
+#[test]
+fn recovery_takes_an_undecodable_last_block_from_another_server_or_refuses() {
+    for offset in [FIXED_LEN_OFFSET, TRANSACTIONS_OFFSET + 2] {
+        let blocks = valid_blocks();
+        let mut last = blocks.last().unwrap().clone();
+        last[offset] ^= 1;
+        let dir = workspace(&blocks, None);
+        for id in ABC {
+            let log = dir.path().join(format!("state/{id}/raft-log.db"));
+            append_log_entry(
+                &log,
+                2 * blocks.len() as u64,
+                2,
+                LogType::Command,
+                Some(&last),
+            );
+            let output = run_line(dir.path(), "recover plan state --json");
+            if *id == "a" {
+                assert_eq!(
+                    output.expect_exit(0).json()["plan"]["head"]["number"],
+                    LAST_BLOCK
+                );
+            } else {
+                output.expect_exit(1);
+            }
+        }
+    }
+}
