@@ -1,6 +1,7 @@
 //! The reasons why blocks are not replayed, each with the way forward.
 
 use super::BlockRange;
+use crate::payload::UPGRADE_HINT;
 use crate::status::next_step::NO_OTHER_SEQUENCER;
 use crate::status::observation::NoResponse;
 
@@ -26,6 +27,8 @@ pub(crate) enum Obstacle {
     RolledBack { head: u64, last: u64 },
     #[error("block {number} is corrupt in the source")]
     CorruptBlock { number: u64 },
+    #[error("this tool needs an upgrade for the format of the latest blocks")]
+    NewerFormat,
     #[error("op-node has accepted block {number}, but the execution client has not imported it")]
     NotImported { number: u64 },
 
@@ -92,6 +95,7 @@ impl Obstacle {
             Obstacle::OtherBranch { .. } => "other_branch",
             Obstacle::RolledBack { .. } => "rolled_back",
             Obstacle::CorruptBlock { .. } => "corrupt_block",
+            Obstacle::NewerFormat => "newer_format",
             Obstacle::NotImported { .. } => "not_imported",
             Obstacle::ClientDown(_) => "client_down",
             Obstacle::ClientSyncing => "client_syncing",
@@ -131,6 +135,7 @@ impl Obstacle {
                  a replica. If no copy exists, give the blocks up, and follow {MANUAL_START}"
             ),
             Obstacle::CorruptBlock { .. } => "replay from the state of another server",
+            Obstacle::NewerFormat => UPGRADE_HINT,
             Obstacle::NotImported { .. } => {
                 "read the log of op-node. If it calls the block invalid, follow the steps of \
                  `explain \"Discard invalid blocks\"`. If op-node is still starting or the \

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use super::node::OpNodeState;
 use super::{BlockRange, Obstacle, Replay};
-use crate::payload::Head;
+use crate::payload::{Block, EnvelopeError, Head};
 use crate::rpc::responses::BlockInfo;
-use crate::state::raft_chain::{Error, Position, RaftChain, Trace};
+use crate::state::raft_chain::{BlockReader, Error, Position, RaftChain, Trace};
+use crate::state::saved_blocks::Amount;
 use crate::status::observe::{Survey, survey_cluster};
 
 /// The time for which a difference between op-node and its client must last. During any import, they
@@ -94,6 +95,9 @@ impl Replay {
         let Some(trace) = trace else {
             return Ok(Examination::UpToDate);
         };
+        if let Some(obstacle) = find_newer_format(chain) {
+            return blocked(obstacle);
+        }
 
         let situation = self.gather(chain, client_head)?;
         // A lead of one block may be an import in progress, which must not cause a reset.
@@ -172,5 +176,16 @@ impl Replay {
             cluster,
             has_other_branch,
         })
+    }
+}
+
+/// Returns the obstacle for a chain whose head has fields that this tool cannot post. A head that
+/// cannot be read is reported when it is saved or posted.
+pub(super) fn find_newer_format(chain: &RaftChain) -> Option<Obstacle> {
+    let trace = chain.trace(chain.head.number, Amount::UNLIMITED).ok()?;
+    let head = BlockReader::new(chain, trace).next_block().ok()??;
+    match Block::decode(&head.bytes) {
+        Err(EnvelopeError::NewerLayout { .. }) => Some(Obstacle::NewerFormat),
+        _ => None,
     }
 }

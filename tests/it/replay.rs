@@ -4,12 +4,16 @@
 use std::path::Path;
 use std::process::Stdio;
 
+use op_conductor_init::raft::LogType;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::common::command::{command, run_in};
 use crate::common::simulated_cluster::{Block, Failure, Layout, Process, SimulatedCluster, World};
-use crate::common::strict_schema;
+use crate::common::state::read_file_tree;
+use crate::common::{strict_schema, temp_dir};
+use crate::fixtures::cluster::identical_servers;
+use crate::fixtures::hard_fork::with_longer_layout;
 use crate::fixtures::watcher::Watcher;
 
 const SERVERS: [usize; 3] = [0, 1, 2];
@@ -94,7 +98,11 @@ impl Outage {
     }
 
     fn start_watcher_with(&self, flags: &[&str]) -> Watcher {
-        let arguments = self.arguments(&self.cluster.state_dir(1), &[&["--watch"], flags].concat());
+        self.start_watcher_on(&self.cluster.state_dir(1), flags)
+    }
+
+    fn start_watcher_on(&self, source: &Path, flags: &[&str]) -> Watcher {
+        let arguments = self.arguments(source, &[&["--watch"], flags].concat());
         let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
         let child = command(Path::new("/"), &arguments)
             .stdout(Stdio::piped())
@@ -517,4 +525,39 @@ fn watcher_stands_down_for_a_pause_that_it_sees_while_it_posts() {
             "waiting conductor_paused"
         ]
     );
+}
+
+#[test]
+fn blocks_in_a_newer_layout_are_saved_but_not_posted() {
+    let outage = Outage::after_power_failure();
+    let head = outage.head.number;
+    let mut entries = Vec::new();
+    for number in head - LOST_COUNT..=head {
+        let world = &outage.cluster.state().world;
+        let mut bytes = world.encode_envelope(world.blocks.ancestor(outage.head, number).unwrap());
+        if number > head - LOST_COUNT / 2 {
+            bytes = with_longer_layout(&bytes);
+        }
+        entries.push((2, (LogType::Command, bytes)));
+    }
+    let state = identical_servers(&entries);
+    let source = state.path().join("b");
+    for flag in ["--dry-run", "--yes"] {
+        assert_eq!(
+            outage.replay_from(&source, &[flag], 1)["reason"],
+            "newer_format"
+        );
+    }
+
+    let saved_dir = temp_dir();
+    let flag = format!("--saved-blocks={}", saved_dir.path().display());
+    assert_eq!(
+        outage.start_watcher_on(&source, &[&flag]).first_events(3),
+        ["saved", "started newer_format", "waiting newer_format"]
+    );
+    let saved = read_file_tree(saved_dir.path());
+    for (_, (_, block)) in &entries {
+        assert!(saved.values().any(|file| file == block));
+    }
+    outage.assert_nothing_posted();
 }

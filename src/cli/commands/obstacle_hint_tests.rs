@@ -85,6 +85,7 @@ fn replay_obstacles() -> Vec<replay::Obstacle> {
         Obstacle::OtherBranch { number: 1 },
         Obstacle::RolledBack { head: 2, last: 1 },
         Obstacle::CorruptBlock { number: 1 },
+        Obstacle::NewerFormat,
         Obstacle::NotImported { number: 1 },
         Obstacle::ClientDown(NoResponse::InvalidResponse),
         Obstacle::ClientSyncing,

@@ -21,7 +21,7 @@ use stall::{Motion, StallDetector};
 use super::decision::{Assurance, Plan, decide, find_intervention, find_unseen_member};
 use super::history::{History, StandDownReason, block_time};
 use super::posting::Posting;
-use super::situation::{Examination, Situation};
+use super::situation::{Examination, Situation, find_newer_format};
 use super::{Obstacle, Replay};
 use crate::rpc::responses::BlockInfo;
 use crate::state::raft_chain::{RaftChain, Trace};
@@ -78,9 +78,13 @@ impl Watcher<'_> {
     fn start(&mut self) {
         let client_head = self.replay.node.client_head().ok();
         self.stall.record(client_head, Duration::ZERO);
-        self.read_and_save(client_head);
+        let chain = self.read_and_save(client_head);
         let cluster = survey_cluster(&self.replay.cluster, None);
-        self.log.add(&Event::Started(find_unseen_member(&cluster)));
+        let obstacle = chain
+            .as_ref()
+            .and_then(find_newer_format)
+            .or_else(|| find_unseen_member(&cluster));
+        self.log.add(&Event::Started(obstacle));
         self.log.end_stall();
     }
 
