@@ -208,7 +208,7 @@ pub(crate) fn assess(
     })
 }
 
-/// Decides on the source server, the members, the unsafe head, the snapshot's position and the
+/// Decides on the source server, the snapshot's position, the members, the unsafe head and the
 /// initial leader.
 fn draft_plan<'a>(
     inputs: &'a [Input],
@@ -224,6 +224,7 @@ fn draft_plan<'a>(
     })?;
     let coverage = Coverage::new(&source, inputs);
     let foreign_inputs = find_foreign_inputs(inputs, &source)?;
+    let snapshot = choose_snapshot_position(inputs, &source)?;
     let members = options.members.resolve(&source)?;
 
     // The client of a removed member still counts, but any other id is probably misspelled.
@@ -243,8 +244,6 @@ fn draft_plan<'a>(
         // An error in the members is reported first, so that it is found without a head too.
         Err(_) => Vec::new(),
     };
-    let head_number = chosen_head.as_ref().map_or(0, |chosen| chosen.head.number);
-    let snapshot = choose_snapshot_position(inputs, &source, head_number)?;
     let spec = build_cluster_spec(
         &members,
         options.leader,

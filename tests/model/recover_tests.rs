@@ -31,33 +31,23 @@ fn running_cluster_model(count: u8, bounds: Bounds, recovery: Recovery) -> RaftM
     }
 }
 
-/// Returns the entries that servers 0 and 1 have committed before the recovery.
-fn replicated_entries() -> [Entry; 2] {
-    [
-        Entry::new(3, 2, EntryKind::Noop),
-        Entry::new(4, 2, EntryKind::Command(2)),
-    ]
-}
-
 /// Returns a model in which servers 0 and 1 have just been recovered, and server 2 keeps running on
 /// its old state.
 ///
 /// There are initial states for a server 2 that has none, some or all of the entries of term 2, and
 /// for one that has entries that it appended as a leader without followers.
 fn forgotten_server_model(recovery: Recovery) -> RaftModel {
-    let replicated = replicated_entries();
+    let replicated = [
+        Entry::new(3, 2, EntryKind::Noop),
+        Entry::new(4, 2, EntryKind::Command(2)),
+    ];
     let unreplicated = [
         Entry::new(3, 1, EntryKind::Command(3)),
         Entry::new(4, 1, EntryKind::Command(4)),
         Entry::new(5, 1, EntryKind::Command(5)),
     ];
     let log_tails: [&[Entry]; 4] = [&[], &replicated[..1], &replicated, &unreplicated];
-    model_with_old_logs(recovery, &log_tails)
-}
 
-/// Returns a model like [`forgotten_server_model`], with an initial state for each of the
-/// `log_tails` of server 2.
-fn model_with_old_logs(recovery: Recovery, log_tails: &[&[Entry]]) -> RaftModel {
     let mut old_servers = generated_servers(3, Election::Open);
     for server in &mut old_servers[..2] {
         server.term = 2;
@@ -65,7 +55,7 @@ fn model_with_old_logs(recovery: Recovery, log_tails: &[&[Entry]]) -> RaftModel 
             term: 2,
             candidate: 0,
         });
-        server.log.extend(replicated_entries());
+        server.log.extend(replicated);
     }
 
     let mut initial_states = Vec::new();
@@ -145,30 +135,6 @@ fn server_with_old_state_catches_up_after_a_recovery() {
         ..Recovery::from_quorum(AbsentServers::Forgotten)
     };
     search_exhaustively(forgotten_server_model(recovery)).assert_correct("forgotten, n = 3");
-}
-
-/// Returns a model in which server 2 has more entries and a later term than the inputs show, as
-/// after an earlier recovery from the same backup.
-fn returned_host_model(offset: u8) -> RaftModel {
-    let recovery = Recovery {
-        head_override: Some(NEW_HEAD),
-        offset,
-        ..Recovery::from_quorum(AbsentServers::Forgotten)
-    };
-    let mut log_tail = replicated_entries().to_vec();
-    log_tail.extend((5..=9).map(|index| Entry::new(index, 6, EntryKind::Command(3))));
-    let mut model = model_with_old_logs(recovery, &[&log_tail]);
-    // A server's term is never below that of its last entry.
-    model
-        .initial_states
-        .retain(|cluster| cluster.server(2).term >= 6);
-    model
-}
-
-#[test]
-fn host_of_an_earlier_recovery_catches_up_only_with_the_offset() {
-    assert!(finds_violation(returned_host_model(0), HEADS_MATCH));
-    search_exhaustively(returned_host_model(5)).assert_correct("returned, n = 3");
 }
 
 #[test]

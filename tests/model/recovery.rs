@@ -13,8 +13,6 @@ pub(crate) struct Recovery {
     pub(crate) allows_minority: bool,
     /// An unsafe head to use instead of that of the source server.
     pub(crate) head_override: Option<UnsafeHead>,
-    /// The number of terms and indexes that the plan skips. The real offset does not fit in a byte.
-    pub(crate) offset: u8,
     pub(crate) injected_bug: Option<InjectedBug>,
     /// The bounds of the recovered cluster. Here, `max_term` is relative to the term of the first
     /// election after the recovery.
@@ -54,7 +52,6 @@ impl Recovery {
             absent_servers,
             allows_minority: false,
             head_override: None,
-            offset: 0,
             injected_bug: None,
             bounds: Bounds::default(),
         }
@@ -87,11 +84,11 @@ impl Recovery {
     /// Recovers `cluster` from the state of `inputs`. Messages in the network stay deliverable.
     pub(crate) fn apply(&self, cluster: &mut Cluster, inputs: ServerSet, absent_term: AbsentTerm) {
         let source = source_server(cluster, inputs).clone();
-        let first_term = highest_term(cluster, inputs) + 1 + self.offset;
+        let first_term = highest_term(cluster, inputs) + 1;
         let snapshot_index = if self.injected_bug == Some(InjectedBug::SnapshotAtSourcePosition) {
             source.last_position().index
         } else {
-            highest_index(cluster, inputs) + 1 + self.offset
+            highest_index(cluster, inputs) + 1
         };
         let head = self
             .head_override

@@ -3,7 +3,7 @@
 use super::*;
 use crate::cluster::ClusterSpec;
 use crate::plan::Plan;
-use crate::state::{EPOCH_LEN, TERM_DISTANCE};
+use crate::state::TERM_DISTANCE;
 
 #[track_caller]
 fn assert_counts(coverage: &Coverage, counted: &[&str], uncounted: &[&str], quorum: usize) {
@@ -119,7 +119,7 @@ fn generated_state_is_not_counted_and_is_not_the_source() {
     let highest_generated_term = 40 + 3 + TERM_DISTANCE;
     assert_eq!(
         file.term,
-        Term(101 * EPOCH_LEN + highest_generated_term + TERM_DISTANCE),
+        Term(highest_generated_term + TERM_DISTANCE),
         "the generated terms still raise the snapshot's term"
     );
 }

@@ -41,17 +41,6 @@ fn snapshot_term_exceeds_terms_that_have_only_votes() {
     assert_eq!((file.index, file.term), (Index(4), Term(6 + TERM_DISTANCE)));
 }
 
-/// Returns the index and the term of a plan from server a alone, which has reached the position
-/// `highest`.
-fn position_without_peers(highest: (u64, u64), head_number: u64) -> (u64, u64) {
-    let mut inputs = TestCluster::with_three_voters().inputs(&["a"]);
-    inputs[0].facts.highest_index = Index(highest.0);
-    inputs[0].facts.highest_term = Term(highest.1);
-    let source = SourceServer::find(&inputs).unwrap();
-    let position = choose_snapshot_position(&inputs, &source, head_number).unwrap();
-    (position.index.0, position.term.0)
-}
-
 #[test]
 fn snapshot_index_leaves_a_gap_if_a_member_has_no_input() {
     let cluster = TestCluster::with_three_voters();
@@ -59,36 +48,20 @@ fn snapshot_index_leaves_a_gap_if_a_member_has_no_input() {
     cluster.write_server("b", &[], 0, None);
     for ids in [&["a", "c"], ABC] {
         let file = cluster.plan(ids).file;
-        // The inputs have reached index 3, term 6 and block 100.
-        assert_eq!(file.index, Index(101 * EPOCH_LEN + 3 + 16));
-        assert_eq!(file.term, Term(101 * EPOCH_LEN + 6 + TERM_DISTANCE));
+        // The inputs have reached index 3 and term 6.
+        assert_eq!(file.index, Index(EPOCH_LEN + 3 + 16));
+        assert_eq!(file.term, Term(6 + TERM_DISTANCE));
     }
 }
 
 #[test]
-fn plan_with_a_later_head_exceeds_every_earlier_recovery() {
-    let backup = (3, 5);
-    let first = position_without_peers((50_000, 90), 100);
-    let second = position_without_peers(first, 200);
-    let from_backup = position_without_peers(backup, 201);
-    assert!(from_backup.0 > second.0 + 900_000 && from_backup.1 > second.1 + 900_000);
-}
-
-#[test]
-fn plan_from_later_state_exceeds_a_plan_with_the_same_head() {
-    let first = position_without_peers((EPOCH_LEN - 20, 5), 100);
-    for later_state in [(EPOCH_LEN + 1, 6), first] {
-        let second = position_without_peers(later_state, 100);
-        assert!(second.0 > first.0 && second.1 > first.1);
-    }
-}
-
-#[test]
-fn position_stays_exact_in_json_for_any_head() {
-    let first = position_without_peers((3, 5), u64::MAX);
-    let second = position_without_peers(first, u64::MAX);
-    assert!(second.0 > first.0 && second.1 > first.1);
-    assert!(second.0.max(second.1) < 1 << 53);
+fn snapshot_index_stays_exact_in_json() {
+    let mut inputs = TestCluster::with_three_voters().inputs(&["a"]);
+    let highest = (1 << 53) - EPOCH_LEN;
+    inputs[0].facts.highest_index = Index(highest);
+    let source = SourceServer::find(&inputs).unwrap();
+    let position = choose_snapshot_position(&inputs, &source).unwrap();
+    assert!((highest + 1..1 << 53).contains(&position.index.0));
 }
 
 /// Returns whether planning fails with [`Error::NoRoom`] after `change` is applied to one input.

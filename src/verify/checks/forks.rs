@@ -155,7 +155,8 @@ fn last_index_known_to(holder: ServerLog<'_>, log: ServerLog<'_>) -> Index {
         return last_shared;
     };
     // The indexes that a recovery has skipped are no compacted entries.
-    match epoch_offset(last_term(log.node), (snapshot.index, snapshot.term)) {
+    let (last_index, _) = log.node.last();
+    match epoch_offset(last_index, snapshot.index) {
         0 => last_shared,
         offset => last_shared.min(Index(snapshot.index.0 - offset)),
     }

@@ -3,10 +3,11 @@
 //! Each plan has its own initial leader and unsafe head. In a mix of two plans, the order in which
 //! the servers start decides which of them takes effect.
 
+use crate::payload::Ancestry;
 use crate::raft::SnapshotMeta;
 use crate::report::{Finding, FindingId};
-use crate::state::{EPOCH_LEN, Node, epoch_offset};
-use crate::verify::node_queries::{last_term, members_of, most_up_to_date, newest_snapshot};
+use crate::state::{Node, epoch_offset};
+use crate::verify::node_queries::{members_of, most_up_to_date, newest_snapshot, unsafe_head};
 use crate::verify::vote_records::stored_vote;
 
 /// The part of a server's unused state that is the same for all servers of a plan.
@@ -61,17 +62,25 @@ pub(crate) fn check_missed_recovery(nodes: &[Node]) -> Vec<Finding> {
         return Vec::new();
     };
     let members = members_of([newest]);
+    let (newest_index, _) = newest.last();
     let mut findings = Vec::new();
     for node in used.filter(|node| members.server(&node.id).is_some()) {
-        // An ordinary election can cross into the next epoch too, but skips few terms.
-        let skipped_terms = last_term(newest).0.saturating_sub(last_term(node).0);
-        if skipped_terms < EPOCH_LEN / 2 || epoch_offset(last_term(node), newest.last()) == 0 {
+        let (last_index, _) = node.last();
+        if epoch_offset(last_index, newest_index) == 0 {
             continue;
         }
-        let message = format!(
+        let mut message = format!(
             "this state is from before a recovery, and server {} has continued from that recovery",
             newest.id
         );
+        if let (Some(own), Some(recovered)) = (unsafe_head(node), unsafe_head(newest))
+            && Ancestry::default().fate(&own, &recovered).is_discarded()
+        {
+            message += &format!(
+                ". The recovered cluster is at block {}, and lacks block {} of this server",
+                recovered.number, own.number
+            );
+        }
         let hint = "keep this server stopped, and follow `explain runbooks/replace-server`";
         findings.push(
             Finding::warning(FindingId::RecoveryMissed, message)

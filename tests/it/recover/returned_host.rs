@@ -128,3 +128,10 @@ fn discarded_blocks_are_neither_the_head_nor_a_rollback() {
         run_with_json(&cluster, line).expect_exit(0);
     }
 }
+
+#[test]
+fn advice_to_replace_the_server_names_a_block_that_only_it_has() {
+    let cluster = recover_without_a(110);
+    let output = run_line(cluster.dir.path(), "verify state");
+    assert!(output.single_line().contains("lacks block 110"), "{output}");
+}

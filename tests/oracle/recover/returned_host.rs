@@ -86,12 +86,12 @@ impl Site {
         }
     }
 
-    /// Recovers s2 and s3 from the backup with the present head, and starts them.
-    fn recover_without_s1(&mut self, plan: &str) {
+    /// Recovers s2 and s3 from `backups` with the present head, and starts them.
+    fn recover_without_s1(&mut self, backups: &str, plan: &str) {
         self.kill_all();
         fs::write(self.path("head.ssz"), &self.head).unwrap();
         self.run(&format!(
-            "recover plan backups --unsafe-head head.ssz --initial-leader s3 --output {plan} \
+            "recover plan {backups} --unsafe-head head.ssz --initial-leader s3 --output {plan} \
              --allow RECOVER-001,RECOVER-002"
         ));
         for id in ["s2", "s3"] {
@@ -103,21 +103,23 @@ impl Site {
 }
 
 #[test]
-fn returned_host_catches_up_after_each_of_two_recoveries_from_one_backup() {
+fn returned_host_catches_up_after_each_of_two_recoveries() {
     for raft_version in ["1.6.1", "1.7.1", "1.7.3", "1.8.0"] {
         // A leader copies only complete batches of 64 old entries to an empty server.
         let mut site = Site::new(raft_version);
         site.commit(70);
-        site.recover_without_s1("first.json");
+        site.recover_without_s1("backups", "first.json");
         site.commit(1);
         site.start(&[0]);
         site.commit(1);
+
+        site.run("backup state/s2 later-backups");
 
         // The second plan discards the last blocks of s1.
         let kept = site.head.clone();
         site.commit(20);
         site.head = kept;
-        site.recover_without_s1("second.json");
+        site.recover_without_s1("later-backups", "second.json");
         site.commit(2);
 
         // In this election, s1 has the longer log, and only s2 has the committed head.
