@@ -158,7 +158,9 @@ fn check_quorum(
 ///
 /// The operator has accepted RECOVER-001 in the belief that the clients have the later blocks.
 fn check_any_client_answered(coverage: &Coverage, clients: &[ObservedClient]) -> Option<Finding> {
-    let has_answer = clients.iter().any(|client| client.latest.is_ok());
+    let has_answer = clients
+        .iter()
+        .any(|client| client.is_requested && client.latest.is_ok());
     let expects_answer = clients.iter().any(|client| client.is_requested);
     if coverage.has_quorum() || !expects_answer || has_answer {
         return None;

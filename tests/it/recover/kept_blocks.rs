@@ -387,6 +387,23 @@ fn op_nodes_of_the_same_chain_are_checked_and_do_not_change_the_members() {
 }
 
 #[test]
+fn op_node_of_the_members_does_not_answer_for_a_requested_client() {
+    let cluster = StoppedCluster::new();
+    let op_node = start_op_node(main_branch(101), json!(false));
+    let config = format!(
+        "[networks.main]\nsequencers = ['a']\n\
+         [sequencers.a]\nraft_addr = 'a:1'\nnode_rpc_url = '{op_node}'\n"
+    );
+    fs::write(cluster.path("config.toml"), config).unwrap();
+    let client = serve(|_| Response::new("401 Unauthorized", ""));
+    let output = cluster.recover(&format!(
+        "plan state/a --members config.toml --execution-rpc a=http://{client} \
+         --allow RECOVER-001,RECOVER-002"
+    ));
+    assert_eq!(output.json()["refused_by"], json!(["RECOVER-020"]));
+}
+
+#[test]
 fn op_nodes_of_the_members_get_no_header_and_need_not_answer() {
     let cluster = StoppedCluster::new();
     let (sender, has_header) = mpsc::channel();
