@@ -226,10 +226,12 @@ impl Situation<'_> {
             return Ok(Step::Send(vec![call], None));
         }
         if server.id == self.leader.id {
-            let announced = candidate.announced_address.as_deref();
-            let is_announced = announced.is_some_and(|address| has_address(entry, address));
-            // The only voter cannot hand over first, and keeps its quorum at any address.
-            if !is_announced && self.voter_count() > 1 {
+            let is_acceptable = match &candidate.announced_address {
+                Some(announced) => has_address(entry, announced),
+                // The only voter cannot hand over first, and keeps its quorum at any address.
+                None => self.voter_count() == 1,
+            };
+            if !is_acceptable {
                 return Err(Obstacle::AddressOfLeader(server.id.clone()));
             }
         } else {

@@ -210,7 +210,10 @@ impl Obstacle {
             Obstacle::UnusableAddress { .. } => {
                 "give an address at which all other servers reach it"
             }
-            Obstacle::AddressOfLeader(_) => "first move leadership away with `member transfer`",
+            Obstacle::AddressOfLeader(_) => {
+                "give the address that the server has in --consensus.advertised or --members. If \
+                 there are other voters, you can instead run `member transfer` first"
+            }
             Obstacle::ServerRpcUnknown(_) => &format!(
                 "give it in {}, or run this command on the server's host, with its \
                  --raft.server.id as the id",

@@ -262,6 +262,21 @@ fn new_address_must_be_one_that_other_servers_can_reach() {
 }
 
 #[test]
+fn only_voter_gets_no_other_address_than_it_announces() {
+    let cluster = Cluster::with_voters(&["a"]).with_members_file();
+    let mut itself = candidate(response_of(&cluster, "a"));
+    itself.announced_address = Some("new:50050".to_owned());
+    let request = Request::SetAddress(Server {
+        address: "typo:50050".to_owned(),
+        ..voter("a")
+    });
+    assert_eq!(
+        decide_with(&cluster, &request, Some(&itself), &[]),
+        "address_of_leader"
+    );
+}
+
+#[test]
 fn only_voter_is_told_from_a_namesake_that_has_bootstrapped_itself() {
     let cluster = Cluster::with_voters(&["a"]).with_members_file();
     let moved = Server {

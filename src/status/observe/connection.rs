@@ -1,5 +1,6 @@
 //! Finds one cluster as `status` does, for a command that observes it repeatedly and changes it.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -69,6 +70,9 @@ impl Candidate {
 pub(crate) struct Connection {
     /// If there are none, the cluster is that of this host.
     targets: Vec<RpcTarget>,
+    /// The Raft addresses in the members file, by server id. `targets` can also have listings that
+    /// only repeat the membership.
+    listed_addresses: BTreeMap<String, String>,
     conductors: Vec<ConductorProcess>,
     own_netns_id: Option<u64>,
     timeouts: StatusTimeouts,
@@ -76,8 +80,14 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub(crate) fn new(targets: Vec<RpcTarget>, timeouts: StatusTimeouts) -> Connection {
+        let listed_addresses = targets
+            .iter()
+            .flat_map(|target| &target.listings)
+            .map(|listing| (listing.id.clone(), listing.address.clone()))
+            .collect();
         Connection {
             targets,
+            listed_addresses,
             conductors: Vec::new(),
             own_netns_id: None,
             timeouts,
@@ -148,13 +158,11 @@ impl Connection {
             (None, None) => Err(NoResponse::NotQueried),
         };
         let advertised = process.and_then(|process| process.flags.get("consensus.advertised"));
-        let mut listings = self.targets.iter().flat_map(|target| &target.listings);
-        let listed = listings.find(|listing| listing.id == server.id);
         Candidate {
             response,
             announced_address: advertised
                 .map(str::to_owned)
-                .or_else(|| Some(listed?.address.clone())),
+                .or_else(|| self.listed_addresses.get(&server.id).cloned()),
             local_id: process.map(|process| process.id.clone()),
             has_op_node_url: process.is_some()
                 || target.is_some_and(|target| target.op_node.is_some()),
