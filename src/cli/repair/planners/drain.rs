@@ -8,11 +8,18 @@ use crate::member::DrainForecast;
 
 /// Returns the `steps` with a drain before each stop of a running member.
 ///
-/// If the drain would be refused, a check of the cluster replaces the rest of that branch.
+/// If the drain would be refused, a check of the cluster replaces the rest of that branch. A check
+/// also precedes the stop of a whole cluster that has a leader.
 pub(super) fn guard_stops(steps: Vec<RepairStep>, context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut remaining = VecDeque::from(steps);
     let mut guarded: Vec<RepairStep> = Vec::new();
     while let Some(next) = remaining.pop_front() {
+        if next.stops_all_servers()
+            && context.has_leader()
+            && !context.invocation.running.is_empty()
+        {
+            guarded.push(step::check_cluster_before_halt().in_branch_of(&next));
+        }
         let Some(id) = newly_stopped_server(&next, &guarded) else {
             guarded.push(next);
             continue;
@@ -44,4 +51,33 @@ fn newly_stopped_server<'a>(step: &'a RepairStep, earlier: &[RepairStep]) -> Opt
         .iter()
         .any(|other| other.stopped_server() == Some(id) && step.is_in_branch_of(other));
     (!is_stopped).then_some(id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::repair::Invocation;
+    use crate::raft::Configuration;
+    use crate::verify::Report;
+
+    #[test]
+    fn stop_of_all_servers_follows_a_check_if_the_cluster_has_a_leader() {
+        for has_leader in [false, true] {
+            let invocation = Invocation {
+                leader_rpc: has_leader.then(|| "a.example:8547".to_owned()),
+                running: [("b".to_owned(), DrainForecast::Refused(String::new()))].into(),
+                ..Invocation::default()
+            };
+            let context = RepairContext {
+                report: &Report::from_findings(Vec::new()),
+                invocation: &invocation,
+                input_dirs: &[],
+                nodes: &[],
+                members: &Configuration::default(),
+            };
+            let steps = guard_stops(vec![step::stop_all(step::StopReason::QuorumLost)], &context);
+            assert_eq!(steps[0] == step::check_cluster_before_halt(), has_leader);
+            assert!(steps.last().unwrap().stops_all_servers());
+        }
+    }
 }

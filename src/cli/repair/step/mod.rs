@@ -115,6 +115,10 @@ impl RepairStep {
         self
     }
 
+    pub(super) fn stops_all_servers(&self) -> bool {
+        self.action == ActionId::StopAllServers
+    }
+
     pub(super) fn stopped_server(&self) -> Option<&str> {
         self.stopped_server.as_deref()
     }

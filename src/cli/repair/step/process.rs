@@ -110,6 +110,15 @@ pub(crate) fn check_cluster_before_stop(id: &str, reason: &str) -> RepairStep {
         .command("op-conductor-init status")
 }
 
+/// Precedes the stop of all servers while their cluster has a leader.
+pub(crate) fn check_cluster_before_halt() -> RepairStep {
+    let text = "The cluster has a leader, and the next steps halt the chain. If the leader \
+                produces blocks and only a follower is corrupt, do not continue. Add a voter with \
+                `member add` instead, and run `verify` again.";
+    RepairStep::new(ActionId::CheckRunningCluster, Starts::NoServer, text)
+        .command("op-conductor-init status")
+}
+
 /// Starts op-conductor on those of the `servers` where it is not running.
 pub(crate) fn ensure_running(servers: &[String]) -> RepairStep {
     let text = format!(
