@@ -97,6 +97,12 @@ func (f *historyFSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	numbers, err := json.Marshal(f.numbers)
+	// A trailer with the length of whole withdrawals would decode as a part of the block, and so
+	// change its hash.
+	const withdrawalLen = 44
+	if (len(numbers)+4)%withdrawalLen == 0 {
+		numbers = append([]byte(" "), numbers...)
+	}
 	state := append([]byte{}, f.last...)
 	state = append(state, numbers...)
 	state = binary.BigEndian.AppendUint32(state, uint32(len(numbers)))

@@ -21,14 +21,14 @@ pub(in crate::state) enum BlockDefect {
     NewerLayout,
     /// The layout is longer than the known ones, but is not that of a hard fork.
     CorruptLayout(EnvelopeError),
-    /// The block cannot be decoded, or has a wrong hash although valid blocks follow it.
+    /// The hash is wrong, although valid blocks follow.
     CorruptContent(EnvelopeError),
     /// The hash is wrong, and the log does not rule out a hard fork.
     OtherHash(EnvelopeError),
 }
 
-/// Checks the block of a snapshot in the snapshots directory `directory`. Returns `None` if the
-/// block is valid, or if the snapshot holds no block at all.
+/// Checks the block of a snapshot in the snapshots directory `directory`. Returns `None` unless
+/// the block has a longer layout or a wrong hash.
 pub(in crate::state) fn find_block_defect(
     directory: &Path,
     meta: &SnapshotMeta,
@@ -53,8 +53,11 @@ pub(in crate::state) fn find_block_defect(
     Ok(Some(match block.error {
         EnvelopeError::NewerLayout { .. } if may_be_newer => BlockDefect::NewerLayout,
         EnvelopeError::Hash { .. } if may_be_newer => BlockDefect::OtherHash(block.error),
+        EnvelopeError::Hash { .. } => BlockDefect::CorruptContent(block.error),
         _ if has_longer_layout(&bytes) => BlockDefect::CorruptLayout(block.into_corrupt().error),
-        _ => BlockDefect::CorruptContent(block.error),
+        // op-conductor encodes the block anew for a snapshot, so only later damage makes a known
+        // layout undecodable, and the checksum shows that. (consensus/raft_fsm.go Persist)
+        _ => return Ok(None),
     }))
 }
 
