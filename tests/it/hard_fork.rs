@@ -342,11 +342,11 @@ fn salvage_rebuilds_the_metadata_of_a_newer_snapshot() {
     }
 }
 
-/// The archive has one server with blocks 100 to 129, which have a longer layout from 110 on.
+/// Release 0.7.0 made the archive from blocks 100 to 129, which have a longer layout from 110 on.
 #[test]
 fn backup_in_which_release_0_7_0_overlooked_the_newer_blocks_is_valid() {
     let dir = temp_dir();
-    let archive = include_bytes!("../vectors/payload/newer-layout-backup.tar.zst");
+    let archive = include_bytes!("../vectors/newer-layout-backup.tar.zst");
     fs::write(dir.path().join("old.tar.zst"), archive).unwrap();
     assert_succeeds_with_one_warning(run_line(dir.path(), "backups verify old.tar.zst"));
 }
