@@ -104,7 +104,9 @@ run_round_trip_oracle_tests() {
 run_remaining_oracle_tests() {
     select_tests oracle "${ROUND_TRIP_TESTS[@]}"
     local skipped=("${SELECTED_TESTS[@]}" "${MANUAL_TESTS[@]}")
-    run_tests --test oracle -- --include-ignored --exact "${skipped[@]/#/--skip=}"
+    # These tests often wait for containers or blocks, so one more than there are cores can run at a time.
+    run_tests --test oracle -- --include-ignored --exact "${skipped[@]/#/--skip=}" \
+        --test-threads "${RUST_TEST_THREADS:-$(($(nproc) + 1))}"
 }
 
 run_ignored_tests() {
