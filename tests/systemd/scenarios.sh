@@ -370,9 +370,9 @@ for scenario in \
     timer_makes_up_for_a_missed_backup \
     offsite_backup_reaches_another_host \
     server_with_an_empty_disk_rejoins \
-    verify_names_the_unit_of_a_running_server \
     units_start_after_a_recovery_that_changes_an_address \
     cluster_starts_on_a_real_chain \
+    verify_names_the_unit_of_a_running_server \
     corrupt_server_is_neither_started_nor_backed_up \
     printed_steps_repair_a_corrupt_server \
     runbook_replaces_a_server_that_has_lost_its_state \
