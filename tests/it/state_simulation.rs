@@ -1,5 +1,6 @@
 //! Runs the simulation of stored state on histories of its model of Raft.
 
+use crate::common::regression_seeds::RegressionSeeds;
 use crate::stored_state::{World, run_seeds, seeds_from_env};
 
 /// The seeds from this one on follow one cluster through many tasks.
@@ -13,32 +14,30 @@ fn simulate(world: &mut World) {
     world.perform_task();
 }
 
+fn run_regression_seeds(regressions: &RegressionSeeds) {
+    run_seeds(regressions.seeds(), |world| {
+        simulate(world);
+        world.check_situation(regressions);
+    });
+}
+
 #[test]
 fn rules_hold_for_fixed_seeds() {
     run_seeds(0..50, simulate);
 }
 
-/// These seeds reach rare situations. If the generator changes, choose them again from a run with
-/// `PROGRAM_UNDER_TEST`, a few for each violated rule.
 #[test]
-fn rules_hold_for_seeds_that_release_0_5_0_fails() {
-    let seeds = [
-        55, 61, 65, 70, 75, 77, 82, 122, 140, 145, 171, 182, 203, 269, 301, 314, 321, 334, 388,
-        411, 470, 484, 490, 585,
-    ];
-    run_seeds(seeds, simulate);
+fn rules_hold_for_regression_seeds() {
+    run_regression_seeds(&RegressionSeeds::read("stored_state/regression_seeds.toml"));
 }
 
-/// Each seed fails without the named safety rule, whose absence the other fixed seeds do not detect.
 #[test]
-fn rules_hold_for_seeds_that_need_one_safety_rule() {
-    let seeds = [
-        202, // A more advanced backup with an earlier date is reported.
-        213, // A plan is compared with the execution clients of named servers.
-        221, // An empty backup is skipped.
-        227, // `prune` keeps the most advanced backup.
-    ];
-    run_seeds(seeds, simulate);
+#[should_panic(expected = "the seed reaches its situation")]
+fn regression_seed_fails_outside_its_situation() {
+    // A seed has only one task.
+    run_regression_seeds(&RegressionSeeds::parse(
+        "0 = ['task: Restart', 'task: Restore']",
+    ));
 }
 
 #[test]

@@ -58,7 +58,10 @@ pub(crate) fn run_seeds(
     for (rule, seeds) in &failed_seeds {
         println!("violated by {} seeds: {rule} {seeds:?}", seeds.len());
     }
-    assert!(failed_seeds.is_empty(), "rules were violated");
+    assert!(
+        failed_seeds.is_empty(),
+        "rules were violated: {failed_seeds:?}"
+    );
     counts
 }
 

@@ -10,6 +10,7 @@ use super::chain::{Block, BlockTree};
 use super::disk::Disk;
 use super::host::Host;
 use crate::common::SplitMix;
+use crate::common::regression_seeds::RegressionSeeds;
 
 /// The state of a cluster at one time.
 #[derive(Clone)]
@@ -159,6 +160,17 @@ impl World {
             self.violations.insert(rule);
         }
         holds
+    }
+
+    /// Checks that each choice, verdict and check for which the seed was chosen has occurred.
+    #[allow(dead_code, reason = "only tests/it uses this")]
+    pub(crate) fn check_situation(&mut self, regressions: &RegressionSeeds) {
+        // A fault that this host cannot produce was chosen nevertheless.
+        let occurred = self.counts.iter().filter(|(_, count)| **count > 0);
+        let reached = occurred.map(|(name, _)| name.replace("skipped: ", "fault: "));
+        let drift = regressions.find_drift(self.seed, &reached.collect());
+        self.check("the seed reaches its situation", drift.is_none());
+        self.trace.extend(drift);
     }
 
     pub(super) fn count(&mut self, name: String, count: u64) {
