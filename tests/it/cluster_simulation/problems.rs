@@ -65,6 +65,12 @@ fn is_true_of_cluster(id: &str, world: &World, access: &Access, history: &Histor
             .any(|&server| is_late(server) && !is_head_still(&history.moments, server)),
         "falling_behind" => members.iter().any(|&server| is_late(server)),
         "leadership_rotating" => history.leader_change_count() >= 2,
+        // Servers that respond at different moments of a rotation can each name another one.
+        "no_leader"
+            if access.fault == Some(AccessFault::Slow) && history.leader_change_count() >= 2 =>
+        {
+            true
+        }
         "no_leader" => {
             let leader = world.clusters[0]
                 .leader
