@@ -124,7 +124,7 @@ pub(super) fn disturb_gateway(
 ) {
     let failure = run.choose(&GATEWAY_FAILURES);
     let mut state = cluster.state();
-    run.count("access", fault);
+    run.note("access", fault);
     run.log(format!("access: {fault:?} at {process:?}"));
     match fault {
         AccessFault::Outage => {
@@ -258,7 +258,7 @@ impl Access {
     ) -> Access {
         let clock_offset = run.choose(&[0, 0, 0, 0, -3, 3, -40, 600]);
         cluster.state().clock_offset_seconds = clock_offset;
-        run.count("server clocks are off by", format!("{clock_offset} s"));
+        run.note("server clocks are off by", format!("{clock_offset} s"));
         run.log(format!("the servers' clocks are off by {clock_offset} s"));
 
         let world = cluster.state().world.clone();
@@ -267,7 +267,7 @@ impl Access {
             members.swap(index, run.random.index(index + 1));
         }
         let servers: Vec<usize> = members.iter().map(|member| member.server).collect();
-        run.count("view", view);
+        run.note("view", view);
         run.log(format!("view: {view:?}, in the order {servers:?}"));
 
         let conductors: Vec<Process> = servers.iter().copied().map(Process::Conductor).collect();

@@ -154,7 +154,7 @@ pub(super) fn generate_world(run: &mut Run) -> World {
     ];
     run.log(variants.join(", "));
     for variant in variants {
-        run.count("variant", variant);
+        run.note("variant", variant);
     }
     world
 }
@@ -168,7 +168,7 @@ pub(super) fn inject_faults(run: &mut Run, world: &mut World, count: usize) -> V
         let fault = run.choose(FAULTS);
         for server in choose_victims(run, world, fault) {
             if inject(world, fault, server) {
-                run.count("fault", fault);
+                run.note("fault", fault);
                 run.log(format!("{fault:?} on {}", world.servers[server].id));
                 victims.push(server);
             }

@@ -129,8 +129,13 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
         arguments.from, arguments.to
     ));
 
+    if victims.is_empty() && access_fault.is_none() && failed_change_count == 0 {
+        run.note("handover", "begins without a fault");
+    }
+
     let mut dry_run_status = None;
     if run.random.one_in(3) {
+        run.note("flag", "--dry-run");
         dry_run_status = Some(run_dry(run, &cluster, &args)?);
     }
 
@@ -197,7 +202,7 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
 fn generate_cluster(run: &mut Run) -> (SimulatedCluster, Arguments) {
     let mut world = generate_world(run);
     let direction = run.choose(&DIRECTIONS);
-    run.count("handover", direction);
+    run.note("handover", direction);
     run.log(format!("{direction:?}"));
 
     let leader = world.clusters[0].leader.unwrap();
@@ -292,7 +297,7 @@ fn fail_one_change(run: &mut Run, cluster: &SimulatedCluster, arguments: &Argume
         takes_effect,
         is_permanent: run.random.one_in(2),
     };
-    run.count(
+    run.note(
         "failed change",
         if takes_effect {
             "after the effect"
@@ -327,6 +332,7 @@ fn generate_witnesses(run: &mut Run, cluster: &mut SimulatedCluster, arguments: 
         // The numbers are drawn in any case, so that a seed has the same world for every release.
         let kind = run.choose(&WITNESS_KINDS);
         let server = run.choose(&third_nodes);
+        run.note("witness", kind);
         if !*HAS_WITNESS_FLAG {
             continue;
         }
@@ -339,7 +345,6 @@ fn generate_witnesses(run: &mut Run, cluster: &mut SimulatedCluster, arguments: 
             WitnessKind::NewNode => cluster.start_proxy(vec![Process::Node(arguments.to)]),
             WitnessKind::Nothing => cluster.start_proxy(Vec::new()),
         };
-        run.count("witness", kind);
         run.log(format!("witness: {kind:?} at {url}"));
         arguments.witness_urls.push(url);
     }
@@ -354,7 +359,7 @@ fn disturb_gossip_at_switch(
 ) {
     let Arguments { from, to, .. } = *arguments;
     let lag_ms = run.choose(&[3_000, 12_000, 25_000]);
-    run.count("handover", fault);
+    run.note("handover", fault);
     run.log(match fault {
         GossipFault::NewNodeIsCutOff => format!("at the switch: {fault:?}"),
         GossipFault::OldNodeImportsLate => format!("at the switch: {fault:?} by {lag_ms} ms"),

@@ -21,6 +21,8 @@ mod replay;
 mod run;
 mod runbooks;
 mod scenario;
+mod schedule;
+mod situation;
 mod state_dirs;
 mod status;
 mod steps;
@@ -29,145 +31,110 @@ mod truth;
 mod visibility;
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{Write, stderr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
-use std::thread;
 use std::time::{Duration, Instant};
 
-use run::{Run, Severity, Violation};
+use run::{Run, Severity, Violation, label};
+use schedule::{Schedule, SeedResult, Verdict};
 
 use crate::common::env_number;
+use crate::common::regression_seeds::RegressionSeeds;
 
-/// The seeds of `cargo test`. A change to the generators gives each seed another world, so choose
-/// the seeds again after one.
-#[rustfmt::skip]
-const ORDINARY_SEEDS: &[u64] = &[
-    // These seeds of `status` fail with release 0.6.0.
-    2713, 8398, // A longer timeout hides a halt.
-    28, 399, 420, // One good sample passes a server that has restarted.
-    250, 822, // A stale health flag outranks an op-node that is down.
-    64, 255, // Late blocks are taken for those of an external sequencer.
-    357, 55, 54, // One lost response makes the state unknown.
-    564, 592, // The next transfer would loop.
-    352, // The step points to the dead minority.
-    1338, // A migration is not left paused.
-    61, // The Raft addresses have changed.
-    459, // An execution client is behind its op-node.
-    363, 75, // A method filter is taken for a fault.
-    // These seeds of `status` reach further states and steps.
-    106, 195, 180, 706, 202, 15, 162, 634, 144, 906, 883, 141, 147, 840,
-    20_113, // A server bootstraps itself during the check, and is no load balancer.
-    20_506, // No follower can take over from a leader that is stuck.
-    30_517, // A wrong Raft address prevents an election while a voter is down.
-    1_000_255, // A members file has other names, and the Raft addresses have changed.
-    2_003_454, // A swapped URL makes the leader's op-node appear twice.
-    2_005_509, // Only an op-node without p2p has the head.
-    2_004_769, // An idle leader needs a second transfer, after a replay.
-    // These are seeds of `handover`. With release 0.6.0, the first two strand other nodes.
-    44, 296,
-    2, 56, 122, 167, 356, 4634,
-    // These are seeds of `member`.
-    20_000_002, 20_000_119, // `list` and `drain` succeed.
-    20_000_036, 20_000_039, 20_000_053, 20_000_100, // The program is killed, and run again.
-    20_000_001, 20_000_121, // A request fails.
-    20_000_019, 20_000_045, 20_000_047, // A server is wiped, bootstrapped, or at a wrong address.
-    20_000_022, 20_000_116, // A dead voter or a concurrent removal leaves no spare voter.
-    20_000_062, // Leadership moves back.
-];
 /// The seeds from this one on run `replay`.
 const FIRST_REPLAY_SEED: u64 = 10_000_000;
 /// The seeds from this one on run `member`.
 const FIRST_MEMBER_SEED: u64 = 20_000_000;
-/// How often a seed is tried on a slow host, before its failure is discarded.
-const MAX_ATTEMPTS: usize = 2;
-/// The pause between the starts of two workers, which spreads the load of their first commands.
-const START_INTERVAL: Duration = Duration::from_millis(100);
+/// The time for which a test starts repeats of discarded seeds. It suffices for about ten.
+const MAX_REPEAT_TIME: Duration = Duration::from_secs(180);
 
-/// The results of many seeds.
-#[derive(Default)]
-struct Summary {
-    counts: BTreeMap<String, usize>,
-    failed_seeds: Vec<u64>,
-}
-
-/// Runs one seed. A failure that a slow host explains is repeated, and in the end discarded.
-fn run_seed(seed: u64) -> (Run, Result<(), Violation>) {
-    let simulate = if seed >= FIRST_MEMBER_SEED {
-        member::simulate
+fn simulate(seed: u64, run: &mut Run) -> Result<(), Violation> {
+    if seed >= FIRST_MEMBER_SEED {
+        member::simulate(run)
     } else if seed >= FIRST_REPLAY_SEED {
-        replay::simulate
+        replay::simulate(run)
     } else if seed % 3 == 2 {
-        handover::simulate
+        handover::simulate(run)
     } else {
-        status::simulate
+        status::simulate(run)
+    }
+}
+
+/// Runs a seed once, and prints its history unless it passes.
+fn attempt_seed(seed: u64, run: &mut Run, regressions: &RegressionSeeds) -> Verdict {
+    let start = Instant::now();
+    let mut result = catch_unwind(AssertUnwindSafe(|| simulate(seed, run)))
+        .unwrap_or_else(|_| Err(Violation::safety("panic", "see the message above")));
+    // A failed check can end a run before the generator has made all its choices.
+    if result.is_ok()
+        && let Some(drift) = regressions.find_drift(seed, &run.situation)
+    {
+        result = Err(Violation::safety("seed has left its situation", drift));
+    }
+    run.count("host was slow", run.was_host_slow());
+
+    let history = run.history();
+    let Err(Violation {
+        check,
+        detail,
+        severity,
+    }) = result
+    else {
+        if env_number("CLUSTER_VERBOSE", 0) > 0 {
+            let seconds = start.elapsed().as_secs();
+            let facts = &run.situation;
+            println!("seed {seed} passes in {seconds} s, with {facts:?}\n{history}\n");
+        }
+        return Verdict::Passed;
     };
-    let mut attempt = 1;
-    loop {
+    if severity == Severity::UnlessSlow && run.was_host_slow() {
+        println!("seed {seed} is discarded on a slow host: {check}: {detail}\n{history}\n");
+        run.count("discarded", check);
+        return Verdict::Discarded;
+    }
+    println!("seed {seed}: {check}: {detail}\n{history}");
+    println!("  repeat with: just cluster-simulation 1 {seed}\n");
+    run.count("violation", check);
+    Verdict::Failed
+}
+
+/// Runs the seeds of the test `test_name`, reports the results, and asserts that no seed fails.
+fn assert_no_seed_fails(test_name: &str, seeds: &[u64], regressions: &RegressionSeeds) {
+    let schedule = Schedule {
+        worker_count: usize::try_from(env_number("CLUSTER_WORLDS", 24)).unwrap(),
+        max_repeat_time: MAX_REPEAT_TIME,
+    };
+    let labels = Mutex::new(Vec::new());
+    let results = schedule.run(seeds, |seed| {
         let mut run = Run::new(seed);
-        if attempt > 1 {
-            run.count("slow host", "repeated");
-        }
-        let result = catch_unwind(AssertUnwindSafe(|| simulate(&mut run)))
-            .unwrap_or_else(|_| Err(Violation::safety("panic", "see the message above")));
-        let is_excused = result.as_ref().is_err_and(|violation| {
-            violation.severity == Severity::UnlessSlow && run.was_host_slow()
-        });
-        if !is_excused {
-            return (run, result);
-        }
-        if attempt == MAX_ATTEMPTS {
-            println!("seed {seed} is discarded on a slow host: {result:?}");
-            run.count("slow host", "discarded");
-            return (run, Ok(()));
-        }
-        attempt += 1;
-    }
-}
-
-impl Summary {
-    fn add(&mut self, seed: u64, mut run: Run, result: Result<(), Violation>) {
-        if let Err(Violation { check, detail, .. }) = result {
-            println!("seed {seed}: {check}: {detail}\n{}", run.history());
-            println!("  repeat with: just cluster-simulation 1 {seed}\n");
-            run.count("violation", check);
-            self.failed_seeds.push(seed);
-        }
-        run.count("seeds", "total");
-        for label in run.labels {
-            *self.counts.entry(label).or_default() += 1;
-        }
-    }
-}
-
-/// Runs the seeds concurrently, prints how often each fault and verdict occurred, and asserts that
-/// all seeds pass.
-fn assert_seeds_pass(seeds: &[u64]) {
-    let worker_count = usize::try_from(env_number("CLUSTER_WORLDS", 24)).unwrap();
-    let queue = Mutex::new(seeds.iter().copied());
-    let summary = Mutex::new(Summary::default());
-    thread::scope(|scope| {
-        for _ in 0..worker_count.min(seeds.len()) {
-            scope.spawn(|| {
-                loop {
-                    let Some(seed) = queue.lock().unwrap().next() else {
-                        break;
-                    };
-                    let start = Instant::now();
-                    let (run, result) = run_seed(seed);
-                    if result.is_ok() && env_number("CLUSTER_VERBOSE", 0) > 0 {
-                        let seconds = start.elapsed().as_secs();
-                        println!("seed {seed} passes in {seconds} s\n{}\n", run.history());
-                    }
-                    summary.lock().unwrap().add(seed, run, result);
-                }
-            });
-            thread::sleep(START_INTERVAL);
-        }
+        let verdict = attempt_seed(seed, &mut run, regressions);
+        labels.lock().unwrap().extend(run.labels);
+        verdict
     });
 
-    let mut summary = summary.into_inner().unwrap();
+    let mut labels = labels.into_inner().unwrap();
+    labels.extend(
+        results
+            .iter()
+            .map(|result| label("seeds", result.coverage())),
+    );
+    print_counts(labels);
+    report_coverage(test_name, &results);
+    let failed_seeds = seeds_with(Verdict::Failed, &results);
+    assert!(failed_seeds.is_empty(), "failed seeds: {failed_seeds:?}");
+}
+
+fn seeds_with(verdict: Verdict, results: &[SeedResult]) -> Vec<u64> {
+    let matching = results.iter().filter(|result| result.verdict == verdict);
+    matching.map(|result| result.seed).collect()
+}
+
+/// Prints how often each fault and verdict occurred.
+fn print_counts(labels: Vec<String>) {
     // A case that the generator never reaches must show up, with a count of zero.
-    for label in [
+    let expected_labels = [
         faults::labels(),
         access::labels(),
         scenario::labels(),
@@ -175,25 +142,51 @@ fn assert_seeds_pass(seeds: &[u64]) {
         handover::labels(),
         replay::labels(),
         member::labels(),
-    ]
-    .concat()
-    {
-        summary.counts.entry(label).or_default();
+    ];
+    let mut counts = BTreeMap::new();
+    for label in expected_labels.concat() {
+        counts.insert(label, 0);
     }
-    for (label, count) in &summary.counts {
+    for label in labels {
+        *counts.entry(label).or_default() += 1;
+    }
+    for (label, count) in counts {
         println!("{count:6} {label}");
     }
-    summary.failed_seeds.sort_unstable();
-    assert!(
-        summary.failed_seeds.is_empty(),
-        "failed seeds: {:?}",
-        summary.failed_seeds
-    );
+}
+
+/// Names the skipped seeds, and appends a line for each seed to the file in `SIMULATION_REPORT`.
+fn report_coverage(test_name: &str, results: &[SeedResult]) {
+    let skipped = seeds_with(Verdict::Discarded, results);
+    if !skipped.is_empty() {
+        // The test harness would hide the output of `eprintln!` if the test passes.
+        let warning = format!("warning: {test_name} skipped seeds on a slow host: {skipped:?}\n");
+        stderr().write_all(warning.as_bytes()).unwrap();
+    }
+
+    let Some(path) = std::env::var_os("SIMULATION_REPORT").filter(|path| !path.is_empty()) else {
+        return;
+    };
+    let mut lines = String::new();
+    for result in results {
+        lines += &format!("{} {test_name} {}\n", result.coverage(), result.seed);
+    }
+    // A single write keeps the lines of concurrent tests apart.
+    let mut file = File::options()
+        .create(true)
+        .append(true)
+        .open(path)
+        .unwrap();
+    file.write_all(lines.as_bytes()).unwrap();
 }
 
 #[test]
 fn ordinary_seeds_are_safe_and_useful() {
-    assert_seeds_pass(ORDINARY_SEEDS);
+    let regressions = RegressionSeeds::read("it/cluster_simulation/regression_seeds.toml");
+    // The seeds of `member` and `replay` take longest, so they begin first.
+    let mut seeds = regressions.seeds();
+    seeds.reverse();
+    assert_no_seed_fails("ordinary_seeds_are_safe_and_useful", &seeds, &regressions);
 }
 
 #[test]
@@ -212,5 +205,9 @@ fn consecutive_seeds_are_safe_and_useful() {
         seeds.extend(0..count);
         seeds.extend(FIRST_REPLAY_SEED..FIRST_REPLAY_SEED + count);
     }
-    assert_seeds_pass(&seeds);
+    assert_no_seed_fails(
+        "consecutive_seeds_are_safe_and_useful",
+        &seeds,
+        &RegressionSeeds::default(),
+    );
 }

@@ -35,7 +35,7 @@ impl Options {
         let has_silent_host = servers.any(|server| server.conductor.liveness == Liveness::Frozen);
         if run.random.one_in(if has_silent_host { 2 } else { 6 }) {
             options.timeout_ms = Some(run.choose(&[3_000, 5_000, 10_000]));
-            run.count("flag", "--timeout");
+            run.note("flag", "--timeout");
         }
         if run.random.one_in(3) {
             let detection_ms = world.health_interval_ms + world.unsafe_interval_ms;
@@ -48,7 +48,7 @@ impl Options {
                 },
                 allows_standby: run.random.one_in(2) && has_flag("--allow-standby"),
             });
-            run.count("flag", "--wait");
+            run.note("flag", "--wait");
         }
         options
     }

@@ -1,6 +1,7 @@
 //! The random numbers, the history and the statistics of one seed.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::fmt::{Debug, Display};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -58,6 +59,8 @@ pub(super) struct Run {
     pub(super) random: SplitMix,
     /// The faults and verdicts that have occurred.
     pub(super) labels: Vec<String>,
+    /// Those labels that follow from the seed alone, whatever the program and the host do.
+    pub(super) situation: BTreeSet<String>,
     history: Vec<String>,
     /// The longest time for which the host has delayed a thread or a request.
     host_delay: Cell<Duration>,
@@ -73,6 +76,7 @@ impl Run {
         Run {
             random: SplitMix(seed),
             labels: Vec::new(),
+            situation: BTreeSet::new(),
             history: Vec::new(),
             host_delay: Cell::default(),
         }
@@ -93,6 +97,13 @@ impl Run {
         choices[self.random.index(choices.len())]
     }
 
+    /// Counts a fact that follows from the seed alone, and adds it to the situation.
+    pub(super) fn note(&mut self, group: &str, value: impl Debug) {
+        self.situation.insert(label(group, &value));
+        self.count(group, value);
+    }
+
+    /// Counts something that can depend on the program or on timing.
     pub(super) fn count(&mut self, group: &str, value: impl Debug) {
         self.labels.push(label(group, value));
     }

@@ -119,7 +119,6 @@ pub(super) fn labels() -> Vec<String> {
     labels.extend(
         [Setup::Active, Setup::Standby, Setup::Migration].map(|setup| label("setup", setup)),
     );
-    labels.extend(["repeated", "discarded"].map(|outcome| label("slow host", outcome)));
     labels
 }
 
@@ -144,6 +143,7 @@ impl Scenario {
         for number in 1..=episode_count {
             if number == episode_count && run.random.one_in(5) {
                 let delay_ms = run.random.below(60) * TICK_MS;
+                run.note("episode", "begins during the run");
                 run.log(format!("{delay_ms} ms after `status` starts:"));
                 scenario.add_episode(run, delay_ms);
             } else {
@@ -181,7 +181,7 @@ impl Scenario {
 
             _ => return world.advance(4_000),
         };
-        run.count("old fault", fault);
+        run.note("old fault", fault);
         run.log(format!("{fault:?} on {victims:?}, long ago"));
         for server in victims {
             inject(world, fault, server);
@@ -212,8 +212,8 @@ impl Scenario {
         let down_ms = run.choose(&[1_500, 3_000, 6_000, 12_000]);
         let up_ms = run.choose(&[800, 2_000, 4_000]);
         let headless_ms = run.choose(&[0, 3_000, 60_000, 60_000]);
-        run.count("episode", episode);
-        run.count("fault", fault);
+        run.note("episode", episode);
+        run.note("fault", fault);
         run.log(match episode {
             Episode::Lasting | Episode::Failover => format!("{fault:?} on {victims:?}"),
             Episode::Passing => format!("{fault:?} on {victims:?} for {down_ms} ms"),
@@ -277,8 +277,8 @@ fn vary_conductors(run: &mut Run, world: &mut World) {
         world.transfer_kind,
         world.clusters[0].leader
     ));
-    run.count("variant", interval);
-    run.count("transfer", world.transfer_kind);
+    run.note("variant", interval);
+    run.note("transfer", world.transfer_kind);
 }
 
 fn set_up_sequencer(run: &mut Run, world: &mut World) -> Setup {
@@ -287,7 +287,7 @@ fn set_up_sequencer(run: &mut Run, world: &mut World) -> Setup {
         1 => Setup::Migration,
         _ => Setup::Active,
     };
-    run.count("setup", setup);
+    run.note("setup", setup);
     run.log(format!("setup: {setup:?}"));
     match setup {
         Setup::Active => world.activate_cluster(0),

@@ -13,6 +13,7 @@ use super::options::Options;
 use super::problems::check_problems;
 use super::run::{Run, Violation, elements, label, run_program};
 use super::scenario::{Scenario, Timeline};
+use super::situation::note_world;
 use super::truth::produces_steadily;
 use crate::common::simulated_cluster::{Failure, Layout, Liveness, SimulatedCluster, World};
 
@@ -59,6 +60,7 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
     let options = Options::generate(run, &scenario.world);
     let mut cluster = SimulatedCluster::start(scenario.world, Layout::SeparateHosts);
     let access = Access::generate(run, &mut cluster);
+    note_world(run, &cluster.state().world, &access);
 
     let observation = observe(run, &cluster, &access, options, scenario.timeline)?;
     if let Some(setup) = scenario.faultless_setup {

@@ -77,6 +77,8 @@ impl Interruption {
             interruption.change_count = run.random.below(max_change_count + 1);
             interruption.call_count = Some(run.random.below(60));
         }
+        run.note("scheduled interruption", kind);
+        run.note("changes before the interruption", interruption.change_count);
         run.log(format!("{interruption:?}"));
         interruption
     }

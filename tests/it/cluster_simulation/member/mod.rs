@@ -14,6 +14,7 @@ use super::faults::{generate_world, inject, settle_ms};
 use super::history::History;
 use super::run::{Run, Violation, label};
 use super::scenario::{Scenario, Timeline};
+use super::situation::note_world;
 use crate::common::simulated_cluster::{Layout, SimulatedCluster};
 
 /// The value of `--wait` for a command that need not succeed, which keeps its run short.
@@ -44,6 +45,7 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
     cluster.state().world = scenario.world.clone();
     let mut access = Access::generate_for_member(run, &mut cluster);
     task.set_args(run, &cluster, &mut access);
+    note_world(run, &scenario.world, &access);
 
     // The operator confirms only what is true, and sometimes nothing.
     let leader = scenario.world.clusters[0].leader;
@@ -59,6 +61,7 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
             && is_confirmed
             && is_plainly_safe(&scenario.world, &task, &access),
     };
+    run.note("member must succeed", operator.must_succeed);
     if task.command == Command::List {
         return operator
             .attempt(run, &[], scenario.timeline, None)

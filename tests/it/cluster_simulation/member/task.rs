@@ -163,7 +163,7 @@ impl Task {
         } else {
             run.choose(&followers)
         };
-        run.count("member task", (command, subject));
+        run.note("member task", (command, subject));
         run.log(format!("{command:?} of {subject:?} {server}"));
         Task {
             command,

@@ -62,10 +62,13 @@ pub(super) fn labels() -> Vec<String> {
 
 pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
     let incident = run.choose(&INCIDENTS);
-    run.count("incident", incident);
+    run.note("incident", incident);
     run.log(format!("incident: {incident:?}"));
     let scenario = generate_scenario(run, incident);
     let mut watched = WatchedCluster::start(run, scenario);
+    watched
+        .run
+        .note("incident is the only fault", watched.is_faultless);
 
     let result = watched.follow(incident);
     let world = watched.world();
@@ -116,7 +119,7 @@ fn generate_scenario(run: &mut Run, incident: Incident) -> Scenario {
         world.transfer_kind
     ));
     for variant in variants {
-        run.count("variant", variant);
+        run.note("variant", variant);
     }
 
     let mut scenario = Scenario::new(run, world);
