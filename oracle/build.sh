@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds static binaries into oracle/bin. Each argument is a raft version for the oracle, op-conductor:RELEASE for the
-# unmodified op-conductor (a directory of oracle/op-conductor), op-node, op-geth or payments for the real stack,
+# unmodified op-conductor (a directory of oracle/op-conductor), op-node, op-batcher, op-geth or payments for the real stack,
 # manifests for Kubernetes' types, nfs for a shared directory, blocks for logs of blocks, stub or payload; without arguments, the
 # oracle for every raft version. Quick when nothing changed.
 set -eu
@@ -36,7 +36,7 @@ raft() {
     1.7.3) build "$output" . "" ;;
     1.7.1 | 1.8.0) build "$output" . "" "-modfile=versions/raft-$1.mod" ;;
     *)
-        echo "expected a raft version of $RAFT_VERSIONS, op-conductor:RELEASE, op-node, op-geth, payments, manifests, nfs, blocks, stub or payload, found $1" >&2
+        echo "expected a raft version of $RAFT_VERSIONS, op-conductor:RELEASE, op-node, op-batcher, op-geth, payments, manifests, nfs, blocks, stub or payload, found $1" >&2
         exit 2
         ;;
     esac
@@ -83,7 +83,7 @@ op_conductor() {
 for wanted; do
     case $wanted in
     op-conductor:*) op_conductor "${wanted#op-conductor:}" ;;
-    op-node) optimism "$PWD/bin/op-node" op-node v1.19.6 ;;
+    op-node | op-batcher) optimism "$PWD/bin/$wanted" "$wanted" v1.19.6 ;;
     op-geth) build "$PWD/bin/op-geth" github.com/ethereum/go-ethereum/cmd/geth "" -C stack "$LIGHT" ;;
     # Transactions for that stack.
     payments) build "$PWD/bin/$wanted" ./payments "" -C stack "$LIGHT" ;;

@@ -5,6 +5,7 @@ go 1.26.0
 replace github.com/ethereum/go-ethereum => github.com/ethereum-optimism/op-geth v1.101702.3-rc.7
 
 tool (
+	github.com/ethereum-optimism/optimism/op-batcher/cmd
 	github.com/ethereum-optimism/optimism/op-conductor/cmd
 	github.com/ethereum-optimism/optimism/op-node/cmd
 )
