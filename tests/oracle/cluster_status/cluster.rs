@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{HIDE_CONDUCTORS, PROGRAM, launcher, search_path};
-use crate::devnet::{Devnet, SERVERS, rpc, wait_for, wait_until};
+use crate::devnet::profile::Profile;
+use crate::devnet::{Devnet, SERVERS, rpc, split_flags, wait_for, wait_until};
 
 pub(super) const CONDUCTOR_PORT: u16 = 8547;
 pub(super) const RAFT_PORT: u16 = 50_050;
@@ -68,7 +69,15 @@ pub(super) struct LocalCluster {
 impl LocalCluster {
     /// Generates state without an unsafe head, and starts all servers on it.
     pub(super) fn start(block_time_secs: u64) -> LocalCluster {
-        let devnet = Devnet::start_with_block_time(block_time_secs);
+        let devnet = Devnet::start_with(Profile {
+            block_time_secs,
+            ..Profile::DEFAULT
+        });
+        LocalCluster::start_on(devnet, &[])
+    }
+
+    /// Generates state with the additional `generate_flags`, and starts all servers on it.
+    pub(super) fn start_on(devnet: Devnet, generate_flags: &[&str]) -> LocalCluster {
         let hosts = SERVERS.map(|server| devnet.host(server));
         let addresses = SERVERS.map(|server| devnet.raft_address(server)).join(",");
         let mut cluster = LocalCluster {
@@ -78,7 +87,7 @@ impl LocalCluster {
         };
 
         cluster
-            .run_binary(&[
+            .binary(&[
                 "generate",
                 "--server-ids",
                 "s0,s1,s2",
@@ -87,6 +96,8 @@ impl LocalCluster {
                 "--initial-leader",
                 "s1",
             ])
+            .args(generate_flags)
+            .capture()
             .expect_exit(0);
         cluster.create_bin_dir();
 
@@ -206,7 +217,7 @@ impl LocalCluster {
 
     /// Makes the server on `target` the leader.
     pub(super) fn transfer_leadership(&self, target: &str) {
-        let params = json!([self.server_id(target), format!("{target}:{RAFT_PORT}")]);
+        let params = json!([self.server_id(target), self.raft_address(target)]);
         wait_until("the leadership transfer", || {
             let leader = self.leader();
             if leader != target {
@@ -224,6 +235,10 @@ impl LocalCluster {
         self.conductor_flags[host][0]
             .strip_prefix("--raft.server.id=")
             .unwrap()
+    }
+
+    pub(super) fn raft_address(&self, host: &str) -> String {
+        self.devnet.raft_address(self.devnet.server_index(host))
     }
 
     /// Returns the Raft directory of the server on `host`.
@@ -261,8 +276,9 @@ impl LocalCluster {
         let mut config = "[networks.devnet]\nsequencers = [\"s0\", \"s1\", \"s2\"]\n".to_owned();
         for host in self.hosts() {
             config += &format!(
-                "[sequencers.{}]\nraft_addr = \"{host}:50050\"\nconductor_rpc_url = \"{}\"\nnode_rpc_url = \"{}\"\nvoting = true\n",
+                "[sequencers.{}]\nraft_addr = \"{}\"\nconductor_rpc_url = \"{}\"\nnode_rpc_url = \"{}\"\nvoting = true\n",
                 self.server_id(&host),
+                self.raft_address(&host),
                 rpc::conductor_url(&host),
                 rpc::node_url(&host)
             );
@@ -308,19 +324,29 @@ impl LocalCluster {
 /// Returns the flags for the op-conductor of a server. The first flag is the server id.
 fn conductor_flags(devnet: &Devnet, server: usize) -> Vec<String> {
     let host = devnet.host(server);
+    let raft_host = devnet.raft_host(server);
+    let execution_url = devnet.conductor_execution_url(&host);
+    let unsafe_interval = devnet.profile.unsafe_interval_secs;
     let state_dir = devnet.path().join("raft-state").display().to_string();
     let rollup_config = devnet.path().join("rollup.json").display().to_string();
     // The snapshot threshold is high because op-conductor crashes if it takes a snapshot without a
     // block, and the first block arrives only after several elections.
-    let flags = format!(
+    let mut flags = format!(
         "--raft.server.id=s{server} --raft.storage.dir={state_dir} --raft.bootstrap=false \
-         --consensus.addr={host} --consensus.port=50050 --consensus.advertised={host}:50050 \
+         --consensus.addr={raft_host} --consensus.port=50050 \
+         --consensus.advertised={raft_host}:50050 \
          --rpc.addr={host} --rpc.port=8547 --node.rpc=http://{host}:9545 \
-         --execution.rpc=http://{host}:8545 --rollup.config={rollup_config} \
-         --healthcheck.interval=1 --healthcheck.unsafe-interval=30 --healthcheck.min-peer-count=1 \
-         --raft.snapshot-threshold=8192"
+         --execution.rpc={execution_url} --rollup.config={rollup_config} \
+         --healthcheck.interval=1 --healthcheck.unsafe-interval={unsafe_interval} \
+         --healthcheck.min-peer-count=1 --raft.snapshot-threshold=8192"
     );
-    flags.split_whitespace().map(str::to_owned).collect()
+    if devnet.profile.has_rollup_boost {
+        flags += " --rollup-boost.enabled";
+    }
+    if devnet.profile.starts_paused {
+        flags += " --paused";
+    }
+    split_flags(&flags)
 }
 
 /// Waits until the op-conductor on `host` responds.
@@ -353,4 +379,12 @@ pub(super) fn unsafe_head_number(host: &str) -> u64 {
 pub(super) fn wait_for_blocks(host: &str, count: u64) {
     let target = unsafe_head_number(host) + count;
     wait_until("new blocks", || unsafe_head_number(host) >= target);
+}
+
+/// Waits until the execution client on `host` responds, and returns the number of its latest block.
+pub(super) fn client_head_number(host: &str) -> u64 {
+    wait_for("the execution client", || {
+        let block = rpc::get_block(&rpc::execution_url(host), "latest")?;
+        rpc::parse_quantity(&block["number"])
+    })
 }

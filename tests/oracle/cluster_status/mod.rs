@@ -9,13 +9,16 @@ mod conformance;
 mod environments;
 mod guides;
 mod incidents;
+mod machines;
 mod operator;
 mod power_failure;
+mod profiles;
 mod report;
 mod running_repair;
 mod server_faults;
 mod transfers;
 mod two_clusters;
+mod watcher;
 
 use self::cluster::LocalCluster;
 use self::report::Viewpoint;

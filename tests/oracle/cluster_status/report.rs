@@ -40,6 +40,18 @@ pub(super) struct Report {
     pub(super) text: String,
     /// The recommended next step, or null.
     pub(super) step: Value,
+    /// The watcher of each local server.
+    #[serde(default)]
+    pub(super) watchers: Vec<WatcherReport>,
+    /// The blocks that were recently replaced in the logs of the local servers.
+    #[serde(default)]
+    pub(super) replaced_blocks: Vec<Value>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct WatcherReport {
+    pub(super) state: String,
+    pub(super) assumptions: Vec<String>,
 }
 
 #[derive(Debug, Deserialize)]

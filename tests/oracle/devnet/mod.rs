@@ -1,24 +1,29 @@
-//! A local OP Stack chain of three servers that run unmodified op-geth, op-node and op-conductor
-//! processes.
+//! A local OP Stack chain of three servers that run unmodified op-node and op-conductor processes,
+//! and the execution client of a [`Profile`].
 //!
 //! Each server has its own loopback address, so that all programs can use their usual ports.
 
+mod batcher;
 pub(crate) mod block_monitor;
+mod execution_client;
 pub(crate) mod guide_runner;
 pub(crate) mod namespace;
+pub(crate) mod profile;
 pub(crate) mod rpc;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use op_conductor_init::gate::testing::{Genesis, StackConfig};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+
+use self::profile::{Profile, SyncMode};
 
 /// The time within which a program starts, even on a busy host.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
@@ -28,12 +33,24 @@ pub(crate) const SERVERS: [usize; 3] = [0, 1, 2];
 
 /// The first three octets of all addresses.
 const SUBNET: &str = "127.1.1";
+/// The first three octets of the Raft addresses, if the profile separates them.
+const RAFT_SUBNET: &str = "127.1.2";
 
 /// An upper bound on how long before its timestamp a block is published.
 const PUBLICATION_MARGIN: Duration = Duration::from_secs(1);
 
+/// Signed transactions of one account, one per line, in the order of their nonces.
+static TRANSACTIONS: LazyLock<String> = LazyLock::new(|| {
+    let output = Command::new(program_path("payments")).arg("5000").output();
+    String::from_utf8(output.unwrap().stdout).unwrap()
+});
+/// The account that sends the [`TRANSACTIONS`].
+const SENDER: &str = "0xf39fd6e51aad88f6f4ce6ab8827279cfffb92266";
+
 /// The processes and files of a devnet. Dropping it kills the processes.
 pub(crate) struct Devnet {
+    /// The settings with which programs start. A change does not affect running programs.
+    pub(crate) profile: Profile,
     dir: TempDir,
     /// The running programs, by host and program name.
     processes: BTreeMap<(String, String), RunningProgram>,
@@ -57,33 +74,40 @@ impl Drop for Devnet {
 }
 
 impl Devnet {
-    /// Starts a devnet with a block time of one second.
+    /// Starts a devnet with the default profile.
     pub(crate) fn start() -> Devnet {
-        Devnet::start_with_block_time(1)
+        Devnet::start_with(Profile::DEFAULT)
     }
 
-    /// Starts an L1 and the op-geth of each server, and begins to send transactions. The caller
-    /// starts op-node and op-conductor.
-    pub(crate) fn start_with_block_time(block_time_secs: u64) -> Devnet {
+    /// Starts an L1 and the execution client of each server, and begins to send transactions. The
+    /// caller starts op-node and op-conductor.
+    pub(crate) fn start_with(profile: Profile) -> Devnet {
         assert_eq!(std::process::id(), 1, "a devnet needs `run_in_namespace`");
         let mut devnet = Devnet {
+            profile,
             dir: tempfile::tempdir().unwrap(),
             processes: BTreeMap::new(),
             traffic_token: Arc::default(),
         };
 
         let genesis = Genesis::now();
-        fs::write(devnet.path().join("l1.json"), &genesis.l1).unwrap();
+        fs::write(
+            devnet.path().join("l1.json"),
+            batcher::fund_account(&genesis.l1),
+        )
+        .unwrap();
         fs::write(devnet.path().join("l2.json"), &genesis.l2).unwrap();
         fs::write(devnet.path().join("jwt"), b"11".repeat(32)).unwrap();
 
         devnet.start_l1();
         for server in SERVERS {
-            devnet.start_execution_client(server);
+            let host = devnet.host(server);
+            devnet.start_execution_client(&host);
+            devnet.start_rollup_boost(&host);
         }
         devnet.connect_execution_clients();
-        devnet.write_rollup_config(&genesis, block_time_secs);
-        devnet.start_transactions();
+        devnet.write_rollup_config(&genesis);
+        devnet.start_transactions(0);
         devnet
     }
 
@@ -113,54 +137,13 @@ impl Devnet {
         self.start_program(&host, "op-geth", &flags);
     }
 
-    fn start_execution_client(&mut self, server: usize) {
-        let host = self.host(server);
-        let shared_dir = self.path_string(".");
-        let data_dir = self.path_string(&host);
-        let mut flags = StackConfig {
-            listen: &host,
-            files: &shared_dir,
-            data: &data_dir,
-            peer_port: execution_peer_port(server),
-        }
-        .execution_client_arguments();
-        // This overrides the earlier `--http.api`. Tests need `debug` to roll the client back.
-        flags.push("--http.api=eth,net,web3,admin,debug".to_owned());
-        self.start_program(&host, "op-geth", &flags);
-    }
-
-    /// Makes all execution clients peers of each other. op-geth loses its peers when it restarts.
-    pub(crate) fn connect_execution_clients(&self) {
-        let enode_urls = SERVERS.map(|server| self.enode_url(server));
-        for server in SERVERS {
-            for peer in &enode_urls {
-                if *peer != enode_urls[server] {
-                    rpc::call_with(&self.execution_url(server), "admin_addPeer", &json!([peer]));
-                }
-            }
-        }
-    }
-
-    /// Waits for a server's execution client, and returns the URL at which its peers reach it.
-    fn enode_url(&self, server: usize) -> String {
-        let info = wait_for("op-geth", || {
-            rpc::call(&self.execution_url(server), "admin_nodeInfo")
-        });
-        let identity = info["enode"].as_str().unwrap().split('@').next().unwrap();
-        format!(
-            "{identity}@{}:{}",
-            self.host(server),
-            execution_peer_port(server)
-        )
-    }
-
     /// Writes `rollup.json` to the shared directory and to each server's home directory.
-    fn write_rollup_config(&self, genesis: &Genesis, block_time_secs: u64) {
+    fn write_rollup_config(&self, genesis: &Genesis) {
         let l1_hash = genesis_hash(&self.l1_host());
         let l2_hash = genesis_hash(&self.host(0));
         let mut config: Value =
             serde_json::from_slice(&genesis.rollup(&l1_hash, &l2_hash)).unwrap();
-        config["block_time"] = block_time_secs.into();
+        config["block_time"] = self.profile.block_time_secs.into();
 
         let config = config.to_string();
         for server in SERVERS {
@@ -175,16 +158,12 @@ impl Devnet {
 
     /// Starts to send a few transactions per second to all execution clients. Without transactions,
     /// two sequencers would produce identical blocks.
-    fn start_transactions(&self) {
-        let output = Command::new(program_path("payments"))
-            .arg("5000")
-            .output()
-            .unwrap();
-        let transactions = String::from_utf8(output.stdout).unwrap();
+    fn start_transactions(&self, first_nonce: usize) {
+        let transactions = TRANSACTIONS.lines().skip(first_nonce);
         let urls = SERVERS.map(|server| self.execution_url(server));
         let traffic_token = Arc::downgrade(&self.traffic_token);
         std::thread::spawn(move || {
-            for transaction in transactions.lines() {
+            for transaction in transactions {
                 if traffic_token.upgrade().is_none() {
                     return;
                 }
@@ -194,6 +173,17 @@ impl Devnet {
                 std::thread::sleep(Duration::from_millis(200));
             }
         });
+    }
+
+    /// Continues with the first transaction that is in no block. After a crash has emptied the
+    /// pools, all later transactions would wait for a lost one.
+    pub(crate) fn resend_lost_transactions(&mut self) {
+        self.stop_transactions();
+        let params = json!([SENDER, "latest"]);
+        let nonce = wait_for("the next nonce", || {
+            rpc::call_with(&self.execution_url(0), "eth_getTransactionCount", &params)
+        });
+        self.start_transactions(rpc::parse_quantity(&nonce).unwrap().try_into().unwrap());
     }
 
     /// Stops sending transactions. If blocks contain transactions, op-geth can be rolled back to
@@ -233,8 +223,25 @@ impl Devnet {
         format!("{SUBNET}.{}", 10 + server)
     }
 
+    /// Returns the zero-based index of the server on `host`.
+    pub(crate) fn server_index(&self, host: &str) -> usize {
+        SERVERS
+            .into_iter()
+            .find(|&server| self.host(server) == host)
+            .unwrap()
+    }
+
+    /// Returns the IP address on which a server listens for Raft.
+    pub(crate) fn raft_host(&self, server: usize) -> String {
+        if self.profile.has_separate_raft_address {
+            self.host(server).replace(SUBNET, RAFT_SUBNET)
+        } else {
+            self.host(server)
+        }
+    }
+
     pub(crate) fn raft_address(&self, server: usize) -> String {
-        format!("{}:50050", self.host(server))
+        format!("{}:50050", self.raft_host(server))
     }
 
     pub(crate) fn execution_url(&self, server: usize) -> String {
@@ -275,10 +282,6 @@ impl Devnet {
 
     /// Returns the flags for an op-node on `host` that sequences without op-conductor.
     pub(crate) fn standalone_node_flags(&self, host: &str) -> Vec<String> {
-        let server = SERVERS
-            .into_iter()
-            .find(|&server| self.host(server) == host)
-            .unwrap();
         let peers = SERVERS.map(|peer| format!("/ip4/{}", self.host(peer)));
         let shared_dir = self.path_string(".");
         let l1_url = rpc::execution_url(&self.l1_host());
@@ -289,8 +292,21 @@ impl Devnet {
             data: "",
             peer_port: 0,
         }
-        .op_node_arguments(server, &peers, &l1_url, host);
+        .op_node_arguments(self.server_index(host), &peers, &l1_url, host);
         flags.push("--rpc.port=9545".to_owned());
+
+        let poll_interval = format!("{}s", self.profile.l1_poll_interval_secs);
+        set_flag(&mut flags, "--l1.http-poll-interval", &poll_interval);
+        if self.profile.sync_mode == SyncMode::ExecutionLayer {
+            set_flag(&mut flags, "--syncmode", "execution-layer");
+        }
+        if self.profile.has_rollup_boost {
+            set_flag(&mut flags, "--l2", &rpc::rollup_boost_url(host));
+        }
+        if self.profile.has_batcher {
+            // As on a real chain, the safe head stays well behind the unsafe head.
+            set_flag(&mut flags, "--verifier.l1-confs", "4");
+        }
         flags
     }
 
@@ -313,6 +329,8 @@ impl Devnet {
             // The L1 stops for good if another thread builds its block before it begins to wait for
             // that. (op-geth miner/payload_building.go WaitFull)
             .envs((host == self.l1_host()).then_some(("GOMAXPROCS", "1")))
+            // An unoptimized build of op-reth has large stack frames.
+            .envs((program == "op-reth").then_some(("RUST_MIN_STACK", "33554432")))
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())
             .stderr(log)
@@ -325,6 +343,18 @@ impl Devnet {
                 flags: flags.to_vec(),
             },
         );
+    }
+
+    /// Starts each program again that has exited without being stopped, as a service manager does.
+    pub(crate) fn restart_exited_programs(&mut self) {
+        let exited: Vec<_> = self
+            .processes
+            .extract_if(.., |_, process| process.child.try_wait().unwrap().is_some())
+            .collect();
+        for ((host, program), process) in exited {
+            println!("{program} on {host} has exited, and is restarted");
+            self.start_program(&host, &program, &process.flags);
+        }
     }
 
     /// Returns the flags with which a running program was started.
@@ -402,15 +432,37 @@ pub(crate) fn wait_until(description: &str, mut condition: impl FnMut() -> bool)
     wait_for(description, || condition().then_some(()));
 }
 
-/// Returns the path of a program that oracle/build.sh builds. Panics if it is missing.
+/// Splits a command line in which no argument contains a space.
+pub(crate) fn split_flags(line: &str) -> Vec<String> {
+    line.split_whitespace().map(str::to_owned).collect()
+}
+
+/// Adds the flag `name=value`, in place of any other value.
+fn set_flag(flags: &mut Vec<String>, name: &str, value: &str) {
+    flags.retain(|flag| flag.split('=').next() != Some(name));
+    flags.push(format!("{name}={value}"));
+}
+
+/// Returns the path of a program. Panics if it is missing.
+pub(crate) fn program_path(program: &str) -> PathBuf {
+    match program {
+        "op-reth" => supplied_program_path("OP_RETH"),
+        "rollup-boost" => supplied_program_path("ROLLUP_BOOST"),
+        "op-conductor" => built_program_path("op-conductor-v0.9.4"),
+        _ => built_program_path(program),
+    }
+}
+
+/// Returns the path of a program that the tester supplies in an environment variable.
+fn supplied_program_path(variable: &str) -> PathBuf {
+    let path = std::env::var_os(variable).unwrap_or_default();
+    fs::canonicalize(path).unwrap_or_else(|_| panic!("set {variable} to the path of the program"))
+}
+
+/// Returns the path of a program that oracle/build.sh builds.
 ///
 /// `ORACLE_BIN` selects another directory, to test other releases.
-pub(crate) fn program_path(program: &str) -> PathBuf {
-    let file_name = if program == "op-conductor" {
-        "op-conductor-v0.9.4"
-    } else {
-        program
-    };
+fn built_program_path(file_name: &str) -> PathBuf {
     let dir = match std::env::var_os("ORACLE_BIN") {
         Some(dir) => PathBuf::from(dir),
         None => PathBuf::from("oracle/bin"),
@@ -420,19 +472,13 @@ pub(crate) fn program_path(program: &str) -> PathBuf {
         .join(file_name);
     assert!(
         path.is_file(),
-        "{file_name} is missing: run oracle/build.sh op-node op-geth payments op-conductor:v0.9.4 \
-         (needs Go)"
+        "{file_name} is missing: run oracle/build.sh op-node op-geth op-batcher payments \
+         op-conductor:v0.9.4 (needs Go)"
     );
     path
 }
 
-/// Returns the P2P port of a server's op-geth. The ports differ, because op-geth listens on all
-/// addresses.
-fn execution_peer_port(server: usize) -> u16 {
-    30_310 + u16::try_from(server).unwrap()
-}
-
-/// Waits for the op-geth on `host`, and returns the hash of its genesis block.
+/// Waits for the execution client on `host`, and returns the hash of its genesis block.
 fn genesis_hash(host: &str) -> String {
     let block = wait_for("the genesis block", || {
         rpc::get_block(&rpc::execution_url(host), "0x0")

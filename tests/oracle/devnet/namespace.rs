@@ -20,7 +20,7 @@ pub(crate) async fn run_in_namespace(name: &str, slot_count: u32, body: fn()) {
     command.args(["--pid", "--fork", "--kill-child", "--mount-proc", "--net"]);
     command.args(["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
     command.arg(std::env::current_exe().unwrap());
-    command.args(["--exact", "--nocapture", name]);
+    command.args(["--exact", "--include-ignored", "--nocapture", name]);
 
     let output = tokio::task::spawn_blocking(move || command.output())
         .await

@@ -11,6 +11,11 @@ pub(crate) fn execution_url(host: &str) -> String {
     format!("http://{host}:8545")
 }
 
+/// Returns the URL of the rollup-boost on `host`.
+pub(crate) fn rollup_boost_url(host: &str) -> String {
+    format!("http://{host}:8081")
+}
+
 /// Returns the RPC URL of the op-node on `host`.
 pub(crate) fn node_url(host: &str) -> String {
     format!("http://{host}:9545")

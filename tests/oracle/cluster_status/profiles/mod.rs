@@ -1,0 +1,88 @@
+//! Runs the procedures of the guides in the configurations that operators use.
+
+mod deployment;
+mod ledger;
+mod on_request;
+mod printed_steps;
+mod repeated_status;
+mod reth_settings;
+mod scenarios;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use self::deployment::Deployment;
+use super::{is_selected, run_alone};
+use crate::devnet::profile::Profile;
+
+/// A description, and a function that takes a deployment from one healthy state to the next.
+type Scenario = (&'static str, fn(&mut Deployment));
+
+/// The results of the scenarios of one test.
+#[derive(Default)]
+struct Results {
+    /// The verdict and the notes of each scenario.
+    summary: String,
+    failed_count: usize,
+}
+
+impl Results {
+    /// Runs the first start and the selected scenarios. After a failure, the next scenario gets a
+    /// new deployment.
+    fn run(&mut self, profile: Profile, scenarios: &[Scenario]) {
+        let mut running = self.start(profile);
+        for scenario @ (description, _) in scenarios {
+            if !is_selected(description) {
+                continue;
+            }
+            match running.take().or_else(|| self.start(profile)) {
+                Some(deployment) => running = self.run_one(deployment, scenario),
+                None => self.summary += &format!("not run  {description}\n"),
+            }
+        }
+    }
+
+    fn start(&mut self, profile: Profile) -> Option<Deployment> {
+        self.run_one(Deployment::start(profile), &scenarios::FIRST_START)
+    }
+
+    /// Runs a scenario, and returns the deployment if it is healthy and has lost no block.
+    fn run_one(
+        &mut self,
+        mut deployment: Deployment,
+        (description, scenario): &Scenario,
+    ) -> Option<Deployment> {
+        println!("==== {description}");
+        let outcome = catch_unwind(AssertUnwindSafe(|| {
+            scenario(&mut deployment);
+            deployment.assert_intact();
+        }));
+
+        let verdict = if outcome.is_ok() { "passed" } else { "FAILED" };
+        let mut result = format!("{verdict}   {description}\n");
+        for note in deployment.take_notes() {
+            result += &format!("           {note}\n");
+        }
+        print!("{result}");
+        self.summary += &result;
+
+        if outcome.is_err() {
+            self.failed_count += 1;
+            println!("{}", deployment.log_tails());
+            return None;
+        }
+        Some(deployment)
+    }
+
+    /// Prints the result of every scenario, and asserts that none has failed.
+    fn finish(self) {
+        println!("==== results\n{}", self.summary);
+        assert_eq!(self.failed_count, 0, "scenarios have failed");
+    }
+}
+
+/// Runs `scenarios` on `profile`, and reports the result of each.
+fn check_profile(profile: Profile, scenarios: &[Scenario]) {
+    let mut results = Results::default();
+    results.run(profile, scenarios);
+    results.finish();
+}

@@ -1,0 +1,139 @@
+//! The tests that tests/pre-release.sh runs, each of which takes several minutes.
+//!
+//! That script expects a test to need `OP_RETH` if its name contains `op_reth`, and `ROLLUP_BOOST`
+//! if it contains `rollup_boost`.
+
+use super::{check_profile, repeated_status, reth_settings, run_alone, scenarios};
+use crate::devnet::profile::{Client, Profile, SyncMode};
+
+/// The usual block time, op-node's default for polling the L1, and the unsafe interval of deploy/.
+const PRODUCTION: Profile = Profile {
+    block_time_secs: 2,
+    l1_poll_interval_secs: 12,
+    unsafe_interval_secs: 10,
+    ..Profile::DEFAULT
+};
+
+/// op-reth with the default persistence threshold of v1.10.2.
+const OP_RETH: Profile = Profile {
+    client: Client::Reth {
+        persistence_threshold: 2,
+    },
+    has_batcher: true,
+    ..PRODUCTION
+};
+
+const EXECUTION_LAYER_SYNC: Profile = Profile {
+    sync_mode: SyncMode::ExecutionLayer,
+    ..PRODUCTION
+};
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: needs OP_RETH"]
+async fn op_reth() {
+    run("op_reth", || check_profile(OP_RETH, scenarios::ALL)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: needs OP_RETH"]
+async fn op_reth_with_50_blocks_in_memory() {
+    run("op_reth_with_50_blocks_in_memory", || {
+        let profile = Profile {
+            client: Client::Reth {
+                persistence_threshold: 50,
+            },
+            ..OP_RETH
+        };
+        check_profile(profile, scenarios::ALL);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: takes several minutes"]
+async fn op_geth_with_default_storage() {
+    run("op_geth_with_default_storage", || {
+        let profile = Profile {
+            client: Client::GethDefaultStorage,
+            ..PRODUCTION
+        };
+        check_profile(profile, scenarios::ALL);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: takes several minutes"]
+async fn execution_layer_sync() {
+    run("execution_layer_sync", || {
+        check_profile(EXECUTION_LAYER_SYNC, scenarios::ALL);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: needs ROLLUP_BOOST"]
+async fn rollup_boost() {
+    run("rollup_boost", || {
+        let profile = Profile {
+            has_rollup_boost: true,
+            ..PRODUCTION
+        };
+        check_profile(profile, scenarios::ALL);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: takes several minutes"]
+async fn paused_start() {
+    run("paused_start", || {
+        let profile = Profile {
+            starts_paused: true,
+            ..PRODUCTION
+        };
+        check_profile(profile, scenarios::ALL);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: takes several minutes"]
+async fn separate_raft_addresses() {
+    run("separate_raft_addresses", || {
+        let profile = Profile {
+            has_separate_raft_address: true,
+            ..PRODUCTION
+        };
+        check_profile(profile, scenarios::ALL);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: needs OP_RETH"]
+async fn repeated_status_with_op_reth() {
+    run("repeated_status_with_op_reth", || {
+        check_profile(OP_RETH, &[repeated_status::SCENARIO]);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: takes several minutes"]
+async fn repeated_status_with_execution_layer_sync() {
+    run("repeated_status_with_execution_layer_sync", || {
+        check_profile(EXECUTION_LAYER_SYNC, &[repeated_status::SCENARIO]);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: needs OP_RETH"]
+async fn op_reth_settings() {
+    run("op_reth_settings", || reth_settings::check_all(OP_RETH)).await;
+}
+
+async fn run(name: &str, body: fn()) {
+    run_alone(&format!("profiles::on_request::{name}"), body).await;
+}

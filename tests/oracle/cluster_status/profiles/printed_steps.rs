@@ -1,0 +1,111 @@
+//! An operator who runs `status` on one host after another, and does only what the program prints.
+//!
+//! Some steps have no command, because restarts depend on the deployment. The operator recognizes
+//! those by their text.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use super::deployment::Deployment;
+use crate::cluster_status::cluster::client_head_number;
+use crate::cluster_status::report::{Report, Viewpoint};
+use crate::common::output::Capture;
+use crate::devnet::profile::SyncMode;
+use crate::devnet::{TIMEOUT, rpc, wait_for};
+
+/// The time that the operator gives a step to take effect.
+const STEP_INTERVAL: Duration = Duration::from_secs(3);
+/// The time after which the operator concludes that the sync of a client makes no progress.
+const MAX_SYNC_WAIT: Duration = Duration::from_secs(45);
+
+impl Deployment {
+    /// Follows the printed steps until the cluster is healthy, and notes each of them.
+    pub(super) fn follow_printed_steps(&mut self) {
+        let start = Instant::now();
+        for host in self.cluster.hosts().iter().cycle() {
+            self.cluster.devnet.restart_exited_programs();
+            let report = self.cluster.report(Viewpoint::ServerWithMembersFile(host));
+            if report.is_healthy() && report.fault_tolerance == Some(1) {
+                return;
+            }
+            assert!(start.elapsed() < 2 * TIMEOUT, "the steps do not end");
+            let is_wait = report.step["action"] == "wait_for_execution_clients";
+            if !is_wait || start.elapsed() > MAX_SYNC_WAIT {
+                self.follow_step(host, &report);
+            }
+            sleep(STEP_INTERVAL);
+        }
+    }
+
+    fn follow_step(&mut self, host: &str, report: &Report) {
+        let text = report.step["text"].as_str().unwrap_or_default();
+        let mut named_hosts = self.cluster.hosts();
+        named_hosts.retain(|host| text.contains(self.cluster.server_id(host)));
+
+        if !report.command().is_empty() {
+            self.note_step(report.step["action"].as_str().unwrap(), host);
+            self.paste_on_host(host, report.command());
+        } else if text.contains("--syncmode") {
+            for host in &named_hosts {
+                self.restart_node_without_sync_mode(host);
+            }
+        } else if text.starts_with("Restart op-node") {
+            for host in &named_hosts {
+                self.note_step("restart op-node", host);
+                self.cluster.start_node(host);
+            }
+        } else if text.contains("run `replay`") {
+            for host in &named_hosts {
+                self.note_step("replay", host);
+                self.paste_on_host(host, "op-conductor-init replay --yes");
+            }
+        }
+    }
+
+    fn note_step(&mut self, step: &str, host: &str) {
+        self.note(format!(
+            "operator on {}: {step}",
+            self.cluster.server_id(host)
+        ));
+    }
+
+    /// Runs a printed command. If it fails, the operator follows its hint.
+    fn paste_on_host(&mut self, host: &str, command: &str) {
+        let mut shell = self.cluster.command_on_host(host, "sh");
+        let output = shell.args(["-uc", command]).capture_lossy();
+        let text = output.text();
+        println!("$ {command}\n{text}");
+        if output.status.success() {
+            return;
+        }
+        if text.contains("debug_setHead") {
+            self.drop_unexecuted_blocks(host);
+        } else if text.contains("--syncmode") {
+            self.restart_node_without_sync_mode(host);
+        }
+    }
+
+    /// Makes op-geth forget the blocks above its head, which it would not execute again.
+    fn drop_unexecuted_blocks(&mut self, host: &str) {
+        self.note_step("debug_setHead, restart op-geth and op-node", host);
+        self.cluster.devnet.stop_program(host, "op-node");
+        let head = json!([format!("{:#x}", client_head_number(host))]);
+        wait_for("debug_setHead", || {
+            rpc::call_with(&rpc::execution_url(host), "debug_setHead", &head)
+        });
+        self.cluster.devnet.start_execution_client(host);
+        self.cluster.devnet.connect_execution_clients();
+        self.cluster.start_node(host);
+    }
+
+    /// Restarts an op-node with the default sync mode. Its next start has that of the profile again.
+    fn restart_node_without_sync_mode(&mut self, host: &str) {
+        self.note_step("restart op-node without --syncmode", host);
+        let profile = self.profile();
+        self.cluster.devnet.profile.sync_mode = SyncMode::ConsensusLayer;
+        self.cluster.start_node(host);
+        self.cluster.devnet.profile = profile;
+    }
+}

@@ -1,0 +1,93 @@
+//! Checks the recommended settings of docs/reference/compatibility.md one at a time, and the
+//! runbook's rollback of op-reth.
+
+use std::process::Command;
+use std::slice::from_ref;
+
+use super::deployment::Deployment;
+use super::scenarios::{
+    heal_or_follow_steps, kill_leader_client, leader_client_crash, restart_client,
+};
+use super::{Results, Scenario};
+use crate::cluster_status::cluster::client_head_number;
+use crate::cluster_status::is_selected;
+use crate::common::output::Capture;
+use crate::devnet::profile::{Client, Profile};
+use crate::devnet::{program_path, split_flags};
+
+pub(super) fn check_all(op_reth: Profile) {
+    let unprotected = Profile {
+        client: Client::Reth {
+            persistence_threshold: 50,
+        },
+        unsafe_interval_secs: 300,
+        ..op_reth
+    };
+    let short_interval = Profile {
+        unsafe_interval_secs: 10,
+        ..unprotected
+    };
+    let zero_threshold = Profile {
+        client: Client::Reth {
+            persistence_threshold: 0,
+        },
+        ..unprotected
+    };
+    let cases: [(Profile, Scenario); 5] = [
+        (unprotected, ("no setting", leader_client_crash)),
+        (
+            short_interval,
+            ("short unsafe interval", leader_client_crash),
+        ),
+        (
+            zero_threshold,
+            ("persistence threshold 0", crash_without_loss),
+        ),
+        (
+            unprotected,
+            ("op-node stops with its client", crash_with_op_node),
+        ),
+        (op_reth, ("rollback", roll_back_follower)),
+    ];
+
+    let mut results = Results::default();
+    for (profile, scenario @ (description, _)) in cases {
+        if is_selected(description) {
+            results.run(profile, &[scenario]);
+        }
+    }
+    results.finish();
+}
+
+fn crash_without_loss(deployment: &mut Deployment) {
+    let leader = kill_leader_client(deployment);
+    restart_client(deployment, &leader);
+    heal_or_follow_steps(deployment);
+}
+
+fn crash_with_op_node(deployment: &mut Deployment) {
+    let leader = kill_leader_client(deployment);
+    deployment.cluster.devnet.stop_program(&leader, "op-node");
+    restart_client(deployment, &leader);
+    // op-node must stay down until op-conductor has noticed it.
+    deployment.wait_until("a failover", |deployment| {
+        deployment.cluster.leader() != leader
+    });
+    deployment.cluster.start_node(&leader);
+    heal_or_follow_steps(deployment);
+}
+
+fn roll_back_follower(deployment: &mut Deployment) {
+    let [host, _] = deployment.cluster.followers();
+    let target = client_head_number(&host) - 4;
+    deployment.shut_down(&host);
+
+    let storage = deployment.cluster.devnet.reth_storage_flags(&host);
+    Command::new(program_path("op-reth"))
+        .args(split_flags(&format!(
+            "stage unwind {storage} to-block {target}"
+        )))
+        .capture()
+        .expect_exit(0);
+    assert_eq!(deployment.boot(from_ref(&host)), target);
+}

@@ -1,0 +1,71 @@
+//! The configurations in which a devnet can run.
+
+/// The execution client of every server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Client {
+    /// op-geth as an archive node, which stores the state of every block.
+    GethArchive,
+    /// op-geth with its default storage. After a crash, its head is the last stored state.
+    GethDefaultStorage,
+    /// op-reth, which keeps up to `persistence_threshold` blocks only in memory.
+    Reth { persistence_threshold: u64 },
+}
+
+/// The value of op-node's `--syncmode`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SyncMode {
+    ConsensusLayer,
+    ExecutionLayer,
+}
+
+/// The programs of a devnet and their settings.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Profile {
+    pub(crate) client: Client,
+    pub(crate) sync_mode: SyncMode,
+    /// Whether op-node and op-conductor reach the execution client through rollup-boost.
+    pub(crate) has_rollup_boost: bool,
+    /// Whether op-batcher runs, so that the safe head moves.
+    pub(crate) has_batcher: bool,
+    /// Whether Raft listens on another IP address than RPC, as with two Kubernetes Services.
+    pub(crate) has_separate_raft_address: bool,
+    /// Whether op-conductor runs with `--paused`.
+    pub(crate) starts_paused: bool,
+    pub(crate) block_time_secs: u64,
+    pub(crate) l1_poll_interval_secs: u64,
+    /// The value of op-conductor's `--healthcheck.unsafe-interval`.
+    pub(crate) unsafe_interval_secs: u64,
+}
+
+impl Profile {
+    /// The profile of most tests, which is quick and tolerates a busy host.
+    pub(crate) const DEFAULT: Profile = Profile {
+        client: Client::GethArchive,
+        sync_mode: SyncMode::ConsensusLayer,
+        has_rollup_boost: false,
+        has_batcher: false,
+        has_separate_raft_address: false,
+        starts_paused: false,
+        block_time_secs: 1,
+        l1_poll_interval_secs: 1,
+        unsafe_interval_secs: 30,
+    };
+
+    /// Returns the name of the execution client's program.
+    pub(crate) fn client_program(&self) -> &'static str {
+        match self.client {
+            Client::GethArchive | Client::GethDefaultStorage => "op-geth",
+            Client::Reth { .. } => "op-reth",
+        }
+    }
+
+    /// Returns the programs of a server in the order in which they are stopped.
+    pub(crate) fn server_programs(&self) -> Vec<&'static str> {
+        let mut programs = vec!["op-conductor", "op-node"];
+        if self.has_rollup_boost {
+            programs.push("rollup-boost");
+        }
+        programs.push(self.client_program());
+        programs
+    }
+}
