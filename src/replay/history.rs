@@ -14,7 +14,7 @@ use crate::state::saved_blocks::write_durably;
 
 const FILE_NAME: &str = "watcher.json";
 const MAX_FILE_LEN: u64 = 64 << 10;
-/// The most replays until the client gets a block in another way.
+/// The most replays without lasting progress, until the client gets a block in another way.
 const MAX_ATTEMPTS: usize = 5;
 
 /// Progress is measured by the times of blocks, because their numbers begin again if a chain is
@@ -41,6 +41,8 @@ pub(super) enum StandDownReason {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Attempt {
+    /// The time of the client's head. Release 0.7.0 did not record it.
+    from: Option<i64>,
     /// The time of Raft's head.
     until: i64,
     /// Where the client stayed although op-node had accepted the next block.
@@ -120,15 +122,32 @@ impl History {
             let number = situation.client_head.number + 1;
             return Err(Obstacle::NotImported { number });
         }
-        if self.attempts.len() >= MAX_ATTEMPTS {
+        if self.attempts.len() >= MAX_ATTEMPTS && !self.has_progressed(situation) {
             return Err(Obstacle::TooManyAttempts);
         }
         Ok(())
     }
 
+    /// Returns whether the client is further than at the start of every recorded attempt. A client
+    /// that keeps losing the same blocks is not.
+    fn has_progressed(&self, situation: &Situation) -> bool {
+        let time = situation.client_head.timestamp;
+        self.attempts
+            .iter()
+            .filter_map(|attempt| attempt.from)
+            .all(|from| time > from)
+    }
+
     /// Counts an attempt. This comes before the first post, which may be what crashes the host.
+    ///
+    /// Progress refunds the previous attempt. A follower needs two replays after a power failure,
+    /// and many while the leader's blocks are too old for gossip.
     pub(super) fn begin_attempt(&mut self, situation: &Situation) {
+        if self.has_progressed(situation) {
+            self.attempts.pop();
+        }
         self.attempts.push(Attempt {
+            from: Some(situation.client_head.timestamp),
             until: block_time(situation.raft_head.timestamp),
             stuck_at: None,
         });

@@ -255,3 +255,34 @@ fn failed_attempt_is_not_repeated_and_successful_ones_are_limited() {
     history.forget_before(&info(block(10)));
     assert_eq!(unattended(&situation, &history), None);
 }
+
+/// Records a replay from the block `client` up to the block `raft`, if `history` allows it.
+fn attempt(history: &mut History, client: u64, raft: u64) -> Result<(), Obstacle> {
+    let situation = changed(|situation| {
+        situation.client_head = info(block(client));
+        situation.raft_head = block(raft);
+    });
+    history.forget_before(&situation.client_head);
+    history.check_attempt(&situation)?;
+    history.begin_attempt(&situation);
+    Ok(())
+}
+
+#[test]
+fn follower_without_gossip_gets_any_number_of_replays() {
+    let mut history = History::default();
+    for client in 1..50 {
+        assert_eq!(attempt(&mut history, client, client + 1), Ok(()));
+    }
+}
+
+#[test]
+fn each_crash_back_to_the_same_block_costs_one_attempt() {
+    let mut history = History::default();
+    for raft in [10, 20, 30, 40, 50] {
+        assert_eq!(attempt(&mut history, 4, raft), Ok(()));
+        // The last block follows once the leader has built on it.
+        assert_eq!(attempt(&mut history, raft - 1, raft + 2), Ok(()));
+    }
+    assert_eq!(attempt(&mut history, 4, 60), Err(Obstacle::TooManyAttempts));
+}
