@@ -13,8 +13,9 @@ use super::node::OpNodeState;
 use super::situation::Situation;
 use crate::status::observe::{Producer, Survey};
 
-/// The number of blocks that an execution client must lack before its op-node is reset. A single block
-/// can be on its way, and op-conductor posts it itself.
+/// The number of blocks that an execution client must lack before its op-node is reset. If it lacks
+/// only one, op-conductor can start the sequencer at any time. A reset that takes effect after that
+/// start would make the sequencer replace the committed block.
 const MIN_RESET_LAG: u64 = 2;
 
 /// Consecutive block numbers, including both ends.
@@ -56,7 +57,7 @@ pub(super) enum Assurance {
     Doubt(Obstacle),
 }
 
-/// Returns the plan for a client that is behind.
+/// Returns the plan for a client that is behind, or for an op-node that waits for its first block.
 pub(super) fn decide(situation: &Situation) -> Result<Plan, Obstacle> {
     let head = situation.raft_head.number;
     // op-node builds on a block only after its commit, so all blocks below the head are committed.
@@ -65,7 +66,8 @@ pub(super) fn decide(situation: &Situation) -> Result<Plan, Obstacle> {
     } else {
         head - 1
     };
-    let first = situation.client_head.number + 1;
+    // If the client lacks nothing, op-node gets the client's own head.
+    let first = head.min(situation.client_head.number.saturating_add(1));
     let mut plan = Plan {
         blocks: (first <= last).then_some(BlockRange { first, last }),
         left_to_conductor: (last < head).then_some(head),
@@ -79,7 +81,7 @@ pub(super) fn decide(situation: &Situation) -> Result<Plan, Obstacle> {
     Ok(plan)
 }
 
-/// Returns whether an op-node is seen to have the last block of the Raft log as its head.
+/// Returns whether an op-node or this client has the last block of the Raft log as its head.
 ///
 /// A leader that is cut off keeps a last block that was never committed, and a replay must not be
 /// the first to publish it. A committed block looks the same if no op-node that has it as its head
@@ -90,6 +92,7 @@ fn is_head_published(situation: &Situation) -> bool {
     let heads = cluster.servers.iter().filter_map(|server| server.head);
     heads
         .chain(situation.op_node_head())
+        .chain([situation.client_head])
         .map(|head| head.hash)
         .chain(
             cluster
@@ -117,6 +120,9 @@ fn needs_reset(situation: &Situation, op_node: &OpNodeState) -> Result<bool, Obs
     let lag = op_node.max(situation.raft_head.number) - client;
     match situation.is_client_syncing {
         Some(true) => Err(Obstacle::ClientSyncing),
+        _ if situation.has_block_without_state => {
+            Err(Obstacle::ClientStateMissing { head: client })
+        }
         Some(false) if lag >= MIN_RESET_LAG => Ok(true),
         _ => Err(Obstacle::OpNodeAhead { client, op_node }),
     }

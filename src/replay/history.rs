@@ -55,6 +55,9 @@ struct Attempt {
 struct Heads {
     client: Hash,
     has_op_node_head: bool,
+    /// Whether the posted block was the client's head, and not its child.
+    #[serde(default)]
+    is_at_raft_head: bool,
 }
 
 impl History {
@@ -113,17 +116,24 @@ impl History {
         let heads = Heads {
             client: situation.client_head.hash,
             has_op_node_head: situation.op_node_head().is_some(),
+            is_at_raft_head: situation.is_client_at_raft_head(),
         };
         if self
             .attempts
             .iter()
             .any(|attempt| attempt.stuck_at == Some(heads))
         {
+            if heads.is_at_raft_head {
+                return Err(Obstacle::OpNodeWithoutHead);
+            }
             let number = situation.client_head.number + 1;
             return Err(Obstacle::NotImported { number });
         }
         if self.attempts.len() >= MAX_ATTEMPTS && !self.has_progressed(situation) {
-            return Err(Obstacle::TooManyAttempts);
+            return Err(match situation.is_client_syncing {
+                Some(true) => Obstacle::ClientSyncing,
+                _ => Obstacle::TooManyAttempts,
+            });
         }
         Ok(())
     }
@@ -153,12 +163,14 @@ impl History {
         });
     }
 
-    /// Notes that the last attempt has left the client at the block `client`.
-    pub(super) fn mark_stuck(&mut self, client: Hash, has_op_node_head: bool) {
+    /// Notes that the attempt that began in `situation` has left the client at the block `client`.
+    pub(super) fn mark_stuck(&mut self, situation: &Situation, client: Hash) {
+        let has_imported = client != situation.client_head.hash;
         if let Some(attempt) = self.attempts.last_mut() {
             attempt.stuck_at = Some(Heads {
                 client,
-                has_op_node_head,
+                has_op_node_head: has_imported || situation.op_node_head().is_some(),
+                is_at_raft_head: situation.is_client_at_raft_head(),
             });
         }
     }

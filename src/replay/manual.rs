@@ -19,6 +19,8 @@ pub(crate) struct Report {
     pub raft_head: Option<u64>,
     /// The blocks that the client has imported, or would get.
     pub blocks: Option<BlockRange>,
+    /// Whether `blocks` is only the client's head, for an op-node that waits for its first block.
+    pub posts_client_head: bool,
     /// Raft's head, if the client lacks it and it is not known to be committed.
     pub left_to_conductor: Option<u64>,
     /// Whether op-node was reset, or would be.
@@ -140,6 +142,7 @@ fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
         }
     };
     report.blocks = plan.blocks;
+    report.posts_client_head = situation.is_client_at_raft_head();
     report.left_to_conductor = plan.left_to_conductor;
     report.resets_op_node = plan.needs_reset;
     report.needs_confirmation = plan.blocks.is_some() && plan.assurance != Assurance::CatchUp;

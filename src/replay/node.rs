@@ -18,6 +18,7 @@ use crate::status::observe::NetworkView;
 
 /// Timeout for a name lookup, and for a request that changes nothing.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+const HTTP_CONTENT_TOO_LARGE: u16 = 413;
 
 /// An op-node and its execution client.
 #[derive(Debug)]
@@ -86,6 +87,25 @@ impl Node {
         Some(progress.is_fetching_blocks())
     }
 
+    /// Returns whether the client serves a block above `head`, although that is still its head.
+    ///
+    /// After a crash, op-geth goes back to its last stored state unless it is a hash-scheme archive.
+    /// It keeps the later blocks, and calls them valid without executing them. (op-geth
+    /// eth/catalyst/api.go newPayload)
+    pub(super) fn has_block_without_state(&self, head: &BlockInfo) -> bool {
+        let child = self.client_block(Query::Block(head.number.saturating_add(1)));
+        child.is_ok_and(|child| child.number > head.number) && self.client_head() == Ok(*head)
+    }
+
+    /// Returns whether op-node's event loop is blocked, as it is during the search for its head.
+    /// `number` is a block of the client. (op-node/rollup/driver/driver.go BlockRefWithStatus)
+    pub(super) fn is_op_node_busy(&self, number: u64) -> bool {
+        matches!(
+            self.op_node.query(&[Query::OutputAtBlock(number)]),
+            Err(NoResponse::Timeout)
+        )
+    }
+
     pub(super) fn op_node_state(&self) -> Result<OpNodeState, Obstacle> {
         let queries = [
             Query::SyncStatus,
@@ -117,7 +137,12 @@ impl Node {
             .send(|address, ips| client.post_block(address, ips, envelope))
             .map_err(|error| match error {
                 ReplayCallError::BadBlockHash => Obstacle::CorruptBlock { number },
-                error => call_obstacle(error),
+                error => match call_obstacle(error) {
+                    Obstacle::OpNodeDown(NoResponse::HttpStatus(HTTP_CONTENT_TOO_LARGE)) => {
+                        Obstacle::BlockTooLarge { number }
+                    }
+                    obstacle => obstacle,
+                },
             })
     }
 

@@ -31,6 +31,8 @@ pub(crate) enum Obstacle {
     NewerFormat,
     #[error("op-node has accepted block {number}, but the execution client has not imported it")]
     NotImported { number: u64 },
+    #[error("block {number} exceeds the size limit for a request to op-node (HTTP status 413)")]
+    BlockTooLarge { number: u64 },
 
     // The op-node that receives them, and its client.
     #[error("cannot query the execution client: {0}")]
@@ -38,12 +40,21 @@ pub(crate) enum Obstacle {
     #[error("the execution client is syncing")]
     ClientSyncing,
     #[error(
+        "the execution client has kept blocks above its head, block {head}, without their state, \
+         and does not execute them again"
+    )]
+    ClientStateMissing { head: u64 },
+    #[error(
         "op-node has gone back to block {op_node}, but its execution client has block {client}. \
          L1 has probably reorganized"
     )]
     ClientAhead { client: u64, op_node: u64 },
     #[error("cannot query op-node: {0}")]
     OpNodeDown(NoResponse),
+    #[error("op-node is still starting, and takes no block until it has found its head")]
+    OpNodeStarting,
+    #[error("the execution client has every block of the log, but op-node reports no head")]
+    OpNodeWithoutHead,
     #[error("op-node does not serve its admin API at this URL")]
     AdminApiMissing,
     #[error(
@@ -97,10 +108,14 @@ impl Obstacle {
             Obstacle::CorruptBlock { .. } => "corrupt_block",
             Obstacle::NewerFormat => "newer_format",
             Obstacle::NotImported { .. } => "not_imported",
+            Obstacle::BlockTooLarge { .. } => "block_too_large",
             Obstacle::ClientDown(_) => "client_down",
+            Obstacle::ClientStateMissing { .. } => "client_state_missing",
             Obstacle::ClientSyncing => "client_syncing",
             Obstacle::ClientAhead { .. } => "client_ahead",
             Obstacle::OpNodeDown(_) => "op_node_down",
+            Obstacle::OpNodeStarting => "op_node_starting",
+            Obstacle::OpNodeWithoutHead => "op_node_without_head",
             Obstacle::AdminApiMissing => "admin_api_missing",
             Obstacle::OpNodeAhead { .. } => "op_node_ahead",
             Obstacle::OpNodeSequencing => "op_node_sequencing",
@@ -120,7 +135,10 @@ impl Obstacle {
 
     /// Returns whether a program could not be queried, as opposed to having been found unfit.
     pub(crate) fn is_inconclusive(&self) -> bool {
-        matches!(self, Obstacle::ClientDown(_) | Obstacle::OpNodeDown(_))
+        matches!(
+            self,
+            Obstacle::ClientDown(_) | Obstacle::OpNodeDown(_) | Obstacle::OpNodeStarting
+        )
     }
 
     /// Returns what the operator can do.
@@ -141,6 +159,22 @@ impl Obstacle {
                  `explain \"Discard invalid blocks\"`. If op-node is still starting or the \
                  client is slow, run `replay` again with a longer --timeout"
             }
+            Obstacle::BlockTooLarge { .. } => {
+                "raise the body limit of the gateway, or give op-node's own URL in --node-rpc. \
+                 op-node itself accepts 5 MiB"
+            }
+            Obstacle::ClientStateMissing { head } => &format!(
+                "back up the Raft state, call debug_setHead with \"{head:#x}\" on op-geth, restart \
+                 op-geth and op-node, and run `replay`. For the commands, run \
+                 `explain \"Replay to op-geth without an archive\"`"
+            ),
+            Obstacle::OpNodeStarting => {
+                "check that op-node reaches L1, and wait. A restart begins its search again"
+            }
+            Obstacle::OpNodeWithoutHead => {
+                "if op-node has `--syncmode=execution-layer`, restart it without that flag. \
+                 Otherwise it is still starting, so read its log"
+            }
             Obstacle::ClientDown(_) => "start the execution client, or correct --execution-rpc",
             Obstacle::ClientSyncing => "wait, and run `replay` if the client stops too early",
             Obstacle::OpNodeDown(_) => "start op-node, or correct --node-rpc",
@@ -148,7 +182,9 @@ impl Obstacle {
                 "start op-node with --rpc.enable-admin, and give its own URL in --node-rpc"
             }
             Obstacle::OpNodeAhead { .. } => {
-                "restart op-node, so that it continues from the block of its execution client"
+                "restart op-node, so that it continues from the block of its execution client. If \
+                 it has `--syncmode=execution-layer`, remove that flag first. Then run `status` on \
+                 its host"
             }
             Obstacle::MembersUnknown => {
                 "start op-conductor, or give its URL in --conductor-rpc or --members"

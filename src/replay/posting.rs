@@ -8,11 +8,13 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::decision::{Assurance, assess_cluster};
+use super::node::OpNodeState;
 use super::{BlockRange, Obstacle, Replay};
 use crate::payload::Envelope;
 use crate::report::Progress;
 use crate::rpc::responses::BlockInfo;
 use crate::state::raft_chain::{BlockReader, EncodedBlock, Error, RaftChain, Trace};
+use crate::status::observation::NoResponse;
 
 /// The most blocks that are posted and not yet imported.
 const MAX_IN_FLIGHT: usize = 8;
@@ -43,6 +45,8 @@ pub(super) struct Outcome {
     pub imported: Option<BlockRange>,
     /// The highest head that the client has reported.
     pub client_head: BlockInfo,
+    /// The highest head that op-node has reported. Blocks up to this number are not posted.
+    op_node_number: u64,
     /// The reason why the replay ended early.
     pub obstacle: Option<Obstacle>,
 }
@@ -66,20 +70,52 @@ impl From<Error> for Stop {
 }
 
 impl Posting<'_> {
-    /// Posts the blocks of `trace`, which begins with the child of `client_head`.
+    /// Posts the blocks of `trace`, which begins with the child of `client_head` or has only that
+    /// head.
     pub(super) fn run(&self, trace: Trace, client_head: BlockInfo) -> Result<Outcome, Error> {
         self.progress.expect(self.blocks.last - client_head.number);
         let mut outcome = Outcome {
             imported: None,
             client_head,
+            op_node_number: 0,
             obstacle: None,
         };
-        match self.post_all(trace, &mut outcome) {
+        let result = if self.blocks.last == client_head.number {
+            self.post_client_head(trace, &mut outcome)
+        } else {
+            self.post_all(trace, &mut outcome)
+        };
+        match result {
             Ok(()) => {}
             Err(Stop::Obstacle(obstacle)) => outcome.obstacle = Some(obstacle),
             Err(Stop::Read(error)) => return Err(error),
         }
         Ok(outcome)
+    }
+
+    /// Posts the client's own head, and waits until op-node reports it or a later block.
+    fn post_client_head(&self, trace: Trace, outcome: &mut Outcome) -> Result<(), Stop> {
+        let block = BlockReader::new(self.chain, trace).next_block()?;
+        self.post(block.iter(), outcome)?;
+        let started = Instant::now();
+        loop {
+            match self.replay.node.op_node_state()?.head {
+                Some(head) if head.number < self.blocks.last => {
+                    return Err(Stop::Obstacle(Obstacle::ClientAhead {
+                        client: self.blocks.last,
+                        op_node: head.number,
+                    }));
+                }
+                Some(_) => {
+                    outcome.imported = Some(self.blocks);
+                    return Ok(());
+                }
+                None if started.elapsed() >= self.replay.timeout => {
+                    return Err(Obstacle::OpNodeWithoutHead.into());
+                }
+                None => sleep(MAX_POLL_INTERVAL),
+            }
+        }
     }
 
     fn post_all(&self, trace: Trace, outcome: &mut Outcome) -> Result<(), Stop> {
@@ -111,7 +147,7 @@ impl Posting<'_> {
                 self.check_cluster(outcome.client_head)?;
                 surveyed_at = Instant::now();
             }
-            self.post(in_flight.range(posted_count..))?;
+            self.post(in_flight.range(posted_count..), outcome)?;
             let last = self.wait_for_import(&in_flight, outcome)?;
 
             let count_before = in_flight.len();
@@ -136,16 +172,17 @@ impl Posting<'_> {
     fn post<'b>(
         &self,
         blocks: impl ExactSizeIterator<Item = &'b EncodedBlock>,
+        outcome: &mut Outcome,
     ) -> Result<(), Obstacle> {
         if blocks.len() == 0 {
             return Ok(());
         }
-        let mut op_node = self.replay.node.op_node_state()?;
+        let mut op_node = self.observe_op_node(outcome)?;
         for (position, block) in blocks.enumerate() {
             let number = block.head.number;
             // With the parent of Raft's head, op-conductor may have started the sequencer.
             if position > 0 && number == self.chain.head.number {
-                op_node = self.replay.node.op_node_state()?;
+                op_node = self.observe_op_node(outcome)?;
             }
             if op_node.head.is_some_and(|head| head.number >= number) {
                 continue;
@@ -157,11 +194,58 @@ impl Posting<'_> {
                 .ok()
                 .and_then(|envelope| envelope.to_json().ok())
                 .ok_or(Obstacle::CorruptBlock { number })?;
-            self.replay
+            match self
+                .replay
                 .node
-                .post_block(number, envelope, self.replay.timeout)?;
+                .post_block(number, envelope, self.replay.timeout)
+            {
+                // The search for the head holds the lock that a post needs.
+                // (op-node/rollup/engine/engine_controller.go OnEvent, AddUnsafePayload)
+                Err(Obstacle::OpNodeDown(NoResponse::Timeout)) if op_node.head.is_none() => {
+                    return Err(Obstacle::OpNodeStarting);
+                }
+                result => result?,
+            }
         }
         Ok(())
+    }
+
+    /// Queries op-node, and notes its head in `outcome`.
+    fn observe_op_node(&self, outcome: &mut Outcome) -> Result<OpNodeState, Obstacle> {
+        let op_node = self.replay.node.op_node_state()?;
+        if let Some(head) = op_node.head {
+            outcome.op_node_number = outcome.op_node_number.max(head.number);
+        }
+        Ok(op_node)
+    }
+
+    /// Returns the reason why the client is at `head`. The next block is blamed only if it was
+    /// posted, and if neither program explains its absence.
+    fn diagnose_missing_import(&self, head: &BlockInfo, outcome: &mut Outcome) -> Obstacle {
+        let node = &self.replay.node;
+        let has_fallen = head.number < outcome.client_head.number;
+        if has_fallen {
+            // Only op-node's present head shows whether it has gone back too.
+            outcome.op_node_number = 0;
+        }
+        if let Err(obstacle) = self.observe_op_node(outcome) {
+            obstacle
+        } else if node.is_client_syncing() == Some(true) {
+            Obstacle::ClientSyncing
+        } else if node.has_block_without_state(head) {
+            Obstacle::ClientStateMissing { head: head.number }
+        } else if outcome.op_node_number > head.number {
+            Obstacle::OpNodeAhead {
+                client: head.number,
+                op_node: outcome.op_node_number,
+            }
+        } else if has_fallen {
+            Obstacle::BlocksDropped
+        } else {
+            Obstacle::NotImported {
+                number: head.number.saturating_add(1),
+            }
+        }
     }
 
     /// Waits until the client has at least the first of the blocks in flight. Returns the number of
@@ -191,11 +275,10 @@ impl Posting<'_> {
 
             let waited = started.elapsed();
             if head.number < outcome.client_head.number || waited >= self.replay.timeout {
-                let number = head.number.saturating_add(1);
-                return Err(Obstacle::NotImported { number });
+                return Err(self.diagnose_missing_import(&head, outcome));
             }
             if waited >= REPOST_AFTER && !has_reposted {
-                self.post(in_flight.iter())?;
+                self.post(in_flight.iter(), outcome)?;
                 has_reposted = true;
             }
             sleep(waited.clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL));

@@ -15,7 +15,8 @@ use crate::status::observe::{Survey, survey_cluster};
 /// differ for a moment.
 pub(super) const STANDSTILL: Duration = Duration::from_secs(2);
 
-/// The facts about an execution client that lacks blocks which lead from its head to Raft's.
+/// The facts about an execution client that lacks blocks which lead from its head to Raft's, or
+/// whose op-node waits for its first block.
 #[derive(Debug, Clone)]
 pub(super) struct Situation {
     pub raft_head: Head,
@@ -25,6 +26,8 @@ pub(super) struct Situation {
     pub client_head: BlockInfo,
     /// This is `None` if the client does not say.
     pub is_client_syncing: Option<bool>,
+    /// Whether the client serves the child of its head.
+    pub has_block_without_state: bool,
     pub op_node: Result<OpNodeState, Obstacle>,
     pub cluster: Survey,
     /// Whether this op-node, or a visible one of the cluster, has left the branch that Raft has.
@@ -32,6 +35,11 @@ pub(super) struct Situation {
 }
 
 impl Situation {
+    /// Returns whether the client lacks nothing, so that only its op-node needs a block.
+    pub(super) fn is_client_at_raft_head(&self) -> bool {
+        self.client_head.hash == self.raft_head.hash
+    }
+
     pub(super) fn op_node_head(&self) -> Option<BlockInfo> {
         self.op_node.as_ref().ok()?.head
     }
@@ -50,7 +58,7 @@ impl Situation {
 #[derive(Debug)]
 pub(super) enum Examination {
     UpToDate,
-    /// The client lacks these blocks.
+    /// The client or its op-node needs these blocks.
     Behind(Box<Situation>, Trace),
     /// A head changed during the examination.
     Moving,
@@ -74,7 +82,11 @@ impl Replay {
         }
         let number = client_head.number.min(chain.head.number);
         let trace = match chain.locate(client_head)? {
-            Position::AtHead => None,
+            Position::AtHead => match self.awaits_first_block(number) {
+                Ok(true) => Some(chain.trace(number, Amount::UNLIMITED)?),
+                Ok(false) => None,
+                Err(obstacle) => return blocked(obstacle),
+            },
             Position::Above => match self.node.client_hash_at(number, &client_head) {
                 Ok(hash) if hash == chain.head.hash => None,
                 Ok(_) => return blocked(Obstacle::OtherBranch { number }),
@@ -100,6 +112,9 @@ impl Replay {
         }
 
         let situation = self.gather(chain, client_head)?;
+        if situation.is_client_at_raft_head() && situation.op_node_head().is_some() {
+            return Ok(Examination::Moving);
+        }
         // A lead of one block may be an import in progress, which must not cause a reset.
         if situation
             .op_node_head()
@@ -114,6 +129,31 @@ impl Replay {
             Ok(_) => Examination::Moving,
             Err(obstacle) => Examination::Blocked(obstacle),
         })
+    }
+
+    /// Returns whether op-node waits for a block, as it does with `--syncmode=execution-layer`. A
+    /// halted chain sends none. Fails if the client's head, block `number`, cannot end that wait.
+    fn awaits_first_block(&self, number: u64) -> Result<bool, Obstacle> {
+        if !self.is_op_node_without_head() {
+            return Ok(false);
+        }
+        sleep(STANDSTILL);
+        // The search of a starting op-node may end below this block because of an L1 reorg.
+        if self.node.is_op_node_busy(number) {
+            return Err(Obstacle::OpNodeStarting);
+        }
+        let is_waiting = self.is_op_node_without_head();
+        // op-node ignores the genesis block.
+        if is_waiting && number == 0 {
+            return Err(Obstacle::OpNodeWithoutHead);
+        }
+        Ok(is_waiting)
+    }
+
+    fn is_op_node_without_head(&self) -> bool {
+        self.node
+            .op_node_state()
+            .is_ok_and(|op_node| op_node.head.is_none())
     }
 
     /// Returns the result for an op-node that stays below the block `number`, which its client has.
@@ -172,6 +212,7 @@ impl Replay {
             has_log_grown: chain.has_grown()?,
             client_head,
             is_client_syncing: self.node.is_client_syncing(),
+            has_block_without_state: self.node.has_block_without_state(&client_head),
             op_node,
             cluster,
             has_other_branch,

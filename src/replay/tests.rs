@@ -39,6 +39,7 @@ fn power_failure() -> Situation {
         has_log_grown: false,
         client_head: info(block(4)),
         is_client_syncing: Some(false),
+        has_block_without_state: false,
         op_node: Ok(OpNodeState {
             head: Some(info(block(4))),
             is_sequencing: false,
@@ -240,7 +241,7 @@ fn failed_attempt_is_not_repeated_and_successful_ones_are_limited() {
     let situation = power_failure();
     let mut history = History::default();
     history.begin_attempt(&situation);
-    history.mark_stuck(block(4).hash, false);
+    history.mark_stuck(&with_op_node_head(None), block(4).hash);
     assert_eq!(
         unattended(&with_op_node_head(None), &history),
         Some("not_imported")
@@ -254,6 +255,22 @@ fn failed_attempt_is_not_repeated_and_successful_ones_are_limited() {
     assert_eq!(unattended(&situation, &history), Some("too_many_attempts"));
     history.forget_before(&info(block(10)));
     assert_eq!(unattended(&situation, &history), None);
+}
+
+#[test]
+fn head_of_the_client_is_posted_once_and_its_failure_blames_no_other_block() {
+    let mut waiting = with_op_node_head(None);
+    waiting.raft_head = block(4);
+    assert_eq!(
+        decide(&waiting).unwrap().blocks,
+        Some(BlockRange { first: 4, last: 4 })
+    );
+
+    let mut history = History::default();
+    history.begin_attempt(&waiting);
+    history.mark_stuck(&waiting, block(4).hash);
+    assert_eq!(unattended(&waiting, &history), Some("op_node_without_head"));
+    assert_eq!(unattended(&with_op_node_head(None), &history), None);
 }
 
 /// Records a replay from the block `client` up to the block `raft`, if `history` allows it.

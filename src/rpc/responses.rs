@@ -142,19 +142,35 @@ pub(crate) enum SyncProgress {
     Active {
         current_block: String,
         highest_block: String,
+        stages: Option<Vec<SyncStage>>,
     },
+}
+
+/// A stage of op-reth's backfill, and the block that it has reached.
+#[derive(Debug, Deserialize)]
+pub(crate) struct SyncStage {
+    block: Option<String>,
 }
 
 impl SyncProgress {
     /// Returns whether the client is fetching blocks. op-geth also reports progress while it only
-    /// indexes transactions.
+    /// indexes transactions, and op-reth from its start until its first new block.
+    ///
+    /// op-reth's `highestBlock` is always its `currentBlock`, so only its stages show a backfill, once
+    /// it has the headers. (reth rpc-eth-api/src/helpers/spec.rs `sync_status`)
     pub(crate) fn is_fetching_blocks(&self) -> bool {
         match self {
             SyncProgress::Idle(is_syncing) => *is_syncing,
             SyncProgress::Active {
                 current_block,
                 highest_block,
-            } => parse_quantity(highest_block) > parse_quantity(current_block),
+                stages,
+            } => stages
+                .iter()
+                .flatten()
+                .filter_map(|stage| stage.block.as_ref())
+                .chain([highest_block])
+                .any(|target| parse_quantity(target) > parse_quantity(current_block)),
         }
     }
 }

@@ -9,7 +9,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::common::command::{command, run_in};
-use crate::common::simulated_cluster::{Block, Failure, Layout, Process, SimulatedCluster, World};
+use crate::common::simulated_cluster::{
+    Block, Failure, Interference, Layout, Process, SimulatedCluster, World,
+};
 use crate::common::state::read_file_tree;
 use crate::common::{strict_schema, temp_dir};
 use crate::fixtures::cluster::identical_servers;
@@ -124,6 +126,13 @@ impl Outage {
             .iter()
             .filter(|call| call.method == method)
             .count()
+    }
+
+    /// Applies `interference` to every call of `method`.
+    fn interfere(&self, method: &'static str, interference: Interference) {
+        self.cluster
+            .state()
+            .intercept(move |_, call, _| (call.method == method).then(|| interference.clone()));
     }
 
     fn assert_nothing_posted(&self) {
@@ -293,6 +302,148 @@ fn op_node_that_waits_for_an_execution_layer_sync_gets_the_blocks() {
     });
     assert_eq!(outage.replay(&["--yes"], 0)["result"], "replayed");
     assert!(outage.client_number() >= outage.head.number - 1);
+}
+
+/// Causes a power failure that loses no block, after which every op-node waits for one.
+fn fail_power_without_loss(world: &mut World) {
+    for server in SERVERS {
+        world.servers[server].node.has_el_sync = true;
+        world.servers[server].node.head = world.servers[0].node.head;
+        world.cut_power(server, 0);
+    }
+    for server in SERVERS {
+        world.boot(server);
+    }
+    world.advance(15_000);
+}
+
+#[test]
+fn waiting_op_node_gets_the_head_of_its_client_after_a_confirmation() {
+    let outage = Outage::new(fail_power_without_loss);
+    assert_eq!(outage.replay(&[], 1)["reason"], "not_confirmed");
+    outage.assert_nothing_posted();
+
+    assert_eq!(
+        outage.replay(&["--yes"], 0)["first_block"],
+        outage.head.number
+    );
+    assert!(!outage.cluster.state().world.is_starting(1));
+}
+
+#[test]
+fn watcher_posts_the_head_of_the_client_to_a_waiting_op_node() {
+    let outage = Outage::new(fail_power_without_loss);
+    assert_eq!(outage.start_watcher().first_events(4)[3], "replayed");
+    assert!(!outage.cluster.state().world.is_starting(1));
+}
+
+#[test]
+fn op_node_that_stays_without_a_head_is_no_success() {
+    let outage = Outage::new(fail_power_without_loss);
+    outage.interfere(
+        "admin_postUnsafePayload",
+        Interference::Reply(Ok(Value::Null)),
+    );
+    assert_eq!(
+        outage.replay(&["--yes", "--timeout=1s"], 1)["reason"],
+        "op_node_without_head"
+    );
+}
+
+#[test]
+fn op_node_that_searches_for_its_head_does_not_get_that_of_its_client() {
+    let outage = Outage::new(fail_power_without_loss);
+    outage.interfere("optimism_outputAtBlock", Failure::Hang.into());
+    assert_eq!(outage.replay(&["--yes"], 2)["reason"], "op_node_starting");
+    outage.assert_nothing_posted();
+}
+
+#[test]
+fn post_to_a_starting_op_node_costs_no_attempt() {
+    let outage = Outage::after_power_failure();
+    outage.cluster.state().world.servers[1]
+        .node
+        .starting_until_ms = u64::MAX;
+    outage.interfere("admin_postUnsafePayload", Failure::Hang.into());
+    let saved_dir = temp_dir();
+    let flag = format!("--saved-blocks={}", saved_dir.path().display());
+    let mut watcher = outage.start_watcher_with(&["--timeout=1s", &flag]);
+    assert_eq!(
+        watcher.first_events(5)[2..],
+        ["replaying", "waiting op_node_starting", "replaying"]
+    );
+
+    let history = std::fs::read(saved_dir.path().join("watcher.json")).unwrap();
+    let history: Value = serde_json::from_slice(&history).unwrap();
+    assert!(
+        history["attempts"].as_array().unwrap().len() < 2,
+        "{history}"
+    );
+}
+
+#[test]
+fn block_that_gossip_has_overtaken_is_not_blamed() {
+    let outage = Outage::after_power_failure();
+    let head = outage.head;
+    outage.cluster.state().intercept(move |world, call, _| {
+        if call.method == "admin_postUnsafePayload" {
+            let posted = world.posted_block(&call.params[0]);
+            world.servers[1].node.client_head = posted;
+            world.servers[1].node.head = head;
+        }
+        None
+    });
+    assert_eq!(
+        outage.replay(&["--yes", "--timeout=1s"], 1)["reason"],
+        "op_node_ahead"
+    );
+    assert_eq!(outage.call_count("admin_postUnsafePayload"), 1);
+}
+
+#[test]
+fn only_a_stage_above_the_head_of_op_reth_is_a_backfill() {
+    for (stage, reason, exit_status) in [
+        ("0x40", json!("client_syncing"), 1),
+        ("0x10", Value::Null, 0),
+    ] {
+        let outage = Outage::new(kill_clients);
+        let stages = json!([{"name": "Headers", "block": stage}]);
+        let progress = json!({"currentBlock": "0x10", "highestBlock": "0x10", "stages": stages});
+        outage.interfere("eth_syncing", Interference::Reply(Ok(progress)));
+        assert_eq!(outage.replay(&["--dry-run"], exit_status)["reason"], reason);
+    }
+}
+
+#[test]
+fn client_that_has_kept_blocks_without_their_state_is_recognized() {
+    for fault in [fail_power, kill_clients] {
+        let outage = Outage::new(fault);
+        let number = format!("{:#x}", outage.client_number() + 1);
+        let child = json!({"number": number, "hash": outage.head.hash(), "timestamp": "0x1"});
+        outage.cluster.state().intercept(move |_, call, _| {
+            let asks_for_child = call.process == Process::Client(1) && call.params[0] == number;
+            asks_for_child.then(|| Interference::Reply(Ok(child.clone())))
+        });
+        outage.interfere(
+            "admin_postUnsafePayload",
+            Interference::Reply(Ok(Value::Null)),
+        );
+        assert_eq!(
+            outage.replay(&["--yes", "--timeout=1s"], 1)["reason"],
+            "client_state_missing"
+        );
+        assert_eq!(outage.call_count("admin_resetDerivationPipeline"), 0);
+    }
+}
+
+#[test]
+fn body_limit_is_not_taken_for_a_stopped_op_node() {
+    let outage = Outage::after_power_failure();
+    outage.interfere(
+        "admin_postUnsafePayload",
+        Failure::Status("413 Content Too Large").into(),
+    );
+    assert_eq!(outage.replay(&["--yes"], 1)["reason"], "block_too_large");
 }
 
 #[test]

@@ -88,6 +88,10 @@ fn replay_obstacles() -> Vec<replay::Obstacle> {
         Obstacle::NewerFormat,
         Obstacle::NotImported { number: 1 },
         Obstacle::ClientDown(NoResponse::InvalidResponse),
+        Obstacle::BlockTooLarge { number: 1 },
+        Obstacle::ClientStateMissing { head: 1 },
+        Obstacle::OpNodeStarting,
+        Obstacle::OpNodeWithoutHead,
         Obstacle::ClientSyncing,
         Obstacle::ClientAhead {
             client: 2,

@@ -18,6 +18,8 @@ pub(crate) enum Event {
         blocks: BlockRange,
         left_to_conductor: Option<u64>,
     },
+    /// op-node, which waited for its first block, has taken the head of its client.
+    ReplayedClientHead(BlockRange),
     NotImported(Obstacle),
     /// A file could not be read or written. The watcher tries again.
     Error {
@@ -63,7 +65,11 @@ impl EventLog<'_> {
             | Event::StoodDown(obstacle)
             | Event::NotImported(obstacle) => Topic::Obstacle(obstacle.id()),
             Event::Error { task, .. } => Topic::Error(*task),
-            Event::Started(_) | Event::Reset | Event::Replaying(_) | Event::Replayed { .. } => {
+            Event::Started(_)
+            | Event::Reset
+            | Event::Replaying(_)
+            | Event::Replayed { .. }
+            | Event::ReplayedClientHead(_) => {
                 return (self.report)(event);
             }
         };

@@ -20,7 +20,7 @@ use stall::{Motion, StallDetector};
 
 use super::decision::{Assurance, Plan, decide, find_intervention, find_unseen_member};
 use super::history::{History, StandDownReason, block_time};
-use super::posting::Posting;
+use super::posting::{Outcome, Posting};
 use super::situation::{Examination, Situation, find_newer_format};
 use super::{Obstacle, Replay};
 use crate::rpc::responses::BlockInfo;
@@ -276,22 +276,39 @@ impl Watcher<'_> {
             }
         };
 
+        if outcome.obstacle == Some(Obstacle::OpNodeStarting) && outcome.imported.is_none() {
+            self.history = history_before;
+        }
+        self.note_outcome(situation, &plan, outcome)
+    }
+
+    /// Logs and remembers how a replay has ended. Fails with an obstacle that may pass.
+    fn note_outcome(
+        &mut self,
+        situation: &Situation,
+        plan: &Plan,
+        outcome: Outcome,
+    ) -> Result<(), Obstacle> {
         self.stall.record_replayed(outcome.client_head);
-        if let Some(blocks) = outcome.imported {
-            let left_to_conductor = plan
-                .left_to_conductor
-                .filter(|_| outcome.obstacle.is_none());
-            self.log.add(&Event::Replayed {
+        match outcome.imported {
+            Some(head) if situation.is_client_at_raft_head() => {
+                self.log.add(&Event::ReplayedClientHead(head))
+            }
+            Some(blocks) => self.log.add(&Event::Replayed {
                 blocks,
-                left_to_conductor,
-            });
+                left_to_conductor: plan
+                    .left_to_conductor
+                    .filter(|_| outcome.obstacle.is_none()),
+            }),
+            None => {}
         }
         match outcome.obstacle {
-            Some(obstacle @ (Obstacle::NotImported { .. } | Obstacle::CorruptBlock { .. })) => {
-                let has_op_node_head =
-                    situation.op_node_head().is_some() || outcome.imported.is_some();
-                self.history
-                    .mark_stuck(outcome.client_head.hash, has_op_node_head);
+            Some(
+                obstacle @ (Obstacle::NotImported { .. }
+                | Obstacle::CorruptBlock { .. }
+                | Obstacle::OpNodeWithoutHead),
+            ) => {
+                self.history.mark_stuck(situation, outcome.client_head.hash);
                 self.log.add(&Event::NotImported(obstacle));
                 Ok(())
             }
@@ -299,7 +316,11 @@ impl Watcher<'_> {
                 self.stall.record(None, self.started.elapsed());
                 Err(obstacle)
             }
-            Some(obstacle @ Obstacle::OpNodeDown(_)) => {
+            Some(
+                obstacle @ (Obstacle::OpNodeDown(_)
+                | Obstacle::OpNodeStarting
+                | Obstacle::BlockTooLarge { .. }),
+            ) => {
                 self.next_pass = Instant::now() + RETRY_INTERVAL;
                 Err(obstacle)
             }

@@ -1,8 +1,8 @@
 //! The result of a replay as text.
 
 use crate::cli::render::text::{ResultWord, paragraph, result_line, wrap};
-use crate::replay::Obstacle;
 use crate::replay::manual::Report;
+use crate::replay::{BlockRange, Obstacle};
 use crate::status::next_step::NO_OTHER_SEQUENCER;
 
 pub(super) fn render(report: &Report, is_dry_run: bool) -> String {
@@ -49,12 +49,18 @@ pub(super) fn summary(report: &Report, is_dry_run: bool) -> String {
     match (&report.obstacle, report.blocks) {
         (Some(obstacle), _) => obstacle.to_string(),
         (None, Some(blocks)) if is_dry_run => format!("would replay {blocks}"),
+        (None, Some(head)) if report.posts_client_head => client_head_taken(head),
         (None, Some(blocks)) => format!("the execution client has imported {blocks}"),
         (None, None) if report.left_to_conductor.is_some() => {
             "the execution client lacks only the last block of the log".to_owned()
         }
         (None, None) => "the execution client has every block of the log".to_owned(),
     }
+}
+
+/// Returns the result for an op-node that has waited for its first block.
+pub(super) fn client_head_taken(head: BlockRange) -> String {
+    format!("op-node has taken {head}, the head of its execution client, as its first block")
 }
 
 /// Returns the prompt for a replay that needs a confirmation.

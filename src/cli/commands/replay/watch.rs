@@ -87,6 +87,7 @@ fn describe(event: &Event, replay: &Replay, saved_dir: &Path) -> String {
             }
             message
         }
+        Event::ReplayedClientHead(head) => super::text::client_head_taken(*head),
         Event::NotImported(obstacle) => with_hint("giving up", obstacle),
         Event::Error { task, message } => {
             let effect = match task {

@@ -74,7 +74,9 @@ impl EventJson<'_> {
             Event::StoodDown(obstacle) => ("stood_down", Some(obstacle), None),
             Event::Reset => ("reset", None, None),
             Event::Replaying(blocks) => ("replaying", None, Some(blocks)),
-            Event::Replayed { blocks, .. } => ("replayed", None, Some(blocks)),
+            Event::Replayed { blocks, .. } | Event::ReplayedClientHead(blocks) => {
+                ("replayed", None, Some(blocks))
+            }
             Event::NotImported(obstacle) => ("not_imported", Some(obstacle), None),
             Event::Error { .. } => ("error", None, None),
         };
