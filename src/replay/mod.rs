@@ -10,6 +10,7 @@
 //!
 //! Nothing here starts or stops a sequencer, pauses an op-conductor or writes to the Raft state.
 
+mod cluster;
 mod decision;
 mod history;
 pub(crate) mod manual;
@@ -24,13 +25,13 @@ pub(crate) mod watcher;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub(crate) use cluster::ClusterSource;
 pub(crate) use decision::BlockRange;
 pub(crate) use node::Node;
 pub(crate) use obstacle::Obstacle;
 
 use crate::raft::Index;
 use crate::state::raft_chain::{self, RaftChain};
-use crate::status::observe::ClusterAccess;
 
 /// The source of the blocks, their destination, and the cluster around it.
 #[derive(Debug)]
@@ -39,7 +40,7 @@ pub(crate) struct Replay {
     pub server_dir: PathBuf,
     pub saved_dir: Option<PathBuf>,
     pub node: Node,
-    pub cluster: ClusterAccess,
+    pub cluster: ClusterSource,
     /// The time in which the client must import a block, or op-node must complete a reset.
     pub timeout: Duration,
 }

@@ -182,14 +182,14 @@ impl Replay {
         chain: &RaftChain,
         client_head: BlockInfo,
     ) -> Result<Situation, Error> {
-        let mut cluster = survey_cluster(&self.cluster, Some(&chain.head));
+        let mut cluster = survey_cluster(&self.cluster.access(), Some(&chain.head));
         // A replay on another server may have let the leader start in the middle of the survey.
         let has_later_block = cluster
             .servers
             .iter()
             .any(|server| server.has_later_block == Some(true));
         if has_later_block && cluster.producer.is_none() {
-            cluster = survey_cluster(&self.cluster, Some(&chain.head));
+            cluster = survey_cluster(&self.cluster.access(), Some(&chain.head));
         }
         let op_node = self.node.op_node_state();
 

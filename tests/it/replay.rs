@@ -68,12 +68,12 @@ impl Outage {
             source.display().to_string(),
             format!("--node-rpc={}", self.cluster.url(Process::Node(1))),
             format!("--execution-rpc={}", self.cluster.url(Process::Client(1))),
-            format!(
-                "--conductor-rpc={}",
-                self.cluster.url(Process::Conductor(1))
-            ),
             "--format=json".to_owned(),
         ];
+        if !flags.contains(&"--members") {
+            let url = self.cluster.url(Process::Conductor(1));
+            arguments.push(format!("--conductor-rpc={url}"));
+        }
         arguments.extend(flags.iter().map(ToString::to_string));
         arguments
     }
@@ -126,6 +126,22 @@ impl Outage {
             .iter()
             .filter(|call| call.method == method)
             .count()
+    }
+
+    /// Returns a config.toml with the URLs of all servers.
+    fn members_file(&self) -> String {
+        let mut config = "[networks.test]\nsequencers = ['a', 'b', 'c']\n".to_owned();
+        let servers = self.cluster.state().world.servers.clone();
+        for (index, server) in servers.iter().enumerate() {
+            config += &format!(
+                "[sequencers.{}]\nraft_addr = '{}'\nconductor_rpc_url = '{}'\nnode_rpc_url = '{}'\n",
+                server.id,
+                server.raft_address,
+                self.cluster.url(Process::Conductor(index)),
+                self.cluster.url(Process::Node(index)),
+            );
+        }
+        config
     }
 
     /// Applies `interference` to every call of `method`.
@@ -623,6 +639,38 @@ fn watcher_waits_for_a_nonvoter_whose_blocks_are_unknown() {
         "waiting op_node_unknown"
     );
     outage.assert_nothing_posted();
+}
+
+#[test]
+fn watcher_follows_the_members_file_and_keeps_its_last_valid_version() {
+    let outage = Outage::after_power_failure();
+    let dir = temp_dir();
+    let path = dir.path().join("config.toml");
+    let current = outage.members_file();
+    // The outdated URL leads to a program that is not op-conductor.
+    let outdated = current.replace(
+        &outage.cluster.url(Process::Conductor(2)),
+        &outage.cluster.url(Process::Client(2)),
+    );
+    replace_file(&path, &outdated);
+    let mut watcher = outage.start_watcher_with(&["--members", path.to_str().unwrap()]);
+    watcher.wait_for_event("waiting voter_unreachable");
+    outage.assert_nothing_posted();
+
+    outage.cluster.state().world.crash(Process::Node(2));
+    replace_file(&path, &current);
+    watcher.wait_for_event("waiting op_node_unknown");
+
+    replace_file(&path, "[networks");
+    watcher.wait_for_event("error");
+    outage.cluster.state().world.restart(Process::Node(2));
+    watcher.wait_for_event("replayed");
+}
+
+fn replace_file(path: &Path, text: &str) {
+    let temporary = path.with_extension("new");
+    std::fs::write(&temporary, text).unwrap();
+    std::fs::rename(temporary, path).unwrap();
 }
 
 #[test]

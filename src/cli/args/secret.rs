@@ -26,6 +26,11 @@ impl Secret {
     pub(crate) fn expose(&self) -> &str {
         &self.0
     }
+
+    /// Returns the path of a value that is given as `@FILE`.
+    pub(crate) fn file(&self) -> Option<&Path> {
+        self.0.trim().strip_prefix('@').map(Path::new)
+    }
 }
 
 impl From<String> for Secret {

@@ -21,6 +21,8 @@ pub(crate) enum Event {
     /// op-node, which waited for its first block, has taken the head of its client.
     ReplayedClientHead(BlockRange),
     NotImported(Obstacle),
+    /// The members file has become unusable, so its last valid version stays in use.
+    InvalidMembersFile(String),
     /// A file could not be read or written. The watcher tries again.
     Error {
         task: Task,
@@ -69,7 +71,8 @@ impl EventLog<'_> {
             | Event::Reset
             | Event::Replaying(_)
             | Event::Replayed { .. }
-            | Event::ReplayedClientHead(_) => {
+            | Event::ReplayedClientHead(_)
+            | Event::InvalidMembersFile(_) => {
                 return (self.report)(event);
             }
         };

@@ -79,7 +79,7 @@ impl Watcher<'_> {
         let client_head = self.replay.node.client_head().ok();
         self.stall.record(client_head, Duration::ZERO);
         let chain = self.read_and_save(client_head);
-        let cluster = survey_cluster(&self.replay.cluster, None);
+        let cluster = survey_cluster(&self.replay.cluster.access(), None);
         let obstacle = chain
             .as_ref()
             .and_then(find_newer_format)
@@ -89,6 +89,9 @@ impl Watcher<'_> {
     }
 
     fn poll(&mut self) {
+        if let Err(message) = self.replay.cluster.refresh() {
+            self.log.add(&Event::InvalidMembersFile(message));
+        }
         let client_head = self.replay.node.client_head().ok();
         let motion = self.stall.record(client_head, self.started.elapsed());
         if let Motion::Dropped(earlier) = motion {
@@ -176,7 +179,7 @@ impl Watcher<'_> {
                 }
             }
             (_, examination) => {
-                self.note_intervention(&survey_cluster(&self.replay.cluster, None), until);
+                self.note_intervention(&survey_cluster(&self.replay.cluster.access(), None), until);
                 match (examination, until) {
                     // The client may lose the orphaned blocks later, and must not get them back then.
                     (

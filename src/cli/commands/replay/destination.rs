@@ -10,7 +10,7 @@ use crate::cli::args::secret::Secret;
 use crate::cli::failure::Failure;
 use crate::cli::render::text::shell_quote_path;
 use crate::host::{ConductorProcess, Discovery, Processes};
-use crate::replay::Node;
+use crate::replay::{ClusterSource, Node};
 use crate::rpc::RpcAddress;
 use crate::status::observe::{ClusterAccess, RpcTarget, run_beside};
 
@@ -55,6 +55,28 @@ pub(super) struct Destination {
 }
 
 impl DestinationOptions {
+    /// Lets `cluster` follow the changes of the members file, unless that file or a header comes from
+    /// a pipe, which cannot be read a second time.
+    pub(super) fn follow_members_file(&self, cluster: &ClusterSource) {
+        let Some(path) = &self.members else {
+            return;
+        };
+        let mut header_files = self.rpc_header.iter().filter_map(Secret::file);
+        if !path.is_file() || !header_files.all(Path::is_file) {
+            return;
+        }
+        let network = self.network.clone();
+        let headers = self.rpc_header.clone();
+        cluster.follow_file(
+            path.clone(),
+            Box::new(move |path| {
+                rpc_targets::from_members_file(path, network.as_deref(), &headers)
+                    .map(|members| members.targets)
+                    .map_err(|failure| failure.message_and_hint())
+            }),
+        );
+    }
+
     /// Returns the given programs, or else those of a local op-conductor. If there are several,
     /// `state_dir` selects one.
     pub(super) fn resolve(&self, state_dir: Option<&Path>) -> Result<Destination, Failure> {

@@ -20,7 +20,7 @@ use crate::cli::render::json::replay::ReplayOutput;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::prompt::confirm;
 use crate::replay::manual::{self, Report};
-use crate::replay::{Obstacle, Replay};
+use crate::replay::{ClusterSource, Obstacle, Replay};
 use crate::state::raft_chain;
 use crate::state::saved_blocks::SavedBlocks;
 
@@ -103,6 +103,7 @@ impl Options {
         if self.watch {
             let destination = destination.into_lasting()?;
             let replay = self.replay(dir, saved_dir, &destination);
+            self.destination.follow_members_file(&replay.cluster);
             return watch::run(&replay, self.format.get());
         }
 
@@ -132,7 +133,7 @@ impl Options {
             server_dir,
             saved_dir,
             node: destination.node(),
-            cluster: destination.cluster.clone(),
+            cluster: ClusterSource::new(destination.cluster.clone()),
             timeout: self.timeout,
         }
     }

@@ -89,6 +89,7 @@ fn describe(event: &Event, replay: &Replay, saved_dir: &Path) -> String {
         }
         Event::ReplayedClientHead(head) => super::text::client_head_taken(*head),
         Event::NotImported(obstacle) => with_hint("giving up", obstacle),
+        Event::InvalidMembersFile(message) => format!("keeping the previous members: {message}"),
         Event::Error { task, message } => {
             let effect = match task {
                 Task::Read => "cannot read the blocks",

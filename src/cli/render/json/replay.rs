@@ -78,7 +78,7 @@ impl EventJson<'_> {
                 ("replayed", None, Some(blocks))
             }
             Event::NotImported(obstacle) => ("not_imported", Some(obstacle), None),
-            Event::Error { .. } => ("error", None, None),
+            Event::Error { .. } | Event::InvalidMembersFile(_) => ("error", None, None),
         };
         EventJson {
             time,

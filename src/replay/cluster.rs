@@ -1,0 +1,99 @@
+//! The addresses of the cluster, which follow the members file as servers are replaced.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::{fmt, fs};
+
+use crate::status::observe::{ClusterAccess, RpcTarget};
+
+/// A function that returns the servers in a members file, or a message that has no secret.
+pub(crate) type MembersReader = Box<dyn Fn(&Path) -> Result<Vec<RpcTarget>, String> + Send>;
+
+/// The way to the cluster, according to the last valid version of the members file if there is one.
+#[derive(Debug)]
+pub(crate) struct ClusterSource(Mutex<State>);
+
+#[derive(Debug)]
+struct State {
+    access: ClusterAccess,
+    file: Option<WatchedFile>,
+}
+
+struct WatchedFile {
+    path: PathBuf,
+    read: MembersReader,
+    /// The version that `access` has been taken from, if it is known.
+    version: Option<FileVersion>,
+    last_error: Option<String>,
+}
+
+impl fmt::Debug for WatchedFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.path.fmt(f)
+    }
+}
+
+/// The metadata that changes if a file is edited or replaced.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct FileVersion {
+    inode: u64,
+    len: u64,
+    changed_at: (i64, i64),
+}
+
+impl ClusterSource {
+    pub(crate) fn new(access: ClusterAccess) -> ClusterSource {
+        ClusterSource(Mutex::new(State { access, file: None }))
+    }
+
+    /// Makes [`ClusterSource::refresh`] take the servers from the regular file at `path`.
+    pub(crate) fn follow_file(&self, path: PathBuf, read: MembersReader) {
+        self.lock().file = Some(WatchedFile {
+            path,
+            read,
+            version: None,
+            last_error: None,
+        });
+    }
+
+    pub(super) fn access(&self) -> ClusterAccess {
+        self.lock().access.clone()
+    }
+
+    /// Reads the members file if it has changed. An error that persists is returned only once.
+    pub(super) fn refresh(&self) -> Result<(), String> {
+        let State {
+            access,
+            file: Some(file),
+        } = &mut *self.lock()
+        else {
+            return Ok(());
+        };
+        let version = fs::metadata(&file.path).ok().map(|metadata| FileVersion {
+            inode: metadata.ino(),
+            len: metadata.len(),
+            changed_at: (metadata.ctime(), metadata.ctime_nsec()),
+        });
+        if version.is_some() && version == file.version {
+            return Ok(());
+        }
+        match (file.read)(&file.path) {
+            Ok(targets) => {
+                *access = ClusterAccess::Named(targets);
+                file.version = version;
+                file.last_error = None;
+                Ok(())
+            }
+            Err(message) if file.last_error.as_ref() == Some(&message) => Ok(()),
+            Err(message) => {
+                file.last_error = Some(message.clone());
+                Err(message)
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
