@@ -9,6 +9,24 @@ use super::world::{Liveness, World};
 use crate::common::http_server::RpcResult;
 
 impl World {
+    /// Lets a server with `--syncmode=execution-layer` sync a client that lacks `lost_count` blocks.
+    /// op-node's head follows gossip, and the client's stays until [`World::finish_client_sync`].
+    pub(crate) fn begin_client_sync(&mut self, server: usize, lost_count: u64) {
+        let node = &mut self.servers[server].node;
+        let head = node.execution_head();
+        node.client_head = self.blocks.ancestor(head, head.number - lost_count);
+        node.has_el_sync = true;
+        node.is_client_syncing = true;
+        node.is_active = false;
+    }
+
+    /// Gives a syncing client all blocks up to the head of its op-node.
+    pub(crate) fn finish_client_sync(&mut self, server: usize) {
+        let node = &mut self.servers[server].node;
+        node.client_head = None;
+        node.is_client_syncing = false;
+    }
+
     /// Returns the block in an envelope of `admin_postUnsafePayload`, if its hash is right.
     pub(crate) fn posted_block(&self, envelope: &Value) -> Option<Block> {
         let payload = &envelope["executionPayload"];
@@ -71,6 +89,7 @@ impl World {
             && node.liveness == Liveness::Running
             && !node.is_client_down
             && !node.is_l1_down
+            && !node.is_in_el_sync()
         {
             node.reset_at_ms = None;
             node.head = node.client_head.take().unwrap_or(node.head);

@@ -65,8 +65,12 @@ pub(crate) struct Node {
     /// The head of an execution client that has lost blocks while the node was running. The node
     /// imports and builds nothing until it is restarted or reset.
     pub(crate) client_head: Option<Block>,
-    /// Whether `eth_syncing` reports progress.
+    /// Whether `eth_syncing` reports progress. See [`World::begin_client_sync`].
     pub(crate) is_client_syncing: bool,
+    /// Whether the execution client is op-reth, and not op-geth.
+    pub(crate) is_reth: bool,
+    /// The head with which the execution client has last been restarted.
+    pub(super) client_start_head: Option<Block>,
     /// Whether the node gets the blocks that it has missed from its peers, which requires peers of
     /// the execution client. Otherwise only new blocks arrive, and wait behind a gap.
     pub(crate) fills_gaps: bool,
@@ -91,6 +95,8 @@ pub(crate) struct Node {
     /// The time until which a node that has just started is still looking for its head.
     pub(crate) starting_until_ms: u64,
     pub(crate) is_l1_down: bool,
+    /// The time since which L1 is down. Without it, the outage began long ago.
+    pub(crate) l1_lost_at_ms: Option<u64>,
     /// Blocks pass only between nodes with the same value. The rest of the network has 0.
     pub(crate) partition: usize,
     /// The age that a block has when it arrives here.
@@ -115,6 +121,8 @@ impl Node {
             is_client_down: false,
             client_head: None,
             is_client_syncing: false,
+            is_reth: false,
+            client_start_head: None,
             fills_gaps: true,
             has_el_sync: false,
             swallows_first_block: true,
@@ -127,6 +135,7 @@ impl Node {
             builds_invalid_blocks: false,
             starting_until_ms: 0,
             is_l1_down: false,
+            l1_lost_at_ms: None,
             partition: 0,
             lag_ms: 0,
             in_flight: None,
@@ -157,6 +166,31 @@ impl Node {
         self.client_head.unwrap_or(self.head)
     }
 
+    /// Returns whether op-node waits for the end of its client's sync, and derives nothing.
+    pub(super) fn is_in_el_sync(&self) -> bool {
+        self.has_el_sync && self.is_client_syncing
+    }
+
+    /// Returns the result of `eth_syncing`. op-reth shows its target only in `stages`, and reports a
+    /// sync from its start until its first new block. (reth's rpc-eth-api helpers/spec.rs sync_status)
+    fn sync_progress(&self) -> Value {
+        let current = format!("{:#x}", self.execution_head().number);
+        let target = if self.is_client_syncing {
+            format!("{:#x}", self.head.number)
+        } else {
+            current.clone()
+        };
+        let is_at_start = self.client_start_head == Some(self.execution_head());
+        if self.is_reth && (self.is_client_syncing || is_at_start) {
+            let stages = json!([{"name": "Headers", "block": target}]);
+            json!({"currentBlock": current, "highestBlock": current, "stages": stages})
+        } else if self.is_client_syncing {
+            json!({"currentBlock": current, "highestBlock": target})
+        } else {
+            json!(false)
+        }
+    }
+
     /// Returns whether the node neither asks nor informs op-conductor. (op-node/node/conductor.go)
     pub(crate) fn bypasses_conductor(&self) -> bool {
         !self.flags.has_conductor || self.has_override
@@ -180,6 +214,13 @@ impl Node {
 }
 
 impl World {
+    /// Takes away a node's L1 endpoint. Gossip still advances its unsafe head.
+    pub(crate) fn lose_l1(&mut self, server: usize) {
+        let node = &mut self.servers[server].node;
+        node.is_l1_down = true;
+        node.l1_lost_at_ms = Some(self.now_ms);
+    }
+
     /// Returns whether a sequencer is active, and op-conductor does not hold back its blocks.
     /// kona-node only logs a refused commit, and publishes the block anyway.
     pub(crate) fn is_sequencing(&self, server: usize) -> bool {
@@ -255,7 +296,7 @@ impl World {
                 continue;
             }
             let node = &mut self.servers[peer].node;
-            if node.fills_gaps {
+            if node.fills_gaps && !node.is_in_el_sync() {
                 // `gossip` brings the block, and all that the node has missed.
                 node.awaits_first_block &= node.is_client_down;
             } else {
@@ -268,7 +309,7 @@ impl World {
     pub(crate) fn gossip(&mut self) {
         for receiver in self.indexes() {
             let node = &self.servers[receiver].node;
-            if !node.fills_gaps || !self.can_import(receiver) {
+            if !node.fills_gaps || node.is_in_el_sync() || !self.can_import(receiver) {
                 continue;
             }
             let mut sent = node
@@ -443,18 +484,17 @@ impl World {
 
     fn sync_status(&self, server: usize) -> Value {
         let node = &self.servers[server].node;
+        let hash = format!("0x{:064x}", 0);
+        let zeros = json!({"hash": hash, "number": 0, "parentHash": hash, "timestamp": 0});
         if self.is_starting(server) {
-            let hash = format!("0x{:064x}", 0);
-            let zeros = json!({"hash": hash, "number": 0, "parentHash": hash, "timestamp": 0});
             let keys = ["current_l1", "head_l1", "safe_l2", "unsafe_l2"];
             return Value::from_iter(keys.map(|key| (key, zeros.clone())));
         }
-        let l1_age = if node.is_l1_down {
-            L1_OUTAGE_SECONDS
-        } else {
-            0
+        let l1_time = match (node.is_l1_down, node.l1_lost_at_ms) {
+            (false, _) => self.unix_time(self.now_ms),
+            (true, Some(lost_at_ms)) => self.unix_time(lost_at_ms),
+            (true, None) => self.unix_time(self.now_ms) - L1_OUTAGE_SECONDS,
         };
-        let l1_time = self.unix_time(self.now_ms) - l1_age;
         // kona-node asks L1 for each call, and reports zeros if that fails. (rpc/src/rollup.rs)
         let l1_head_time = if node.is_kona && node.is_l1_down {
             0
@@ -464,23 +504,26 @@ impl World {
         let safe_head = self
             .blocks
             .ancestor(node.head, node.head.number.saturating_sub(SAFE_LAG_BLOCKS));
-        Value::from_iter([
+        let mut status = Value::from_iter([
             ("current_l1", l1_block_ref(l1_time)),
             ("head_l1", l1_block_ref(l1_head_time)),
             ("safe_l2", self.block_ref(safe_head.unwrap())),
             ("unsafe_l2", self.block_ref(node.head)),
-        ])
+        ]);
+        let origin = l1_block_ref(self.unix_time(node.head.number * self.block_time_ms));
+        status["unsafe_l2"]["l1origin"] = json!({"number": origin["number"]});
+        if node.is_in_el_sync() {
+            status["current_l1"] = zeros.clone();
+            status["safe_l2"] = zeros;
+        }
+        status
     }
 
     pub(super) fn call_client(&self, server: usize, method: &str, params: &Value) -> RpcResult {
         let node = &self.servers[server].node;
         match method {
             "eth_getBlockByNumber" => self.execution_block(server, &params[0]),
-            "eth_syncing" if node.is_client_syncing => Ok(json!({
-                "currentBlock": format!("{:#x}", node.execution_head().number),
-                "highestBlock": format!("{:#x}", node.head.number),
-            })),
-            "eth_syncing" => Ok(json!(false)),
+            "eth_syncing" => Ok(node.sync_progress()),
             _ => Err(ErrorObject::unknown_method(method)),
         }
     }

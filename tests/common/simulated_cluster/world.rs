@@ -210,7 +210,11 @@ impl World {
                 _ = self.resume(server);
             }
             Process::Node(server) => self.servers[server].node.liveness = Liveness::Running,
-            Process::Client(server) => self.servers[server].node.is_client_down = false,
+            Process::Client(server) => {
+                let node = &mut self.servers[server].node;
+                node.is_client_down = false;
+                node.client_start_head = Some(node.execution_head());
+            }
         }
     }
 
