@@ -80,6 +80,29 @@ pub(crate) struct SyncStatus {
     pub(super) pending_safe_l2: Option<IgnoredAny>,
 }
 
+/// The L1 origin of the unsafe head, in the result of `optimism_syncStatus`.
+#[derive(Debug, Deserialize)]
+pub(crate) struct UnsafeOrigin {
+    unsafe_l2: BlockWithOrigin,
+}
+
+#[derive(Debug, Deserialize)]
+struct BlockWithOrigin {
+    #[serde(rename = "l1origin")]
+    l1_origin: BlockNumber,
+}
+
+#[derive(Debug, Deserialize)]
+struct BlockNumber {
+    number: u64,
+}
+
+impl UnsafeOrigin {
+    pub(crate) fn number(&self) -> u64 {
+        self.unsafe_l2.l1_origin.number
+    }
+}
+
 /// A block of L1 or L2 as op-node refers to it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -10,14 +10,15 @@ mod server_problems;
 mod transfers;
 
 use super::cluster_status::{
-    BlockProduction, ClassifiedServer, ClusterStatus, ConductorState, HighestHead, MemberKind,
-    Quorum, RaftRole, State,
+    BlockProduction, ClassifiedServer, ClusterStatus, HighestHead, MemberKind, Quorum, RaftRole,
+    State,
 };
 use super::cluster_view::ClusterView;
 use super::observation::{
     Backend, ChainProgress, NoResponse, Observations, ServerKey, ServerObservation,
 };
 use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
+use super::takeover::check_conditions;
 
 /// Returns the state of a cluster, its problems, and the conditions that could not be checked.
 pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
@@ -35,7 +36,7 @@ pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
     let servers: Vec<_> = observations
         .servers
         .iter()
-        .map(|server| server_status(&view, server, &problems))
+        .map(|server| server_status(&view, production, server, &problems))
         .collect();
     let quorum = quorum(&view, state, &servers, &problems);
     ClusterStatus {
@@ -258,6 +259,7 @@ fn unsafe_head(observations: &Observations) -> Option<HighestHead> {
 
 fn server_status(
     view: &ClusterView<'_>,
+    production: BlockProduction,
     server: &ServerObservation,
     problems: &[Problem],
 ) -> ClassifiedServer {
@@ -267,10 +269,6 @@ fn server_status(
         None if view.is_membership_known() => MemberKind::NotAMember,
         None => MemberKind::Unknown,
     };
-    let conductor = view.conductor_state(server);
-    let fails_condition = problems.iter().any(|problem| {
-        problem.cause.failover_impact() != FailoverImpact::None && problem.affects(server)
-    });
     ClassifiedServer {
         key: server.key(),
         id: server.id.clone(),
@@ -278,13 +276,12 @@ fn server_status(
         is_local: server.local.is_some(),
         membership,
         role: role(view, server),
-        conductor,
+        conductor: view.conductor_state(server),
         is_paused: server.is_paused(),
         is_healthy: server.is_healthy(),
         is_sequencing: server.is_sequencing(),
-        is_ready: conductor == ConductorState::Active
-            && server.is_healthy() == Some(true)
-            && !fails_condition,
+        is_ready: server.is_healthy() == Some(true)
+            && check_conditions(view, production, problems, server).is_ok(),
     }
 }
 

@@ -259,7 +259,7 @@ pub(crate) enum OptionalCheck {
     L1,
     /// Everything that only the op-node's own URL shows, which was given but has failed.
     OpNodeRpc,
-    /// Whether the execution client responds, which a gateway hides.
+    /// Whether the execution client responds and has a recent block.
     ExecutionClient,
     /// Whether the followers on other hosts can write their Raft logs.
     OtherRaftLogs,

@@ -2,8 +2,8 @@
 
 use super::cluster_status::ConductorState;
 use super::observation::{
-    Branches, ChainProgress, NoResponse, Observations, PortState, ServerKey, ServerObservation,
-    TransferKind,
+    Branches, ChainProgress, ClientSync, NoResponse, Observations, PortState, ServerKey,
+    ServerObservation, TransferKind,
 };
 use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
 use crate::host::StartupStage;
@@ -271,6 +271,30 @@ impl<'a> ClusterView<'a> {
         } else {
             self.blocks_behind(server).is_some_and(|blocks| blocks > 0)
         }
+    }
+
+    /// Returns whether a server's op-node or its execution client is seen to lag.
+    pub(super) fn lacks_blocks(&self, server: &ServerObservation) -> bool {
+        self.is_behind(server)
+            || matches!(
+                server.client_sync,
+                ClientSync::BehindOpNode | ClientSync::BehindChain
+            )
+    }
+
+    /// Returns the number of a block that a follower's execution client must have despite normal
+    /// lag, or `None` if no head was seen.
+    pub(super) fn recent_block(&self, server: &ServerObservation) -> Option<u64> {
+        let highest = self.highest_block()?;
+        let block_time = self.observations.chain.block_time.unwrap_or_default();
+        let tolerated_count = self.tolerated_lag_seconds() / block_time.as_secs().max(1);
+        Some(match server.op_node.status() {
+            Some(op_node) => highest
+                .saturating_sub(tolerated_count)
+                .min(op_node.unsafe_head.number),
+            // Without timestamps to compare, the margin must cover several blocks in a second.
+            None => highest.saturating_sub(2 * tolerated_count),
+        })
     }
 
     pub(super) fn is_advancing(&self) -> bool {

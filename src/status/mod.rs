@@ -17,6 +17,7 @@ pub(crate) mod next_step;
 pub(crate) mod observation;
 pub(crate) mod observe;
 pub(crate) mod problem;
+pub(crate) mod takeover;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod timeline;

@@ -11,6 +11,7 @@ mod action;
 mod failed_servers;
 mod final_check;
 mod leadership;
+mod syncing;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,7 @@ use leadership::{
     break_transfer_loop, repair_dependency, replace_idle_leader, replace_unhealthy_leader,
     restart_sequencing, transfer,
 };
+use syncing::{bypass_or_await_sync, supply_first_block};
 
 use super::classify::classify;
 use super::cluster_status::{BlockProduction, ClusterStatus, State};
@@ -232,9 +234,14 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::ExecutionClientBehind => {
             replay_or_repair(view, status, &affected, Dependency::ClientHead)
         }
-        // With `--syncmode=execution-layer`, op-node has no head until it receives a block.
+        ProblemCause::ExecutionClientSyncing => bypass_or_await_sync(view, status, &affected),
+        // Only a follower's op-node is hidden, and its lag does not explain a halt.
+        ProblemCause::RecentBlockMissing if view.is_stalled() => Vec::new(),
+        ProblemCause::RecentBlockMissing => {
+            repair_dependency(view, status, &affected, Dependency::RecentBlocks)
+        }
         ProblemCause::OpNodeWithoutHead if !view.is_advancing() => {
-            replay_or_repair(view, status, &affected, Dependency::OpNode)
+            supply_first_block(view, status, &affected)
         }
         ProblemCause::OpNodeDown | ProblemCause::OpNodeWithoutHead => {
             repair_dependency(view, status, &affected, Dependency::OpNode)
@@ -430,7 +437,7 @@ fn replay_blocks(server: &ServerObservation) -> Option<Action> {
     let last_block = log.last_block?.number;
     // The log may have been compared with the head of another server.
     let is_own_head = server.client_head == Some(comparison.head)
-        || server.op_node.status()?.unsafe_head == comparison.head && !server.is_client_behind;
+        || server.op_node.status()?.unsafe_head == comparison.head && !server.is_client_behind();
     // op-conductor posts a single missing block itself.
     let is_useful = first_block < last_block && server.is_sequencing() != Some(true);
     (may_have_blocks && is_own_head && is_useful).then(|| Action::ReplayBlocks {
@@ -628,7 +635,7 @@ fn resume_conductors(
     }
     // A resume would let leadership rotate, which pushes the lost blocks out of the log.
     if view.is_stalled() {
-        let mut behind = view.servers().filter(|server| server.is_client_behind);
+        let mut behind = view.servers().filter(|server| server.is_client_behind());
         actions.extend(behind.find_map(replay_blocks));
     }
     // `conductor_resume` fails without an op-node, and the command stops at the first failure.

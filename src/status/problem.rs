@@ -109,7 +109,7 @@ pub(crate) enum ProblemCause {
     NoLeaderContact,
     /// The server responds, but this member's host cannot connect to its Raft port.
     RaftPortUnreachable,
-    /// The latest L1 block that op-node knows is old.
+    /// The latest L1 block that op-node knows is old, or trails the origin of the unsafe head.
     L1Stalled {
         age_seconds: u64,
     },
@@ -137,6 +137,8 @@ pub(crate) enum ProblemCause {
         chain_block: u64,
     },
     ConductorPaused,
+    /// op-node follows the chain, but its execution client has yet to fetch the blocks.
+    ExecutionClientSyncing,
     /// op-node has no peer-to-peer API, so every health check fails.
     P2pDisabled,
     /// The head is old. Either blocks are produced faster than time passes, or no sequencer is seen
@@ -162,6 +164,8 @@ pub(crate) enum ProblemCause {
         blocks: u64,
         seconds: u64,
     },
+    /// The execution client lacks a recent block, and its op-node is not visible.
+    RecentBlockMissing,
     /// Leadership keeps changing, and no leader produces a block.
     LeadershipRotating,
     /// The leader is unhealthy and not paused, but neither sequences nor transfers leadership.
@@ -242,6 +246,8 @@ impl ProblemCause {
             ProblemCause::TransferLoop => "transfer_loop",
             ProblemCause::ExecutionClientDown => "execution_client_down",
             ProblemCause::ExecutionClientBehind => "execution_client_behind",
+            ProblemCause::ExecutionClientSyncing => "execution_client_syncing",
+            ProblemCause::RecentBlockMissing => "recent_block_missing",
             ProblemCause::OpNodeDown => "op_node_down",
             ProblemCause::OpNodeWithoutHead => "op_node_without_head",
             ProblemCause::BackendUnresponsive => "backend_unresponsive",
@@ -325,6 +331,8 @@ impl ProblemCause {
             | ProblemCause::OpNodeWithoutHead
             | ProblemCause::BackendUnresponsive
             | ProblemCause::AdminApiMissing
+            | ProblemCause::ExecutionClientSyncing
+            | ProblemCause::RecentBlockMissing
             | ProblemCause::OpNodeBehind { .. } => FailoverImpact::CannotStart,
             // Without L1 the sequencer still starts, and op-conductor then waits for it to become
             // healthy. (op-conductor/conductor/service.go action)
@@ -418,6 +426,8 @@ impl ProblemCause {
             | ProblemCause::L1Stalled { .. }
             | ProblemCause::P2pDisabled
             | ProblemCause::TooFewPeers { .. }
+            | ProblemCause::ExecutionClientSyncing
+            | ProblemCause::RecentBlockMissing
             | ProblemCause::OpNodeBehind { .. } => Scope::Server,
             ProblemCause::ServerUnhealthy
             | ProblemCause::MembershipMismatch

@@ -14,6 +14,10 @@ use crate::status::problem::ProblemCause;
 /// The age at which the latest L1 block counts as stalled. It is 25 slots of Ethereum, and leaves
 /// time to act before the sequencer drift, which is 10 to 30 minutes, is used up.
 const MAX_L1_AGE_SECONDS: u64 = 300;
+/// Two of op-node's default `--l1.http-poll-interval`. An L1 head may be that late without a fault.
+const MAX_L1_LAG_SECONDS: u64 = 24;
+/// The same lag in slots of Ethereum.
+const MAX_L1_LAG_BLOCKS: u64 = 2;
 
 /// Adds the problems of the cluster as a whole.
 pub(super) fn find(
@@ -240,7 +244,13 @@ fn check_l1(view: &ClusterView<'_>, problems: &mut ProblemList) {
         // As with its other failures, a nonvoter counts only on its own host.
         .filter(|server| server.member.is_none() || server.may_be_voter() || server.local.is_some())
         .filter_map(|server| Some((server, l1_age_seconds(view, server)?)))
-        .filter(|(_, age)| *age > MAX_L1_AGE_SECONDS)
+        .filter(|(server, age)| {
+            // op-node reports no time for an L1 origin. The limit in blocks excuses missed slots, and
+            // the one in seconds excuses an L1 that is faster than Ethereum.
+            let is_trailing =
+                *age > MAX_L1_LAG_SECONDS && l1_lag_blocks(view, server) > Some(MAX_L1_LAG_BLOCKS);
+            is_trailing || *age > MAX_L1_AGE_SECONDS
+        })
         .collect();
     let Some(age_seconds) = stalled.iter().map(|(_, age)| *age).min() else {
         return;
@@ -248,6 +258,19 @@ fn check_l1(view: &ClusterView<'_>, problems: &mut ProblemList) {
     for (server, _) in stalled {
         problems.add(ProblemCause::L1Stalled { age_seconds }, server);
     }
+}
+
+/// Returns by how many blocks a server's L1 head trails the origin of the chain's head. That origin
+/// stands still in a halt, so the L1 heads of the other op-nodes count there too.
+fn l1_lag_blocks(view: &ClusterView<'_>, server: &ServerObservation) -> Option<u64> {
+    let mut expected = view.observations.highest_op_node()?.l1_origin;
+    if view.is_stalled() {
+        let l1_heads = view
+            .servers()
+            .filter_map(|other| other.op_node.status()?.l1_head);
+        expected = expected.max(l1_heads.map(|head| head.number).max());
+    }
+    Some(expected?.saturating_sub(server.op_node.status()?.l1_head?.number))
 }
 
 fn l1_age_seconds(view: &ClusterView<'_>, server: &ServerObservation) -> Option<u64> {
@@ -320,7 +343,7 @@ fn check_block_gossip(
         .collect();
     let may_all_lag = followers.iter().all(|server| {
         let is_suspect = server.op_node.status().is_none() && server.is_healthy() == Some(false);
-        (view.is_behind(server) || is_suspect) && !server.has_failed_backend()
+        (view.lacks_blocks(server) || is_suspect) && !server.has_failed_backend()
     });
     if followers.len() > 1 && may_all_lag && followers.iter().any(|server| view.is_behind(server)) {
         problems.add(ProblemCause::BlocksNotPropagating, leader);

@@ -3,7 +3,9 @@
 use super::log_problems::current_log;
 use crate::status::cluster_status::{NotChecked, OptionalCheck, Quorum};
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{Backend, Branches, Identity, ProxyState, ServerObservation};
+use crate::status::observation::{
+    Backend, Branches, ClientSync, Identity, ProxyState, ServerObservation,
+};
 use crate::status::problem::{FailoverImpact, Problem};
 
 /// Returns the checks that were not made, first for single voters and then for the cluster.
@@ -51,8 +53,13 @@ fn is_omitted_for_voter(
             });
             server.op_node_rpc_failure.is_some() && server.response().is_some() && !is_explained
         }
-        OptionalCheck::ExecutionClient => {
+        OptionalCheck::ExecutionClient if view.is_leader(server) => {
             server.proxy == ProxyState::Enabled && server.execution_client == Backend::NotVisible
+        }
+        OptionalCheck::ExecutionClient => {
+            server.client_sync == ClientSync::Unknown
+                && server.response().is_some()
+                && !problems.iter().any(|problem| problem.affects(server))
         }
         OptionalCheck::Identity => server.identity == Identity::Assumed,
         OptionalCheck::L1 => server

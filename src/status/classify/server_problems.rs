@@ -5,8 +5,8 @@ use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::status::cluster_status::{BlockProduction, ConductorState};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
-    Backend, ConductorObservation, LocalServer, NoResponse, NodeApi, PortState, ServerObservation,
-    StateCondition, Vantage,
+    Backend, ChainProgress, ClientSync, ConductorObservation, LocalServer, NoResponse, NodeApi,
+    PortState, ServerObservation, StateCondition, Vantage,
 };
 use crate::status::problem::ProblemCause;
 
@@ -276,13 +276,40 @@ fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<P
         (_, Backend::Failed(NoResponse::Refused | NoResponse::BackendError)) => {
             Some(ProblemCause::ExecutionClientDown)
         }
-        _ if server.is_client_behind => Some(ProblemCause::ExecutionClientBehind),
+        _ if is_client_syncing(view, server) => Some(ProblemCause::ExecutionClientSyncing),
+        _ if server.is_client_behind() => Some(ProblemCause::ExecutionClientBehind),
         (Some(NoResponse::Refused | NoResponse::BackendError), _) => Some(ProblemCause::OpNodeDown),
         (Some(NoResponse::NoHead { .. }), _) => Some(ProblemCause::OpNodeWithoutHead),
         (Some(NoResponse::Timeout), _) | (_, Backend::Failed(NoResponse::Timeout)) => {
             Some(ProblemCause::BackendUnresponsive)
         }
+        _ if server.client_sync == ClientSync::BehindChain && !view.is_forked() => {
+            Some(ProblemCause::RecentBlockMissing)
+        }
         _ => None,
+    }
+}
+
+/// Returns whether op-node leaves it to its execution client to fetch the blocks that it lacks.
+///
+/// Only with `--syncmode=execution-layer` does op-node keep up with the chain without its client.
+/// (op-node/rollup/engine/engine_controller.go insertUnsafePayload) In a halt, a client that has
+/// fallen behind after its first sync cannot be told from one that has lost blocks.
+fn is_client_syncing(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    let Some(op_node) = server.op_node.status() else {
+        return false;
+    };
+    if op_node.is_sequencing == Some(true) {
+        return false;
+    }
+    let keeps_up = matches!(
+        view.observations.chain.progress,
+        ChainProgress::Advancing | ChainProgress::Undecided
+    ) && view.excessive_lag_seconds(server).is_none();
+    match server.client_sync {
+        ClientSync::BehindOpNode => op_node.is_before_derivation || keeps_up,
+        ClientSync::Unknown => op_node.is_before_derivation && keeps_up,
+        ClientSync::Current | ClientSync::BehindChain => false,
     }
 }
 

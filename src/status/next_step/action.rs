@@ -65,6 +65,8 @@ pub(crate) enum Action {
         first_block: u64,
         last_block: u64,
     },
+    /// Run `replay` for a local server that lacks no block, but whose op-node may be waiting for one.
+    PostClientHead { server: ServerKey },
     /// Look elsewhere for these blocks, which a local server needs and no longer has, or give them
     /// up.
     FindMissingBlocks {
@@ -125,6 +127,9 @@ pub(crate) enum Action {
     CheckLeaderLog { leader: Option<ServerKey> },
     /// Run `status` on the hosts of these servers, where more can be seen.
     RunStatusOn { servers: Vec<ServerKey> },
+    /// Bring back one of these voters, because the clients of the others are syncing. `status` on
+    /// its host shows how.
+    BringBackVoters { servers: Vec<ServerKey> },
     /// Run `status` as root, because a local op-conductor cannot be inspected.
     RunStatusAsRoot,
     /// Check that the hosts of these servers are up and reachable, or pass one URL per server.
@@ -196,6 +201,12 @@ pub(crate) enum Dependency {
     ExecutionClient,
     /// The agreement of op-node with its execution client, which only a restart of op-node restores.
     ClientHead,
+    /// The execution client's download of the chain from its peers.
+    ClientSync,
+    /// Either of `ClientSync` and `BlockImport`, which only the server's host tells apart.
+    RecentBlocks,
+    /// op-node's start or, with `--syncmode=execution-layer`, the block that it then waits for.
+    FirstBlock,
     /// One of op-node and the execution client hangs.
     OpNodeOrExecutionClient,
     /// op-conductor's own start, which waits for op-node and the execution client.

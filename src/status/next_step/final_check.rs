@@ -62,6 +62,7 @@ impl<'a> SequencerEffect<'a> {
             Action::ClearOverride { servers } => SequencerEffect::ClearsOverride(servers),
             Action::RestoreDeletedDatabases { .. } => SequencerEffect::Rescues,
             Action::ReplayBlocks { .. }
+            | Action::PostClientHead { .. }
             | Action::FindMissingBlocks { .. }
             | Action::StartConductor { .. }
             | Action::RestartConductor { .. }
@@ -90,6 +91,7 @@ impl<'a> SequencerEffect<'a> {
             | Action::WatchCluster
             | Action::CheckLeaderLog { .. }
             | Action::RunStatusOn { .. }
+            | Action::BringBackVoters { .. }
             | Action::RunStatusAsRoot
             | Action::CheckReachability { .. }
             | Action::CheckRaftConnectivity { .. }
@@ -148,7 +150,7 @@ pub(crate) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
         SequencerEffect::Starts(key) => {
             may_start
                 && holds_for_all(view, slice::from_ref(key), |server| {
-                    can_take_over(view, status, server)
+                    can_start_alone(view, status, server)
                 })
         }
         // A paused op-conductor would not stop its sequencer.
@@ -159,7 +161,7 @@ pub(crate) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
                     server.is_sequencing() != Some(true)
                 })
                 && holds_for_all(view, slice::from_ref(started), |server| {
-                    can_take_over(view, status, server)
+                    can_start_alone(view, status, server)
                 })
         }
         SequencerEffect::Reconnects(key) => {
@@ -238,7 +240,7 @@ fn does_chain_survive_resume(view: &ClusterView<'_>, status: &ClusterStatus) -> 
 }
 
 /// Returns whether a server can start its sequencer on the highest head, as the only one.
-fn can_take_over(
+fn can_start_alone(
     view: &ClusterView<'_>,
     status: &ClusterStatus,
     server: &ServerObservation,

@@ -5,6 +5,7 @@ use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::cluster_view::{ClusterView, server_keys};
 use crate::status::observation::{Identity, ServerObservation};
 use crate::status::problem::FailoverImpact;
+use crate::status::takeover::{Takeover, check_takeover, standby_rank};
 
 /// Gets a halted chain going whose leader does not sequence.
 ///
@@ -33,7 +34,7 @@ pub(super) fn break_transfer_loop(
     // The present leader is paused, so that the step does not depend on another transfer.
     let mut leaders = pair.to_vec();
     leaders.sort_by_key(|server| !view.is_leader(server));
-    let mut targets = followers_without_fault(view, status);
+    let mut targets = possible_successors(view, status);
     targets.sort_by_key(|server| server.is_healthy() != Some(true));
 
     let mut actions = Vec::new();
@@ -92,16 +93,12 @@ pub(super) fn repair_dependency(
     affected: &[&ServerObservation],
     dependency: Dependency,
 ) -> Vec<Action> {
-    let mut actions = Vec::new();
-    if affected.iter().any(|server| view.is_leader(server)) {
-        let mut targets = successors(view, status);
-        targets.retain(|target| affected.iter().all(|server| server.id != target.id));
-        // All servers may share the same L1 endpoint.
-        if dependency == Dependency::L1 {
-            targets.retain(|server| server.op_node.status().is_some());
-        }
-        actions = transfer_to_each(view, &targets);
+    let mut targets = unaffected_successors(view, status, affected);
+    // All servers may share the same L1 endpoint.
+    if dependency == Dependency::L1 {
+        targets.retain(|server| server.op_node.status().is_some());
     }
+    let mut actions = transfer_to_each(view, &targets);
     actions.push(Action::CheckDependency {
         servers: server_keys(affected),
         dependency,
@@ -109,16 +106,33 @@ pub(super) fn repair_dependency(
     actions
 }
 
-/// Returns the followers that fail no condition. Those whose op-node was seen come first.
+/// Returns the transfers to other servers, if the leader is among the `affected` ones.
+pub(super) fn transfer_away_from(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    affected: &[&ServerObservation],
+) -> Vec<Action> {
+    transfer_to_each(view, &unaffected_successors(view, status, affected))
+}
+
+/// Returns the successors that are not `affected`, or none if the leader is not affected either.
+fn unaffected_successors<'a>(
+    view: &ClusterView<'a>,
+    status: &ClusterStatus,
+    affected: &[&ServerObservation],
+) -> Vec<&'a ServerObservation> {
+    if !affected.iter().any(|server| view.is_leader(server)) {
+        return Vec::new();
+    }
+    let mut targets = successors(view, status);
+    targets.retain(|target| affected.iter().all(|server| server.id != target.id));
+    targets
+}
+
+/// Returns the healthy followers that could take over, with the best one first.
 fn standbys<'a>(view: &ClusterView<'a>, status: &ClusterStatus) -> Vec<&'a ServerObservation> {
-    let mut standbys: Vec<_> = possible_successors(view, status)
-        .filter(|server| {
-            status
-                .server(&server.key())
-                .is_some_and(|server| server.is_ready)
-        })
-        .collect();
-    standbys.sort_by_key(|server| server.op_node.status().is_none());
+    let mut standbys = possible_successors(view, status);
+    standbys.retain(|server| server.is_healthy() == Some(true));
     standbys
 }
 
@@ -134,40 +148,33 @@ pub(crate) fn successors<'a>(
             .voters()
             .all(|server| server.is_healthy() != Some(true));
     if is_long_halt {
-        followers_without_fault(view, status)
+        possible_successors(view, status)
     } else {
         standbys(view, status)
     }
 }
 
-/// Returns the followers that have no problem, except that they may fail their health check.
-fn followers_without_fault<'a>(
-    view: &ClusterView<'a>,
-    status: &ClusterStatus,
-) -> Vec<&'a ServerObservation> {
-    possible_successors(view, status)
-        .filter(|server| {
-            status
-                .problems
-                .iter()
-                .all(|problem| problem.cause.only_fails_health_check() || !problem.affects(server))
-        })
-        .collect()
-}
-
-/// Returns the followers that are not paused, or none if no successor could start.
+/// Returns the followers that could take over, with the best one first, or none if no successor
+/// could start. In a halt, they may fail their health check.
 fn possible_successors<'a>(
     view: &ClusterView<'a>,
     status: &ClusterStatus,
-) -> impl Iterator<Item = &'a ServerObservation> {
+) -> Vec<&'a ServerObservation> {
     // A problem that names no server, such as the halt itself, is the reason for the transfer.
     let is_blocked = status.problems.iter().any(|problem| {
         view.failover_impact(problem) == FailoverImpact::BlocksFailover
             && !problem.servers.is_empty()
     });
-    view.voters().filter(move |server| {
-        !is_blocked && !view.is_leader(server) && server.is_paused() == Some(false)
-    })
+    if is_blocked {
+        return Vec::new();
+    }
+    let mut followers: Vec<_> = view
+        .voters()
+        .filter(|server| !view.is_leader(server) && server.is_paused() == Some(false))
+        .filter(|server| check_takeover(view, status, server, Takeover::Transfer).is_ok())
+        .collect();
+    followers.sort_by_key(|server| standby_rank(server));
+    followers
 }
 
 /// Returns a leadership transfer to each of the `targets`. There is none unless the leader

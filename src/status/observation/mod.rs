@@ -16,7 +16,7 @@ pub(crate) use local::{
     LogComparison, LogObservation, LogRelation, StateCondition, TransferKind,
 };
 pub(crate) use server::{
-    AnnouncedAddress, Backend, ConductorObservation, Identity, NoResponse, NodeApi,
+    AnnouncedAddress, Backend, ClientSync, ConductorObservation, Identity, NoResponse, NodeApi,
     OpNodeObservation, PortState, ProxyState, Route, RpcEndpoint, ServerObservation,
 };
 

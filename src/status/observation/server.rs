@@ -40,8 +40,10 @@ pub(crate) struct ServerObservation {
     /// Why that address gave no result, even if op-conductor reaches the op-node.
     pub op_node_rpc_failure: Option<NoResponse>,
     pub execution_client: Backend<()>,
-    /// Whether the execution client lacks the block that its op-node reports as the unsafe head.
-    pub is_client_behind: bool,
+    pub client_sync: ClientSync,
+    /// The number of the leader's head, if that block did not reach the execution client in time.
+    /// It is queried only for a transfer.
+    pub missing_leader_head: Option<u64>,
     /// The execution client's latest block. It is queried only on a local server whose op-node
     /// does not report that block.
     pub client_head: Option<BlockRef>,
@@ -71,7 +73,8 @@ impl ServerObservation {
             op_node_rpc: None,
             op_node_rpc_failure: None,
             execution_client: Backend::NotVisible,
-            is_client_behind: false,
+            client_sync: ClientSync::Unknown,
+            missing_leader_head: None,
             client_head: None,
             local: None,
             has_log_grown: false,
@@ -149,7 +152,12 @@ impl ServerObservation {
     /// Returns whether the op-node or the execution client seems to have failed. An error of a
     /// gateway only hides them.
     pub(crate) fn has_failed_backend(&self) -> bool {
-        self.op_node.seems_down() || self.execution_client.seems_down() || self.is_client_behind
+        self.op_node.seems_down() || self.execution_client.seems_down() || self.is_client_behind()
+    }
+
+    /// Returns whether the execution client lacks a block that its op-node reports.
+    pub(crate) fn is_client_behind(&self) -> bool {
+        self.client_sync == ClientSync::BehindOpNode
     }
 
     /// Returns whether the server's own membership lets it start an election. That of a freshly
@@ -160,6 +168,19 @@ impl ServerObservation {
             members.any(|member| member.id == self.id && member.suffrage == Suffrage::Voter)
         })
     }
+}
+
+/// Whether an execution client keeps up with the chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ClientSync {
+    /// The client was not asked, or its answer proves nothing.
+    Unknown,
+    /// The client has a recent block or, if its op-node is seen to lag, that op-node's head.
+    Current,
+    /// The client lacks a block that its op-node reports.
+    BehindOpNode,
+    /// The client lacks a recent block. Its op-node is not visible, and may lack the block too.
+    BehindChain,
 }
 
 /// A Raft address at which a server is said to listen.
@@ -351,6 +372,11 @@ pub(crate) struct OpNodeObservation {
     pub safe_head: Option<BlockRef>,
     /// The latest L1 block that the op-node knows.
     pub l1_head: Option<BlockRef>,
+    /// The number of the L1 block that is the origin of the unsafe head.
+    pub l1_origin: Option<u64>,
+    /// Whether the safe head and the derivation's L1 block are zeros, as they are until the first
+    /// execution-layer sync after a start has finished.
+    pub is_before_derivation: bool,
     /// The responding server's time, in seconds since the Unix epoch.
     pub clock: Option<i64>,
     pub is_sequencing: Option<bool>,

@@ -18,6 +18,7 @@ use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient};
 use crate::status::observation::{
     ConductorObservation, NoResponse, Observations, ServerObservation,
 };
+use crate::status::takeover::Takeover;
 
 /// The reason why this host does not lead to exactly one cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -105,7 +106,10 @@ impl Connection {
         self.conductors = processes.discover().conductors;
         self.own_netns_id = processes.own_netns_id();
 
-        let request = CheckRequest::default();
+        let request = CheckRequest {
+            takeover: Takeover::Transfer,
+            ..CheckRequest::default()
+        };
         if !self.targets.is_empty() {
             let has_listings = self.targets.iter().any(RpcTarget::is_listed);
             let locals = if has_listings {

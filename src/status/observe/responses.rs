@@ -5,6 +5,7 @@ use serde::de::IgnoredAny;
 use crate::payload::Hash;
 use crate::rpc::responses::{
     ExecutionBlock, LeaderInfo, Member, Membership, Modules, PeerInfo, PeerStats, SyncStatus,
+    UnsafeOrigin,
 };
 use crate::rpc::{BatchError, BatchResponse, CallError, NodeProgram, Query};
 use crate::status::observation::{
@@ -118,6 +119,12 @@ fn decode_op_node(response: &BatchResponse, program: NodeProgram) -> Option<OpNo
         unsafe_head: Some(status.unsafe_l2).filter(is_set)?,
         safe_head: status.safe_l2.filter(is_set),
         l1_head,
+        l1_origin: response
+            .result::<UnsafeOrigin>(Query::SyncStatus)
+            .map(|origin| origin.number()),
+        is_before_derivation: [status.safe_l2, status.current_l1]
+            .iter()
+            .all(|block| block.is_some_and(|block| !is_set(&block))),
         clock: response.clock,
         is_conductor_enabled: response.result(Query::ConductorEnabled),
         is_sequencing: response.result(Query::SequencerActive),

@@ -1,11 +1,14 @@
 //! Takes one sample of a cluster: queries its servers, and then reads the local logs.
 
+mod clients;
 mod diagnosis;
 mod requests;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+pub(super) use clients::BlockLookup;
+use clients::ClientProbe;
 use requests::Destination;
 
 use super::StatusTimeouts;
@@ -27,10 +30,10 @@ use crate::host::threads::{join, map_concurrently};
 use crate::payload::{Ancestry, Hash};
 use crate::raft::Server;
 use crate::rpc::responses::{ExecutionBlock, OutputAtBlock, RollupConfig, SyncStatus};
-use crate::rpc::{CallError, Query, RpcAddress};
+use crate::rpc::{Query, RpcAddress};
 use crate::status::observation::{
-    Backend, BlockRef, Identity, NoResponse, NodeApi, Observations, OpNodeObservation, PortState,
-    ProxyState, Route, RpcEndpoint, ServerObservation, Vantage,
+    Backend, BlockRef, ClientSync, Identity, NoResponse, NodeApi, Observations, OpNodeObservation,
+    PortState, ProxyState, Route, RpcEndpoint, ServerObservation, Vantage,
 };
 use crate::status::timeline::Sample;
 
@@ -61,6 +64,8 @@ pub(super) struct Sampler<'a> {
     ancestry: Ancestry,
     /// The number of each server's latest head, even if its URL was taken to be wrong.
     head_numbers: BTreeMap<String, u64>,
+    /// The latest probe of each follower's execution client, by server id.
+    client_probes: BTreeMap<String, ClientProbe>,
     /// The contacts of the latest sample.
     contacts: Vec<Contact>,
     rollup_config: RollupConfig,
@@ -91,6 +96,7 @@ impl<'a> Sampler<'a> {
             silent_addresses: SilentAddresses::new(),
             ancestry: Ancestry::default(),
             head_numbers: BTreeMap::new(),
+            client_probes: BTreeMap::new(),
             contacts: Vec::new(),
             rollup_config: RollupConfig::default(),
         }
@@ -539,26 +545,6 @@ impl<'a> Sampler<'a> {
         (block.number() == Some(number)).then_some(block.hash)
     }
 
-    /// Asks whether the execution client of `server` has a block with this number. This works
-    /// through a follower too, because op-conductor forwards the call before it checks for
-    /// leadership. (op-conductor/rpc/node_proxy.go OutputAtBlock)
-    pub(super) fn query_has_block(&self, server: &ServerObservation, number: u64) -> Option<bool> {
-        let contact = self.contact(server)?;
-        let query = Query::OutputAtBlock(number);
-        let op_node = contact.op_node.as_ref().filter(|_| !server.has_wrong_url);
-        op_node
-            .into_iter()
-            .chain(&contact.conductor)
-            .find_map(|address| {
-                let response = self.query(contact, address, &[query]).ok()?;
-                match response.error(query) {
-                    Some(CallError::BlockNotFound) => Some(false),
-                    Some(CallError::NotLeader) => Some(true),
-                    _ => response.result::<OutputAtBlock>(query).map(|_| true),
-                }
-            })
-    }
-
     fn contact(&self, server: &ServerObservation) -> Option<&Contact> {
         self.contacts
             .iter()
@@ -572,7 +558,9 @@ impl<'a> Sampler<'a> {
 fn add_proxied_backends(server: &mut ServerObservation, backends: ProxiedBackends) {
     server.proxy = backends.proxy;
     server.execution_client = backends.execution_client;
-    server.is_client_behind = backends.is_client_behind;
+    if backends.is_client_behind {
+        server.client_sync = ClientSync::BehindOpNode;
+    }
     match (&mut server.op_node, &backends.op_node) {
         // A gateway may hide the admin API that op-conductor reaches.
         (Backend::Responding(direct), Backend::Responding(proxied))

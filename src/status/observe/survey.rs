@@ -10,7 +10,7 @@ use super::local_server::LocalConductor;
 use super::network::NetworkView;
 use super::remote::{distinct_targets, system_network};
 use super::roster::Roster;
-use super::sampler::Sampler;
+use super::sampler::{BlockLookup, Sampler};
 use super::target::RpcTarget;
 use super::watch::SAMPLE_INTERVAL;
 use crate::host::ConductorProcess;
@@ -182,5 +182,9 @@ fn has_later_block(
         return None;
     }
     // The execution client is asked too, because an op-node that has just started lags behind it.
-    sampler.query_has_block(server, raft_head.number.checked_add(1)?)
+    match sampler.look_up_block(server, raft_head.number.checked_add(1)?) {
+        BlockLookup::Found => Some(true),
+        BlockLookup::NotFound => Some(false),
+        BlockLookup::Failed | BlockLookup::Unanswered => None,
+    }
 }

@@ -7,6 +7,7 @@ use super::sampler::Sampler;
 use crate::status::observation::{
     BlockRef, ChainProgress, Observations, PortState, ServerObservation,
 };
+use crate::status::takeover::Takeover;
 use crate::status::timeline::{Awaited, Decision, Goal, Sample, Timeline};
 
 /// The pause between two samples.
@@ -19,6 +20,8 @@ const HEALTHY_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy)]
 pub(crate) struct CheckRequest<'a> {
     pub goal: Goal,
+    /// The occasion for which the followers are examined.
+    pub takeover: Takeover,
     /// This is called after each sample but the last.
     pub on_progress: &'a (dyn Fn(&Awaited) + Sync),
 }
@@ -27,6 +30,7 @@ impl Default for CheckRequest<'_> {
     fn default() -> Self {
         CheckRequest {
             goal: Goal::default(),
+            takeover: Takeover::Failover,
             on_progress: &|_| {},
         }
     }
@@ -42,18 +46,19 @@ pub(super) fn watch_status(
     let mut timeline = Timeline::new(request.goal, sampler.timeouts().failover);
     let mut earlier_log_heads = log_heads(&sample.observations);
     let mut is_repeating_diagnosis = false;
-    loop {
+    let mut observations = loop {
+        sampler.probe_clients(&mut sample.observations);
         let decision = timeline.record(&mut sample);
         let mut observations = sample.observations;
         let mut pause = SAMPLE_INTERVAL;
         match decision {
-            Decision::Passed => return observations,
+            Decision::Passed => break observations,
             Decision::Failed => {
                 sampler.diagnose(&mut observations);
                 // The diagnosis is repeated only once, so that the watch ends even if the log keeps
                 // growing.
                 if is_repeating_diagnosis || !may_have_resumed(&earlier_log_heads, &observations) {
-                    return observations;
+                    break observations;
                 }
                 is_repeating_diagnosis = true;
             }
@@ -67,7 +72,11 @@ pub(super) fn watch_status(
         earlier_log_heads = log_heads(&observations);
         sleep(pause);
         sample = sampler.sample();
+    };
+    if request.takeover == Takeover::Transfer {
+        sampler.probe_leader_head(&mut observations);
     }
+    observations
 }
 
 /// Returns the last block in the Raft log of each local server.

@@ -82,6 +82,14 @@ impl fmt::Display for Problem {
                 "the execution client of {ids} lacks the block that its op-node reports as the \
                  unsafe head"
             ),
+            ProblemCause::ExecutionClientSyncing => {
+                write!(f, "the execution client of {ids} is still syncing")
+            }
+            ProblemCause::RecentBlockMissing => write!(
+                f,
+                "the execution client of {ids} lacks recent blocks, because it is syncing or its \
+                 op-node is behind"
+            ),
             ProblemCause::TransferLoop => write!(
                 f,
                 "the unhealthy voters {ids} pass leadership back and forth"

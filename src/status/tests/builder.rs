@@ -9,7 +9,7 @@ use crate::raft::{Server, Suffrage};
 use crate::status::cluster_status::{ClusterStatus, State};
 use crate::status::next_step::{Action, ChosenStep, Dependency};
 use crate::status::observation::{
-    Backend, BlockRef, Branches, ChainObservation, ChainProgress, ConductorObservation,
+    Backend, BlockRef, Branches, ChainObservation, ChainProgress, ClientSync, ConductorObservation,
     LocalServer, LogComparison, LogObservation, LogRelation, NoResponse, Observations,
     OpNodeObservation, PortState, ProxyState, RpcEndpoint, ServerKey, ServerObservation,
     StateCondition, Vantage,
@@ -126,6 +126,7 @@ impl Cluster {
                 is_healthy: Some(true),
                 ..ConductorObservation::default()
             });
+            server.client_sync = ClientSync::Current;
             observations.servers.push(server);
         }
         Cluster(observations)

@@ -5,7 +5,7 @@ use crate::raft::Suffrage;
 use crate::status::cluster_status::{OptionalCheck, State};
 use crate::status::next_step::{Action, Dependency, Runbook};
 use crate::status::observation::{
-    AnnouncedAddress, Backend, ChainProgress, LogRelation, NoResponse,
+    AnnouncedAddress, Backend, ChainProgress, ClientSync, LogRelation, NoResponse,
 };
 
 #[test]
@@ -144,7 +144,7 @@ fn log_that_does_not_grow_points_to_its_volume() {
 #[test]
 fn client_behind_its_op_node_outranks_the_health_flag() {
     Cluster::healthy()
-        .server("c", |server| server.is_client_behind = true)
+        .server("c", |server| server.client_sync = ClientSync::BehindOpNode)
         .assert_state(State::Degraded, &["execution_client_behind"])
         .assert_tolerance(Some(0))
         .assert_step(check(&["c"], Dependency::ClientHead));

@@ -8,4 +8,5 @@ mod random_cluster;
 mod safe_steps;
 mod sequencing;
 mod server_failures;
+mod takeover;
 mod transfers;

@@ -350,6 +350,7 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
                 && !servers.is_empty()
                 && !servers.iter().any(|id| is_leader(observations, id))
         }
+        Action::PostClientHead { server } => find(observations, server).client_head.is_some(),
         // These actions change nothing, or leave the preconditions to a runbook.
         Action::KeepPaused
         | Action::KeepOverride { .. }
@@ -362,6 +363,7 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
         | Action::WatchCluster
         | Action::CheckLeaderLog { .. }
         | Action::RunStatusOn { .. }
+        | Action::BringBackVoters { .. }
         | Action::RunStatusAsRoot
         | Action::CheckReachability { .. }
         | Action::CheckRaftConnectivity { .. }

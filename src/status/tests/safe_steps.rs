@@ -4,7 +4,7 @@ use super::builder::{ALL, Cluster, HEAD, NOW, check, ids, key, transfer_from_a_t
 use crate::raft::Suffrage;
 use crate::status::next_step::{Action, Dependency, Runbook};
 use crate::status::observation::{
-    Backend, Branches, ChainProgress, Identity, LogRelation, NoResponse,
+    Backend, Branches, ChainProgress, ClientSync, Identity, LogRelation, NoResponse,
 };
 
 fn cluster() -> Cluster {
@@ -140,7 +140,7 @@ fn blocks_are_replayed_from_the_head_of_a_client_that_is_behind_its_op_node() {
         LogRelation::Ahead,
     );
     for server in &mut cluster.0.servers {
-        server.is_client_behind = true;
+        server.client_sync = ClientSync::BehindOpNode;
         if let Some(log) = server.local.as_mut().and_then(|local| local.log.as_mut()) {
             let client_head = &mut log.comparison.as_mut().unwrap().head;
             client_head.number = HEAD - 5;
@@ -159,7 +159,7 @@ fn blocks_are_replayed_from_the_head_of_a_client_that_is_behind_its_op_node() {
     let mut paused = cluster.paused(&["a", "b", "c"]);
     paused.0.leader_changes = 0;
     for server in &mut paused.0.servers[..2] {
-        server.is_client_behind = false;
+        server.client_sync = ClientSync::Current;
     }
     paused.assert_confirmed_step(replay);
 }

@@ -182,6 +182,8 @@ fn is_true_of_server(
         "blocks_not_propagating" => node.is_active && others().any(|other| is_behind(world, other)),
         "execution_client_down" => node.is_client_down,
         "execution_client_behind" => node.client_head.is_some(),
+        "execution_client_syncing" => node.has_el_sync && node.client_head.is_some(),
+        "recent_block_missing" => node.client_head.is_some() || is_behind(world, server),
         "conductor_disabled" => !node.flags.has_conductor || !node.flags.has_sequencer,
         "admin_api_missing" => {
             !node.flags.has_admin_api || node.is_kona && !node.flags.has_sequencer

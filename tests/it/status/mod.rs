@@ -7,6 +7,7 @@ mod arguments;
 mod output;
 mod repetition;
 mod states;
+mod takeover;
 mod test_cluster;
 
 use std::path::Path;

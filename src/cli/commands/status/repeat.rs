@@ -111,7 +111,11 @@ impl RepeatedCheck<'_> {
         goal: Goal,
         on_progress: &(dyn Fn(&Awaited) + Sync),
     ) -> Result<Vec<ClusterReport>, Failure> {
-        let request = CheckRequest { goal, on_progress };
+        let request = CheckRequest {
+            goal,
+            on_progress,
+            ..CheckRequest::default()
+        };
         self.check.query(&self.targets, self.timeouts, request)
     }
 }

@@ -94,6 +94,7 @@ fn render_action(
             first_block,
             last_block,
         } => replay_blocks(server, *first_block, *last_block, observations),
+        Action::PostClientHead { server } => post_client_head(server, observations),
         Action::FindMissingBlocks {
             server,
             first_block,
@@ -133,6 +134,7 @@ fn render_action(
         Action::CompareHeads { unseen } => compare_heads(unseen),
         Action::CheckLeaderLog { leader } => check_leader_log(leader.as_ref(), status),
         Action::RunStatusOn { servers } => run_status_on(servers),
+        Action::BringBackVoters { servers } => bring_back_voters(servers),
         Action::RunStatusAsRoot => run_as_root(),
         Action::CheckReachability {
             servers,
@@ -370,6 +372,20 @@ fn replay_blocks(
     step.with_condition(
         ConditionId::BlocksValid,
         "no op-node has rejected these blocks as invalid",
+    )
+}
+
+fn post_client_head(server: &ServerKey, observations: &Observations) -> RenderedStep {
+    let text = format!(
+        "Send the latest block to the op-node of {}, which waits for one if it has \
+         --syncmode=execution-layer. Then run `status` on each of the other hosts. Without that \
+         flag, read its log instead",
+        one_line(server.as_str())
+    );
+    step(
+        ActionId::ReplayBlocks,
+        &text,
+        commands::replay_blocks(server, observations),
     )
 }
 
@@ -793,6 +809,16 @@ fn run_status_on(servers: &[ServerKey]) -> RenderedStep {
     manual_step(ActionId::VerifyOtherServers, &text)
 }
 
+fn bring_back_voters(servers: &[ServerKey]) -> RenderedStep {
+    let text = format!(
+        "Bring back {}, because the other voters lack blocks and cannot sequence. Run `status` on \
+         {} for the steps. If that is not possible, follow `explain execution_client_syncing`",
+        join_with_and(servers),
+        hosts_of(servers)
+    );
+    manual_step(ActionId::VerifyOtherServers, &text)
+}
+
 fn check_reachability(
     servers: &[ServerKey],
     is_quorum_at_risk: bool,
@@ -865,14 +891,34 @@ fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedSt
             );
             return manual_step(ActionId::WaitForStart, &text);
         }
+        Dependency::ClientSync => {
+            let text = format!(
+                "Wait until the execution client of {ids} has synced. If its log shows no \
+                 progress, check its peers, or restart op-node without --syncmode=execution-layer \
+                 and run `status` there"
+            );
+            return manual_step(ActionId::WaitForExecutionClients, &text);
+        }
+        Dependency::RecentBlocks => {
+            let text = format!(
+                "Wait if the execution client of {ids} is syncing. To find out, run `status` on {}",
+                hosts_of(servers)
+            );
+            return manual_step(ActionId::VerifyOtherServers, &text);
+        }
+        Dependency::FirstBlock => format!(
+            "Read the log of op-node on {ids}, and wait if it is starting. If it waits for a block \
+             because of --syncmode=execution-layer, run `replay` on each host, or restart op-node \
+             without that flag"
+        ),
         Dependency::OpNode => format!("Check that op-node is running on {ids}, and read its log"),
         Dependency::ExecutionClient => {
             format!("Check that the execution client is running on {ids}, and read its log")
         }
         Dependency::ClientHead => format!(
             "Restart op-node on {ids}, so that it continues from the latest block of its execution \
-             client. If the chain stays halted, run `status` there, which finds the lost blocks in \
-             the Raft log"
+             client. If the chain stays halted, run `status` there to find the blocks in the Raft \
+             log, or bring back any failed voter"
         ),
         Dependency::OpNodeOrExecutionClient => {
             format!("Find out whether op-node or the execution client hangs on {ids}")
@@ -885,9 +931,9 @@ fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedSt
             "Check the load of the execution client on {ids}, and of its block builder if it has \
              one"
         ),
-        Dependency::L1 => {
-            "Check that L1 is producing blocks, and that op-node can reach its L1 RPC".to_owned()
-        }
+        Dependency::L1 => format!(
+            "Check that L1 is producing blocks, and that op-node on {ids} can reach its L1 RPC"
+        ),
         Dependency::Batcher => {
             "Check that op-batcher is running, and that its transactions reach L1".to_owned()
         }

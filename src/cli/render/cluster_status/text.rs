@@ -533,10 +533,9 @@ fn describe_check(not_checked: &NotChecked) -> String {
                 join_with_and(servers)
             )
         }
-        OptionalCheck::ExecutionClient => format!(
-            "the execution client of {}, which a gateway hides",
-            join_with_and(servers)
-        ),
+        OptionalCheck::ExecutionClient => {
+            format!("the execution client of {}", join_with_and(servers))
+        }
         OptionalCheck::OtherRaftLogs => format!("the Raft log on {}", join_with_and(servers)),
         OptionalCheck::TransferKind => {
             "whether op-conductor has --raft.round-robin-leader-transfer (the fault tolerance \

@@ -1,12 +1,14 @@
 //! The queries that explain a failed check. They are sent once, after its last sample.
 
+use super::clients::{BlockLookup, sync_without_block};
 use super::{Sampler, add_proxied_backends};
 use crate::host::threads::{join, map_concurrently};
 use crate::rpc::responses::ExecutionBlock;
 use crate::rpc::{Query, RpcAddress};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
-    Backend, BlockRef, ChainProgress, NoResponse, Observations, ProxyState, ServerObservation,
+    Backend, BlockRef, ChainProgress, Identity, NoResponse, Observations, ProxyState,
+    ServerObservation,
 };
 use crate::status::observe::branches::find_last_common_block;
 use crate::status::observe::first_election::correct_voters_from_files;
@@ -58,7 +60,7 @@ impl Sampler<'_> {
                 return (None, false);
             }
             let (lacks_head, backends) = join(
-                || self.does_client_lack_head(server),
+                || self.does_client_lack_head(&view, server),
                 || self.query_follower_proxy(server),
             );
             (backends, lacks_head == Ok(Some(true)))
@@ -68,12 +70,17 @@ impl Sampler<'_> {
             if let Some(backends) = backends {
                 add_proxied_backends(server, backends);
             }
-            server.is_client_behind |= lacks_head;
+            if lacks_head {
+                server.client_sync = sync_without_block(server);
+            }
         }
     }
 
     /// Queries the backends of a responding op-conductor, unless the sample has already done so.
-    fn query_follower_proxy(&self, server: &ServerObservation) -> Option<ProxiedBackends> {
+    pub(super) fn query_follower_proxy(
+        &self,
+        server: &ServerObservation,
+    ) -> Option<ProxiedBackends> {
         if server.response().is_none() || server.proxy != ProxyState::Unknown {
             return None;
         }
@@ -88,16 +95,30 @@ impl Sampler<'_> {
 
     /// Asks an op-node for its own unsafe head by number, which it looks up in its execution client.
     /// A client that was killed restarts without its last blocks, and op-node does not notice.
-    fn does_client_lack_head(&self, server: &ServerObservation) -> Option<bool> {
-        let head = server.op_node.status()?.unsafe_head;
-        Some(!self.query_has_block(server, head.number)?)
+    ///
+    /// In a halt, an op-node whose head is not visible is asked for a recent block, so that
+    /// leadership is not transferred to it in vain.
+    fn does_client_lack_head(
+        &self,
+        view: &ClusterView<'_>,
+        server: &ServerObservation,
+    ) -> Option<bool> {
+        let can_use_proxy = server.response().is_some()
+            && server.identity != Identity::Guessed
+            && !server.has_failed_backend();
+        let number = match server.op_node.status() {
+            Some(op_node) => op_node.unsafe_head.number,
+            None if view.is_stalled() && can_use_proxy => view.recent_block(server)?,
+            None => return None,
+        };
+        Some(self.look_up_block(server, number) == BlockLookup::NotFound)
     }
 
     /// Asks the execution client of a local server for its latest block, if op-node reports another
     /// one or none.
     fn query_local_client_head(&self, server: &ServerObservation) -> Option<BlockRef> {
         let has_no_head = matches!(server.op_node, Backend::Failed(NoResponse::NoHead { .. }));
-        if !server.is_client_behind && !has_no_head {
+        if !server.is_client_behind() && !has_no_head {
             return None;
         }
         let contact = self.contact(server)?;

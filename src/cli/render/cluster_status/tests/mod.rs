@@ -12,7 +12,7 @@ use super::{ClusterReport, render_text, to_json};
 use crate::cli::render::verbosity::Verbosity;
 use crate::raft::{Server, Suffrage};
 use crate::status::observation::{
-    Backend, BlockRef, Branches, ChainProgress, ConductorObservation, Observations,
+    Backend, BlockRef, Branches, ChainProgress, ClientSync, ConductorObservation, Observations,
     OpNodeObservation, ProxyState, RpcEndpoint, ServerObservation,
 };
 
@@ -40,6 +40,7 @@ fn healthy(ids: &[&str]) -> Observations {
             netns_pid: None,
         };
         let mut server = ServerObservation::new(&member.id, Some(member.clone()), rpc);
+        server.client_sync = ClientSync::Current;
         server.conductor = Ok(ConductorObservation {
             is_leader: member.id == ids[0],
             leader_id: Some(ids[0].to_owned()),
