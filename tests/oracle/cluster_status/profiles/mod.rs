@@ -7,6 +7,7 @@ mod printed_steps;
 mod repeated_status;
 mod reth_settings;
 mod scenarios;
+mod syncing_follower;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -16,6 +17,15 @@ use crate::devnet::profile::Profile;
 
 /// A description, and a function that takes a deployment from one healthy state to the next.
 type Scenario = (&'static str, fn(&mut Deployment));
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_is_not_ready_until_its_client_has_synced() {
+    run_alone(
+        "profiles::follower_is_not_ready_until_its_client_has_synced",
+        syncing_follower::check_readiness,
+    )
+    .await;
+}
 
 /// The results of the scenarios of one test.
 #[derive(Default)]
