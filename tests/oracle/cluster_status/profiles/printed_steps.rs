@@ -47,21 +47,23 @@ impl Deployment {
         if !report.command().is_empty() {
             self.note_step(report.step["action"].as_str().unwrap(), host);
             self.paste_on_host(host, report.command());
-        } else if text.contains("--syncmode") {
-            for host in &named_hosts {
-                self.restart_node_without_sync_mode(host);
-            }
-        } else if text.starts_with("Restart op-node") {
-            for host in &named_hosts {
-                self.note_step("restart op-node", host);
-                self.cluster.start_node(host);
-            }
-        } else if text.contains("run `replay`") {
-            for host in &named_hosts {
+            return;
+        }
+        for host in &named_hosts {
+            if text.starts_with("Restart op-node")
+                || (text.contains("--syncmode") && self.has_sync_mode_flag(host))
+            {
+                self.restart_node(host);
+            } else if text.contains("run `replay`") {
                 self.note_step("replay", host);
                 self.paste_on_host(host, "op-conductor-init replay --yes");
             }
         }
+    }
+
+    fn has_sync_mode_flag(&self, host: &str) -> bool {
+        let flags = self.cluster.devnet.program_flags(host, "op-node");
+        flags.iter().any(|flag| flag.starts_with("--syncmode"))
     }
 
     fn note_step(&mut self, step: &str, host: &str) {
@@ -82,27 +84,29 @@ impl Deployment {
         }
         if text.contains("debug_setHead") {
             self.drop_unexecuted_blocks(host);
-        } else if text.contains("--syncmode") {
-            self.restart_node_without_sync_mode(host);
+        } else if text.contains("hint: restart op-node")
+            || (text.contains("--syncmode") && self.has_sync_mode_flag(host))
+        {
+            self.restart_node(host);
         }
     }
 
     /// Makes op-geth forget the blocks above its head, which it would not execute again.
     fn drop_unexecuted_blocks(&mut self, host: &str) {
         self.note_step("debug_setHead, restart op-geth and op-node", host);
-        self.cluster.devnet.stop_program(host, "op-node");
         let head = json!([format!("{:#x}", client_head_number(host))]);
         wait_for("debug_setHead", || {
             rpc::call_with(&rpc::execution_url(host), "debug_setHead", &head)
         });
+        self.cluster.devnet.stop_program(host, "op-node");
         self.cluster.devnet.start_execution_client(host);
         self.cluster.devnet.connect_execution_clients();
         self.cluster.start_node(host);
     }
 
-    /// Restarts an op-node with the default sync mode. Its next start has that of the profile again.
-    fn restart_node_without_sync_mode(&mut self, host: &str) {
-        self.note_step("restart op-node without --syncmode", host);
+    /// Restarts an op-node without `--syncmode`. Its next start follows the profile again.
+    fn restart_node(&mut self, host: &str) {
+        self.note_step("restart op-node", host);
         let profile = self.profile();
         self.cluster.devnet.profile.sync_mode = SyncMode::ConsensusLayer;
         self.cluster.start_node(host);
