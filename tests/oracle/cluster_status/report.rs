@@ -175,6 +175,8 @@ impl Report {
 
 /// Returns the words of `text` on one line, without the backslashes that continue a shell command.
 fn join_lines(text: &str) -> String {
+    // A long path is continued in the middle of the word.
+    let text = text.replace("\\\n", "");
     let words: Vec<&str> = text
         .split_whitespace()
         .filter(|word| *word != "\\")
