@@ -1,45 +1,123 @@
 //! All programs of all servers are killed at once, and `replay --watch` brings the chain back.
 
 use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
-use super::cluster::{LocalCluster, unsafe_head_number, wait_for_blocks};
+use rustix::process::Signal;
+
+use super::cluster::{LocalCluster, client_head_number};
 use super::watcher::Watcher;
-use crate::devnet::{rpc, wait_until};
+use crate::common::output::Capture;
+use crate::devnet::{TIMEOUT, rpc, wait_for, wait_until};
 
-/// op-geth decides when it flushes its blocks, so a power failure does not always lose enough.
-const MAX_POWER_FAILURES: usize = 5;
+/// The fewest blocks that each client loses. op-conductor repairs the loss of a single one itself.
+const MIN_LOST_COUNT: u64 = 3;
 
 pub(super) fn check_unattended_replay(cluster: &mut LocalCluster) {
     let hosts = cluster.hosts();
-    for _ in 0..MAX_POWER_FAILURES {
-        let leader = cluster.leader();
-        wait_for_blocks(&leader, 5);
-        let published = rpc::get_block(&rpc::execution_url(&leader), "latest").unwrap();
-        let number = rpc::parse_quantity(&published["number"]).unwrap();
+    // op-geth decides when it writes its blocks, so a kill alone may lose none. Its files therefore
+    // go back to an earlier moment, as they do if the page cache is lost.
+    let copies = Vec::from_iter(hosts.iter().map(|host| copy_client_data(cluster, host)));
+    let number = hosts
+        .iter()
+        .map(|host| client_head_number(host))
+        .max()
+        .unwrap()
+        + MIN_LOST_COUNT;
+    let leader = cluster.leader();
+    wait_until("new blocks", || client_head_number(&leader) >= number);
+    let published = block_hash(&leader, number);
 
-        cluster.cut_power(&hosts);
-        let highest_kept = cluster.boot(&hosts);
-        println!("the clients have kept block {highest_kept} of {number}");
-        // The clients are not connected to each other again, so every server needs its own replay.
-        let _watchers = Vec::from_iter(hosts.iter().map(|host| Watcher::start(cluster, host)));
-        for host in &hosts {
-            wait_until("the chain to continue", || {
-                unsafe_head_number(host) > number + 2
-            });
-            let block = rpc::get_block(&rpc::execution_url(host), &format!("{number:#x}"));
-            assert_eq!(block.unwrap()["hash"], published["hash"], "{host}");
-        }
-        assert_eq!(cluster.devnet.active_sequencers().len(), 1);
-
-        // op-conductor repairs the loss of a single block itself.
-        if highest_kept + 1 < number {
-            let logs = hosts
-                .iter()
-                .map(|host| fs::read_to_string(cluster.devnet.log_path(host, "watcher")).unwrap());
-            let logs: String = logs.collect();
-            assert!(logs.contains("the execution client has imported"), "{logs}");
-            return;
-        }
+    cluster.cut_power(&hosts);
+    for (host, copy) in hosts.iter().zip(copies) {
+        cluster.devnet.delete_client_data(host);
+        fs::rename(copy, cluster.devnet.path().join(host)).unwrap();
     }
-    panic!("op-geth has never lost two blocks");
+    let highest_kept = cluster.boot(&hosts);
+    assert!(
+        highest_kept + MIN_LOST_COUNT <= number,
+        "{highest_kept} of {number}"
+    );
+
+    // The clients are not connected to each other again, so every server needs its own replay.
+    let _watchers = Vec::from_iter(hosts.iter().map(|host| Watcher::start(cluster, host)));
+    for host in &hosts {
+        wait_or_report(
+            cluster,
+            &format!("{host} to continue after block {number}"),
+            || {
+                op_node_number(host) > Some(number + 2)
+                    && watcher_log(cluster, host).contains("the execution client has imported")
+            },
+        );
+        assert_eq!(block_hash(host, number), published, "{host}");
+    }
+    // A leader that is still catching up can fail its health check, and hand over at this moment.
+    wait_or_report(cluster, "exactly one sequencer", || {
+        cluster.devnet.active_sequencers().len() == 1
+    });
+}
+
+/// Copies the files of the op-geth on `host` while it is frozen, and returns the copy.
+fn copy_client_data(cluster: &LocalCluster, host: &str) -> PathBuf {
+    let devnet = &cluster.devnet;
+    let copy = devnet.path().join(format!("{host}-disk"));
+    devnet.send_signal(host, "op-geth", Signal::STOP);
+    Command::new("cp")
+        .arg("-a")
+        .arg(devnet.path().join(host))
+        .arg(&copy)
+        .capture()
+        .expect_exit(0);
+    devnet.send_signal(host, "op-geth", Signal::CONT);
+    copy
+}
+
+/// Waits for `condition`. A timeout reports the heads, the watchers' logs and the end of all others.
+fn wait_or_report(cluster: &LocalCluster, description: &str, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for {description}: {}",
+            describe_cluster(cluster)
+        );
+        sleep(Duration::from_millis(200));
+    }
+}
+
+/// Returns the state of all servers in one line, for the runner's summary, followed by the logs.
+fn describe_cluster(cluster: &LocalCluster) -> String {
+    let mut summary = format!("sequencers {:?}", cluster.devnet.active_sequencers());
+    let mut logs = cluster.devnet.log_tails();
+    for host in cluster.hosts() {
+        let log = watcher_log(cluster, &host);
+        let latest = rpc::get_block(&rpc::execution_url(&host), "latest");
+        summary += &format!(
+            "; {host}: op-node {:?}, client {:?}, watcher {:?}",
+            op_node_number(&host),
+            latest.and_then(|block| rpc::parse_quantity(&block["number"])),
+            log.lines().last()
+        );
+        logs += &format!("---- watcher at {host}\n{log}");
+    }
+    format!("{summary}\n{logs}")
+}
+
+fn watcher_log(cluster: &LocalCluster, host: &str) -> String {
+    fs::read_to_string(cluster.devnet.log_path(host, "watcher")).unwrap()
+}
+
+fn op_node_number(host: &str) -> Option<u64> {
+    rpc::unsafe_head(&rpc::node_url(host))?["number"].as_u64()
+}
+
+fn block_hash(host: &str, number: u64) -> String {
+    wait_for("a block of the execution client", || {
+        let block = rpc::get_block(&rpc::execution_url(host), &format!("{number:#x}"))?;
+        block["hash"].as_str().map(str::to_owned)
+    })
 }
