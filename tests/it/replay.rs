@@ -255,6 +255,24 @@ fn follower_whose_client_has_lost_one_block_catches_up_with_a_running_chain() {
     assert!(outage.client_number() > outage.head.number + 5);
 }
 
+/// To an observer, a leader that catches up slowly looks the same as one whose clock is ahead.
+#[test]
+fn follower_catches_up_with_a_leader_whose_blocks_stay_old() {
+    let outage = Outage::new(|world| {
+        world.cut_power(1, LOST_COUNT);
+        world.boot(1);
+        world.advance(15_000);
+    });
+    outage
+        .cluster
+        .state()
+        .gateway(Process::Conductor(0))
+        .clock_offset_seconds = 600;
+    let report = outage.replay(&["--dry-run"], 0);
+    assert_eq!(report["result"], "would_replay");
+    assert_eq!(report["needs_confirmation"], false);
+}
+
 #[test]
 fn reset_without_effect_asks_for_a_restart() {
     let outage = Outage::new(|world| {

@@ -109,13 +109,25 @@ fn sample_until_settled(sampler: &mut Sampler<'_>) -> Observations {
         let view = ClusterView::new(&observations);
         let block_time = observations.chain.block_time.unwrap_or_default();
         if !view.has_active_sequencer()
-            || view.is_advancing()
+            || view.servers().any(|server| is_producing(&view, server))
             || watched_for > block_time + PRODUCTION_MARGIN
         {
             return observations;
         }
         sleep(SAMPLE_INTERVAL);
     }
+}
+
+/// Returns whether a server is sequencing, and is seen to add blocks.
+///
+/// After an outage, the leader's blocks are old. Such a chain counts as advancing only once its pace
+/// is known, which can take longer than a survey. The pace does not matter here.
+fn is_producing(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    let has_advanced = server
+        .op_node
+        .status()
+        .is_some_and(|op_node| op_node.has_advanced);
+    server.is_sequencing() == Some(true) && (view.is_advancing() || has_advanced)
 }
 
 fn summarize(
@@ -145,9 +157,9 @@ fn summarize(
             head: server.op_node.status().map(|op_node| op_node.unsafe_head),
             has_later_block: has_later_block.unwrap_or_default(),
         });
-    let producer = view.responding_leader().filter(|leader| {
-        view.is_advancing() && leader.is_sequencing() == Some(true) && !leader.has_failed_backend()
-    });
+    let producer = view
+        .responding_leader()
+        .filter(|leader| is_producing(&view, leader) && !leader.has_failed_backend());
     Survey {
         servers: surveyed.collect(),
         is_forked: view.is_forked(),
