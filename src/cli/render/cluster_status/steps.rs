@@ -940,7 +940,8 @@ fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedSt
         Dependency::Peers => format!("Check the peer-to-peer connections of op-node on {ids}"),
         Dependency::BlockGossip => format!(
             "Check the block signing key and the peer-to-peer connections of op-node on {ids}. If \
-             the other op-nodes log its blocks as invalid, follow {DISCARD_BLOCKS}"
+             the other op-nodes log its blocks as invalid, follow {DISCARD_BLOCKS}. If they have \
+             stayed behind after an outage, run `replay` on their hosts instead"
         ),
         Dependency::BlockImport => format!(
             "Read the log of op-node on {ids}, and check its peers and the JWT secret that it \
