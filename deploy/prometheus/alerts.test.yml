@@ -33,8 +33,8 @@ tests:
             exp_annotations:
               summary: The chain of main is halted.
               description: >-
-                Act now, unless `replay --watch` runs on the hosts. While leadership rotates, blocks that the execution clients
-                have lost can leave the Raft logs within minutes.
+                Act now. While leadership rotates, blocks that the execution clients have lost can leave the Raft logs within
+                minutes. `status` on a host says whether its watcher saves and replays them.
               runbook: docs/runbooks/chain-halted.md
       - { alertname: OpConductorChainHalted, eval_time: 2m, exp_alerts: [] }
       - alertname: OpConductorSplitBrain
@@ -284,3 +284,38 @@ tests:
             exp_annotations:
               summary: Some backups in /backups are not being verified.
               runbook: docs/guides/backup-restore.md#verify-a-backup
+
+  - name: a watcher that does not save fires whatever its state, and one that only saves does not
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_watcher_state{cluster="main",server="s1",state="protected"}', values: 1 0x6 1 }
+      - { series: 'op_conductor_init_watcher_state{cluster="main",server="s1",state="saves_only"}', values: 0x8 }
+      - { series: 'op_conductor_init_watcher_state{cluster="main",server="s1",state="cannot_save"}', values: 0 1x2 0x4 }
+      - { series: 'op_conductor_init_watcher_state{cluster="main",server="s1",state="no_recent_record"}', values: 0x3 1x3 0 }
+      - { series: 'op_conductor_init_watcher_state{cluster="main",server="s2",state="protected"}', values: 0x8 }
+      - { series: 'op_conductor_init_watcher_state{cluster="main",server="s2",state="saves_only"}', values: 1x8 }
+    alert_rule_test:
+      - { alertname: OpConductorWatcherNotSaving, eval_time: 5m, exp_alerts: [] }
+      - alertname: OpConductorWatcherNotSaving
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { cluster: main, server: s1, severity: warning }
+            exp_annotations:
+              summary: No watcher is seen to save the blocks of s1 in main.
+              runbook: docs/reference/watcher-checks.md#reasons
+      - { alertname: OpConductorWatcherNotSaving, eval_time: 8m, exp_alerts: [] }
+
+  - name: replaced blocks fire at once, and the alert expires
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_replaced_blocks{cluster="main",server="s1"}', values: 0 6x14 0x20 }
+    alert_rule_test:
+      - { alertname: OpConductorBlocksReplaced, eval_time: 0m, exp_alerts: [] }
+      - alertname: OpConductorBlocksReplaced
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { cluster: main, server: s1, severity: warning }
+            exp_annotations:
+              summary: Committed blocks of main were replaced.
+              runbook: docs/reference/status.md#replaced-blocks
+      - { alertname: OpConductorBlocksReplaced, eval_time: 31m, exp_alerts: [] }

@@ -17,8 +17,8 @@ groups:
         annotations:
           summary: The chain of {{ $labels.cluster }} is halted.
           description: >-
-            Act now, unless `replay --watch` runs on the hosts. While leadership rotates, blocks that the execution clients
-            have lost can leave the Raft logs within minutes.
+            Act now. While leadership rotates, blocks that the execution clients have lost can leave the Raft logs within
+            minutes. `status` on a host says whether its watcher saves and replays them.
           runbook: docs/runbooks/chain-halted.md
 
       - alert: OpConductorSplitBrain
@@ -130,6 +130,27 @@ groups:
         annotations:
           summary: The op-node of {{ $labels.server }} in {{ $labels.cluster }} gives no response at its URL in the members file.
           runbook: docs/reference/status.md#alerts
+
+  - name: op-conductor-blocks
+    rules:
+      # A watcher that `status` cannot see counts too. The sum keeps the delay running while the state changes.
+      - alert: OpConductorWatcherNotSaving
+        expr: sum without (state) (op_conductor_init_watcher_state{state=~"protected|saves_only"}) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: No watcher is seen to save the blocks of {{ $labels.server }} in {{ $labels.cluster }}.
+          runbook: docs/reference/watcher-checks.md#reasons
+
+      # `status` reports a replacement for at most 15 minutes, so this alert ends by itself.
+      - alert: OpConductorBlocksReplaced
+        expr: max_over_time(op_conductor_init_replaced_blocks[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Committed blocks of {{ $labels.cluster }} were replaced.
+          runbook: docs/reference/status.md#replaced-blocks
 
   - name: op-conductor-backups
     rules:

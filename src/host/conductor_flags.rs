@@ -5,11 +5,12 @@ use std::fmt;
 
 /// The flags that are retained, each with op-conductor's default value. All other flags are
 /// discarded, because they may hold secrets. (op-conductor/flags/flags.go, op-service/rpc/cli.go)
-const RETAINED_FLAGS: [(&str, &str); 15] = [
+const RETAINED_FLAGS: [(&str, &str); 16] = [
     ("raft.server.id", ""),
     ("raft.storage.dir", ""),
     ("raft.round-robin-leader-transfer", "false"),
     ("consensus.advertised", ""),
+    ("paused", "false"),
     ("rpc.addr", "0.0.0.0"),
     ("rpc.port", "8545"),
     ("node.rpc", ""),

@@ -34,6 +34,8 @@ pub(crate) struct ConductorProcess {
     pub id: String,
     /// The server's state directory, as a path that this process can open.
     pub dir: Option<PathBuf>,
+    /// The directory of the server's watcher, if the user has named one.
+    pub saved_blocks_dir: Option<PathBuf>,
     /// The address at which the RPC server can be reached. The port is 0, on which nothing
     /// listens, if `--rpc.port` is not a port number.
     pub rpc: RpcAddress,
@@ -168,6 +170,7 @@ impl ConductorProcess {
             freeze: None,
             id: flags.get("raft.server.id").unwrap_or_default().to_owned(),
             dir: server_dir(&flags, file_system),
+            saved_blocks_dir: None,
             rpc: rpc_address(&flags),
             stage: StartupStage::Stopped,
             stores: Vec::new(),

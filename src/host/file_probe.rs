@@ -45,13 +45,13 @@ impl From<io::Error> for FileError {
 }
 
 /// Returns the content of a text file, with invalid UTF-8 replaced.
-pub(super) fn read_file_with_timeout(path: &Path, timeout: Duration) -> Result<String, FileError> {
+pub(crate) fn read_file_with_timeout(path: &Path, timeout: Duration) -> Result<String, FileError> {
     Probe::ReadFile.run_with_timeout(path, timeout)
 }
 
 /// Returns the names of the entries of a directory, with invalid UTF-8 replaced. The error is
 /// `NotFound` also if `path` is not a directory.
-pub(super) fn list_directory_with_timeout(
+pub(crate) fn list_directory_with_timeout(
     path: &Path,
     timeout: Duration,
 ) -> Result<Vec<String>, FileError> {

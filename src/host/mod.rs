@@ -25,7 +25,10 @@ pub(crate) use accounts::{UserAccount, find_group_id};
 pub(crate) use conductor_process::{ConductorProcess, StartupStage};
 pub(crate) use database_lock::DatabaseLock;
 pub(crate) use discovery::{Discovery, VisibilityGap};
-pub(crate) use file_probe::{FileError, free_space_with_timeout, run_hidden_subcommand};
+pub(crate) use file_probe::{
+    FileError, free_space_with_timeout, list_directory_with_timeout, read_file_with_timeout,
+    run_hidden_subcommand,
+};
 pub(crate) use open_stores::StoreUser;
 pub(crate) use own_address::is_own_address;
 pub(crate) use processes::{Freeze, Processes};

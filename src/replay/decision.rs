@@ -229,7 +229,7 @@ pub(super) fn find_unseen_member(cluster: &Survey) -> Option<Obstacle> {
 
 /// Returns the first reason why a cluster without a producing leader may not be idle. A host that
 /// continues with an override behind a broken link looks exactly like a host that is off.
-fn find_doubt(cluster: &Survey) -> Option<Obstacle> {
+pub(super) fn find_doubt(cluster: &Survey) -> Option<Obstacle> {
     if let Some(doubt) = find_intervention(cluster).or_else(|| find_unseen_member(cluster)) {
         return Some(doubt);
     }

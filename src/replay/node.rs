@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -58,6 +58,10 @@ impl Node {
 
     pub(crate) fn op_node_address(&self) -> &RpcAddress {
         &self.op_node.address
+    }
+
+    pub(super) fn client_address(&self) -> &RpcAddress {
+        &self.client.address
     }
 
     pub(super) fn client_head(&self) -> Result<BlockInfo, Obstacle> {
@@ -192,14 +196,21 @@ impl Program {
         &self,
         request: impl FnOnce(&RpcAddress, &[IpAddr]) -> Result<T, E>,
     ) -> Result<T, E> {
-        let mut ips = self.ips.lock().unwrap_or_else(PoisonError::into_inner);
+        // The lock is not held during a request, which would make the watcher's threads wait for
+        // each other.
+        let mut ips = self.lock_ips().clone();
         if ips.is_empty() {
             let network = match &self.root {
                 Some(root) => NetworkView::from_root(root, QUERY_TIMEOUT),
                 None => NetworkView::from_system(QUERY_TIMEOUT),
             };
-            *ips = network.resolve(&self.address.host);
+            ips = network.resolve(&self.address.host);
+            self.lock_ips().clone_from(&ips);
         }
-        request(&self.address, &ips).inspect_err(|_| ips.clear())
+        request(&self.address, &ips).inspect_err(|_| self.lock_ips().clear())
+    }
+
+    fn lock_ips(&self) -> MutexGuard<'_, Vec<IpAddr>> {
+        self.ips.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

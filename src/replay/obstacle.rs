@@ -194,8 +194,11 @@ impl Obstacle {
                  --rpc.enable-proxy=false, give the op-node URLs in --members"
             }
             Obstacle::NotConfirmed => &format!("confirm that {NO_OTHER_SEQUENCER}, and add --yes"),
-            Obstacle::MemberUnreachable { .. }
-            | Obstacle::ConductorPaused { .. }
+            Obstacle::MemberUnreachable { .. } => &format!(
+                "start that server or, if its RPC has another address, give `replay` the URLs in \
+                 --members. In a halt, {REPLAY_BY_HAND}"
+            ),
+            Obstacle::ConductorPaused { .. }
             | Obstacle::LeaderOverride { .. }
             | Obstacle::OperatorTookOver
             | Obstacle::BlocksDropped => REPLAY_BY_HAND,

@@ -57,6 +57,7 @@ pub(crate) static DOCUMENTS: &[Document] = documents![
     "reference/status",
     "reference/verify",
     "reference/versions",
+    "reference/watcher-checks",
 ];
 
 /// A whole document, or one of its sections with its subsections.

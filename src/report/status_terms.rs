@@ -80,6 +80,10 @@ fn parse_alert((name, cells): Row) -> Option<Symptom> {
             "repair the job that [writes the metrics](../guides/monitoring.md)."
         }
         "OpNodeNotChecked" => "see the [notes on this alert](../reference/status.md#alerts).",
+        "WatcherNotSaving" => {
+            "look up the [reason](../reference/watcher-checks.md#reasons) that `status` prints."
+        }
+        "BlocksReplaced" => "see the [possible causes](../reference/status.md#replaced-blocks).",
         _ if subject.starts_with("Backup") => {
             "[create and verify a new backup](../guides/backup-restore.md)."
         }

@@ -165,13 +165,18 @@ impl SavedBlocks {
         if self.files.iter().any(|file| file.head == head) {
             return Ok(Addition::AlreadySaved);
         }
-        if self.amount().plus(len).exceeds(self.capacity) {
+        if !self.has_room_for(len) {
             return Ok(Addition::NoRoom);
         }
         let path = self.dir.join(file_name(&head));
         write_durably(&path, bytes)?;
         self.files.push(BlockFile { head, path, len });
         Ok(Addition::Written)
+    }
+
+    /// Returns whether another block of `len` bytes is within the capacity of the directory.
+    pub(crate) fn has_room_for(&self, len: u64) -> bool {
+        !self.amount().plus(len).exceeds(self.capacity)
     }
 
     /// Makes room for another copy. Only blocks that an execution client no longer needs are

@@ -13,6 +13,7 @@
 mod classify;
 pub(crate) mod cluster_status;
 pub(crate) mod cluster_view;
+pub(crate) mod durability;
 pub(crate) mod next_step;
 pub(crate) mod observation;
 pub(crate) mod observe;

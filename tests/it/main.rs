@@ -72,3 +72,4 @@ mod text_output;
 mod undo;
 mod unsupported_stores;
 mod verify;
+mod watcher_checks;

@@ -113,7 +113,9 @@ pub(crate) fn address(flag: &str, url: &Secret, headers: &[Secret]) -> Result<Rp
     let url = secret::resolve_one(flag, url.expose())?;
     RpcAddress::parse(&url, &headers).map_err(|error| match error {
         RpcError::Header { .. } => Failure::new(error).context(HEADER_FLAG),
-        _ => Failure::new(error).context(flag),
+        _ => Failure::new(error).context(flag).hint(
+            "give the program's HTTP URL, also if op-conductor uses a WebSocket or a socket file",
+        ),
     })
 }
 

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
 use serde::Serialize;
 
 use crate::cli::args::members_file;
@@ -20,7 +21,8 @@ use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::raft::Server;
 use crate::status::observation::Observations;
 use crate::status::observe::{
-    CheckRequest, RpcTarget, StatusTimeouts, observe_local, observe_targets,
+    CheckRequest, RpcTarget, SavedBlocksPath, StatusTimeouts, observe_durability, observe_local,
+    observe_targets,
 };
 use crate::verify::Report;
 
@@ -61,6 +63,7 @@ pub(super) enum Targets {
 pub(crate) struct RunningClusterCheck<'a> {
     /// The file of `--expect`, and its path.
     pub(super) expected: Option<(MembersFile, PathBuf)>,
+    pub(super) saved_blocks: Option<&'a Path>,
     pub(super) format: Format,
     pub(super) verbosity: Verbosity,
     pub(super) junit: Option<&'a Path>,
@@ -82,23 +85,34 @@ impl RunningClusterCheck<'_> {
         timeouts: StatusTimeouts,
         request: CheckRequest<'_>,
     ) -> Result<Vec<ClusterReport>, Failure> {
+        let saved = self
+            .saved_blocks
+            .map(|path| SavedBlocksPath::inspect(path, timeouts.files));
+        let saved = saved.as_ref();
         let mut reports = match targets {
-            Targets::Local => self.query_local(timeouts, request)?,
-            Targets::Remote(targets) => vec![self.query_remote(targets, timeouts, request)?],
+            Targets::Local => self.query_local(saved, timeouts, request)?,
+            Targets::Remote(targets) => vec![self.query_remote(targets, saved, timeouts, request)?],
         };
         for report in &mut reports {
             report.goal = request.goal;
+            if let Some(observations) = report.observations() {
+                report.durability = observe_durability(observations, saved, timeouts.files);
+            }
         }
         Ok(worst_first(reports))
     }
 
     fn query_local(
         &self,
+        saved: Option<&SavedBlocksPath>,
         timeouts: StatusTimeouts,
         request: CheckRequest<'_>,
     ) -> Result<Vec<ClusterReport>, Failure> {
         let processes = Processes::for_discovery();
-        let Discovery { conductors, gaps } = processes.discover();
+        let Discovery {
+            mut conductors,
+            gaps,
+        } = processes.discover();
         if conductors.is_empty() {
             return Ok(vec![ClusterReport::for_host_without_conductor(
                 gaps.first(),
@@ -108,6 +122,12 @@ impl RunningClusterCheck<'_> {
             notice(format_args!("note: {gap}"));
         }
 
+        if saved.is_some() && has_repeated_id(&conductors) {
+            let error = anyhow!("several op-conductors of this host have the same server id");
+            return Err(Failure::new(error)
+                .hint("select one cluster with `status --members FILE --saved-blocks DIR`"));
+        }
+        assign_saved_blocks(&mut conductors, saved);
         let mut clusters = observe_local(&conductors, processes.own_netns_id(), timeouts, request);
         for cluster in &mut clusters {
             if let Ok(observations) = &mut cluster.observations {
@@ -120,15 +140,17 @@ impl RunningClusterCheck<'_> {
     fn query_remote(
         &self,
         targets: &RpcTargets,
+        saved: Option<&SavedBlocksPath>,
         timeouts: StatusTimeouts,
         request: CheckRequest<'_>,
     ) -> Result<ClusterReport, Failure> {
         let processes = Processes::for_discovery();
-        let local_conductors = if targets.targets.iter().any(RpcTarget::is_listed) {
+        let mut local_conductors = if targets.targets.iter().any(RpcTarget::is_listed) {
             processes.conductors()
         } else {
             Vec::new()
         };
+        assign_saved_blocks(&mut local_conductors, saved);
         let mut observations = observe_targets(
             &targets.targets,
             &local_conductors,
@@ -205,6 +227,21 @@ pub(super) fn query_local_clusters(
         CheckRequest::default(),
     );
     worst_first(ClusterReport::from_local_clusters(clusters))
+}
+
+/// Returns whether two servers have the same id, so that a watcher's record may be of either.
+fn has_repeated_id(conductors: &[ConductorProcess]) -> bool {
+    conductors.iter().any(|first| {
+        let mut others = conductors.iter();
+        others.any(|other| other.id == first.id && other.dir != first.dir)
+    })
+}
+
+/// Gives each of the `conductors` its directory in the path of `--saved-blocks`.
+fn assign_saved_blocks(conductors: &mut [ConductorProcess], saved: Option<&SavedBlocksPath>) {
+    for conductor in conductors {
+        conductor.saved_blocks_dir = saved.and_then(|saved| saved.local_dir(&conductor.id));
+    }
 }
 
 fn worst_first(mut reports: Vec<ClusterReport>) -> Vec<ClusterReport> {

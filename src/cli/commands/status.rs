@@ -81,6 +81,11 @@ pub(crate) struct Options {
     )]
     network: Option<String>,
 
+    /// Directory in which the watcher keeps its blocks and its record, or one that has such a
+    /// directory for each server id [default: <raft.storage.dir>-replay]
+    #[arg(long, value_name = "DIR")]
+    saved_blocks: Option<PathBuf>,
+
     /// Wait at most this long for the cluster to become healthy, such as 5m. Every voter's op-node
     /// must then follow new blocks or, if one is not visible, the cluster must stay healthy for a
     /// while. Only the last result is printed
@@ -159,9 +164,10 @@ impl Options {
             StatusTimeouts::default,
             StatusTimeouts::from_request_timeout,
         );
-        let check = self
+        let mut check = self
             .checks
             .for_running_cluster(argv, expected, self.format)?;
+        check.saved_blocks = self.saved_blocks.as_deref();
         check_distinct_reports(check.junit, check.html)?;
         let check = RepeatedCheck {
             check,
@@ -197,9 +203,15 @@ impl Options {
 
     /// Checks state files, as `verify` does.
     fn check_state_files(&self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
-        if let Some(flag) = ["--wait", "--watch", "--timeout", "--allow-standby"]
-            .into_iter()
-            .find(|flag| argv.is_typed(flag))
+        if let Some(flag) = [
+            "--wait",
+            "--watch",
+            "--timeout",
+            "--allow-standby",
+            "--saved-blocks",
+        ]
+        .into_iter()
+        .find(|flag| argv.is_typed(flag))
         {
             return Err(requires_running_cluster(flag));
         }

@@ -22,3 +22,4 @@ pub(crate) mod shell;
 pub(crate) mod stray_files;
 pub(crate) mod text;
 pub(crate) mod verbosity;
+pub(crate) mod watcher;

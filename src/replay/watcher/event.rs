@@ -1,14 +1,21 @@
 //! The things that the watcher does or refuses to do.
 
 use std::collections::BTreeSet;
+use std::sync::mpsc::Sender;
 
 use crate::replay::{BlockRange, Obstacle};
+use crate::state::watcher_record::{Activity, Protection, Reason};
+
+/// The function that prints the events of both threads.
+pub(super) type Reporter<'a> = &'a (dyn Fn(&Event) + Sync);
 
 /// One line in the log of the watcher.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// The watcher has made its first survey. While the obstacle lasts, it can only save blocks.
-    Started(Option<Obstacle>),
+    /// The watcher has made its first survey. While the reason lasts, it can only save blocks.
+    Started(Option<Reason>),
+    /// The result of the self-check has changed.
+    Checked(Protection),
     Saved(BlockRange),
     Waiting(Obstacle),
     StoodDown(Obstacle),
@@ -42,32 +49,74 @@ pub(crate) enum Task {
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Topic {
     Saved,
-    Obstacle(&'static str),
+    /// The id of an obstacle, and the server that cannot be seen.
+    Obstacle(&'static str, Option<String>),
     Error(Task),
 }
 
-/// Passes events on, but each topic only once in a stall.
+impl Topic {
+    fn from_obstacle(obstacle: &Obstacle) -> Topic {
+        let server = match obstacle {
+            Obstacle::MemberUnreachable { server } | Obstacle::OpNodeUnknown { server } => {
+                Some(server.clone())
+            }
+            _ => None,
+        };
+        Topic::Obstacle(obstacle.id(), server)
+    }
+}
+
+/// News for the thread that keeps the watcher's record.
+#[derive(Debug)]
+pub(super) enum Update {
+    Activity(Activity<Obstacle>),
+    ReadFailed,
+}
+
+/// Passes events on, but each topic only once in a stall, and derives the watcher's activity from
+/// them.
 pub(super) struct EventLog<'a> {
-    report: &'a mut dyn FnMut(&Event),
+    report: Reporter<'a>,
     topics: BTreeSet<Topic>,
+    updates: Sender<Update>,
+    activity: Activity<Obstacle>,
+    /// Whether the current pass has set the activity.
+    is_pass_active: bool,
 }
 
 impl EventLog<'_> {
-    pub(super) fn new(report: &mut dyn FnMut(&Event)) -> EventLog<'_> {
+    pub(super) fn new(report: Reporter<'_>, updates: Sender<Update>) -> EventLog<'_> {
         EventLog {
             report,
             topics: BTreeSet::new(),
+            updates,
+            activity: Activity::Idle,
+            is_pass_active: false,
         }
     }
 
     pub(super) fn add(&mut self, event: &Event) {
+        match event {
+            // An op-node that is starting gets the blocks again after a pause.
+            Event::Reset | Event::Replaying(_) | Event::Waiting(Obstacle::OpNodeStarting) => {
+                self.set_activity(Activity::Replaying)
+            }
+            Event::Waiting(obstacle) | Event::NotImported(obstacle) => {
+                self.set_activity(Activity::Waiting(obstacle.clone()));
+            }
+            Event::Error {
+                task: Task::Read, ..
+            } => _ = self.updates.send(Update::ReadFailed),
+            _ => {}
+        }
         let topic = match event {
             Event::Saved(_) => Topic::Saved,
             Event::Waiting(obstacle)
             | Event::StoodDown(obstacle)
-            | Event::NotImported(obstacle) => Topic::Obstacle(obstacle.id()),
+            | Event::NotImported(obstacle) => Topic::from_obstacle(obstacle),
             Event::Error { task, .. } => Topic::Error(*task),
             Event::Started(_)
+            | Event::Checked(_)
             | Event::Reset
             | Event::Replaying(_)
             | Event::Replayed { .. }
@@ -83,12 +132,58 @@ impl EventLog<'_> {
     }
 
     pub(super) fn add_error(&mut self, task: Task, error: &dyn std::error::Error) {
-        let causes = std::iter::successors(Some(error), |error| error.source());
-        let message = Vec::from_iter(causes.map(ToString::to_string)).join(": ");
+        let message = error_chain(error);
         self.add(&Event::Error { task, message });
+    }
+
+    pub(super) fn set_activity(&mut self, activity: Activity<Obstacle>) {
+        self.is_pass_active = activity != Activity::Idle;
+        if activity != self.activity {
+            _ = self.updates.send(Update::Activity(activity.clone()));
+            self.activity = activity;
+        }
+    }
+
+    /// Marks the watcher as idle if the pass has neither done nor awaited anything.
+    pub(super) fn end_pass(&mut self) {
+        if !std::mem::take(&mut self.is_pass_active) {
+            self.set_activity(Activity::Idle);
+        }
     }
 
     pub(super) fn end_stall(&mut self) {
         self.topics.clear();
+        self.set_activity(Activity::Idle);
+    }
+}
+
+/// Returns the message of `error`, followed by those of its causes.
+pub(super) fn error_chain(error: &dyn std::error::Error) -> String {
+    let causes = std::iter::successors(Some(error), |error| error.source());
+    Vec::from_iter(causes.map(ToString::to_string)).join(": ")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Mutex, mpsc};
+
+    use super::*;
+
+    #[test]
+    fn each_awaited_server_is_logged_once_and_the_wait_ends_with_a_quiet_pass() {
+        let printed = Mutex::new(Vec::new());
+        let report: Reporter<'_> = &|event| printed.lock().unwrap().push(event.clone());
+        let mut log = EventLog::new(report, mpsc::channel().0);
+        let unreachable = Obstacle::MemberUnreachable { server: "c".into() };
+        let events = [Obstacle::MembersUnknown, unreachable.clone()].map(Event::Waiting);
+        for event in events.iter().chain(&events) {
+            log.add(event);
+            log.end_pass();
+        }
+        assert_eq!(*printed.lock().unwrap(), events);
+        assert_eq!(log.activity, Activity::Waiting(unreachable));
+
+        log.end_pass();
+        assert_eq!(log.activity, Activity::Idle);
     }
 }

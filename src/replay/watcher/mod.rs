@@ -4,27 +4,34 @@
 //! an older entry out of the log. Saving the blocks removes that deadline and cannot harm the chain,
 //! so it comes first and has no condition. Posting them can start a sequencer, so it has many.
 //!
-//! Outside a stall, the watcher only asks the execution client for its head.
+//! Outside a stall, the watcher only asks the execution client for its head, and checks itself.
 
 mod event;
+mod recorder;
 mod saving;
+mod self_check;
 mod stall;
 
 use std::path::Path;
-use std::thread::sleep;
+use std::sync::mpsc;
+use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use event::EventLog;
 pub(crate) use event::{Event, Task};
+use event::{EventLog, Reporter};
+use recorder::Recorder;
+use self_check::SelfCheck;
 use stall::{Motion, StallDetector};
 
-use super::decision::{Assurance, Plan, decide, find_intervention, find_unseen_member};
+use super::decision::{Assurance, Plan, decide, find_intervention};
 use super::history::{History, StandDownReason, block_time};
 use super::posting::{Outcome, Posting};
 use super::situation::{Examination, Situation, find_newer_format};
 use super::{Obstacle, Replay};
 use crate::rpc::responses::BlockInfo;
+use crate::state::StateDir;
 use crate::state::raft_chain::{RaftChain, Trace};
+use crate::state::watcher_record::{Activity, Protection};
 use crate::status::observe::{Survey, survey_cluster};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -54,11 +61,12 @@ struct Watcher<'a> {
 }
 
 /// Watches the execution client for ever, and keeps its blocks in `saved_dir`.
-pub(crate) fn watch(replay: &Replay, saved_dir: &Path, report: &mut dyn FnMut(&Event)) -> ! {
+pub(crate) fn watch(replay: &Replay, saved_dir: &Path, report: Reporter<'_>) -> ! {
+    let (sender, updates) = mpsc::channel();
     let mut watcher = Watcher {
         replay,
         saved_dir,
-        log: EventLog::new(report),
+        log: EventLog::new(report, sender),
         started: Instant::now(),
         stall: StallDetector::default(),
         history: History::default(),
@@ -67,25 +75,39 @@ pub(crate) fn watch(replay: &Replay, saved_dir: &Path, report: &mut dyn FnMut(&E
         has_read_log: false,
         reset_at: None,
     };
-    watcher.start();
-    loop {
-        watcher.poll();
-        sleep(POLL_INTERVAL);
-    }
+    let mut check = SelfCheck::new(replay, saved_dir);
+    let recorder = Recorder {
+        logged: watcher.start(&mut check),
+        check,
+        server: StateDir::new(&replay.server_dir).id().to_owned(),
+        saved_dir,
+        report,
+        activity: Activity::Idle,
+    };
+    thread::scope(move |scope| {
+        // Without this thread the watcher still works, and the missing record is reported.
+        _ = thread::Builder::new().spawn_scoped(scope, move || recorder.run(&updates));
+        loop {
+            watcher.poll();
+            sleep(POLL_INTERVAL);
+        }
+    })
 }
 
 impl Watcher<'_> {
-    fn start(&mut self) {
+    /// Saves the blocks, and returns the protection that the first line of the log states.
+    fn start(&mut self, check: &mut SelfCheck<'_>) -> Protection {
         let client_head = self.replay.node.client_head().ok();
         self.stall.record(client_head, Duration::ZERO);
         let chain = self.read_and_save(client_head);
-        let cluster = survey_cluster(&self.replay.cluster.access(), None);
-        let obstacle = chain
+        let reason = chain
             .as_ref()
             .and_then(find_newer_format)
-            .or_else(|| find_unseen_member(&cluster));
-        self.log.add(&Event::Started(obstacle));
+            .or_else(|| check.check_cluster())
+            .map(|obstacle| check.describe(&obstacle));
+        self.log.add(&Event::Started(reason.clone()));
         self.log.end_stall();
+        reason.map_or(Protection::Protected, Protection::SavesOnly)
     }
 
     fn poll(&mut self) {
@@ -112,6 +134,7 @@ impl Watcher<'_> {
         {
             self.next_pass = Instant::now() + (stalled_for / 20).min(MAX_PASS_INTERVAL);
             self.pass(client_head);
+            self.log.end_pass();
         }
         self.store_history();
     }
@@ -337,7 +360,10 @@ impl Watcher<'_> {
             Some(reset_at) if reset_at.elapsed() > self.replay.timeout => {
                 Err(situation.failed_reset())
             }
-            Some(_) => Ok(()),
+            Some(_) => {
+                self.log.set_activity(Activity::Replaying);
+                Ok(())
+            }
             None => {
                 self.reset_at = Some(Instant::now());
                 self.log.add(&Event::Reset);

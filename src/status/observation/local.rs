@@ -19,6 +19,12 @@ pub(crate) struct LocalServer {
     pub waiting_pid: Option<u32>,
     /// The server's state directory, as a path that this process can open.
     pub dir: Option<PathBuf>,
+    /// The directory of the server's watcher, if the user has named one.
+    pub saved_blocks_dir: Option<PathBuf>,
+    /// Whether op-conductor is seen to have a file system or a pid namespace of its own.
+    pub is_in_container: bool,
+    /// Whether op-conductor is seen to have `--paused`.
+    pub starts_paused: bool,
     pub supervisor: Supervisor,
     /// The activity of the systemd service, which is known only if op-conductor is stopped.
     pub unit_activity: UnitActivity,
@@ -48,6 +54,9 @@ impl LocalServer {
             freeze: None,
             waiting_pid: None,
             dir: None,
+            saved_blocks_dir: None,
+            is_in_container: false,
+            starts_paused: false,
             supervisor: Supervisor::Unknown,
             unit_activity: UnitActivity::Unknown,
             is_process_one: false,

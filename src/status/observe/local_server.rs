@@ -203,7 +203,11 @@ impl LocalConductor {
         if self.process.pid.is_none() || self.facts.deleted_databases.is_some() {
             return;
         }
-        let request = ProbeRequest::Log { head, extent };
+        let request = ProbeRequest::Log {
+            head,
+            extent,
+            saved_dir: self.process.saved_blocks_dir.clone(),
+        };
         match extent {
             LogExtent::Tail => self.facts.log = self.probe(&request, timeout).log,
             // A long log may exceed the timeout on a working volume. The tail then remains.
@@ -325,6 +329,9 @@ fn process_facts(process: &ConductorProcess) -> LocalServer {
         pid: process.pid,
         freeze: process.freeze,
         dir: process.dir.clone(),
+        saved_blocks_dir: process.saved_blocks_dir.clone(),
+        is_in_container: process.root != Path::new("/") || process.is_own_namespace_init(),
+        starts_paused: process.flags.is_enabled("paused"),
         supervisor: process
             .service
             .clone()

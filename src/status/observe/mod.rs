@@ -3,6 +3,7 @@
 
 mod branches;
 mod connection;
+mod durability;
 mod first_election;
 mod lag;
 mod load_balancer;
@@ -11,6 +12,7 @@ mod local_server;
 mod network;
 mod op_node_urls;
 mod raft_log;
+mod rehearsal;
 mod remote;
 mod responses;
 mod roster;
@@ -26,9 +28,11 @@ mod watch;
 use std::time::Duration;
 
 pub(crate) use connection::{Candidate, Connection, NoCluster, ServerUrls};
+pub(crate) use durability::{SavedBlocksPath, observe_durability, observe_watcher};
 pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_local};
 pub(crate) use local_server::run_beside;
 pub(crate) use network::NetworkView;
+pub(crate) use rehearsal::Rehearsal;
 pub(crate) use remote::observe_targets;
 pub(crate) use state_probe::run_state_probe;
 #[cfg(test)]

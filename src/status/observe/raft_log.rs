@@ -6,13 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::payload::Head;
 use crate::raft::Index;
-use crate::state::entries::Entries;
+use crate::state::log_tail::tail_start;
 use crate::state::raft_chain::{Error, Position, RaftChain};
 use crate::state::saved_blocks::SavedBlocks;
 use crate::status::observation::{BlockRef, LogComparison, LogObservation, LogRelation};
-
-/// The number of entries that are read first for [`LogExtent::Tail`].
-const TAIL_LEN: u64 = 8;
 
 /// How much of a log is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,11 +25,13 @@ pub(super) fn observe_log(
     dir: &Path,
     head: Option<BlockRef>,
     extent: LogExtent,
+    saved_dir: Option<&Path>,
 ) -> Result<LogObservation, Error> {
+    let default_dir = SavedBlocks::default_dir(dir);
     let chain = match extent {
         LogExtent::Tail => RaftChain::read(dir, tail_start(dir)?)?,
         LogExtent::Complete => RaftChain::read(dir, Index(0))?
-            .map(|chain| chain.with_other_sources(SavedBlocks::default_dir(dir).as_deref())),
+            .map(|chain| chain.with_other_sources(saved_dir.or(default_dir.as_deref()))),
     };
     let Some(chain) = chain else {
         return Ok(LogObservation::default());
@@ -55,21 +54,6 @@ pub(super) fn observe_log(
         last_block: Some(block_ref(&chain.head)),
         comparison,
     })
-}
-
-/// Returns the start of the shortest tail that has a block, or else that of the entire log.
-fn tail_start(dir: &Path) -> Result<Index, Error> {
-    let Some((Index(first), Index(last))) = Entries::open(dir, Index(0))?.bounds()? else {
-        return Ok(Index(0));
-    };
-    let mut len = TAIL_LEN;
-    loop {
-        let start = last.saturating_sub(len);
-        if start <= first || Entries::open(dir, Index(start))?.last_block()?.is_some() {
-            return Ok(Index(start));
-        }
-        len = len.saturating_mul(TAIL_LEN);
-    }
 }
 
 fn block_ref(head: &Head) -> BlockRef {

@@ -2,6 +2,7 @@
 
 mod clients;
 mod diagnosis;
+mod quiet;
 mod requests;
 
 use std::collections::BTreeMap;
@@ -59,6 +60,7 @@ pub(super) struct Sampler<'a> {
     timeouts: StatusTimeouts,
     request_timeout: Duration,
     started: Instant,
+    is_quiet: bool,
     silent_addresses: SilentAddresses<Destination>,
     /// The parents of all heads that were seen.
     ancestry: Ancestry,
@@ -93,6 +95,7 @@ impl<'a> Sampler<'a> {
             timeouts,
             request_timeout,
             started: Instant::now(),
+            is_quiet: false,
             silent_addresses: SilentAddresses::new(),
             ancestry: Ancestry::default(),
             head_numbers: BTreeMap::new(),
@@ -158,8 +161,10 @@ impl<'a> Sampler<'a> {
         drop_duplicate_responses(&mut observations);
         correct_voters_from_responses(&mut observations);
 
-        self.observe_chain(&mut observations);
-        confirm_lag(&mut observations, |server| self.query_head(server));
+        if !self.is_quiet {
+            self.observe_chain(&mut observations);
+            confirm_lag(&mut observations, |server| self.query_head(server));
+        }
         self.observe_local_servers(&mut observations, LogExtent::Tail);
         // Only the first sample uses the short timeout. A slow server gets more time in the next.
         self.request_timeout = self.request_timeout.max(self.timeouts.request);
@@ -216,7 +221,8 @@ impl<'a> Sampler<'a> {
         let forwards_calls = contact.identity != Identity::Guessed
             && response
                 .as_ref()
-                .is_ok_and(|conductor| conductor.is_leader || conductor.has_override);
+                .is_ok_and(|conductor| conductor.is_leader || conductor.has_override)
+            && self.may_use_proxy(contact);
         let mut server = self.blank_server(contact);
         server.conductor = response
             .clone()
@@ -278,7 +284,7 @@ impl<'a> Sampler<'a> {
             sample.proxied_config = response
                 .ok()
                 .and_then(|response| response.result(Query::RollupConfig));
-        } else {
+        } else if !self.is_quiet {
             sample.proxied = self.confirm_op_node_failure(contact, &sample.server);
         }
         sample

@@ -5,7 +5,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use crate::host::{SubprocessError, UserAccount, run_self_with_timeout};
 use crate::raft::{Index, Server};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::entries::Entries;
+use crate::state::log_tail::{ReplacedBlocks, find_replaced_blocks};
 use crate::state::{CheckLevel, Node, StateDir, has_state, snapshots};
 use crate::status::observation::{BlockRef, LogObservation, StateCondition};
 use crate::verify::{User, verify};
@@ -39,7 +40,11 @@ pub(super) enum ProbeRequest {
     Log {
         head: Option<BlockRef>,
         extent: LogExtent,
+        /// The directory of the saved blocks, if it is not the default.
+        saved_dir: Option<PathBuf>,
     },
+    /// Searches the end of the log for blocks that were replaced.
+    ReplacedBlocks,
     /// Checks whether op-conductor can start on the state, as `user` if that is given.
     Verify { user: Option<String> },
     /// Checks whether the log starts at index 1 or a snapshot exists.
@@ -53,6 +58,8 @@ pub(super) struct ProbeResponse {
     pub(super) members: Vec<Server>,
     pub(super) initial_leader: Option<String>,
     pub(super) log: Option<LogObservation>,
+    pub(super) is_log_searched: bool,
+    pub(super) replaced_blocks: Option<ReplacedBlocks>,
     pub(super) condition: Option<StateCondition>,
     pub(super) has_complete_history: Option<bool>,
 }
@@ -89,8 +96,17 @@ impl ProbeRequest {
                     response.members = read_members(dir).unwrap_or_default();
                 }
             }
-            ProbeRequest::Log { head, extent } => {
-                response.log = observe_log(dir, *head, *extent).ok();
+            ProbeRequest::Log {
+                head,
+                extent,
+                saved_dir,
+            } => {
+                response.log = observe_log(dir, *head, *extent, saved_dir.as_deref()).ok();
+            }
+            ProbeRequest::ReplacedBlocks => {
+                let result = find_replaced_blocks(dir);
+                response.is_log_searched = result.is_ok();
+                response.replaced_blocks = result.unwrap_or_default();
             }
             ProbeRequest::Verify { user } => response.condition = check_state(dir, user.as_deref()),
             ProbeRequest::History => response.has_complete_history = has_complete_history(dir),
@@ -236,6 +252,6 @@ mod tests {
             check_state(&dir, None),
             Some(StateCondition::Corrupt { .. })
         ));
-        assert!(observe_log(&dir, None, LogExtent::Tail).is_err());
+        assert!(observe_log(&dir, None, LogExtent::Tail, None).is_err());
     }
 }

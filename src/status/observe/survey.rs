@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use super::StatusTimeouts;
 use super::local_server::LocalConductor;
-use super::network::NetworkView;
 use super::remote::{distinct_targets, system_network};
 use super::roster::Roster;
 use super::sampler::{BlockLookup, Sampler};
@@ -45,6 +44,9 @@ pub(crate) struct Survey {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct SurveyedServer {
     pub name: String,
+    /// The addresses at which op-conductor and op-node were queried, for messages.
+    pub address: String,
+    pub op_node_address: Option<String>,
     /// Whether the server is in the membership, as a voter or as a nonvoter.
     pub is_member: bool,
     pub is_voter: bool,
@@ -73,24 +75,42 @@ pub(crate) struct Producer {
 /// Surveys a cluster. The servers are asked about blocks only if `raft_head` is given, because such
 /// a request makes them log a warning.
 pub(crate) fn survey_cluster(access: &ClusterAccess, raft_head: Option<&Head>) -> Survey {
-    let timeouts = StatusTimeouts::from_request_timeout(StatusTimeouts::default().remote_request);
-    let survey = |network: &NetworkView, roster: Roster, vantage: Vantage| {
-        let mut sampler = Sampler::new(network, roster, Vec::new(), vantage, timeouts);
+    with_sampler(access, |mut sampler| {
         let observations = sample_until_settled(&mut sampler);
         summarize(&sampler, &observations, raft_head)
-    };
+    })
+}
+
+/// Runs `survey` with a sampler for the cluster. The result is empty if no server is named.
+pub(super) fn with_sampler(
+    access: &ClusterAccess,
+    survey: impl FnOnce(Sampler<'_>) -> Survey,
+) -> Survey {
+    let timeouts = StatusTimeouts::from_request_timeout(StatusTimeouts::default().remote_request);
     match access {
         ClusterAccess::Local(process) => {
             let local = LocalConductor::inspect(process, timeouts);
             let targets = vec![local.target(process.netns_id)];
             let roster = Roster::new(local.members.clone(), targets);
-            survey(&local.network, roster, Vantage::MemberHost)
+            survey(Sampler::new(
+                &local.network,
+                roster,
+                Vec::new(),
+                Vantage::MemberHost,
+                timeouts,
+            ))
         }
         ClusterAccess::Named(targets) if targets.is_empty() => Survey::default(),
         ClusterAccess::Named(targets) => {
             let network = system_network(timeouts);
             let roster = Roster::new(Vec::new(), distinct_targets(targets, &network));
-            survey(&network, roster, Vantage::Remote)
+            survey(Sampler::new(
+                &network,
+                roster,
+                Vec::new(),
+                Vantage::Remote,
+                timeouts,
+            ))
         }
     }
 }
@@ -146,16 +166,11 @@ fn summarize(
         .iter()
         .zip(later_blocks)
         .map(|(server, has_later_block)| SurveyedServer {
-            name: server.key().as_str().to_owned(),
-            is_member: server.member.is_some(),
-            is_voter: server.is_voter(),
-            is_confirmed: is_confirmed(server),
-            is_paused: server.is_paused() == Some(true),
-            has_override: server.has_override(),
             is_sequencing: server.is_sequencing() == Some(true),
             publishes_outside_raft: publishers.iter().any(|other| other.id == server.id),
             head: server.op_node.status().map(|op_node| op_node.unsafe_head),
             has_later_block: has_later_block.unwrap_or_default(),
+            ..identify_server(server)
         });
     let producer = view
         .responding_leader()
@@ -169,6 +184,21 @@ fn summarize(
             parent_hash: raft_head
                 .and_then(|head| sampler.query_block_hash(leader, head.number.checked_sub(1)?)),
         }),
+    }
+}
+
+/// Returns a server with the facts about its op-conductor, and none about its blocks.
+pub(super) fn identify_server(server: &ServerObservation) -> SurveyedServer {
+    SurveyedServer {
+        name: server.key().as_str().to_owned(),
+        address: server.rpc.display.clone(),
+        op_node_address: server.op_node_rpc.as_ref().map(|rpc| rpc.display.clone()),
+        is_member: server.member.is_some(),
+        is_voter: server.is_voter(),
+        is_confirmed: is_confirmed(server),
+        is_paused: server.is_paused() == Some(true),
+        has_override: server.has_override(),
+        ..SurveyedServer::default()
     }
 }
 

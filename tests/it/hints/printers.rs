@@ -79,6 +79,11 @@ const SPECIFIC_FLAGS: &[(&str, &str, &[&str])] = &[
         "--output",
         &["recover plan"],
     ),
+    (
+        "cli/render/cluster_status/commands",
+        "--saved-blocks",
+        &["replay"],
+    ),
     ("cli/repair/step/membership", "--expect", &["verify"]),
     // src/cli/commands/obstacle_hint_tests.rs checks these hints for each request.
     ("member/obstacle", "--if-present", &["member remove"]),

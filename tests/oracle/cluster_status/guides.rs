@@ -292,9 +292,10 @@ fn check_healthy_cluster(monitored: &MonitoredCluster, commands: &MonitoringComm
     }
     monitored.run(commands.verify_backups).expect_exit(0);
     assert_latest_backup_is_the_first(monitored, commands);
+    // This cluster has no watchers.
     assert_active_alerts(
         &monitored.wait_for_metrics(&commands.cron_jobs, "healthy"),
-        &[],
+        &["OpConductorWatcherNotSaving"],
     );
 }
 
@@ -329,7 +330,11 @@ fn check_stopped_node(monitored: &mut MonitoredCluster, commands: &MonitoringCom
     wait_for_failed_status(monitored, commands, "DEGRADED");
     assert_active_alerts(
         &monitored.wait_for_metrics(&commands.cron_jobs, "degraded"),
-        &["OpConductorDegraded", "OpConductorNoFaultTolerance"],
+        &[
+            "OpConductorDegraded",
+            "OpConductorNoFaultTolerance",
+            "OpConductorWatcherNotSaving",
+        ],
     );
 }
 
@@ -348,6 +353,7 @@ fn check_halted_chain(monitored: &MonitoredCluster, commands: &MonitoringCommand
             "OpConductorBackupInvalid",
             "OpConductorChainHalted",
             "OpConductorNoFaultTolerance",
+            "OpConductorWatcherNotSaving",
         ],
     );
 }

@@ -112,7 +112,7 @@ impl Report {
             .lines()
             .filter(|line| !(line.starts_with("  ") && command.contains(&join_lines(line))))
             .collect();
-        assert!(prose.len() <= MAX_LINES, "{text}");
+        assert!(count_lines_without_notes(&prose) <= MAX_LINES, "{text}");
         assert!(
             prose
                 .iter()
@@ -271,4 +271,14 @@ pub(super) fn assert_no_false_alarm(status_command: impl Fn() -> Command) {
         report.assert_no_severe_alarm();
         report.is_healthy() && report.fault_tolerance == Some(1)
     });
+}
+
+/// Counts the lines about the cluster. The notes on watchers and replaced blocks are left out,
+/// because their length depends on the paths and on the number of local servers.
+fn count_lines_without_notes(lines: &[&str]) -> usize {
+    let paragraphs = lines.chunk_by(|_, next| next.starts_with("  "));
+    paragraphs
+        .filter(|lines| !lines[0].starts_with("Watcher") && !lines[0].starts_with("Replaced"))
+        .map(<[&str]>::len)
+        .sum()
 }

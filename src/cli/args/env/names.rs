@@ -29,7 +29,14 @@ pub(super) const GO_TOOL_FLAGS: [&str; 7] = [
 pub(super) const SAFETY_OVERRIDE_FLAGS: [&str; 3] = ["ALLOW", "NO_HASH_CHECK", "YES"];
 
 /// The flags of `status` that `verify` does not have.
-const STATUS_ONLY_FLAGS: [&str; 5] = ["MEMBERS", "NETWORK", "WAIT", "WATCH", "TIMEOUT"];
+const STATUS_ONLY_FLAGS: [&str; 6] = [
+    "MEMBERS",
+    "NETWORK",
+    "SAVED_BLOCKS",
+    "WAIT",
+    "WATCH",
+    "TIMEOUT",
+];
 
 /// The names by which the environment can set a flag.
 pub(super) struct FlagNames<'a> {

@@ -1,5 +1,6 @@
 //! The `replay` subcommand, which brings an op-node and its execution client up to a Raft log.
 
+mod check_watcher;
 mod destination;
 mod text;
 mod watch;
@@ -71,6 +72,10 @@ pub(crate) struct Options {
     #[arg(long, conflicts_with_all = ["yes", "dry_run"])]
     watch: bool,
 
+    /// Only read the record of the watcher, and exit with 1 if it cannot save or is not running
+    #[arg(long, conflicts_with_all = ["watch", "yes", "dry_run"])]
+    check_watcher: bool,
+
     /// Confirm that no other sequencer is active for this chain, instead of being asked
     #[arg(long, short)]
     yes: bool,
@@ -89,6 +94,10 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
+        if self.check_watcher {
+            let saved_dir = self.saved_blocks.as_deref();
+            return check_watcher::run(self.state_dir.as_deref(), saved_dir, &self.format);
+        }
         let destination = self.destination.resolve(self.state_dir.as_deref())?;
         let local_dir = destination.local_dir();
         let Some(dir) = self.state_dir.as_deref().or(local_dir) else {

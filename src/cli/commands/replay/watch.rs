@@ -14,9 +14,11 @@ use crate::cli::commands::log::open::ensure_single_server;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::replay::EventJson;
 use crate::cli::render::output::{LineStream, error_if_quiet};
+use crate::cli::render::watcher::describe_reason;
 use crate::replay::watcher::{self, Event, Task};
 use crate::replay::{Obstacle, Replay};
 use crate::state::ServerDirs;
+use crate::state::watcher_record::Protection;
 use crate::text::one_line;
 
 /// Runs the watcher. This returns only if the arguments cannot work.
@@ -38,7 +40,7 @@ pub(super) fn run(replay: &Replay, format: Format) -> Result<Verdict, Failure> {
             .map_err(Failure::new)?;
     }
 
-    watcher::watch(replay, saved_dir, &mut |event| {
+    watcher::watch(replay, saved_dir, &|event| {
         let message = one_line(&describe(event, replay, saved_dir));
         // The blocks matter more than the log, so a failure to write it is ignored.
         _ = print_event(event, &message, format);
@@ -47,7 +49,10 @@ pub(super) fn run(replay: &Replay, format: Format) -> Result<Verdict, Failure> {
 
 fn print_event(event: &Event, message: &str, format: Format) -> Result<(), Failure> {
     let time = Timestamp::now();
-    if matches!(event, Event::Error { .. } | Event::NotImported(_)) {
+    if matches!(
+        event,
+        Event::Error { .. } | Event::NotImported(_) | Event::Checked(Protection::CannotSave(_))
+    ) {
         error_if_quiet(message);
     }
     let mut stream = LineStream::new();
@@ -61,16 +66,23 @@ fn print_event(event: &Event, message: &str, format: Format) -> Result<(), Failu
 
 fn describe(event: &Event, replay: &Replay, saved_dir: &Path) -> String {
     match event {
-        Event::Started(obstacle) => {
+        Event::Started(reason) => {
             let mut message = format!(
                 "watching {} for the op-node at {}",
                 replay.server_dir.display(),
                 replay.node.op_node_address()
             );
-            if let Some(obstacle) = obstacle {
-                message += &format!("; blocks are saved but not replayed as long as {obstacle}");
+            if let Some(reason) = reason {
+                message += &format!("; saves only: {}", describe_reason(reason));
             }
             message
+        }
+        Event::Checked(Protection::Protected) => "self-check passed".to_owned(),
+        Event::Checked(Protection::SavesOnly(reason)) => {
+            format!("saves only: {}", describe_reason(reason))
+        }
+        Event::Checked(Protection::CannotSave(reason)) => {
+            format!("cannot save: {}", describe_reason(reason))
         }
         Event::Saved(blocks) => format!("saved {blocks} in {}", saved_dir.display()),
         Event::Waiting(obstacle) => with_hint("not replaying", obstacle),

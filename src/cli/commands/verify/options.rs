@@ -136,6 +136,7 @@ impl CheckOptions {
         };
         Ok(RunningClusterCheck {
             expected,
+            saved_blocks: None,
             format,
             verbosity: self.verbosity(),
             junit: self.junit.as_deref(),

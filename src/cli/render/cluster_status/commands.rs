@@ -91,8 +91,12 @@ pub(super) fn member(
 /// Returns the `replay` command for a local server, which finds the URLs in op-conductor's flags.
 /// The step has the confirmation as its condition, so the command does not ask again.
 pub(super) fn replay_blocks(key: &ServerKey, observations: &Observations) -> Option<String> {
-    let dir = find_local(observations, key)?.dir.as_ref()?;
-    Some(on_directory("replay --yes", dir))
+    let local = find_local(observations, key)?;
+    let mut command = "replay --yes".to_owned();
+    if let Some(dir) = &local.saved_blocks_dir {
+        command += &format!(" --saved-blocks={}", shell_quote_path(dir));
+    }
+    Some(on_directory(&command, local.dir.as_ref()?))
 }
 
 /// Returns the command that copies the deleted databases of a running op-conductor back, and then

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::ClusterReport;
+use super::durability::{DurabilityJson, durability_json};
 use super::text::render_text;
 use crate::cli::render::actions::RenderedStep;
 use crate::cli::render::verbosity::Verbosity;
@@ -30,6 +31,8 @@ struct ClusterJson<'a> {
     problems: Vec<ProblemJson<'a>>,
     not_checked: Vec<NotCheckedJson<'a>>,
     step: Option<&'a RenderedStep>,
+    #[serde(flatten)]
+    durability: DurabilityJson<'a>,
 }
 
 /// The highest unsafe head of all op-nodes.
@@ -104,6 +107,7 @@ fn cluster_json(report: &ClusterReport) -> ClusterJson<'_> {
             .map(not_checked_json)
             .collect(),
         step: report.step.as_ref(),
+        durability: durability_json(report),
     }
 }
 

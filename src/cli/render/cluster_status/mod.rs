@@ -2,6 +2,7 @@
 
 mod ci_reports;
 mod commands;
+mod durability;
 mod json;
 mod progress;
 mod prometheus;
@@ -24,6 +25,7 @@ use super::text::shell_quote_path;
 use crate::cli::failure::{ErrorJson, Verdict};
 use crate::host::VisibilityGap;
 use crate::status::cluster_status::{ClusterStatus, State};
+use crate::status::durability::Durability;
 use crate::status::observation::{LocalServer, Observations};
 use crate::status::observe::LocalCluster;
 use crate::status::timeline::Goal;
@@ -40,6 +42,7 @@ pub(crate) struct ClusterReport {
     is_found: bool,
     /// The goal of the check, which decides the verdict.
     pub(crate) goal: Goal,
+    pub(crate) durability: Durability,
 }
 
 /// The result of checking one cluster.
@@ -73,6 +76,7 @@ impl ClusterReport {
             step,
             is_found: true,
             goal: Goal::default(),
+            durability: Durability::default(),
         }
     }
 
@@ -84,6 +88,7 @@ impl ClusterReport {
             step,
             is_found: true,
             goal: Goal::default(),
+            durability: Durability::default(),
         }
     }
 

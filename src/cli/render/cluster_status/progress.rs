@@ -2,7 +2,9 @@
 
 use super::ClusterReport;
 use super::text::state_word;
+use crate::state::log_tail::ReplacedBlocks;
 use crate::status::cluster_status::{ClassifiedServer, ClusterStatus, NotChecked, State};
+use crate::status::durability::WatcherStatus;
 use crate::status::observation::ServerKey;
 use crate::status::problem::{Age, Problem};
 use crate::status::timeline::{Awaited, HealthyPeriod, PeriodSource};
@@ -57,11 +59,18 @@ pub(crate) struct Situation {
     servers: Vec<ClassifiedServer>,
     problems: Vec<(&'static str, Vec<ServerKey>)>,
     not_checked: Vec<NotChecked>,
+    watchers: Vec<WatcherStatus>,
+    replaced_blocks: Option<ReplacedBlocks>,
 }
 
 impl Situation {
     pub(crate) fn new(report: &ClusterReport) -> Situation {
         let status = report.status();
+        let mut watchers = report.durability.watchers.clone();
+        for watcher in &mut watchers {
+            watcher.age_seconds = None;
+        }
+        let mut logs = report.durability.logs.iter();
         Situation {
             cluster: report.name.clone(),
             state: report.state(),
@@ -78,6 +87,8 @@ impl Situation {
             not_checked: status
                 .map(|status| status.not_checked.clone())
                 .unwrap_or_default(),
+            watchers,
+            replaced_blocks: logs.find_map(|log| Some(log.replacement?.blocks)),
         }
     }
 

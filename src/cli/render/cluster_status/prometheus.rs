@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use super::ClusterReport;
+use super::durability::durability_gauges;
 use crate::cli::render::prometheus::Gauge;
 use crate::status::cluster_status::{ClassifiedServer, ClusterStatus, RaftRole, State};
 
@@ -57,7 +58,11 @@ pub(crate) fn render_gauges(reports: &[ClusterReport], now: Timestamp) -> String
         not_checked_gauge(reports),
         timestamp_gauge(reports, now),
     ];
-    gauges.iter().map(ToString::to_string).collect()
+    gauges
+        .iter()
+        .chain(&durability_gauges(reports))
+        .map(ToString::to_string)
+        .collect()
 }
 
 fn state_gauge(reports: &[ClusterReport]) -> Gauge {

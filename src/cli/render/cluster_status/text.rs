@@ -1,6 +1,7 @@
 //! The status of running clusters as text: a headline, a table of the servers, the remaining
 //! problems, the quorum and the next step.
 
+use super::durability::durability_lines;
 use super::steps::lowercase_initial;
 use super::{CheckOutcome, ClusterReport};
 use crate::cli::render::actions::RenderedStep;
@@ -18,10 +19,6 @@ use crate::status::problem::{Age, Problem, ProblemCause};
 const MAX_LISTED_PROBLEMS: usize = 2;
 /// The cell for a value that is not known from here.
 const UNKNOWN: &str = "?";
-
-const DISPLACED_LOG_WARNING: &str = "changes of leader can push blocks that the execution clients \
-    have lost out of the Raft logs within minutes. Unless `replay --watch` runs, act now, or pause \
-    every op-conductor, run `replay`, and resume them.";
 
 /// Renders each cluster with its next step.
 pub(crate) fn render_text(reports: &[ClusterReport], verbosity: Verbosity) -> String {
@@ -123,9 +120,7 @@ fn status_sections(
         details += &not_checked_line(&essential);
     }
 
-    if status.is_log_being_displaced() {
-        details += &wrap("Warning: ", 2, DISPLACED_LOG_WARNING);
-    }
+    details += &durability_lines(report, status);
 
     let mut sections = vec![
         paragraph(&format!("{word}: {summary}")) + &name_line,

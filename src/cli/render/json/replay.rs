@@ -6,6 +6,7 @@ use serde::Serialize;
 use crate::replay::manual::Report;
 use crate::replay::watcher::Event;
 use crate::replay::{BlockRange, Obstacle};
+use crate::state::watcher_record::Reason;
 
 /// The output of `replay`.
 #[derive(Serialize)]
@@ -59,31 +60,32 @@ impl ReplayOutput {
 pub(crate) struct EventJson<'a> {
     time: Timestamp,
     event: &'static str,
-    reason: Option<&'static str>,
+    reason: Option<&'a str>,
     first_block: Option<u64>,
     last_block: Option<u64>,
     message: &'a str,
 }
 
 impl EventJson<'_> {
-    pub(crate) fn new<'a>(event: &Event, time: Timestamp, message: &'a str) -> EventJson<'a> {
-        let (name, obstacle, blocks) = match event {
-            Event::Started(obstacle) => ("started", obstacle.as_ref(), None),
+    pub(crate) fn new<'a>(event: &'a Event, time: Timestamp, message: &'a str) -> EventJson<'a> {
+        let (name, reason, blocks) = match event {
+            Event::Started(reason) => ("started", reason.as_ref().map(Reason::id), None),
+            Event::Checked(result) => ("checked", result.reason().map(Reason::id), None),
             Event::Saved(blocks) => ("saved", None, Some(blocks)),
-            Event::Waiting(obstacle) => ("waiting", Some(obstacle), None),
-            Event::StoodDown(obstacle) => ("stood_down", Some(obstacle), None),
+            Event::Waiting(obstacle) => ("waiting", Some(obstacle.id()), None),
+            Event::StoodDown(obstacle) => ("stood_down", Some(obstacle.id()), None),
             Event::Reset => ("reset", None, None),
             Event::Replaying(blocks) => ("replaying", None, Some(blocks)),
             Event::Replayed { blocks, .. } | Event::ReplayedClientHead(blocks) => {
                 ("replayed", None, Some(blocks))
             }
-            Event::NotImported(obstacle) => ("not_imported", Some(obstacle), None),
+            Event::NotImported(obstacle) => ("not_imported", Some(obstacle.id()), None),
             Event::Error { .. } | Event::InvalidMembersFile(_) => ("error", None, None),
         };
         EventJson {
             time,
             event: name,
-            reason: obstacle.map(Obstacle::id),
+            reason,
             first_block: blocks.map(|blocks| blocks.first),
             last_block: blocks.map(|blocks| blocks.last),
             message,

@@ -1,0 +1,44 @@
+//! Runs `replay --check-watcher`, which turns the record of a watcher into an exit status.
+
+use std::path::Path;
+
+use anyhow::anyhow;
+use jiff::Timestamp;
+
+use crate::cli::args::shared::FormatOption;
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::text::{ResultWord, result_line};
+use crate::cli::render::watcher::{WatcherJson, describe_watcher};
+use crate::state::StateDir;
+use crate::state::saved_blocks::SavedBlocks;
+use crate::status::durability::{WatcherState, WatcherStatus};
+use crate::status::observe::{StatusTimeouts, observe_watcher};
+
+pub(super) fn run(
+    state_dir: Option<&Path>,
+    saved_dir: Option<&Path>,
+    format: &FormatOption,
+) -> Result<Verdict, Failure> {
+    let default_dir = state_dir.and_then(SavedBlocks::default_dir);
+    let Some(dir) = saved_dir.map(Path::to_owned).or(default_dir) else {
+        return Err(
+            Failure::new(anyhow!("the watcher's directory is not known"))
+                .hint("pass <raft.storage.dir>/<server id>, or --saved-blocks"),
+        );
+    };
+    let server = StateDir::new(state_dir.unwrap_or(&dir)).id().to_owned();
+    let observation = observe_watcher(&server, dir, StatusTimeouts::default().files);
+    let watcher = WatcherStatus::new(observation, None, Timestamp::now());
+
+    let (word, verdict) = match watcher.state {
+        WatcherState::Protected => (ResultWord::Ok, Verdict::Passed),
+        WatcherState::SavesOnly => (ResultWord::Warning, Verdict::Passed),
+        WatcherState::CannotSave | WatcherState::NoRecentRecord => {
+            (ResultWord::Failed, Verdict::Failed)
+        }
+        WatcherState::NotChecked => (ResultWord::Incomplete, Verdict::Inconclusive),
+    };
+    let line = format!("watcher of {server}: {}", describe_watcher(&watcher));
+    format.print(|| result_line(word, &line), || WatcherJson::new(&watcher))?;
+    Ok(verdict)
+}

@@ -1,0 +1,163 @@
+//! The watchers and the replaced blocks of a cluster, as text, JSON and gauges.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::ClusterReport;
+use crate::cli::render::prometheus::Gauge;
+use crate::cli::render::server_lists::join_with_and;
+use crate::cli::render::text::{pluralize, wrap};
+use crate::cli::render::watcher::{WatcherJson, describe_watcher, describe_watcher_in_halt};
+use crate::state::watcher_record::Activity;
+use crate::status::cluster_status::{BlockProduction, ClusterStatus};
+use crate::status::durability::{WatcherState, WatcherStatus};
+use crate::status::problem::Age;
+
+const DISPLACED_LOG_WARNING: &str = "changes of leader can push blocks that the execution clients \
+    have lost out of the Raft logs within minutes, and no watcher is seen to save them. Act now, or \
+    pause every op-conductor, run `replay`, and resume them.";
+
+/// Returns whether the chain is halted or, if that is not known, whether `watcher` sees a stall.
+fn is_in_halt(report: &ClusterReport, watcher: &WatcherStatus) -> bool {
+    match report.status().map(|status| status.production) {
+        Some(BlockProduction::Halted) => true,
+        Some(BlockProduction::Unknown) => !matches!(watcher.activity, None | Some(Activity::Idle)),
+        _ => false,
+    }
+}
+
+/// Renders the watchers, the replaced blocks, and the warning that blocks are about to be lost.
+pub(super) fn durability_lines(report: &ClusterReport, status: &ClusterStatus) -> String {
+    let durability = &report.durability;
+    let mut text = watcher_lines(report);
+    // The logs of one cluster have the same entries.
+    if let Some(replacement) = durability.logs.iter().find_map(|log| log.replacement) {
+        let line = format!(
+            "{} from number {} on, {} ago. For the possible causes, run `explain PAY-004`.",
+            pluralize(
+                replacement.blocks.count(),
+                "committed block",
+                "committed blocks"
+            ),
+            replacement.blocks.first,
+            Age(replacement.age_seconds)
+        );
+        text += &wrap("Replaced: ", 2, &line);
+    }
+    let mut watchers = durability.watchers.iter();
+    if status.is_log_being_displaced() && !watchers.any(|watcher| watcher.state.saves_blocks()) {
+        text += &wrap("Warning: ", 2, DISPLACED_LOG_WARNING);
+    }
+    text
+}
+
+/// Renders one line for all watchers that have the same status.
+fn watcher_lines(report: &ClusterReport) -> String {
+    let watchers = &report.durability.watchers;
+    let mut groups: BTreeMap<String, Vec<&String>> = BTreeMap::new();
+    for watcher in watchers {
+        let description = if is_in_halt(report, watcher) {
+            describe_watcher_in_halt(watcher)
+        } else {
+            describe_watcher(watcher)
+        };
+        groups.entry(description).or_default().push(&watcher.server);
+    }
+    let mut text = String::new();
+    for (description, servers) in groups {
+        let line = if watchers.len() == 1 {
+            format!("Watcher: {description}")
+        } else {
+            format!("Watcher of {}: {description}", join_with_and(&servers))
+        };
+        text += &wrap("", 2, &line);
+    }
+    text
+}
+
+/// The keys that the JSON of a cluster has for its watchers and its replaced blocks.
+#[derive(Serialize)]
+pub(super) struct DurabilityJson<'a> {
+    watchers: Vec<ClusterWatcherJson<'a>>,
+    replaced_blocks: Vec<ReplacedBlocksJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct ClusterWatcherJson<'a> {
+    #[serde(flatten)]
+    watcher: WatcherJson<'a>,
+    needs_operator: Option<bool>,
+}
+
+#[derive(Serialize)]
+struct ReplacedBlocksJson<'a> {
+    server: &'a str,
+    first_block: u64,
+    last_block: u64,
+    age_seconds: u64,
+}
+
+pub(super) fn durability_json(report: &ClusterReport) -> DurabilityJson<'_> {
+    let durability = &report.durability;
+    let watchers = durability
+        .watchers
+        .iter()
+        .map(|watcher| ClusterWatcherJson {
+            watcher: WatcherJson::new(watcher),
+            needs_operator: is_in_halt(report, watcher).then_some(watcher.needs_operator()),
+        });
+    let replaced_blocks = durability.logs.iter().filter_map(|log| {
+        let replacement = log.replacement?;
+        Some(ReplacedBlocksJson {
+            server: &log.server,
+            first_block: replacement.blocks.first,
+            last_block: replacement.blocks.last,
+            age_seconds: replacement.age_seconds,
+        })
+    });
+    DurabilityJson {
+        watchers: watchers.collect(),
+        replaced_blocks: replaced_blocks.collect(),
+    }
+}
+
+pub(super) fn durability_gauges(reports: &[ClusterReport]) -> [Gauge; 4] {
+    let mut states = Gauge::new(
+        "watcher_state",
+        "State of the server's watcher: 1 for the current state, and 0 for the others.",
+    );
+    let mut reasons = Gauge::new(
+        "watcher_reason",
+        "Always 1. The id is the reason why the server is not protected.",
+    );
+    let mut needs_operator = Gauge::new(
+        "watcher_needs_operator",
+        "In a halt, 0 if the watcher is replaying blocks, and otherwise 1.",
+    );
+    let mut replaced = Gauge::new(
+        "replaced_blocks",
+        "Number of committed blocks that were recently replaced in the server's Raft log.",
+    );
+    for report in reports {
+        let cluster = ("cluster", report.name.as_str());
+        for watcher in &report.durability.watchers {
+            let server = ("server", watcher.server.as_str());
+            for state in WatcherState::ALL {
+                let labels = [cluster, server, ("state", state.id())];
+                states.set(&labels, u8::from(state == watcher.state));
+            }
+            if let Some(reason) = &watcher.reason {
+                reasons.set(&[cluster, ("id", reason.id()), server], 1);
+            }
+            if is_in_halt(report, watcher) {
+                needs_operator.set(&[cluster, server], u8::from(watcher.needs_operator()));
+            }
+        }
+        for log in &report.durability.logs {
+            let count = log.replacement.map_or(0, |recent| recent.blocks.count());
+            replaced.set(&[cluster, ("server", &log.server)], count);
+        }
+    }
+    [states, reasons, needs_operator, replaced]
+}

@@ -1,0 +1,217 @@
+//! Checks that the watcher could do the work of a stall, without doing any of it.
+
+use std::io;
+use std::path::Path;
+
+use super::event::error_chain;
+use crate::durable::IoError;
+use crate::raft::Index;
+use crate::replay::decision::{find_doubt, find_intervention, find_unseen_member};
+use crate::replay::history::History;
+use crate::replay::situation::find_newer_format;
+use crate::replay::{Obstacle, Replay};
+use crate::state::log_tail::tail_start;
+use crate::state::raft_chain::{self, BlockReader, RaftChain};
+use crate::state::saved_blocks::{Amount, COPY_LIMIT, SavedBlocks, UNFLUSHED_BLOCKS};
+use crate::state::watcher_record::{Protection, Reason};
+use crate::status::observe::{Rehearsal, Survey};
+
+/// The least space that a file takes on a volume.
+const MIN_FILE_LEN: u64 = 4096;
+
+pub(super) struct SelfCheck<'a> {
+    replay: &'a Replay,
+    saved_dir: &'a Path,
+    rehearsal: Rehearsal,
+    /// The result of the latest rehearsal.
+    cluster: Survey,
+    /// Whether the last read of the entire log has failed. Its end may be readable all the same.
+    pub has_read_failed: bool,
+}
+
+/// The end of a log.
+struct LogEnd {
+    chain: Option<RaftChain>,
+    /// The length of the latest block, or 0 if there is none.
+    block_len: u64,
+}
+
+impl<'a> SelfCheck<'a> {
+    pub(super) fn new(replay: &'a Replay, saved_dir: &'a Path) -> SelfCheck<'a> {
+        SelfCheck {
+            replay,
+            saved_dir,
+            rehearsal: Rehearsal::default(),
+            cluster: Survey::default(),
+            has_read_failed: false,
+        }
+    }
+
+    /// Returns the reason why the cluster would keep the watcher from posting, if there is one.
+    pub(super) fn check_cluster(&mut self) -> Option<Obstacle> {
+        self.cluster = self.rehearsal.survey(&self.replay.cluster.access());
+        find_doubt(&self.cluster)
+    }
+
+    /// Runs all checks but that of writing, which the record itself proves.
+    pub(super) fn run(&mut self) -> Protection {
+        let doubt = self.check_cluster();
+        // The client is asked before the log is read, so that the log cannot seem to be behind.
+        let client_head = self.replay.node.client_head();
+        let client_number = client_head.as_ref().map_or(0, |head| head.number);
+        let chain = match self.check_saving(client_number) {
+            Ok(chain) => chain,
+            Err(reason) => return Protection::CannotSave(reason),
+        };
+        let history = match History::read(self.saved_dir) {
+            Ok(history) => history,
+            Err(error) => {
+                let hint = "give the file to the watcher's user, and restart the watcher";
+                let reason = Reason::new("history_unreadable", error_chain(&error), hint);
+                return Protection::SavesOnly(reason);
+            }
+        };
+        let obstacle = chain
+            .as_ref()
+            .and_then(find_newer_format)
+            .or(client_head.err())
+            .or_else(|| self.replay.node.op_node_state().err())
+            .or(doubt)
+            .or_else(|| history?.stand_down_obstacle());
+        match obstacle {
+            Some(obstacle) => Protection::SavesOnly(self.describe(&obstacle)),
+            None => Protection::Protected,
+        }
+    }
+
+    /// Checks that the latest blocks can be read and would fit, and returns their chain.
+    fn check_saving(&mut self, client_number: u64) -> Result<Option<RaftChain>, Reason> {
+        let end = self.read_log_end().map_err(|error| {
+            let hint = "run the watcher as op-conductor's user, on <raft.storage.dir>/<server id>. \
+                        If the log is corrupt, run `verify`";
+            Reason::new("log_unreadable", error_chain(&error), hint)
+        })?;
+        self.has_read_failed = false;
+
+        // The log of a standby site or of a stopped server is expected to get no blocks.
+        let should_grow = find_intervention(&self.cluster).is_none()
+            && find_unseen_member(&self.cluster) != Some(Obstacle::MembersUnknown);
+        let log_number = end.chain.as_ref().map_or(0, |chain| chain.head.number);
+        if should_grow && client_number.saturating_sub(log_number) > UNFLUSHED_BLOCKS {
+            let dir = self.replay.server_dir.display();
+            return Err(Reason::new(
+                "log_behind",
+                format!("the Raft log in {dir} is far behind the execution client"),
+                "check that op-conductor uses this directory, and has contact with the leader",
+            ));
+        }
+        check_room(self.saved_dir, end.block_len)?;
+        Ok(end.chain)
+    }
+
+    fn read_log_end(&self) -> Result<LogEnd, raft_chain::Error> {
+        let dir = &self.replay.server_dir;
+        let start = if self.has_read_failed {
+            Index(0)
+        } else {
+            tail_start(dir)?
+        };
+        let chain = RaftChain::read(dir, start)?;
+        let mut block_len = 0;
+        if let Some(chain) = &chain {
+            let trace = chain.trace(chain.head.number, Amount::UNLIMITED)?;
+            let head = BlockReader::new(chain, trace).next_block()?;
+            block_len = head.map_or(0, |block| block.bytes.len() as u64);
+        }
+        Ok(LogEnd { chain, block_len })
+    }
+
+    /// Describes `obstacle`, together with the addresses that were tried.
+    pub(super) fn describe(&self, obstacle: &Obstacle) -> Reason {
+        let mut message = obstacle.to_string();
+        let addresses = self.tried_addresses(obstacle);
+        if !addresses.is_empty() {
+            message += &format!(" (tried {})", addresses.join(", "));
+        }
+        Reason::new(obstacle.id(), message, obstacle.hint())
+    }
+
+    fn tried_addresses(&self, obstacle: &Obstacle) -> Vec<String> {
+        let node = &self.replay.node;
+        let servers = self.cluster.servers.iter();
+        match obstacle {
+            Obstacle::ClientDown(_) => vec![node.client_address().to_string()],
+            Obstacle::OpNodeDown(_) | Obstacle::AdminApiMissing => {
+                vec![node.op_node_address().to_string()]
+            }
+            Obstacle::MembersUnknown => servers.map(|server| server.address.clone()).collect(),
+            Obstacle::MemberUnreachable { server: name } => servers
+                .filter(|server| server.name == *name)
+                .map(|server| server.address.clone())
+                .collect(),
+            Obstacle::OpNodeUnknown { server: name } => servers
+                .filter(|server| server.name == *name)
+                .flat_map(|server| server.op_node_address.iter().chain([&server.address]))
+                .cloned()
+                .collect(),
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// Checks that `dir` and its volume have room for the blocks that a client can lose, if they are
+/// as long as the latest one.
+fn check_room(dir: &Path, block_len: u64) -> Result<(), Reason> {
+    let saved = SavedBlocks::read(dir).map_err(|error| unwritable(&error))?;
+    if !saved.has_room_for(block_len) {
+        return Err(Reason::new(
+            "directory_full",
+            format!(
+                "{} is full of blocks that the execution client may lack",
+                dir.display()
+            ),
+            "start the execution client, and let it catch up",
+        ));
+    }
+    let free_len =
+        free_space(dir).map_err(|error| unwritable(&IoError::context("writing to", dir)(error)))?;
+    let needed_len = block_len.max(MIN_FILE_LEN).saturating_mul(UNFLUSHED_BLOCKS);
+    if free_len < needed_len.min(COPY_LIMIT.len) {
+        return Err(Reason::new(
+            "disk_full",
+            format!(
+                "the volume of {} has no room for {UNFLUSHED_BLOCKS} blocks",
+                dir.display()
+            ),
+            "free some space, or enlarge the volume",
+        ));
+    }
+    Ok(())
+}
+
+/// Creates `dir` if it is missing, and returns the number of bytes that can be written to it.
+fn free_space(dir: &Path) -> io::Result<u64> {
+    std::fs::create_dir_all(dir)?;
+    let volume = rustix::fs::statvfs(dir)?;
+    Ok(volume.f_bavail.saturating_mul(volume.f_frsize))
+}
+
+/// Returns the reason for an error in the watcher's own directory.
+pub(super) fn unwritable(error: &IoError) -> Reason {
+    let hint = "create the directory for the watcher's user on a writable volume with free space, \
+                or name another one in --saved-blocks";
+    Reason::new("directory_unwritable", error_chain(error), hint)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn block_that_exceeds_the_capacity_of_the_directory_cannot_be_saved() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(check_room(&dir.path().join("new"), 1000), Ok(()));
+        let reason = check_room(dir.path(), 3 * COPY_LIMIT.len).unwrap_err();
+        assert_eq!(reason.id(), "directory_full");
+    }
+}

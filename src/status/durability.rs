@@ -1,0 +1,253 @@
+//! Whether committed blocks are kept: the state of the watchers, and the blocks that were recently
+//! replaced. Neither changes the state of a cluster, which describes its availability.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::host::FileError;
+use crate::state::log_tail::ReplacedBlocks;
+use crate::state::watcher_record::{Activity, MAX_RECORD_AGE, Protection, Reason, WatcherRecord};
+
+/// The time for which replaced blocks are reported.
+const MAX_REPLACEMENT_AGE: Duration = Duration::from_secs(15 * 60);
+
+/// The conditions of a protected server that no check can see.
+pub(crate) const ASSUMPTIONS: &[&str] = &[
+    "all_servers_return",
+    "no_paused_start",
+    "consensus_layer_sync",
+    "client_storage",
+    "l1_unchanged",
+];
+
+const NO_RECORD_HINT: &str = "start the watcher, or read its log to see whether it can write to \
+    that directory. A watcher of release 0.7.0 writes no record, so restart it after an upgrade";
+const NAME_DIRECTORY_HINT: &str = "name the watcher's directory with `status --saved-blocks DIR`";
+
+#[derive(Debug, Default)]
+pub(crate) struct Durability {
+    pub watchers: Vec<WatcherStatus>,
+    /// The local logs that could be searched for replaced blocks.
+    pub logs: Vec<SearchedLog>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SearchedLog {
+    pub server: String,
+    pub replacement: Option<RecentReplacement>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RecentReplacement {
+    pub blocks: ReplacedBlocks,
+    pub age_seconds: u64,
+}
+
+impl RecentReplacement {
+    /// Returns the replacement of `blocks`, if it has not expired at the time `now`.
+    pub(crate) fn new(blocks: ReplacedBlocks, now: Timestamp) -> Option<RecentReplacement> {
+        // The leader's clock may be ahead of this one.
+        let age_seconds = now.as_second().abs_diff(blocks.replaced_at);
+        (age_seconds <= MAX_REPLACEMENT_AGE.as_secs()).then_some(RecentReplacement {
+            blocks,
+            age_seconds,
+        })
+    }
+}
+
+/// The result of reading the directory of one watcher.
+#[derive(Debug)]
+pub(crate) struct WatcherObservation {
+    pub server: String,
+    pub dir: PathBuf,
+    pub record: Result<WatcherRecord, NoRecord>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NoRecord {
+    Missing,
+    Invalid,
+    Unreadable(FileError),
+    /// The watcher may have its directory in another container, or on another host.
+    NotVisible,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WatcherState {
+    Protected,
+    SavesOnly,
+    CannotSave,
+    NoRecentRecord,
+    NotChecked,
+}
+
+impl WatcherState {
+    pub(crate) const ALL: [WatcherState; 5] = [
+        WatcherState::Protected,
+        WatcherState::SavesOnly,
+        WatcherState::CannotSave,
+        WatcherState::NoRecentRecord,
+        WatcherState::NotChecked,
+    ];
+
+    pub(crate) fn id(self) -> &'static str {
+        match self {
+            WatcherState::Protected => "protected",
+            WatcherState::SavesOnly => "saves_only",
+            WatcherState::CannotSave => "cannot_save",
+            WatcherState::NoRecentRecord => "no_recent_record",
+            WatcherState::NotChecked => "not_checked",
+        }
+    }
+
+    pub(crate) fn saves_blocks(self) -> bool {
+        matches!(self, WatcherState::Protected | WatcherState::SavesOnly)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct WatcherStatus {
+    pub server: String,
+    pub state: WatcherState,
+    /// This is `None` only for a protected server.
+    pub reason: Option<Reason>,
+    /// The age of the record, which is negative if the record is dated in the future.
+    pub age_seconds: Option<i64>,
+    /// This is `None` without a recent record.
+    pub activity: Option<Activity<Reason>>,
+}
+
+impl WatcherStatus {
+    /// Classifies a watcher at the time `now`. `paused_voter` is a voter of its cluster that is known
+    /// to start paused, which the watcher cannot see while that voter is resumed.
+    pub(crate) fn new(
+        observation: WatcherObservation,
+        paused_voter: Option<&str>,
+        now: Timestamp,
+    ) -> WatcherStatus {
+        let record = match observation.record {
+            Ok(record) => record,
+            Err(cause) => return WatcherStatus::without_record(observation, cause),
+        };
+        let age_seconds = now.as_second() - record.checked_at.as_second();
+        let is_recent = age_seconds.unsigned_abs() <= MAX_RECORD_AGE.as_secs();
+        let (state, reason) = match (record.protection, paused_voter) {
+            _ if !is_recent => {
+                let dir = observation.dir.display();
+                let message = format!("the record in {dir} is from {:.0}", record.checked_at);
+                let reason = Reason::new("record_outdated", message, NO_RECORD_HINT);
+                (WatcherState::NoRecentRecord, Some(reason))
+            }
+            (Protection::CannotSave(reason), _) => (WatcherState::CannotSave, Some(reason)),
+            (Protection::SavesOnly(reason), _) => (WatcherState::SavesOnly, Some(reason)),
+            (Protection::Protected, Some(voter)) => {
+                let reason = Reason::new(
+                    "starts_paused",
+                    format!("op-conductor on {voter} starts with --paused"),
+                    "remove that flag, or run `replay` yourself after a power failure",
+                );
+                (WatcherState::SavesOnly, Some(reason))
+            }
+            (Protection::Protected, None) => (WatcherState::Protected, None),
+        };
+        WatcherStatus {
+            server: observation.server,
+            state,
+            reason,
+            age_seconds: Some(age_seconds),
+            activity: is_recent.then_some(record.activity),
+        }
+    }
+
+    fn without_record(observation: WatcherObservation, cause: NoRecord) -> WatcherStatus {
+        let dir = observation.dir.display();
+        let reason = match cause {
+            NoRecord::Missing => {
+                Reason::new("record_missing", format!("{dir} has none"), NO_RECORD_HINT)
+            }
+            NoRecord::Invalid => Reason::new(
+                "record_invalid",
+                format!("the record in {dir} is not valid"),
+                "restart the watcher with this release",
+            ),
+            NoRecord::Unreadable(FileError::PermissionDenied) => Reason::new(
+                "permission_denied",
+                format!("this user cannot read {dir}"),
+                "run this command as the watcher's user or as root",
+            ),
+            NoRecord::Unreadable(_) => Reason::new(
+                "record_unreadable",
+                format!("the record in {dir} cannot be read"),
+                "check that directory and its volume",
+            ),
+            NoRecord::NotVisible => Reason::new(
+                "directory_not_visible",
+                "its directory is not visible from here",
+                NAME_DIRECTORY_HINT,
+            ),
+        };
+        let state = match cause {
+            NoRecord::NotVisible | NoRecord::Unreadable(FileError::PermissionDenied) => {
+                WatcherState::NotChecked
+            }
+            _ => WatcherState::NoRecentRecord,
+        };
+        WatcherStatus {
+            server: observation.server,
+            state,
+            reason: Some(reason),
+            age_seconds: None,
+            activity: None,
+        }
+    }
+
+    /// Returns whether an operator must act on a halt, because this watcher is not seen to end it.
+    pub(crate) fn needs_operator(&self) -> bool {
+        self.activity != Some(Activity::Replaying)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn time(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    #[test]
+    fn record_counts_only_while_it_is_recent() {
+        for (now, state, needs_operator) in [
+            (1090, WatcherState::Protected, false),
+            (1091, WatcherState::NoRecentRecord, true),
+            (909, WatcherState::NoRecentRecord, true),
+        ] {
+            let observation = WatcherObservation {
+                server: "a".to_owned(),
+                dir: PathBuf::new(),
+                record: Ok(WatcherRecord {
+                    server: "a".to_owned(),
+                    checked_at: time(1000),
+                    protection: Protection::Protected,
+                    activity: Activity::Replaying,
+                }),
+            };
+            let status = WatcherStatus::new(observation, None, time(now));
+            assert_eq!(status.state, state);
+            assert_eq!(status.needs_operator(), needs_operator);
+        }
+    }
+
+    #[test]
+    fn replacement_expires() {
+        let blocks = ReplacedBlocks {
+            first: 5,
+            last: 9,
+            replaced_at: 1000,
+        };
+        assert!(RecentReplacement::new(blocks, time(1900)).is_some());
+        assert!(RecentReplacement::new(blocks, time(1901)).is_none());
+    }
+}

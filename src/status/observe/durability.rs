@@ -1,0 +1,152 @@
+//! Reads the records of the watchers and the ends of the local logs, once after a check.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::state_probe::ProbeRequest;
+use crate::host::threads::{join, map_concurrently};
+use crate::host::{FileError, list_directory_with_timeout, read_file_with_timeout};
+use crate::state::saved_blocks::SavedBlocks;
+use crate::state::watcher_record::{RECORD_FILE, WatcherRecord};
+use crate::status::durability::{
+    Durability, NoRecord, RecentReplacement, SearchedLog, WatcherObservation, WatcherStatus,
+};
+use crate::status::observation::{LocalServer, Observations, ServerObservation, StateCondition};
+
+/// A directory that the user has named. It is that of one watcher, or it has one for each server id.
+#[derive(Debug)]
+pub(crate) struct SavedBlocksPath {
+    path: PathBuf,
+    entries: Vec<String>,
+    /// The server whose record is directly in the directory.
+    owner: Option<String>,
+}
+
+impl SavedBlocksPath {
+    pub(crate) fn inspect(path: &Path, timeout: Duration) -> SavedBlocksPath {
+        SavedBlocksPath {
+            path: path.to_owned(),
+            // An error is reported when a record is read.
+            entries: list_directory_with_timeout(path, timeout).unwrap_or_default(),
+            owner: read_record(path, timeout).ok().map(|record| record.server),
+        }
+    }
+
+    /// Returns the directory that is known to belong to the server `id`.
+    fn find_dir(&self, id: &str) -> Option<PathBuf> {
+        if self.entries.iter().any(|name| name == id) {
+            return Some(self.path.join(id));
+        }
+        let is_owner = match &self.owner {
+            Some(owner) => owner == id,
+            None => self.path.file_name().is_some_and(|name| name == id),
+        };
+        is_owner.then(|| self.path.clone())
+    }
+
+    /// Returns the directory of the local server `id`, or `None` if the path is another server's.
+    pub(crate) fn local_dir(&self, id: &str) -> Option<PathBuf> {
+        match self.find_dir(id) {
+            None if self.owner.is_none() => Some(self.path.clone()),
+            dir => dir,
+        }
+    }
+}
+
+/// Examines the local servers of a cluster. Without any, it looks for the watchers in `named`.
+pub(crate) fn observe_durability(
+    observations: &Observations,
+    named: Option<&SavedBlocksPath>,
+    timeout: Duration,
+) -> Durability {
+    let mut servers: Vec<&ServerObservation> = observations.servers.iter().collect();
+    if named.is_none() || servers.iter().any(|server| server.local.is_some()) {
+        servers.retain(|server| server.local.is_some());
+    }
+    let paused_voter = servers
+        .iter()
+        .filter(|server| server.is_voter())
+        .find(|server| matches!(&server.local, Some(local) if local.starts_paused))
+        .map(|server| server.id.as_str());
+    let results = map_concurrently(&servers, |server| {
+        join(
+            || search_log(server, timeout),
+            || observe_server_watcher(server, named, timeout),
+        )
+    });
+
+    let mut durability = Durability::default();
+    for (log, watcher) in results.into_iter().flatten() {
+        durability.logs.extend(log.unwrap_or_default());
+        let status = WatcherStatus::new(watcher, paused_voter, Timestamp::now());
+        durability.watchers.push(status);
+    }
+    durability
+}
+
+/// Reads the record of the watcher that keeps the blocks of `server` in `dir`.
+pub(crate) fn observe_watcher(server: &str, dir: PathBuf, timeout: Duration) -> WatcherObservation {
+    WatcherObservation {
+        server: server.to_owned(),
+        record: read_record(&dir, timeout),
+        dir,
+    }
+}
+
+fn observe_server_watcher(
+    server: &ServerObservation,
+    named: Option<&SavedBlocksPath>,
+    timeout: Duration,
+) -> WatcherObservation {
+    let dir = match &server.local {
+        Some(local) => find_local_dir(local, timeout),
+        None => named.and_then(|named| named.find_dir(&server.id)),
+    };
+    match dir {
+        Some(dir) => observe_watcher(&server.id, dir, timeout),
+        None => WatcherObservation {
+            server: server.id.clone(),
+            dir: PathBuf::new(),
+            record: Err(NoRecord::NotVisible),
+        },
+    }
+}
+
+/// Returns the directory of a local server's watcher. The container of op-conductor need not mount
+/// it, so there its absence proves nothing.
+fn find_local_dir(local: &LocalServer, timeout: Duration) -> Option<PathBuf> {
+    if local.saved_blocks_dir.is_some() {
+        return local.saved_blocks_dir.clone();
+    }
+    let dir = SavedBlocks::default_dir(local.dir.as_deref()?)?;
+    let is_hidden = local.is_in_container
+        && list_directory_with_timeout(&dir, timeout) == Err(FileError::NotFound);
+    (!is_hidden).then_some(dir)
+}
+
+fn read_record(dir: &Path, timeout: Duration) -> Result<WatcherRecord, NoRecord> {
+    match read_file_with_timeout(&dir.join(RECORD_FILE), timeout) {
+        Ok(text) => serde_json::from_str(&text).map_err(|_| NoRecord::Invalid),
+        Err(FileError::NotFound) => Err(NoRecord::Missing),
+        Err(error) => Err(NoRecord::Unreadable(error)),
+    }
+}
+
+/// Searches the log of a local server for replaced blocks. Returns `None` if it cannot be read.
+fn search_log(server: &ServerObservation, timeout: Duration) -> Option<SearchedLog> {
+    let local = server.local.as_ref()?;
+    if local.state == StateCondition::Unresponsive {
+        return None;
+    }
+    let response = ProbeRequest::ReplacedBlocks
+        .run_with_timeout(local.dir.as_deref()?, timeout)
+        .ok()?;
+    response.is_log_searched.then(|| SearchedLog {
+        server: server.id.clone(),
+        replacement: response
+            .replaced_blocks
+            .and_then(|blocks| RecentReplacement::new(blocks, Timestamp::now())),
+    })
+}

@@ -1,0 +1,340 @@
+//! The watcher checks itself, and `status` and `replay --check-watcher` report the result.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use op_conductor_init::raft::AppendedAt;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::common::command::command;
+use crate::common::output::{Capture, RunOutput};
+use crate::common::promtool::assert_metrics_serve_alert_group;
+use crate::common::simulated_cluster::{Failure, Layout, Process, SimulatedCluster, World};
+use crate::common::{strict_schema, temp_dir};
+use crate::fixtures::cluster::{block, identical_servers, patched};
+use crate::fixtures::watcher::Watcher;
+
+const IDS: [&str; 3] = ["a", "b", "c"];
+/// This limit only ends a test that would otherwise hang.
+const TIMEOUT: Duration = Duration::from_secs(180);
+
+/// The host of the follower `b` in a simulated cluster.
+struct Host {
+    cluster: SimulatedCluster,
+    state_dir: PathBuf,
+    /// The working directory. The watcher writes to `saved/b` in it.
+    dir: TempDir,
+}
+
+impl Host {
+    fn new(change: impl FnOnce(&mut World)) -> Host {
+        let mut world = World::new(1_000, 100_000);
+        let servers = IDS.map(|id| world.add_server(id));
+        world.form_cluster(&servers);
+        world.keep_logs(10_000);
+        world.activate_cluster(0);
+        world.advance(30_000);
+        change(&mut world);
+        let cluster = SimulatedCluster::start(world, Layout::SeparateHosts);
+        Host {
+            state_dir: cluster.state_dir(1),
+            cluster,
+            dir: temp_dir(),
+        }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        command(self.dir.path(), &Vec::from_iter(line.split(' ')))
+    }
+
+    fn conductor_url(&self, server: usize) -> String {
+        self.cluster.url(Process::Conductor(server))
+    }
+
+    fn start_watcher(&self) -> Watcher {
+        self.start_watcher_with(&format!("--conductor-rpc={}", self.conductor_url(1)))
+    }
+
+    fn start_watcher_with(&self, flag: &str) -> Watcher {
+        let line = format!(
+            "replay --watch --format=json --saved-blocks=saved/b --timeout=10m {flag} \
+             --node-rpc={} --execution-rpc={}",
+            self.cluster.url(Process::Node(1)),
+            self.cluster.url(Process::Client(1))
+        );
+        let mut command = self.command(&line);
+        command.arg(&self.state_dir).stdout(Stdio::piped());
+        Watcher(command.spawn().unwrap())
+    }
+
+    /// Repeats `replay --check-watcher` until `key` has the value `expected`.
+    fn wait_for(&self, key: &str, expected: &str) -> RunOutput {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let line = "replay --check-watcher --saved-blocks=saved/b --format=json";
+            let output = self.command(line).capture();
+            let report = output.json();
+            if report[key] == expected {
+                jsonschema::validate(&strict_schema("replay-check-watcher"), &report).unwrap();
+                return output;
+            }
+            assert!(Instant::now() < deadline, "{output}");
+            sleep(Duration::from_millis(300));
+        }
+    }
+
+    /// Returns a `status` command that finds the settings of op-conductor in its environment.
+    fn local_status(&self, flags: &str) -> Command {
+        self.write_members_file();
+        let url = self.conductor_url(1);
+        let (host, port) = url.trim_start_matches("http://").split_once(':').unwrap();
+        let mut command = self.command(&format!(
+            "status --members=config.toml --timeout=20s {flags}"
+        ));
+        command
+            .env("OP_CONDUCTOR_RAFT_SERVER_ID", "b")
+            .env(
+                "OP_CONDUCTOR_RAFT_STORAGE_DIR",
+                self.state_dir.parent().unwrap(),
+            )
+            .env("OP_CONDUCTOR_RPC_ADDR", host)
+            .env("OP_CONDUCTOR_RPC_PORT", port);
+        command
+    }
+
+    fn remote_status(&self, saved_dir: &str) -> Value {
+        let url = self.conductor_url(1);
+        read_cluster(&mut self.command(&format!(
+            "status {url} --timeout=20s --saved-blocks={saved_dir} --format=json"
+        )))
+    }
+
+    fn write_members_file(&self) {
+        let mut text = format!("[networks.test]\nsequencers = {IDS:?}\n");
+        for (server, id) in IDS.iter().enumerate() {
+            let address = self.cluster.state().world.servers[server]
+                .raft_address
+                .clone();
+            text += &format!(
+                "[sequencers.{id}]\nraft_addr = {address:?}\nconductor_rpc_url = {:?}\n\
+                 node_rpc_url = {:?}\nvoting = true\n",
+                self.conductor_url(server),
+                self.cluster.url(Process::Node(server))
+            );
+        }
+        fs::write(self.dir.path().join("config.toml"), text).unwrap();
+    }
+
+    /// Writes the record of a passed check, in the format of release 0.8.0.
+    fn write_record(&self, checked_at: jiff::Timestamp) {
+        let dir = self.dir.path().join("saved/b");
+        let record = json!({
+            "server": "b", "checked_at": checked_at, "protection": "protected", "activity": "idle",
+        });
+        fs::create_dir_all(&dir).unwrap();
+        fs::write(dir.join("check.json"), record.to_string()).unwrap();
+    }
+}
+
+fn read_cluster(status: &mut Command) -> Value {
+    let mut report = status.capture().json();
+    jsonschema::validate(&strict_schema("verify"), &report).unwrap();
+    report["live"][0].take()
+}
+
+fn fail_power(world: &mut World) {
+    for server in 0..IDS.len() {
+        world.servers[server].node.fills_gaps = false;
+        world.cut_power(server, 20);
+    }
+    for server in 0..IDS.len() {
+        world.boot(server);
+    }
+    world.advance(15_000);
+}
+
+#[test]
+fn check_of_a_sound_cluster_passes_and_asks_for_no_block() {
+    let host = Host::new(|_| {});
+    let _watcher = host.start_watcher();
+    let report = host.wait_for("state", "protected").expect_exit(0).json();
+    assert_ne!(report["assumptions"], json!([]));
+    assert!(!host.dir.path().join("saved/b/watcher.json").exists());
+
+    for call in &host.cluster.state().calls {
+        assert_ne!(call.method, "optimism_outputAtBlock");
+        // A follower refuses every forwarded call, and logs a warning.
+        if let Process::Conductor(1..) = call.process {
+            assert!(
+                call.method.starts_with("conductor_") || call.method == "rpc_modules",
+                "{call:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn unreachable_member_is_named_with_its_address_until_it_responds() {
+    let host = Host::new(|_| {});
+    host.cluster.state().gateway(Process::Conductor(2)).outage = Some(Failure::Disconnect);
+    let mut watcher = host.start_watcher();
+    let address = host.conductor_url(2).replace("http://", "");
+    let message =
+        format!("op-conductor on c does not respond as a member of this cluster (tried {address})");
+    let report = host.wait_for("message", &message).expect_exit(0).json();
+    assert_eq!(report["state"], "saves_only");
+    assert!(report["hint"].as_str().unwrap().contains("--members"));
+
+    host.cluster.state().clear_access_faults();
+    host.wait_for("state", "protected");
+    watcher.wait_for_event("checked");
+}
+
+#[test]
+fn follower_without_a_proxy_needs_the_members_file() {
+    let host = Host::new(|world| world.servers[2].conductor.has_proxy = false);
+    let watcher = host.start_watcher();
+    host.wait_for("reason", "op_node_unknown");
+    drop(watcher);
+
+    host.write_members_file();
+    let _watcher = host.start_watcher_with("--members=config.toml");
+    host.wait_for("state", "protected");
+}
+
+#[test]
+fn gateway_that_hides_the_list_of_apis_is_asked_for_a_block() {
+    let host = Host::new(|_| {});
+    let gateway = Process::Conductor(2);
+    host.cluster.state().gateway(gateway).blocked_methods =
+        vec!["rpc_modules", "optimism_outputAtBlock"];
+    let _watcher = host.start_watcher();
+    host.wait_for("reason", "op_node_unknown");
+    host.cluster.state().gateway(gateway).blocked_methods.pop();
+    host.wait_for("state", "protected");
+}
+
+#[test]
+fn fault_that_would_prevent_a_replay_is_reported_beforehand() {
+    assert_saves_only("client_down", |world| world.crash(Process::Client(1)));
+    assert_saves_only("op_node_down", |world| world.crash(Process::Node(1)));
+    assert_saves_only("admin_api_missing", |world| {
+        world.servers[1].node.flags.has_admin_api = false;
+    });
+    assert_saves_only("conductor_paused", |world| {
+        world.servers[2].conductor.is_paused = true;
+    });
+}
+
+fn assert_saves_only(reason: &str, fault: impl FnOnce(&mut World)) {
+    let host = Host::new(fault);
+    let _watcher = host.start_watcher();
+    let report = host.wait_for("reason", reason).expect_exit(0).json();
+    assert_eq!(report["state"], "saves_only");
+}
+
+#[test]
+fn watcher_of_a_missing_or_unused_log_cannot_save() {
+    let mut host = Host::new(|_| {});
+    let unused = identical_servers(&[]);
+    for (name, reason) in [("missing", "log_unreadable"), ("b", "log_behind")] {
+        host.state_dir = unused.path().join(name);
+        let _watcher = host.start_watcher();
+        let report = host.wait_for("reason", reason).expect_exit(1).json();
+        assert_eq!(report["state"], "cannot_save");
+    }
+}
+
+#[test]
+fn watcher_that_cannot_write_logs_that_and_has_no_record() {
+    let host = Host::new(|_| {});
+    fs::create_dir_all(host.dir.path().join("saved/b/check.json")).unwrap();
+    let mut watcher = host.start_watcher();
+    watcher.wait_for_event("checked directory_unwritable");
+    host.wait_for("state", "no_recent_record").expect_exit(1);
+}
+
+#[test]
+fn dead_watcher_is_reported_and_leaves_the_cluster_healthy() {
+    let host = Host::new(|_| {});
+    host.wait_for("reason", "record_missing").expect_exit(1);
+    host.write_record(jiff::Timestamp::UNIX_EPOCH);
+    host.wait_for("reason", "record_outdated").expect_exit(1);
+
+    for dir in ["saved", "saved/b"] {
+        let cluster = host.remote_status(dir);
+        assert_eq!(cluster["exit_status"], 0, "{cluster}");
+        let states = [0, 1, 2].map(|server| &cluster["watchers"][server]["state"]);
+        assert_eq!(states, ["not_checked", "no_recent_record", "not_checked"]);
+    }
+}
+
+#[test]
+fn status_says_whether_a_halt_needs_an_operator() {
+    let host = Host::new(|world| {
+        fail_power(world);
+        world.servers[1].node.import_ms = 3_600_000;
+    });
+    host.cluster.state().gateway(Process::Conductor(2)).outage = Some(Failure::Disconnect);
+    let _watcher = host.start_watcher();
+    host.wait_for("waiting_for", "voter_unreachable");
+    let cluster = host.remote_status("saved");
+    assert_eq!(cluster["watchers"][1]["needs_operator"], true, "{cluster}");
+
+    host.cluster.state().clear_access_faults();
+    host.wait_for("activity", "replaying");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn server_that_starts_paused_is_not_protected() {
+    let host = Host::new(|_| {});
+    for (is_paused, reason) in [("false", Value::Null), ("true", json!("starts_paused"))] {
+        host.write_record(jiff::Timestamp::now());
+        let mut status = host.local_status("--saved-blocks=saved --format=json");
+        let cluster = read_cluster(status.env("OP_CONDUCTOR_PAUSED", is_paused));
+        assert_eq!(cluster["watchers"][0]["server"], "b");
+        assert_eq!(cluster["watchers"][0]["reason"], reason, "{cluster}");
+    }
+}
+
+#[test]
+#[ignore = "extended: needs promtool"]
+fn metrics_serve_the_alerts() {
+    let host = Host::new(|_| {});
+    let metrics = host.local_status("--format=prometheus").capture().stdout;
+    assert_metrics_serve_alert_group(&metrics, "op-conductor-blocks");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn status_reports_only_blocks_that_were_just_replaced() {
+    let mut host = Host::new(|_| {});
+    let state = identical_servers(&[7, 8, 9, 6].map(|number| (2, block(number))));
+    host.state_dir = state.path().join("b");
+    let before = read_cluster(&mut host.local_status("--format=json"));
+    assert_eq!(before["replaced_blocks"], json!([]));
+
+    date_entry_now(&host.state_dir.join("raft-log.db"), 5);
+    let after = read_cluster(&mut host.local_status("--format=json"));
+    let replaced = &after["replaced_blocks"][0];
+    assert_eq!(
+        [&replaced["first_block"], &replaced["last_block"]],
+        [6, 9],
+        "{after}"
+    );
+    assert_eq!(after["state"], before["state"]);
+}
+
+/// Replaces the time that the fixture has given to the entry `index` with the current time.
+fn date_entry_now(log: &Path, index: i64) {
+    let [old, new] = [1_700_000_000 + index, jiff::Timestamp::now().as_second()]
+        .map(|time| AppendedAt::from_unix(time, 0).seconds.to_be_bytes());
+    let bytes = fs::read(log).unwrap();
+    let offset = bytes.windows(old.len()).position(|window| window == old);
+    fs::write(log, patched(&bytes, offset.unwrap(), &new)).unwrap();
+}
