@@ -40,6 +40,11 @@ x-watcher: &watcher
     # Create this directory first. Otherwise, Docker creates it for root, and the watchers cannot save blocks.
     - ./work/raft-state-replay:/data-replay:z
 
+# A watcher is unhealthy if it cannot save blocks or has no recent record.
+x-watcher-check: &watcher-check
+  interval: 30s
+  retries: 2
+
 services:
   sequencer-1:
     <<: *sequencer
@@ -71,6 +76,9 @@ services:
   replay-1:
     <<: *watcher
     command: [replay, --watch, /data/sequencer-1]
+    healthcheck:
+      <<: *watcher-check
+      test: [CMD, /op-conductor-init, replay, --check-watcher, /data/sequencer-1]
     environment:
       OP_CONDUCTOR_INIT_REPLAY_CONDUCTOR_RPC: http://sequencer-1:8547
       OP_CONDUCTOR_INIT_REPLAY_NODE_RPC: http://op-node-1:8545
@@ -79,6 +87,9 @@ services:
   replay-2:
     <<: *watcher
     command: [replay, --watch, /data/sequencer-2]
+    healthcheck:
+      <<: *watcher-check
+      test: [CMD, /op-conductor-init, replay, --check-watcher, /data/sequencer-2]
     environment:
       OP_CONDUCTOR_INIT_REPLAY_CONDUCTOR_RPC: http://sequencer-2:8547
       OP_CONDUCTOR_INIT_REPLAY_NODE_RPC: http://op-node-2:8545
@@ -87,6 +98,9 @@ services:
   replay-3:
     <<: *watcher
     command: [replay, --watch, /data/sequencer-3]
+    healthcheck:
+      <<: *watcher-check
+      test: [CMD, /op-conductor-init, replay, --check-watcher, /data/sequencer-3]
     environment:
       OP_CONDUCTOR_INIT_REPLAY_CONDUCTOR_RPC: http://sequencer-3:8547
       OP_CONDUCTOR_INIT_REPLAY_NODE_RPC: http://op-node-3:8545

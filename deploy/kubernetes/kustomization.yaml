@@ -7,6 +7,7 @@ resources:
   - statefulset.yaml
   - first-start.yaml
   - backup.yaml
+  - watcher-check.yaml
 labels:
   - pairs: { app.kubernetes.io/part-of: op-conductor }
 images:

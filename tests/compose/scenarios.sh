@@ -10,6 +10,7 @@ SCENARIOS=(
     rolling_restart_recreates_every_server
     rolling_restart_stops_before_it_loses_the_quorum
     cluster_continues_after_all_servers_were_removed
+    watcher_that_cannot_write_is_unhealthy
     watchers_replay_the_blocks_after_a_power_cut
     operator_replays_the_blocks_while_the_watchers_are_stopped
     cron_job_backs_up_all_servers_and_keeps_14_backups
@@ -122,6 +123,31 @@ cluster_continues_after_all_servers_were_removed() {
     blocks=$(latest_blocks)
     follow_guide "Start the cluster" 3
     expect_chain_continues "$blocks"
+}
+
+# has_health SERVICE STATUS
+has_health() {
+    expect_equal "$2" "$(docker inspect --format '{{.State.Health.Status}}' "$(docker compose ps --quiet "$1")")"
+}
+
+# watchers_have_states STATES
+watchers_have_states() {
+    local report
+    report=$(op_conductor_init status --members /config.toml --saved-blocks raft-state-replay --format json) || return
+    expect_equal "$1" "$(jq -r '.live[0].watchers | sort_by(.server) | map(.state) | join(" ")' <<<"$report")"
+}
+
+watcher_that_cannot_write_is_unhealthy() {
+    local dir=work/raft-state-replay/sequencer-2
+    wait_until watchers_have_states "protected protected protected"
+    wait_until has_health replay-2 healthy
+    follow_guide "Check the watchers" 1
+
+    chmod a-w "$dir"
+    wait_until watchers_have_states "protected no_recent_record protected"
+    wait_until has_health replay-2 unhealthy
+    chmod u+w "$dir"
+    wait_until has_health replay-2 healthy
 }
 
 watchers_replay_the_blocks_after_a_power_cut() {

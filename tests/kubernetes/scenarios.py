@@ -272,6 +272,35 @@ def failing_watcher() -> None:
     deployment.wait_until_healthy()
 
 
+def watcher_check() -> None:
+    """The scheduled check fails while one watcher is stopped, and the pod of that watcher stays ready."""
+    pod = PODS[1]
+    deployment.require_cluster()
+    wait_until("the check passes", passes_watcher_check)
+    guide.run("Check the watchers")
+
+    stop_marker = deployment.volume_dir(f"data-{pod}") / ".replay" / "stopped"
+    stop_marker.touch()
+    wait_until("the check fails", lambda: not passes_watcher_check())
+    expect("no recent record" in guide.run("Check the watchers", exit_status=1), "the check names the cause")
+    expect(is_ready(pod), "the pod is ready")
+    stop_marker.unlink()
+    wait_until("the check passes again", passes_watcher_check)
+
+
+def passes_watcher_check() -> bool:
+    """Runs a job of the CronJob to its end, and returns whether it has succeeded."""
+    name = "op-conductor-watcher-check-now"
+    kubectl("delete", "job", name, "--ignore-not-found")
+    kubectl("create", "job", name, "--from=cronjob/op-conductor-watcher-check")
+    wait_until("the job ends", lambda: job_conditions(name) & {"Complete", "Failed"})
+    return "Complete" in job_conditions(name)
+
+
+def job_conditions(name: str) -> set[str]:
+    return set(kubectl("get", "job", name, "--output=jsonpath={.status.conditions[*].type}").split())
+
+
 def watcher_log(pod: str) -> str:
     return kubectl("logs", pod, "-c", "replay")
 
@@ -410,6 +439,7 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "unattended-replay": unattended_replay,
     "manual-replay": manual_replay,
     "failing-watcher": failing_watcher,
+    "watcher-check": watcher_check,
     "corrupt-volume": corrupt_volume,
     "scale": scale,
     "backup": backup,

@@ -311,6 +311,45 @@ cluster_starts_on_a_real_chain() {
     wait_until_healthy
 }
 
+# watcher_has_state HOST STATE
+watcher_has_state() {
+    expect_equal "$2" "$(on_host "$1" op-conductor-init status --format json | jq -r '.live[0].watchers[0].state')"
+}
+
+check_unit_fails_while_the_watcher_has_no_record() {
+    on_host 1 systemctl --quiet is-active op-conductor-replay-check.timer
+    wait_until watcher_has_state 1 protected
+    on_host 1 systemctl start op-conductor-replay-check
+
+    follow_guide 1 "Stop the watchers"
+    wait_until watcher_has_state 1 no_recent_record
+    expect_status 1 on_host 1 systemctl start op-conductor-replay-check
+    wait_until on_host 1 op-conductor-init status
+    follow_guide 1 "Start the watchers"
+    wait_until watcher_has_state 1 protected
+    on_host 1 systemctl start op-conductor-replay-check
+}
+
+# watcher_has_argument HOST ARGUMENT
+watcher_has_argument() {
+    local pid
+    pid=$(on_host "$1" systemctl show --value --property=MainPID op-conductor-replay)
+    on_host "$1" grep -qzxF -e "$2" "/proc/$pid/cmdline"
+}
+
+watcher_accepts_the_default_port_and_a_members_file() {
+    on_host 2 sed -i.original /_RPC_PORT=/d /etc/op-conductor/op-conductor.env
+    on_host 2 systemctl restart op-conductor-replay
+    on_host 2 mv /etc/op-conductor/op-conductor.env{.original,}
+    wait_until watcher_has_argument 2 http://127.0.0.1:8545
+    # The op-conductor of this test has another port.
+    wait_until watcher_has_state 2 saves_only
+
+    follow_guide 2 "Give the watcher a members file"
+    wait_until watcher_has_argument 2 --members
+    wait_until watcher_has_state 2 protected
+}
+
 watchers_replay_the_blocks_after_a_power_cut() {
     local host log
     cut_power
@@ -377,6 +416,8 @@ for scenario in \
     printed_steps_repair_a_corrupt_server \
     runbook_replaces_a_server_that_has_lost_its_state \
     rolling_restart_restarts_every_unit \
+    check_unit_fails_while_the_watcher_has_no_record \
+    watcher_accepts_the_default_port_and_a_members_file \
     watchers_replay_the_blocks_after_a_power_cut \
     operator_replays_the_blocks_while_the_watchers_are_stopped \
     status_names_a_unit_that_keeps_failing; do

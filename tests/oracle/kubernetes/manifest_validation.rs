@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use serde::Deserialize;
 use tempfile::TempDir;
 
 use super::kubelet::{ConfigMaps, stateful_set_container};
@@ -103,6 +104,35 @@ fn watcher_has_the_urls_of_its_op_conductor_and_cannot_write_the_state() {
     }
     assert_eq!(watcher.mounts[0], "data-pod-1:/data:ro");
     assert!(watcher.is_root_read_only);
+}
+
+#[test]
+fn job_checks_the_watcher_of_every_server_and_no_probe_does() {
+    let objects = deployed_objects();
+    let stateful_set = &objects_of_kind(&objects, "StatefulSet").next().unwrap()["spec"];
+    let cron_job = objects_of_kind(&objects, "CronJob").last().unwrap();
+    let checks = &cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"];
+    let commands: Vec<Vec<&str>> = checks
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|check| Vec::deserialize(&check["args"]).unwrap())
+        .collect();
+
+    // The first command compares the number of replicas.
+    assert_eq!(run_kubectl(0, &commands[0]), Ok(()));
+    assert_eq!(stateful_set["replicas"], commands.len() - 1);
+    for (index, args) in commands[1..].iter().enumerate() {
+        let pod = format!("op-conductor-{index}");
+        assert_eq!(args[..2], ["exec", &pod]);
+        assert!(args.ends_with(&["--check-watcher", &format!("/data/{pod}")]));
+    }
+
+    let watcher = &stateful_set["template"]["spec"]["containers"][2];
+    assert_eq!(watcher["name"], "replay");
+    for probe in ["startupProbe", "readinessProbe", "livenessProbe"] {
+        assert!(watcher[probe].is_null(), "{probe}");
+    }
 }
 
 /// With the policy `Forbid`, a job that never ends prevents all later backups.
