@@ -99,7 +99,7 @@ impl EventLog<'_> {
         match event {
             // An op-node that is starting gets the blocks again after a pause.
             Event::Reset | Event::Replaying(_) | Event::Waiting(Obstacle::OpNodeStarting) => {
-                self.set_activity(Activity::Replaying)
+                self.set_activity(Activity::Replaying);
             }
             Event::Waiting(obstacle) | Event::NotImported(obstacle) => {
                 self.set_activity(Activity::Waiting(obstacle.clone()));

@@ -318,7 +318,7 @@ impl Watcher<'_> {
         self.stall.record_replayed(outcome.client_head);
         match outcome.imported {
             Some(head) if situation.is_client_at_raft_head() => {
-                self.log.add(&Event::ReplayedClientHead(head))
+                self.log.add(&Event::ReplayedClientHead(head));
             }
             Some(blocks) => self.log.add(&Event::Replayed {
                 blocks,
