@@ -5,6 +5,7 @@
 //! must also be equally far from the last block.
 
 mod membership;
+pub(super) mod standbys;
 
 use std::mem::discriminant;
 use std::thread::sleep;
@@ -19,7 +20,8 @@ use crate::common::simulated_cluster::Process::{self, Client, Conductor, Node};
 use crate::common::simulated_cluster::{
     Block, Layout, Liveness, NodeFlags, SimulatedCluster, World,
 };
-use crate::devnet::{SERVERS, TIMEOUT, rpc};
+use crate::devnet::profile::Profile;
+use crate::devnet::{Devnet, SERVERS, TIMEOUT, rpc};
 
 /// The time for which the heads are watched. It covers two blocks.
 const WATCH_TIME: Duration = Duration::from_millis(2_200);
@@ -250,7 +252,11 @@ pub(super) fn compare_posting_events() {
 
 impl Pair {
     fn start() -> Pair {
-        let mut real = LocalCluster::start(1);
+        Pair::start_with(Profile::DEFAULT)
+    }
+
+    fn start_with(profile: Profile) -> Pair {
+        let mut real = LocalCluster::start_on(Devnet::start_with(profile), &[]);
         let mut world = World::new(1_000, 0);
         // The health of a halted chain would otherwise depend on the speed of this host.
         world.unsafe_interval_ms = 3_600_000;

@@ -148,6 +148,6 @@ impl Devnet {
 
 /// Returns the P2P port of a server's client. The ports differ, because op-geth listens on all
 /// addresses.
-fn execution_peer_port(server: usize) -> u16 {
+pub(crate) fn execution_peer_port(server: usize) -> u16 {
     30_310 + u16::try_from(server).unwrap()
 }

@@ -5,7 +5,7 @@
 
 mod batcher;
 pub(crate) mod block_monitor;
-mod execution_client;
+pub(crate) mod execution_client;
 pub(crate) mod guide_runner;
 pub(crate) mod namespace;
 pub(crate) mod profile;

@@ -4,6 +4,7 @@
 //! if it contains `rollup_boost`.
 
 use super::{check_profile, repeated_status, reth_settings, run_alone, scenarios};
+use crate::cluster_status::conformance::standbys::compare_op_reth;
 use crate::devnet::profile::{Client, Profile, SyncMode};
 
 /// The usual block time, op-node's default for polling the L1, and the unsafe interval of deploy/.
@@ -32,6 +33,12 @@ const EXECUTION_LAYER_SYNC: Profile = Profile {
 #[ignore = "on request: needs OP_RETH"]
 async fn op_reth() {
     run("op_reth", || check_profile(OP_RETH, scenarios::ALL)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: needs OP_RETH"]
+async fn op_reth_syncs_like_the_simulated_client() {
+    run("op_reth_syncs_like_the_simulated_client", compare_op_reth).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
