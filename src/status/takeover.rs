@@ -33,7 +33,7 @@ pub(crate) enum Unready {
     LacksLeaderHead { id: String, number: u64 },
 }
 
-/// Checks that nothing that was observed keeps `server` from taking over. A nonvoter is judged as
+/// Checks that nothing that was observed keeps `server` from taking over. A nonvoter is treated as
 /// if it had been promoted.
 ///
 /// A condition that could not be observed passes, and is in [`ClusterStatus::not_checked`].

@@ -16,7 +16,7 @@ use crate::status::problem::ProblemCause;
 const MAX_L1_AGE_SECONDS: u64 = 300;
 /// Two of op-node's default `--l1.http-poll-interval`. An L1 head may be that late without a fault.
 const MAX_L1_LAG_SECONDS: u64 = 24;
-/// The same lag in slots of Ethereum.
+/// The number of Ethereum's slots in [`MAX_L1_LAG_SECONDS`].
 const MAX_L1_LAG_BLOCKS: u64 = 2;
 
 /// Adds the problems of the cluster as a whole.
@@ -261,7 +261,7 @@ fn check_l1(view: &ClusterView<'_>, problems: &mut ProblemList) {
 }
 
 /// Returns by how many blocks a server's L1 head trails the origin of the chain's head. That origin
-/// stands still in a halt, so the L1 heads of the other op-nodes count there too.
+/// does not move in a halt, so the L1 heads of the other op-nodes count there too.
 fn l1_lag_blocks(view: &ClusterView<'_>, server: &ServerObservation) -> Option<u64> {
     let mut expected = view.observations.highest_op_node()?.l1_origin;
     if view.is_stalled() {

@@ -35,7 +35,7 @@ pub(in crate::status::observe) enum BlockLookup {
     Unanswered,
 }
 
-/// What a follower has shown about its backends.
+/// The state of a follower's backends, according to one probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
     Sync(ClientSync),
