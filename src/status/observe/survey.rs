@@ -227,6 +227,6 @@ fn has_later_block(
     match sampler.look_up_block(server, raft_head.number.checked_add(1)?) {
         BlockLookup::Found => Some(true),
         BlockLookup::NotFound => Some(false),
-        BlockLookup::Failed | BlockLookup::Unanswered => None,
+        BlockLookup::Failed | BlockLookup::TimedOut | BlockLookup::Unanswered => None,
     }
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::test_cluster::TestCluster;
 use super::{assert_state, run_json, status};
-use crate::common::simulated_cluster::{Interference, Process};
+use crate::common::simulated_cluster::{Failure, Interference, Process};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
 
@@ -98,4 +98,18 @@ fn client_that_has_just_stopped_importing_gets_no_transfer() {
     let line = "member transfer --dry-run --members config.toml --timeout 10s --format json";
     let report = run_line(dir.path(), line).expect_exit(0).json();
     assert_eq!(report["calls"][0]["params"][0], "n3", "{report:#}");
+}
+
+#[test]
+fn client_that_hangs_gets_no_transfer() {
+    let servers = TestCluster::start();
+    servers.state().intercept(|_, call, _| {
+        let hangs = call.process.server() == 1 && call.method == LOOKUP;
+        hangs.then(|| Failure::Hang.into())
+    });
+    let dir = temp_dir();
+    fs::write(dir.path().join("config.toml"), servers.ops_config()).unwrap();
+    let line = "member transfer n2 --dry-run --members config.toml --timeout 5s --format json";
+    let report = run_line(dir.path(), line).expect_exit(1).json();
+    assert_eq!(report["reason"], "not_ready", "{report:#}");
 }

@@ -31,7 +31,8 @@ pub(in crate::status::observe) enum BlockLookup {
     NotFound,
     /// The call has returned another error. A program may be down, or the client may be pruned.
     Failed,
-    /// There was no response, or the method is not available.
+    TimedOut,
+    /// The request has failed in another way, or the method is not available.
     Unanswered,
 }
 
@@ -41,6 +42,8 @@ enum Outcome {
     Sync(ClientSync),
     ClientDown,
     OpNodeDown,
+    /// The client may hang, or only be slow.
+    TimedOut,
 }
 
 /// An outcome that later samples reuse, because a follower's proxy logs a warning for each call.
@@ -78,8 +81,8 @@ impl Sampler<'_> {
                 Outcome::OpNodeDown if server.op_node == Backend::NotVisible => {
                     server.op_node = Backend::Failed(NoResponse::BackendError);
                 }
-                // The sample has newer evidence about this op-node.
-                Outcome::OpNodeDown => {}
+                // The sample has newer evidence about this op-node, and a timeout proves nothing.
+                Outcome::OpNodeDown | Outcome::TimedOut => {}
             }
         }
     }
@@ -89,10 +92,13 @@ impl Sampler<'_> {
             BlockLookup::Found => Outcome::Sync(ClientSync::Current),
             BlockLookup::NotFound => Outcome::Sync(sync_without_block(server)),
             BlockLookup::Failed => self.find_failed_backend(server),
+            BlockLookup::TimedOut => Outcome::TimedOut,
             BlockLookup::Unanswered => Outcome::Sync(ClientSync::Unknown),
         };
         let lifetime = match outcome {
-            Outcome::Sync(ClientSync::Current | ClientSync::Unknown) => self.timeouts.failover,
+            Outcome::Sync(ClientSync::Current | ClientSync::Unknown) | Outcome::TimedOut => {
+                self.timeouts.failover
+            }
             _ => FAULT_LIFETIME,
         };
         ClientProbe {
@@ -127,12 +133,25 @@ impl Sampler<'_> {
             server.is_voter()
                 && needs_probe(&view, server)
                 && !view.lacks_blocks(server)
-                && self.wait_for_block(server, number, MAX_HEAD_DELAY) == BlockLookup::NotFound
+                && self.misses_leader_head(server, number)
         });
         for (server, is_missing) in observations.servers.iter_mut().zip(results) {
             if is_missing == Ok(true) {
                 server.missing_leader_head = Some(number);
             }
+        }
+    }
+
+    /// Returns whether the block does not arrive, or the lookup times out for the second time in a
+    /// row. A transfer to a client that hangs would halt the chain.
+    fn misses_leader_head(&self, server: &ServerObservation, number: u64) -> bool {
+        match self.wait_for_block(server, number, MAX_HEAD_DELAY) {
+            BlockLookup::NotFound => true,
+            BlockLookup::TimedOut => {
+                let probe = self.client_probes.get(&server.id);
+                probe.is_some_and(|probe| probe.outcome == Outcome::TimedOut)
+            }
+            BlockLookup::Found | BlockLookup::Failed | BlockLookup::Unanswered => false,
         }
     }
 
@@ -180,8 +199,11 @@ impl Sampler<'_> {
 
         let query = Query::OutputAtBlock(number);
         for address in addresses {
-            let Ok(response) = self.query(contact, address, &[query]) else {
-                continue;
+            let response = match self.query(contact, address, &[query]) {
+                Ok(response) => response,
+                // The other address leads to the same op-node.
+                Err(NoResponse::Timeout) => return BlockLookup::TimedOut,
+                Err(_) => continue,
             };
             match response.error(query) {
                 Some(CallError::BlockNotFound) => return BlockLookup::NotFound,
