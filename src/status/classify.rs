@@ -7,6 +7,7 @@ mod cluster_problems;
 mod log_problems;
 mod not_checked;
 mod server_problems;
+pub(crate) mod takeover;
 mod transfers;
 
 use super::cluster_status::{
@@ -18,7 +19,6 @@ use super::observation::{
     Backend, ChainProgress, NoResponse, Observations, ServerKey, ServerObservation,
 };
 use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
-use super::takeover::check_conditions;
 
 /// Returns the state of a cluster, its problems, and the conditions that could not be checked.
 pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
@@ -281,7 +281,7 @@ fn server_status(
         is_healthy: server.is_healthy(),
         is_sequencing: server.is_sequencing(),
         is_ready: server.is_healthy() == Some(true)
-            && check_conditions(view, production, problems, server).is_ok(),
+            && takeover::check_conditions(view, production, problems, server).is_ok(),
     }
 }
 

@@ -18,10 +18,9 @@ pub(crate) mod next_step;
 pub(crate) mod observation;
 pub(crate) mod observe;
 pub(crate) mod problem;
-pub(crate) mod takeover;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod timeline;
 
-pub(crate) use classify::classify;
+pub(crate) use classify::{classify, takeover};
 pub(crate) use next_step::choose_next_step;

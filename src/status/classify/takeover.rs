@@ -6,11 +6,11 @@
 use std::cmp::Reverse;
 
 use super::classify;
-use super::cluster_status::{BlockProduction, ClusterStatus, ConductorState};
-use super::cluster_view::ClusterView;
-use super::observation::{ClientSync, Observations, ServerObservation};
-use super::problem::{FailoverImpact, Problem};
 use crate::raft::Suffrage;
+use crate::status::cluster_status::{BlockProduction, ClusterStatus, ConductorState};
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::{ClientSync, Observations, ServerObservation};
+use crate::status::problem::{FailoverImpact, Problem};
 use crate::text::one_line;
 
 /// The occasion on which a server would become the sequencer.
