@@ -378,7 +378,7 @@ fn replay_blocks(
 fn post_client_head(server: &ServerKey, observations: &Observations) -> RenderedStep {
     let text = format!(
         "Send the latest block to the op-node of {}, which waits for one if it has \
-         --syncmode=execution-layer. Then run `status` on each of the other hosts. Without that \
+         `--syncmode=execution-layer`. Then run `status` on each of the other hosts. Without that \
          flag, read its log instead",
         one_line(server.as_str())
     );
@@ -894,8 +894,8 @@ fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedSt
         Dependency::ClientSync => {
             let text = format!(
                 "Wait until the execution client of {ids} has synced. If its log shows no \
-                 progress, check its peers, or restart op-node without --syncmode=execution-layer \
-                 and run `status` there"
+                 progress, check its peers, or restart op-node without \
+                 `--syncmode=execution-layer` and run `status` there"
             );
             return manual_step(ActionId::WaitForExecutionClients, &text);
         }
@@ -908,8 +908,8 @@ fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedSt
         }
         Dependency::FirstBlock => format!(
             "Read the log of op-node on {ids}, and wait if it is starting. If it waits for a block \
-             because of --syncmode=execution-layer, run `replay` on each host, or restart op-node \
-             without that flag"
+             because of `--syncmode=execution-layer`, run `replay` on each host, or restart \
+             op-node without that flag"
         ),
         Dependency::OpNode => format!("Check that op-node is running on {ids}, and read its log"),
         Dependency::ExecutionClient => {
