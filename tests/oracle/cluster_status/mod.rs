@@ -141,7 +141,12 @@ async fn run_alone(name: &str, body: fn()) {
 /// commands.
 fn start_healthy_cluster() -> LocalCluster {
     let mut cluster = LocalCluster::start(1);
-    cluster.wait_for_state(Viewpoint::AllServers, "halted", &["no_unsafe_head"]);
+    let report = cluster.wait_for_state(Viewpoint::AllServers, "halted", &[]);
+    // Only a leader's log shows this problem, and a sample can fall between two rotating leaders.
+    if !report.has_problem("no_unsafe_head") {
+        cluster.pause_all_conductors();
+        cluster.wait_for_state(Viewpoint::AllServers, "halted", &["no_unsafe_head"]);
+    }
     cluster.repair();
     cluster
 }
