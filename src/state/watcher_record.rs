@@ -54,7 +54,7 @@ impl Protection {
 pub(crate) enum Activity<R> {
     /// There is no stall, or no block to post.
     Idle,
-    /// The watcher resets op-node or posts blocks.
+    /// The watcher resets op-node, posts blocks, or has just done so.
     Replaying,
     Waiting(R),
 }

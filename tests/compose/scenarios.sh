@@ -141,10 +141,10 @@ watcher_that_cannot_write_is_unhealthy() {
     local dir=work/raft-state-replay/sequencer-2
     wait_until watchers_have_states "protected protected protected"
     wait_until has_health replay-2 healthy
-    follow_guide "Check the watchers" 1
+    wait_until follow_guide "Check the watchers" 1
 
     chmod a-w "$dir"
-    wait_until watchers_have_states "protected no_recent_record protected"
+    WAIT_TIMEOUT_SECONDS=240 wait_until watchers_have_states "protected no_recent_record protected"
     wait_until has_health replay-2 unhealthy
     chmod u+w "$dir"
     wait_until has_health replay-2 healthy

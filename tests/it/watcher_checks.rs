@@ -225,8 +225,20 @@ fn fault_that_would_prevent_a_replay_is_reported_beforehand() {
     assert_saves_only("admin_api_missing", |world| {
         world.servers[1].node.flags.has_admin_api = false;
     });
+    assert_saves_only("op_node_unknown", |world| {
+        world.crash(Process::Node(2));
+        world.advance(5_000);
+    });
     assert_saves_only("conductor_paused", |world| {
         world.servers[2].conductor.is_paused = true;
+    });
+}
+
+#[test]
+fn watcher_that_cannot_end_a_stall_is_not_protected() {
+    assert_saves_only("blocks_missing", |world| {
+        fail_power(world);
+        world.push_blocks_out_of_logs(0);
     });
 }
 

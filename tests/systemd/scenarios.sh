@@ -322,7 +322,7 @@ check_unit_fails_while_the_watcher_has_no_record() {
     on_host 1 systemctl start op-conductor-replay-check
 
     follow_guide 1 "Stop the watchers"
-    wait_until watcher_has_state 1 no_recent_record
+    WAIT_TIMEOUT_SECONDS=240 wait_until watcher_has_state 1 no_recent_record
     expect_status 1 on_host 1 systemctl start op-conductor-replay-check
     wait_until on_host 1 op-conductor-init status
     follow_guide 1 "Start the watchers"

@@ -29,7 +29,7 @@ pub(crate) fn describe_watcher_in_halt(watcher: &WatcherStatus) -> String {
             format!("it saves blocks, but {}", reason.message)
         }
         (_, Some(reason)) => format!("{}: {}", state_words(watcher.state), reason.message),
-        (_, None) => "it has found no block to replay".to_owned(),
+        (_, None) => "it has no block left to replay".to_owned(),
     };
     format!("needs an operator; {cause}")
 }

@@ -2,9 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::Sender;
+use std::time::{Duration, Instant};
 
 use crate::replay::{BlockRange, Obstacle};
 use crate::state::watcher_record::{Activity, Protection, Reason};
+
+/// The time after a replay in which the leader is expected to start its sequencer.
+const START_DELAY: Duration = Duration::from_secs(30);
 
 /// The function that prints the events of both threads.
 pub(super) type Reporter<'a> = &'a (dyn Fn(&Event) + Sync);
@@ -82,6 +86,8 @@ pub(super) struct EventLog<'a> {
     activity: Activity<Obstacle>,
     /// Whether the current pass has set the activity.
     is_pass_active: bool,
+    /// The end of the latest replay of this stall.
+    replayed_at: Option<Instant>,
 }
 
 impl EventLog<'_> {
@@ -92,13 +98,18 @@ impl EventLog<'_> {
             updates,
             activity: Activity::Idle,
             is_pass_active: false,
+            replayed_at: None,
         }
     }
 
     pub(super) fn add(&mut self, event: &Event) {
         match event {
-            // An op-node that is starting gets the blocks again after a pause.
-            Event::Reset | Event::Replaying(_) | Event::Waiting(Obstacle::OpNodeStarting) => {
+            // These attempts are repeated without a limit, so they are no sign of progress.
+            Event::Replaying(_) if self.activity == Activity::Waiting(Obstacle::OpNodeStarting) => {
+            }
+            Event::Reset | Event::Replaying(_) => self.set_activity(Activity::Replaying),
+            Event::Replayed { .. } | Event::ReplayedClientHead(_) => {
+                self.replayed_at = Some(Instant::now());
                 self.set_activity(Activity::Replaying);
             }
             Event::Waiting(obstacle) | Event::NotImported(obstacle) => {
@@ -146,13 +157,17 @@ impl EventLog<'_> {
 
     /// Marks the watcher as idle if the pass has neither done nor awaited anything.
     pub(super) fn end_pass(&mut self) {
-        if !std::mem::take(&mut self.is_pass_active) {
+        let has_just_replayed = self
+            .replayed_at
+            .is_some_and(|time| time.elapsed() < START_DELAY);
+        if !std::mem::take(&mut self.is_pass_active) && !has_just_replayed {
             self.set_activity(Activity::Idle);
         }
     }
 
     pub(super) fn end_stall(&mut self) {
         self.topics.clear();
+        self.replayed_at = None;
         self.set_activity(Activity::Idle);
     }
 }

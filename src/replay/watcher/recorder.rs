@@ -69,7 +69,7 @@ impl Recorder<'_> {
 
     /// Writes the record, and logs the result if it has changed.
     fn record(&mut self, protection: &Protection, checked_at: Timestamp) {
-        let record = WatcherRecord {
+        let mut record = WatcherRecord {
             server: self.server.clone(),
             checked_at,
             protection: protection.clone(),
@@ -79,6 +79,10 @@ impl Recorder<'_> {
                 Activity::Waiting(obstacle) => Activity::Waiting(self.check.describe(obstacle)),
             },
         };
+        // A real stall outranks the rehearsal of one.
+        if let (Protection::Protected, Activity::Waiting(reason)) = (protection, &record.activity) {
+            record.protection = Protection::SavesOnly(reason.clone());
+        }
         let protection = match record.write(self.saved_dir) {
             Ok(()) => record.protection,
             Err(error) => Protection::CannotSave(unwritable(&error)),

@@ -25,9 +25,21 @@ impl Rehearsal {
             let mut sampler = sampler.quiet();
             let observations = sampler.sample().observations;
             let mut servers: Vec<SurveyedServer> = Vec::new();
+            let is_any_healthy = observations
+                .all_servers()
+                .any(|server| server.is_healthy() == Some(true));
             for server in ClusterView::new(&observations).servers() {
                 let mut surveyed = identify_server(server);
-                if surveyed.is_confirmed && self.can_query_blocks(&sampler, server) {
+                // op-conductor lists its proxy even while its op-node is down. A server that fails
+                // its health check is logging errors already, so it gets the real request.
+                let can_query = if !surveyed.is_confirmed {
+                    false
+                } else if is_any_healthy && server.is_healthy() == Some(false) {
+                    answers_block_request(&sampler, server)
+                } else {
+                    self.can_query_blocks(&sampler, server)
+                };
+                if can_query {
                     surveyed.has_later_block = Some(false);
                 }
                 servers.push(surveyed);
@@ -44,14 +56,15 @@ impl Rehearsal {
             return can_query;
         }
         let key = (server.id.clone(), server.rpc.display.clone());
-        let is_proven = self.proven_servers.contains(&key)
-            || matches!(
-                sampler.look_up_block(server, ABSENT_BLOCK),
-                BlockLookup::NotFound
-            );
+        let is_proven =
+            self.proven_servers.contains(&key) || answers_block_request(sampler, server);
         if is_proven {
             self.proven_servers.insert(key);
         }
         is_proven
     }
+}
+
+fn answers_block_request(sampler: &Sampler<'_>, server: &ServerObservation) -> bool {
+    sampler.look_up_block(server, ABSENT_BLOCK) == BlockLookup::NotFound
 }

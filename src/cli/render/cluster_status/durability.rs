@@ -19,7 +19,11 @@ const DISPLACED_LOG_WARNING: &str = "changes of leader can push blocks that the 
     pause every op-conductor, run `replay`, and resume them.";
 
 /// Returns whether the chain is halted or, if that is not known, whether `watcher` sees a stall.
+/// Nothing is said about the part that an unchecked watcher has in a halt.
 fn is_in_halt(report: &ClusterReport, watcher: &WatcherStatus) -> bool {
+    if watcher.state == WatcherState::NotChecked {
+        return false;
+    }
     match report.status().map(|status| status.production) {
         Some(BlockProduction::Halted) => true,
         Some(BlockProduction::Unknown) => !matches!(watcher.activity, None | Some(Activity::Idle)),
