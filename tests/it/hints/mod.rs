@@ -50,6 +50,7 @@ const OTHER_FLAGS: &[&str] = &[
     "--path",
     "--paused",
     "--property",
+    "--syncmode",
 ];
 
 /// The starts of literals that only look like advice: a file format's name, syntax descriptions,
