@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks what is built without the `gate` feature: lints, the tests and the fuzz targets.
-# Usage: .ci/check-default-build.sh [--low-priority]
+# Usage: .ci/check-rust.sh [--low-priority]
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
