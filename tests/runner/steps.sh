@@ -54,6 +54,13 @@ start_background_step() {
     BACKGROUND_PID=$!
 }
 
+# set_priority NICE: sets the CPU priority of a background step, as far as the system permits. Linux divides CPU time
+# between sessions first, so the nice value of the process alone is not enough.
+set_priority() {
+    renice -n "$1" -p $$ >/dev/null 2>&1 || true
+    { echo "$1" >/proc/self/autogroup; } 2>/dev/null || true
+}
+
 # Waits for the background step, prints its output and records its result.
 finish_background_step() {
     local status=0
