@@ -49,7 +49,7 @@ END
 run_extended_tier() {
     cat <<'END'
 Running tier 3: the op-node and op-geth stack, older releases, pods, FUSE, crash injection, shells and long random runs.
-This takes about 50 minutes on two cores, and longer if tests/run.sh has not built the tests yet.
+This takes about 35 minutes on two cores, and longer if tests/run.sh has not built the tests yet.
 It needs root, Go, Docker, FUSE and the programs listed in tests/README.md. On Debian, it installs what is missing.
 END
     need_extended_prerequisites
@@ -58,11 +58,13 @@ END
     build_everything "${RAFT_VERSIONS[@]}" op-conductor:v0.9.4 op-node op-geth payments payload
 
     export HOSTILE_COUNT=6000 SALVAGE_COUNT=168
+    start_background_step "tests on a real chain" tests/runner/real-chain.sh
     step "tests that need root or other programs" run_ignored_tests
     step "long random runs" run_long_random_tests
     step "tests against the real programs" run_remaining_oracle_tests
+    finish_background_step
     step "nothing left in Docker" check_no_leftovers
-    echo "These tests run only on request (see tests/README.md): ${MANUAL_TESTS[*]}"
+    echo "These tests run only on request (see tests/README.md): ${MANUAL_TESTS[*]} $PROFILE_TESTS*"
     finish_tests extended
 }
 

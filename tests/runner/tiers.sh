@@ -7,7 +7,8 @@
 #   tests/round_trip.rs                 not ignored: tier 2           ignored: tier 3
 #   tests/oracle                        in ROUND_TRIP_TESTS: tier 2   all others: tier 3
 #
-# The only exceptions are MANUAL_TESTS. Everything is built with the `gate` feature, so that it is compiled only once.
+# The only exceptions are MANUAL_TESTS and PROFILE_TESTS. Everything is built with the `gate` feature, so that it is
+# compiled only once.
 
 # The tests of tests/oracle that belong to tier 2, as prefixes of their names.
 ROUND_TRIP_TESTS=(
@@ -23,6 +24,18 @@ ROUND_TRIP_TESTS=(
     conductor_sequencing::five_servers_
     conductor_sequencing::used_state_
 )
+
+# The tests of tests/oracle that run a real chain and depend on its timing. They mostly wait for blocks, so tier 3 runs
+# them one at a time at a high priority, beside its other tests.
+REAL_CHAIN_TESTS=(
+    cluster_status::
+    handover::
+    membership_changes::
+    migration_guide::
+)
+
+# The prefix of the tests that run the scenarios on each profile of the real stack.
+PROFILE_TESTS=cluster_status::profiles::on_request::
 
 # The tests of tests/it that tier 3 repeats with more random cases.
 LONG_RANDOM_TESTS=(
@@ -101,8 +114,15 @@ run_round_trip_oracle_tests() {
     run_tests --test oracle -- --include-ignored --exact "${SELECTED_TESTS[@]}"
 }
 
+run_real_chain_tests() {
+    select_tests oracle "$PROFILE_TESTS"
+    local skipped=("${SELECTED_TESTS[@]}")
+    select_tests oracle "${REAL_CHAIN_TESTS[@]}"
+    run_tests --test oracle -- --include-ignored --exact "${SELECTED_TESTS[@]}" "${skipped[@]/#/--skip=}" --test-threads 1
+}
+
 run_remaining_oracle_tests() {
-    select_tests oracle "${ROUND_TRIP_TESTS[@]}"
+    select_tests oracle "${ROUND_TRIP_TESTS[@]}" "${REAL_CHAIN_TESTS[@]}"
     local skipped=("${SELECTED_TESTS[@]}" "${MANUAL_TESTS[@]}")
     # These tests often wait for containers or blocks, so one more than there are cores can run at a time.
     run_tests --test oracle -- --include-ignored --exact "${skipped[@]/#/--skip=}" \
