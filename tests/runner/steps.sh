@@ -96,8 +96,11 @@ record_result() {
 
 # describe_failure NAME STATUS LOG: prints the failed step, the failed steps inside it, and the panics of its tests.
 describe_failure() {
-    local name=$1 status=$2 log=$3
+    local name=$1 status=$2 log=$3 kept_log
     echo "FAILED: $name (exit status $status)"
+    kept_log=$(mktemp --tmpdir failed-step.XXXXXX)
+    cp "$log" "$kept_log"
+    echo "    output: $kept_log"
     sed -n 's/^FAILED: /    step: /p; s/^test \(.*\) \.\.\. FAILED.*/    test: \1/p' "$log"
     { grep -a -A2 '^thread .* panicked at' "$log" || true; } | cut -c1-400 | tail -60 | sed 's/^/    /'
 }

@@ -52,6 +52,9 @@ MANUAL_TESTS=(
     recover::conductor::v1_19_6_sequences_after_a_recovery
 )
 
+# Each run appends a line "SECONDS s NAME" for each test that it has finished.
+TEST_TIMES=${CARGO_TARGET_DIR:-target}/test-times.txt
+
 cargo_test() {
     cargo test --features gate "$@"
 }
@@ -63,7 +66,8 @@ run_tests() {
     cargo_test --no-fail-fast --config "target.'cfg(all())'.runner = ['env', 'RUSTC_BOOTSTRAP=1']" \
         "$@" -Z unstable-options --report-time | tee "$SCRATCH/tests.log" || status=$?
     echo "    The slowest tests:"
-    sed -n 's/^test \(.*\) \.\.\. ok <\(.*\)s>$/\2 s \1/p' "$SCRATCH/tests.log" | sort -rn | sed -n '1,10s/^/    /p'
+    sed -n 's/^test \(.*\) \.\.\. [a-zA-Z]* <\(.*\)s>$/\2 s \1/p' "$SCRATCH/tests.log" |
+        tee -a "$TEST_TIMES" | sort -rn | sed -n '1,10s/^/    /p'
     return "$status"
 }
 
