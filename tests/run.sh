@@ -6,6 +6,7 @@ cd "$(dirname "$0")/.."
 source tests/runner/steps.sh
 source tests/runner/prerequisites.sh
 source tests/runner/docker.sh
+source tests/runner/seeds.sh
 source tests/runner/tiers.sh
 
 RAFT_VERSIONS=(1.6.1 1.7.1 1.7.3 1.8.0)
@@ -43,6 +44,7 @@ END
     step "round trip: the first election" run_tests --test round_trip --
     step "round trip: Go's files, Raft and op-conductor" run_round_trip_oracle_tests
     step "nothing left in Docker" check_no_leftovers
+    report_seeds
     finish_tests tests
 }
 
@@ -65,6 +67,7 @@ END
     finish_background_step
     step "nothing left in Docker" check_no_leftovers
     echo "These tests run only on request (see tests/README.md): ${MANUAL_TESTS[*]} $PROFILE_TESTS*"
+    report_seeds
     finish_tests extended
 }
 
