@@ -34,6 +34,10 @@ test-install *FLAGS:
 ci:
     .ci/run
 
+# Run the suites that CI leaves out, or only some, as in `just pre-release compose profiles` (as root).
+pre-release *SUITES:
+    tests/pre-release.sh {{SUITES}}
+
 # Run deploy/kubernetes on real Kubernetes, or only some scenarios (as root; see tests/kubernetes/README.md).
 test-kubernetes *SCENARIOS:
     cargo build --locked

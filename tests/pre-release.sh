@@ -1,0 +1,135 @@
+#!/usr/bin/env bash
+# Runs the suites that .ci/run leaves out, and lists which ones passed, failed and could not run.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+source tests/runner/steps.sh
+source tests/runner/prerequisites.sh
+source tests/runner/tiers.sh
+
+SUITES=(compose systemd kubernetes semver profiles)
+RESULTS=()
+NOT_RUN_COUNT=0
+
+usage() {
+    cat <<END
+Usage: tests/pre-release.sh [SUITE...]
+
+Runs the suites that .ci/run leaves out, or only some of them: ${SUITES[*]}.
+Most need root. Set OP_RETH and ROLLUP_BOOST to those programs to run their profiles.
+
+Exit status: 0 if everything passed, 1 if a suite failed, and otherwise 2 if one could not run.
+END
+}
+
+# run_suite NAME COMMAND...: records the result of a command, and sets SUITE_STATUS to its exit status.
+run_suite() {
+    local name=$1 requirement
+    shift
+    echo "==> $name"
+    # An `if` or `||` here would disable `set -e` inside the function.
+    set +e
+    (
+        set -e
+        "$@"
+    ) 2>&1 | tee "$SCRATCH/suite.log"
+    SUITE_STATUS=${PIPESTATUS[0]}
+    set -e
+
+    # Other programs exit with status 2 too, so a missing prerequisite must also be named.
+    requirement=$(sed -En 's/^error: the tests? needs? //p' "$SCRATCH/suite.log" | tail -n 1)
+    if [ "$SUITE_STATUS" = 0 ]; then
+        RESULTS+=("passed   $name")
+        PASSED_COUNT=$((PASSED_COUNT + 1))
+    elif [ "$SUITE_STATUS" = 2 ] && [ -n "$requirement" ]; then
+        RESULTS+=("not run  $name: needs $requirement")
+        NOT_RUN_COUNT=$((NOT_RUN_COUNT + 1))
+    else
+        RESULTS+=("FAILED   $name: exit status $SUITE_STATUS")
+        FAILED_COUNT=$((FAILED_COUNT + 1))
+    fi
+}
+
+run_recipe() {
+    need_rust
+    has_program just || missing "just" "run: cargo install just"
+    just "$1"
+}
+
+test_kubernetes() {
+    need_go
+    run_recipe test-kubernetes
+}
+
+check_semver() {
+    cargo semver-checks --version 2>/dev/null || missing "cargo-semver-checks" "run: cargo install --locked cargo-semver-checks"
+    run_recipe semver
+}
+
+build_profiles() {
+    is_root || missing "root, for namespaces" "run the script as root"
+    need_rust
+    need_go
+    need unshare util-linux
+    need ip iproute2
+    need iptables
+    need curl
+    need jq
+    oracle/build.sh op-conductor:v0.9.4 op-node op-geth op-batcher payments
+    select_tests oracle "$PROFILE_TESTS"
+    printf '%s\n' "${SELECTED_TESTS[@]}" >"$SCRATCH/profiles"
+}
+
+test_profile() {
+    local test=$1
+    if [[ $test = *op_reth* && -z ${OP_RETH:-} ]]; then
+        missing "OP_RETH" "set it to the path of op-reth"
+    fi
+    if [[ $test = *rollup_boost* && -z ${ROLLUP_BOOST:-} ]]; then
+        missing "ROLLUP_BOOST" "set it to the path of rollup-boost"
+    fi
+    cargo_test --test oracle -- --include-ignored --nocapture --exact "$test"
+}
+
+run_profiles() {
+    local tests test
+    run_suite "the build of the profiles" build_profiles
+    if [ "$SUITE_STATUS" = 0 ]; then
+        mapfile -t tests <"$SCRATCH/profiles"
+        for test in "${tests[@]}"; do
+            run_suite "profile ${test#"$PROFILE_TESTS"}" test_profile "$test"
+        done
+    fi
+}
+
+for suite in "$@"; do
+    case $suite in
+    compose | systemd | kubernetes | semver | profiles) ;;
+    -h | --help)
+        usage
+        exit
+        ;;
+    *)
+        usage >&2
+        exit 2
+        ;;
+    esac
+done
+
+for suite in "${@:-${SUITES[@]}}"; do
+    case $suite in
+    compose | systemd) run_suite "$suite" "tests/$suite/run.sh" ;;
+    kubernetes) run_suite kubernetes test_kubernetes ;;
+    semver) run_suite semver check_semver ;;
+    profiles) run_profiles ;;
+    esac
+done
+
+echo
+printf '%s\n' "${RESULTS[@]}"
+echo "$PASSED_COUNT passed, $FAILED_COUNT failed, $NOT_RUN_COUNT not run"
+if [ "$FAILED_COUNT" != 0 ]; then
+    exit 1
+elif [ "$NOT_RUN_COUNT" != 0 ]; then
+    exit 2
+fi
