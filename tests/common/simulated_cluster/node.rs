@@ -231,7 +231,10 @@ impl World {
     /// Returns whether a server is sequencing, and has all that it needs to build blocks.
     pub(crate) fn is_producing(&self, server: usize) -> bool {
         let node = &self.servers[server].node;
-        self.is_sequencing(server) && self.can_import(server) && (node.is_kona || !node.is_l1_down)
+        self.is_sequencing(server)
+            && (node.bypasses_conductor() || !self.awaits_replication(server))
+            && self.can_import(server)
+            && (node.is_kona || !node.is_l1_down)
     }
 
     /// Returns whether a node and its execution client can add a block to their head.

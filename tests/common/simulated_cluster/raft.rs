@@ -4,10 +4,14 @@
 
 use super::chain::Block;
 use super::log::{ClusterLog, Content};
-use super::world::{Liveness, World};
+use super::world::{Liveness, Process, TICK_MS, World};
 
 /// The time from the loss of a leader to the election of the next one.
 const ELECTION_MS: u64 = 1_500;
+/// The pause after the first failed attempt to replicate. (hashicorp/raft replication.go failureWait)
+const MIN_BACKOFF_MS: u64 = 10;
+/// The number of failures at which that pause stops doubling, and is 10.24 s. (maxFailureScale)
+const MAX_FAILURE_SCALE: u32 = 12;
 
 /// An entry of a cluster's configuration.
 #[derive(Debug, Clone)]
@@ -22,6 +26,11 @@ pub(crate) struct Member {
     pub(crate) is_voter: bool,
     /// Whether the latest entry of the log reached the server when it was appended.
     has_latest_entry: bool,
+    /// The number of the leader's consecutive failures to replicate to the server. Unless it is 0,
+    /// the server gets only heartbeats.
+    failure_count: u32,
+    /// The time of the leader's next attempt.
+    pub(crate) retry_at_ms: u64,
 }
 
 impl Member {
@@ -33,6 +42,8 @@ impl Member {
             has_old_address: false,
             is_voter: true,
             has_latest_entry: true,
+            failure_count: 0,
+            retry_at_ms: 0,
         }
     }
 
@@ -55,6 +66,9 @@ pub(crate) struct Raft {
     pub(crate) unsafe_head: Option<Block>,
     /// The server that wins the next election if it can. Real Raft may elect any voter.
     pub(crate) favorite: usize,
+    /// Whether the leader pauses after a failed attempt to replicate. Otherwise every server returns
+    /// at the best moment, just before an attempt.
+    pub(crate) has_backoff: bool,
     election_at_ms: u64,
     pub(super) log: Option<ClusterLog>,
 }
@@ -68,6 +82,7 @@ impl Raft {
             last_index: 1,
             unsafe_head: None,
             favorite: 0,
+            has_backoff: false,
             election_at_ms: 0,
             log: None,
         }
@@ -81,6 +96,12 @@ impl Raft {
         self.members
             .iter_mut()
             .find(|member| member.server == server)
+    }
+
+    /// Returns whether the leader sends `server` no entries before its next attempt.
+    pub(crate) fn is_backing_off(&self, server: usize) -> bool {
+        self.member(server)
+            .is_some_and(|member| member.failure_count > 0)
     }
 
     pub(crate) fn servers(&self) -> Vec<usize> {
@@ -110,10 +131,53 @@ impl World {
             && (member.has_right_address() || sender == member.server)
     }
 
-    /// Returns whether `member` appends the entries of the server `sender` to its log.
-    pub(super) fn stores_entries(&self, cluster: usize, sender: usize, member: &Member) -> bool {
+    /// Returns whether `member` counts for the election and the lease of the server `sender`.
+    fn supports(&self, cluster: usize, sender: usize, member: &Member) -> bool {
         self.reaches(cluster, sender, member)
             && self.now_ms >= self.servers[member.server].conductor.catches_up_at_ms
+    }
+
+    /// Returns whether `member` appends the entries of the server `sender` to its log.
+    pub(super) fn stores_entries(&self, cluster: usize, sender: usize, member: &Member) -> bool {
+        self.supports(cluster, sender, member) && member.failure_count == 0
+    }
+
+    /// Makes the attempts to replicate that are due. (hashicorp/raft replication.go replicateTo)
+    fn retry_replication(&mut self, cluster: usize, leader: usize) {
+        for index in 0..self.clusters[cluster].members.len() {
+            let is_reached = self.reaches(cluster, leader, &self.clusters[cluster].members[index]);
+            let member = &mut self.clusters[cluster].members[index];
+            if self.now_ms < member.retry_at_ms {
+                continue;
+            }
+            if is_reached {
+                member.failure_count = 0;
+            } else {
+                member.failure_count += 1;
+                let doublings = member.failure_count.clamp(2, MAX_FAILURE_SCALE) - 2;
+                member.retry_at_ms = self.now_ms + (MIN_BACKOFF_MS << doublings);
+            }
+        }
+    }
+
+    /// Crashes a follower's op-conductor, and lets time pass until the leader begins its longest pause.
+    pub(crate) fn crash_until_longest_backoff(&mut self, server: usize) {
+        let cluster = self.servers[server].conductor.cluster.unwrap();
+        self.clusters[cluster].has_backoff = true;
+        self.crash(Process::Conductor(server));
+        while self.clusters[cluster].member(server).unwrap().failure_count < MAX_FAILURE_SCALE {
+            assert!(self.clusters[cluster].leader.is_some());
+            self.advance(TICK_MS);
+        }
+    }
+
+    /// Returns whether `server` leads, but can commit nothing before its next attempt to replicate.
+    pub(super) fn awaits_replication(&self, server: usize) -> bool {
+        self.clusters.iter().any(|raft| {
+            let voters = raft.members.iter().filter(|member| member.is_voter);
+            let current = voters.clone().filter(|member| member.failure_count == 0);
+            raft.leader == Some(server) && 2 * current.count() <= voters.count()
+        })
     }
 
     /// Returns the id that the configuration has for `member`.
@@ -136,7 +200,7 @@ impl World {
         let mut margin = 0;
         for member in &self.clusters[cluster].members {
             if member.is_voter {
-                margin += if self.stores_entries(cluster, server, member) {
+                margin += if self.supports(cluster, server, member) {
                     1
                 } else {
                     -1
@@ -172,6 +236,8 @@ impl World {
         if let Some(leader) = raft.leader {
             if !self.has_quorum(cluster, leader) {
                 self.depose_leader(cluster);
+            } else if raft.has_backoff {
+                self.retry_replication(cluster, leader);
             }
         } else if self.now_ms >= raft.election_at_ms {
             // A member with a wrong address receives no entries, so its log is too old to win.
@@ -205,6 +271,10 @@ impl World {
     /// Makes `server` the leader, which begins its term with an empty entry.
     fn install_leader(&mut self, cluster: usize, server: usize) {
         self.clusters[cluster].leader = Some(server);
+        for member in &mut self.clusters[cluster].members {
+            member.failure_count = 0;
+            member.retry_at_ms = 0;
+        }
         self.append_entry(cluster, server, Content::Noop);
     }
 
@@ -251,6 +321,7 @@ impl World {
         if !self.clusters[cluster].voters().contains(&successor)
             || self.known_leader(successor) != Some(leader)
             || !self.has_latest_members(cluster, successor)
+            || self.clusters[cluster].is_backing_off(successor)
         {
             return Err("leadership transfer timeout");
         }
