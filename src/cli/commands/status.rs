@@ -86,15 +86,15 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIR")]
     saved_blocks: Option<PathBuf>,
 
-    /// Wait at most this long for the cluster to become healthy, such as 5m. Every voter's op-node
-    /// must then follow new blocks or, if one is not visible, the cluster must stay healthy for a
-    /// while. Only the last result is printed
+    /// Wait at most this long for the cluster to become healthy, such as 5m. It must then stay
+    /// healthy for a while, and every visible op-node must follow new blocks. Only the last result is
+    /// printed
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     wait: Option<Duration>,
 
-    /// Time for which --wait requires the cluster to stay healthy [default: none if every voter's
-    /// op-node is visible, on a host its health check's interval plus unsafe interval, and
-    /// otherwise 30s]
+    /// Time for which --wait requires the cluster to stay healthy [default: 11s if every voter's
+    /// op-node is visible, on a host its health check's interval plus unsafe interval but at least 11s,
+    /// and otherwise 30s]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "wait")]
     healthy_for: Option<Duration>,
 

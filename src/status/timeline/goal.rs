@@ -1,5 +1,6 @@
 //! The conditions under which a check passes.
 
+use std::cmp::max_by_key;
 use std::time::Duration;
 
 use super::Awaited;
@@ -10,6 +11,13 @@ use crate::status::observation::{ChainProgress, Observations, OpNodeObservation}
 /// The sum of the health check's interval and its unsafe interval that is assumed if no flags can
 /// be read. The supplied deployments have 11 s.
 const ASSUMED_HEALTH_DELAY: Duration = Duration::from_secs(30);
+/// The time within which the leader replicates to a server that has returned. Its heartbeats arrive
+/// at once, but after repeated failures it pauses for 10.24 s before it sends entries again.
+/// (hashicorp/raft replication.go replicateTo)
+const REPLICATION_PERIOD: HealthyPeriod = HealthyPeriod {
+    duration: Duration::from_secs(11),
+    source: PeriodSource::Replication,
+};
 
 /// The result that a check is looking for. By default, that is one healthy sample.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -48,6 +56,8 @@ pub(crate) enum PeriodSource {
     /// The health check of a local op-conductor.
     HealthCheck,
     Assumed,
+    /// The leader's longest pause between two attempts to replicate.
+    Replication,
 }
 
 impl Goal {
@@ -68,14 +78,18 @@ impl Wait {
     ) -> Option<Awaited> {
         let op_nodes = op_nodes_of_voters(observations);
         let period = match self.healthy_for {
-            Some(duration) => Some(HealthyPeriod {
+            Some(duration) => HealthyPeriod {
                 duration,
                 source: PeriodSource::User,
-            }),
-            None if op_nodes.is_some() => None,
-            None => Some(health_check_delay(observations)),
+            },
+            None if op_nodes.is_some() => REPLICATION_PERIOD,
+            None => max_by_key(
+                REPLICATION_PERIOD,
+                health_check_delay(observations),
+                |period| period.duration,
+            ),
         };
-        if let Some(period) = period.filter(|period| duration < period.duration) {
+        if duration < period.duration {
             return Some(Awaited::HealthyPeriod(period));
         }
         let has_begun = !matches!(

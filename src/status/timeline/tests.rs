@@ -245,12 +245,27 @@ fn healthy_period_must_begin_before_the_deadline() {
 }
 
 #[test]
+fn even_a_short_wait_outlasts_the_pause_between_attempts_to_replicate() {
+    let quick_health_check = Cluster::healthy().on_host("a").local("a", |local| {
+        local.log = None;
+        local.health_check.interval_seconds = Some(1);
+        local.health_check.unsafe_interval_seconds = Some(3);
+    });
+    for cluster in [Cluster::healthy().with_members_file(), quick_health_check] {
+        let outcome = check(wait(1), &[], |_| cluster.clone());
+        assert_eq!((outcome.state, outcome.seconds), (State::Healthy, 11.0));
+    }
+}
+
+#[test]
 fn wait_needs_a_new_block_on_every_visible_op_node() {
     let cluster = Cluster::healthy().with_members_file();
-    let following = check(wait(60), &[], |_| cluster.clone());
+    let mut goal = wait(60);
+    goal.wait.as_mut().unwrap().healthy_for = Some(Duration::ZERO);
+    let following = check(goal, &[], |_| cluster.clone());
     assert_eq!((following.state, following.seconds), (State::Healthy, 2.0));
 
-    let stuck = check(wait(60), &["c"], |_| cluster.clone());
+    let stuck = check(goal, &["c"], |_| cluster.clone());
     assert_eq!(stuck.problem_ids, ["op_node_behind"]);
 }
 

@@ -46,7 +46,10 @@ fn wait_says_what_it_is_waiting_for() {
     let dir = temp_dir();
     fs::write(dir.path().join("config.toml"), servers.ops_config()).unwrap();
     for (arguments, expected) in [
-        ("--members config.toml".to_owned(), "a new block"),
+        (
+            "--members config.toml --healthy-for 0s".to_owned(),
+            "a new block",
+        ),
         (
             format!("{} --healthy-for 2s", servers.urls()),
             "healthy for 2s",

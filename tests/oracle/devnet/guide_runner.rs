@@ -146,7 +146,7 @@ impl GuideRunner {
     /// Waits until `status` reports that the cluster of config.toml is healthy.
     pub(crate) fn wait_until_healthy(&mut self) {
         self.run_block(&CodeBlock::from_commands(
-            "op-conductor-init status --members config.toml --wait 1m",
+            "op-conductor-init status --members config.toml --wait 1m --healthy-for 0s",
         ));
     }
 

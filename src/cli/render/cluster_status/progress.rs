@@ -29,6 +29,11 @@ fn describe_period(period: HealthyPeriod) -> String {
     );
     let origin = match period.source {
         PeriodSource::User => return waiting,
+        PeriodSource::Replication => {
+            return format!(
+                "{waiting}, because Raft can take that long to replicate to a restarted server"
+            );
+        }
         PeriodSource::HealthCheck => "this host's",
         PeriodSource::Assumed => "the assumed",
     };
