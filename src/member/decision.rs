@@ -6,13 +6,14 @@ use crate::cluster::is_same_endpoint;
 use crate::raft::{Server, Suffrage};
 use crate::rpc::MemberCall;
 use crate::status::classify;
-use crate::status::cluster_status::{BlockProduction, ClusterStatus};
+use crate::status::cluster_status::ClusterStatus;
 use crate::status::next_step::{Action, is_safe};
 use crate::status::observation::{
     AnnouncedAddress, ConductorObservation, NoResponse, Observations, ServerObservation,
 };
 use crate::status::observe::Candidate;
-use crate::status::problem::FailoverImpact;
+use crate::status::problem::ProblemCause;
+use crate::status::takeover::Takeover;
 
 /// Returns whether `member` would begin `request` in this state, given a confirmation. `status` prints
 /// only such commands.
@@ -65,7 +66,7 @@ impl Situation<'_> {
             Request::Transfer(None) => {
                 Ok(self.step_with_start_confirmation(self.plan_any_transfer()?))
             }
-            Request::Transfer(Some(id)) if *id == self.leader.id => self.check_production(),
+            Request::Transfer(Some(id)) if *id == self.leader.id => self.check_new_leader(),
             Request::Transfer(Some(id)) => {
                 Ok(self.step_with_start_confirmation(self.plan_transfer(self.member(id)?)?))
             }
@@ -84,6 +85,29 @@ impl Situation<'_> {
         } else {
             Err(Obstacle::NotProducing)
         }
+    }
+
+    /// Checks the goal of a transfer, so that the repetition of a failed one does not succeed.
+    fn check_new_leader(&self) -> Result<Step, Obstacle> {
+        let mut problems = self.status.problems.iter();
+        if problems.any(|problem| problem.cause == ProblemCause::BlocksNotPropagating) {
+            return Err(Obstacle::BlocksNotPropagating(self.leader.id.clone()));
+        }
+        self.check_production()
+    }
+
+    /// Returns the fault tolerance that `status` reports once the server `id` is removed and stopped.
+    pub(super) fn fault_tolerance_without(&self, id: &str) -> Option<usize> {
+        let mut removed_id = id.to_owned();
+        // In a dry run, the leader stands for the standby that will take its place.
+        if id == self.leader.id
+            && let Ok(MemberCall::Transfer { id: successor, .. }) = self.plan_any_transfer()
+        {
+            removed_id = successor;
+        }
+        let mut remaining = self.view.observations.clone();
+        remaining.servers.retain(|server| server.id != removed_id);
+        classify(&remaining).fault_tolerance()
     }
 
     fn voter_count(&self) -> usize {
@@ -154,32 +178,7 @@ impl Situation<'_> {
         if self.is_paused() {
             return Ok(());
         }
-        let mut promoted = self.view.observations.clone();
-        for other in &mut promoted.servers {
-            let known = other
-                .conductor
-                .iter_mut()
-                .flat_map(|response| &mut response.members);
-            for member in known.chain(&mut other.member) {
-                if member.id == server.id {
-                    member.suffrage = Suffrage::Voter;
-                }
-            }
-        }
-        let status = classify(&promoted);
-        // A halt makes every server unhealthy.
-        let is_halted = status.production == BlockProduction::Halted;
-        let problem = status.problems.iter().find(|problem| {
-            problem.affects(server)
-                && problem.cause.failover_impact() != FailoverImpact::None
-                && !(is_halted && problem.cause.only_fails_health_check())
-        });
-        if let Some(problem) = problem {
-            self.refuse(Obstacle::NotReady {
-                id: server.id.clone(),
-                problem: problem.to_string(),
-            })?;
-        }
+        self.check_ready(server, Takeover::Failover)?;
         if server.op_node.status().is_none() {
             self.refuse(Obstacle::OpNodeNotVisible(server.id.clone()))?;
         }
@@ -273,6 +272,7 @@ impl Situation<'_> {
         let others = || self.view.voters().filter(|voter| voter.id != server.id);
         let healthy_count = others()
             .filter(|voter| voter.is_healthy() == Some(true) && !voter.has_failed_backend())
+            .filter(|voter| !self.misses_blocks(voter))
             .count();
         if self.produced_block().is_some() && healthy_count < others().count().min(2) {
             self.refuse(Obstacle::LastPeer(server.id.clone()))?;

@@ -57,6 +57,7 @@ impl DrainForecast {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::status::observation::ClientSync;
     use crate::status::tests::builder::Cluster;
 
     fn forecast(cluster: &Cluster, id: &str) -> Option<DrainForecast> {
@@ -64,8 +65,13 @@ mod tests {
     }
 
     #[test]
-    fn only_the_leader_needs_to_see_the_other_op_nodes() {
-        let cluster = Cluster::healthy();
+    fn only_the_leader_needs_to_see_the_blocks_of_another_server() {
+        let mut cluster = Cluster::healthy();
+        assert_eq!(forecast(&cluster, "a"), Some(DrainForecast::Succeeds));
+
+        for server in &mut cluster.0.servers {
+            server.client_sync = ClientSync::Unknown;
+        }
         assert_eq!(
             forecast(&cluster, "a"),
             Some(DrainForecast::NeedsMembersFile)

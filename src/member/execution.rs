@@ -3,15 +3,17 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use super::effect::{Baseline, Propagation};
+use super::obstacle::RUN_STATUS;
 use super::situation::{Situation, Step};
-use super::{Confirmation, Obstacle, Request, Risk};
+use super::{Confirmation, ListedVoting, Obstacle, Request, Risk};
 use crate::raft::Server;
 use crate::rpc::responses::SyncStatus;
 use crate::rpc::{MemberCall, MemberCallError, MemberClient, Query};
 use crate::status::classify;
 use crate::status::cluster_status::BlockProduction;
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::Observations;
+use crate::status::observation::{ClientSync, Observations};
 use crate::status::observe::{Candidate, Connection, NoCluster, ServerUrls};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -27,6 +29,16 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a call. op-conductor waits up to 5 s for a connection, and as long for Raft.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_ATTEMPTS: usize = 3;
+/// The time within which the process of a unit appears after `systemctl start` has returned.
+const PROCESS_START_TIME: Duration = Duration::from_secs(5);
+/// The time for which a target is given to import the leader's head.
+const IMPORT_TIME: Duration = Duration::from_secs(10);
+/// The number of block times within which a new leader must produce a block. Leadership must be back
+/// before the health check fails, because op-conductor's own transfer would cross the return.
+const TAKEOVER_BLOCK_COUNT: u32 = 3;
+/// The lower bound of that time. op-conductor repeats a failed start after up to 2 s.
+/// (op-conductor/conductor/service.go `retryBackoff`)
+const MIN_TAKEOVER_TIME: Duration = Duration::from_secs(5);
 
 /// A request, and the operator's choices about it.
 #[derive(Debug, Clone)]
@@ -34,6 +46,7 @@ pub(crate) struct Task {
     pub request: Request,
     /// The URLs of the server that the request names.
     pub urls: ServerUrls,
+    pub voting: ListedVoting,
     pub allowed: Vec<Risk>,
     pub is_confirmed: bool,
     pub is_dry_run: bool,
@@ -65,6 +78,12 @@ pub(crate) enum Unchecked {
     Production,
     /// The op-node of a drained server is not visible, and a paused op-conductor does not control it.
     Sequencing,
+    /// No follower shows whether it receives the blocks of a new leader.
+    Propagation,
+    /// The op-node of a new leader or voter was not visible.
+    TargetOpNode,
+    /// Nothing showed whether its execution client has the recent blocks.
+    TargetClient,
 }
 
 /// The progress of a command.
@@ -85,6 +104,12 @@ pub(crate) struct Report {
     /// The leader and the members at the last observation.
     pub leader: Option<String>,
     pub members: Vec<Server>,
+    /// Whether the chain was seen to be halted at the last observation.
+    pub is_halted: bool,
+    /// The fault tolerance after a removal, if it is known.
+    pub fault_tolerance: Option<usize>,
+    /// The added server, if the members file has another suffrage for that server.
+    pub voting_mismatch: Option<Server>,
 }
 
 impl Report {
@@ -98,6 +123,15 @@ impl Report {
         if !self.unchecked.contains(&unchecked) {
             self.unchecked.push(unchecked);
         }
+    }
+
+    /// Returns what the operator can do about the obstacle, if there is one.
+    pub(crate) fn hint(&self, request: &Request) -> Option<String> {
+        let obstacle = self.obstacle.as_ref()?;
+        if self.is_halted && !self.calls.is_empty() && obstacle.risk().is_none() {
+            return Some(RUN_STATUS.to_owned());
+        }
+        Some(obstacle.hint(request))
     }
 
     /// Returns whether the command has ended without knowing the effect of its calls.
@@ -119,7 +153,7 @@ impl Report {
 /// Returns the members and the leader of a cluster.
 pub(crate) fn list(connection: &mut Connection) -> Result<Report, NoCluster> {
     let mut report = Report::default();
-    report.describe(&connection.observe()?);
+    report.describe(&connection.observe(None)?);
     Ok(report)
 }
 
@@ -138,11 +172,13 @@ pub(crate) fn run(
         is_attached: false,
         known_members: Vec::new(),
         pending: None,
+        takeover_deadline: None,
         step_started: Instant::now(),
     };
     let mut awaited = None;
     loop {
-        let result = match run.connection.observe() {
+        run.watch_takeover();
+        let result = match run.connection.observe(None) {
             Ok(observations) => run.advance(&observations),
             Err(error) if run.report.calls.is_empty() => return Err(error),
             Err(_) => Err(Obstacle::NoLeader),
@@ -183,11 +219,24 @@ enum Progress {
 /// The last call, as long as the cluster has not shown that it has survived it.
 struct Pending {
     record: CallRecord,
-    was_producing: bool,
-    /// The leader's head when it was first seen after the call. That block can be from before it.
-    first_block: Option<u64>,
+    baseline: Baseline,
+    /// The first block that was seen to be produced after the call.
+    new_block: Option<u64>,
     /// Whether the call undoes a transfer.
     is_return: bool,
+}
+
+impl Pending {
+    fn is_transfer_to(&self, target: &str) -> bool {
+        matches!(&self.record.call, MemberCall::Transfer { id, .. } if id == target)
+    }
+
+    /// Records an observation, and returns the first new block that it or an earlier one has shown.
+    fn find_new_block(&mut self, situation: &Situation<'_>) -> Option<u64> {
+        self.baseline.record(situation);
+        self.new_block = self.new_block.or(self.baseline.find_new_block(situation));
+        self.new_block
+    }
 }
 
 struct Run<'a> {
@@ -203,6 +252,8 @@ struct Run<'a> {
     /// The members when a leader was first seen, and any entry that the leader has got since.
     known_members: Vec<Server>,
     pending: Option<Pending>,
+    /// The time by which the target of a transfer must produce a block, until that has been watched.
+    takeover_deadline: Option<Instant>,
     step_started: Instant,
 }
 
@@ -218,6 +269,10 @@ impl Run<'_> {
             {
                 self.task.wait
             }
+            Obstacle::ServerRpcUnknown(_) if !self.task.is_dry_run => {
+                self.task.wait.min(PROCESS_START_TIME)
+            }
+            Obstacle::LacksLeaderHead { .. } => self.task.wait.min(IMPORT_TIME),
             Obstacle::OtherFollower(_) => self.task.wait.min(REMOVAL_TIME),
             _ => Duration::ZERO,
         }
@@ -227,24 +282,26 @@ impl Run<'_> {
     fn advance(&mut self, observations: &Observations) -> Result<Progress, Obstacle> {
         self.report.describe(observations);
         let status = classify(observations);
+        self.report.is_halted = status.production == BlockProduction::Halted;
         let task = self.task;
         let situation = Situation::new(observations, &status, &task.allowed)?;
-        // Each observation identifies the cluster anew.
-        let members = &self.report.members;
         if self.known_members.is_empty() {
-            self.known_members.clone_from(members);
+            self.known_members.clone_from(&self.report.members);
         }
-        if !members.iter().any(|member| {
-            self.known_members
-                .iter()
-                .any(|known| known.address == member.address)
-        }) {
+        if !self.is_same_cluster(observations) {
             return Err(Obstacle::SeveralClusters);
         }
-        if let Some(progress) = self.follow_pending(&situation)? {
-            return Ok(progress);
+        if self.report.is_halted && self.move_back(&situation) {
+            return Ok(Progress::Continue);
         }
+        if let Some(obstacle) = self.follow_pending(&situation)? {
+            return Ok(Progress::Wait(obstacle));
+        }
+        self.pending = None;
 
+        if let Request::Add(entry) = &self.request {
+            task.voting.check_addition(entry, &self.report.members)?;
+        }
         let entry = self.request.new_entry();
         let candidate = entry.map(|entry| self.connection.inspect(entry, &task.urls));
         if self.attach(&situation, candidate.as_ref()) {
@@ -259,11 +316,20 @@ impl Run<'_> {
         {
             self.report.note_unchecked(Unchecked::Sequencing);
         }
+        if let Step::Send(calls, _) = &step {
+            for call in calls {
+                self.note_unseen_backends(&situation, call);
+            }
+        }
         match step {
-            Step::Done => Ok(Progress::Done),
+            Step::Done => {
+                self.describe_result(&situation);
+                Ok(Progress::Done)
+            }
             Step::Wait(obstacle) => Ok(Progress::Wait(obstacle)),
             Step::Send(calls, confirmation) if task.is_dry_run => {
                 self.record_plan(&situation, calls, confirmation);
+                self.describe_result(&situation);
                 Ok(Progress::Done)
             }
             Step::Send(_, Some(confirmation)) if !task.is_confirmed => {
@@ -271,10 +337,49 @@ impl Run<'_> {
             }
             Step::Send(calls, _) => {
                 if let Some(call) = calls.into_iter().next() {
-                    self.send(&situation, call, false)?;
+                    self.pause_before_retry(&call)?;
+                    self.send(&situation, call, false);
                 }
                 Ok(Progress::Continue)
             }
+        }
+    }
+
+    /// Returns whether `observations` show the cluster that was seen first. Each observation
+    /// identifies the cluster again.
+    fn is_same_cluster(&self, observations: &Observations) -> bool {
+        observations.members().any(|member| {
+            let mut known_members = self.known_members.iter();
+            known_members.any(|known| known.address == member.address)
+        })
+    }
+
+    /// Lists what was not seen of the server that `call` makes the leader or a voter.
+    fn note_unseen_backends(&mut self, situation: &Situation<'_>, call: &MemberCall) {
+        let (MemberCall::Transfer { id, .. } | MemberCall::AddVoter { id, .. }) = call else {
+            return;
+        };
+        let (Ok(target), false) = (situation.member(id), situation.is_paused()) else {
+            return;
+        };
+        if target.op_node.status().is_none() {
+            self.report.note_unchecked(Unchecked::TargetOpNode);
+        }
+        if target.client_sync == ClientSync::Unknown {
+            self.report.note_unchecked(Unchecked::TargetClient);
+        }
+    }
+
+    /// Records the consequences of a request that has succeeded, or whose dry run has passed.
+    fn describe_result(&mut self, situation: &Situation<'_>) {
+        match &self.request {
+            Request::Add(entry) if self.task.voting.contradicts(entry) => {
+                self.report.voting_mismatch = Some(entry.clone());
+            }
+            Request::Remove { id, .. } => {
+                self.report.fault_tolerance = situation.fault_tolerance_without(id);
+            }
+            _ => {}
         }
     }
 
@@ -321,94 +426,135 @@ impl Run<'_> {
         }
     }
 
-    /// Checks the effect of the last call. Returns `None` once the next one can be decided.
-    fn follow_pending(&mut self, situation: &Situation<'_>) -> Result<Option<Progress>, Obstacle> {
-        let Some(mut pending) = self.pending.take() else {
+    /// Checks the effect of the last call. Returns what is still awaited, or `None` once the next call
+    /// can be decided.
+    fn follow_pending(&mut self, situation: &Situation<'_>) -> Result<Option<Obstacle>, Obstacle> {
+        let Some(pending) = &mut self.pending else {
             return Ok(None);
         };
         let leader = &situation.leader.id;
-        let mut expects_block = pending.was_producing;
+        let mut has_new_sequencer = false;
+        let mut failure = None;
         if let MemberCall::Transfer { id: target, .. } = &pending.record.call {
             // To drain or remove a server, any other leader will do.
-            let is_elsewhere = *leader == pending.record.leader
-                || (leader != target && matches!(self.request, Request::Transfer(_)));
-            if is_elsewhere && pending.record.result != Some(Ok(())) && !pending.is_return {
-                return Ok(None);
-            }
-            if is_elsewhere {
-                return Err(Obstacle::TransferFailed {
+            let needs_target = pending.is_return || matches!(self.request, Request::Transfer(_));
+            let has_moved = *leader != pending.record.leader && (leader == target || !needs_target);
+            if has_moved {
+                has_new_sequencer = !situation.is_paused();
+            } else if pending.record.result == Some(Ok(())) || pending.is_return {
+                failure = Some(Obstacle::TransferFailed {
                     target: target.clone(),
                     leader: leader.clone(),
                 });
+            } else {
+                return Ok(None);
             }
-            if self.move_back(situation, &pending)? {
-                return Ok(Some(Progress::Continue));
-            }
-            expects_block = !situation.is_paused();
         }
 
-        let block = situation.produced_block();
-        pending.first_block = pending.first_block.or(block);
-        if expects_block && situation.status.production == BlockProduction::Halted {
-            return Err(Obstacle::NotProducing);
+        // A failure is reported only once it is known whether the chain has survived it.
+        if has_new_sequencer || pending.baseline.was_producing() {
+            if self.report.is_halted {
+                return Err(failure.unwrap_or(Obstacle::NotProducing));
+            }
+            if pending.find_new_block(situation).is_none() || situation.produced_block().is_none() {
+                return Ok(Some(Obstacle::NotProducing));
+            }
         }
-        // Every observation begins after the call, so a block that appears during one counts too.
-        let op_node = situation.leader.op_node.status();
-        let has_new_block = block > pending.first_block
-            || (block.is_some() && op_node.is_some_and(|op_node| op_node.has_advanced));
-        if expects_block && !has_new_block {
-            self.pending = Some(pending);
-            return Ok(Some(Progress::Wait(Obstacle::NotProducing)));
+        if let Some(failure) = failure {
+            return Err(failure);
         }
         if pending.is_return {
             return Err(Obstacle::MovedBack {
-                target: pending.record.leader,
+                target: pending.record.leader.clone(),
                 leader: leader.clone(),
             });
+        }
+
+        if has_new_sequencer && let Some(number) = pending.new_block {
+            let obstacle = Obstacle::BlocksNotPropagating(leader.clone());
+            match pending.baseline.check_propagation(situation, number) {
+                Propagation::Confirmed => {}
+                Propagation::Pending => return Ok(Some(obstacle)),
+                Propagation::Failed => return Err(obstacle),
+                Propagation::Unknown => self.report.note_unchecked(Unchecked::Propagation),
+            }
         }
         Ok(None)
     }
 
-    /// Undoes a transfer that has halted the chain, if that is safe. Returns whether it has done so.
-    fn move_back(
-        &mut self,
-        situation: &Situation<'_>,
-        transfer: &Pending,
-    ) -> Result<bool, Obstacle> {
-        let has_halted =
-            transfer.was_producing && situation.status.production == BlockProduction::Halted;
-        if !has_halted || transfer.is_return {
-            return Ok(false);
-        }
-        let former_leader = situation.member(&transfer.record.leader);
-        let Ok(call) = former_leader.and_then(|server| situation.plan_transfer(server)) else {
-            return Ok(false);
+    /// Watches the target of a transfer until it has produced a block, and moves leadership back if the
+    /// deadline comes first. These observations are cut short, so no result rests on them.
+    fn watch_takeover(&mut self) {
+        let Some(deadline) = self.takeover_deadline.take() else {
+            return;
         };
-        self.send(situation, call, true)?;
-        Ok(true)
+        while let Ok(observations) = self.connection.observe(Some(deadline)) {
+            let status = classify(&observations);
+            let Ok(situation) = Situation::new(&observations, &status, &self.task.allowed) else {
+                return;
+            };
+            if !self.is_same_cluster(&observations) {
+                return;
+            }
+            if Instant::now() >= deadline || status.production == BlockProduction::Halted {
+                self.move_back(&situation);
+                return;
+            }
+            match &mut self.pending {
+                Some(pending) if pending.is_transfer_to(&situation.leader.id) => {
+                    if pending.find_new_block(&situation).is_some() {
+                        return;
+                    }
+                }
+                _ => return,
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Undoes a transfer whose target still leads and has produced no block, if that is safe. Returns
+    /// whether it has sent that call, which is never repeated or undone.
+    fn move_back(&mut self, situation: &Situation<'_>) -> bool {
+        let Some(pending) = &self.pending else {
+            return false;
+        };
+        if !pending.is_transfer_to(&situation.leader.id)
+            || pending.is_return
+            || pending.new_block.is_some()
+        {
+            return false;
+        }
+        let Some(call) = pending
+            .baseline
+            .plan_return(situation, &pending.record.leader)
+        else {
+            return false;
+        };
+        // Slow responses of other servers can have made the observation several blocks old.
+        if self.query_head(situation) > situation.status.head.map(|head| head.number) {
+            return false;
+        }
+        self.send(situation, call, true);
+        true
     }
 
     /// Sends `call` to the leader. Its result counts for little, because a failed call may have had
     /// its effect.
-    fn send(
-        &mut self,
-        situation: &Situation<'_>,
-        call: MemberCall,
-        is_return: bool,
-    ) -> Result<(), Obstacle> {
-        if !is_return {
-            self.pause_before_retry(&call)?;
-        }
-        if situation.status.production == BlockProduction::Unknown {
+    fn send(&mut self, situation: &Situation<'_>, call: MemberCall, is_return: bool) {
+        if !is_return && situation.status.production == BlockProduction::Unknown {
             self.report.note_unchecked(Unchecked::Production);
         }
         let client = MemberClient::new(CALL_TIMEOUT.max(self.connection.request_timeout()));
-        let version = match call {
-            MemberCall::Transfer { .. } => {
-                self.wait_for_block(situation);
-                Ok(0)
-            }
-            _ => self.read_version(situation, &client),
+        let is_transfer = matches!(call, MemberCall::Transfer { .. });
+        let mut head = situation.produced_block();
+        let interrupts_chain = is_transfer && !is_return && head.is_some();
+        if interrupts_chain {
+            head = head.max(self.wait_for_block(situation));
+        }
+        let version = if is_transfer {
+            Ok(0)
+        } else {
+            self.read_version(situation, &client)
         };
         let observations = situation.view.observations;
         let result = version.and_then(|version| {
@@ -443,14 +589,17 @@ impl Run<'_> {
         self.report.calls.push(record.clone());
         self.pending = Some(Pending {
             record,
-            was_producing: situation.produced_block().is_some(),
-            first_block: None,
+            baseline: Baseline::new(situation, head),
+            new_block: None,
             is_return,
         });
+        if interrupts_chain && let Some(block_time) = observations.chain.block_time {
+            let takeover_time = block_time.min(MAX_BLOCK_WAIT) * TAKEOVER_BLOCK_COUNT;
+            self.takeover_deadline = Some(Instant::now() + takeover_time.max(MIN_TAKEOVER_TIME));
+        }
         if result != Err(MemberCallError::AddressUnreachable) {
             self.step_started = Instant::now();
         }
-        Ok(())
     }
 
     /// Pauses if `call` has been sent before, and fails if it has been sent too often.
@@ -514,31 +663,28 @@ impl Run<'_> {
     }
 
     /// Waits for the leader's next block, so that its successor has a whole block time to take over.
-    fn wait_for_block(&self, situation: &Situation<'_>) {
-        let observations = situation.view.observations;
-        let Some(block_time) = observations.chain.block_time else {
-            return;
-        };
-        let query_head = || {
-            let queries = [Query::SyncStatus];
-            let response = self
-                .connection
-                .query(observations, situation.leader, &queries)?;
-            Some(
-                response
-                    .result::<SyncStatus>(Query::SyncStatus)?
-                    .unsafe_l2
-                    .number,
-            )
-        };
-        let started = Instant::now();
-        let Some(first) = situation.produced_block().and_then(|_| query_head()) else {
-            return;
-        };
-        while started.elapsed() < block_time.min(MAX_BLOCK_WAIT) + POLL_INTERVAL
-            && query_head() == Some(first)
-        {
+    /// Returns the leader's head, if its op-conductor shows it.
+    fn wait_for_block(&self, situation: &Situation<'_>) -> Option<u64> {
+        let block_time = situation.view.observations.chain.block_time?;
+        let deadline = Instant::now() + block_time.min(MAX_BLOCK_WAIT) + POLL_INTERVAL;
+        let first = self.query_head(situation)?;
+        while Instant::now() < deadline {
+            let head = self.query_head(situation)?;
+            if head != first {
+                return Some(head);
+            }
             sleep(BLOCK_POLL_INTERVAL);
         }
+        Some(first)
+    }
+
+    /// Returns the number of the leader's unsafe head.
+    fn query_head(&self, situation: &Situation<'_>) -> Option<u64> {
+        let observations = situation.view.observations;
+        let response =
+            self.connection
+                .query(observations, situation.leader, &[Query::SyncStatus])?;
+        let sync_status: SyncStatus = response.result(Query::SyncStatus)?;
+        Some(sync_status.unsafe_l2.number)
     }
 }

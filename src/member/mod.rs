@@ -10,16 +10,19 @@
 mod candidate;
 mod decision;
 mod drain_forecast;
+mod effect;
 pub(crate) mod execution;
 mod obstacle;
 mod situation;
 #[cfg(test)]
 mod tests;
 mod transfer;
+mod voting;
 
 pub(crate) use decision::is_accepted;
 pub(crate) use drain_forecast::DrainForecast;
 pub(crate) use obstacle::{Confirmation, NO_LEADER_HINT, Obstacle, Risk};
+pub(crate) use voting::ListedVoting;
 
 use crate::raft::Server;
 

@@ -5,7 +5,7 @@ use crate::rpc::MemberCallError;
 use crate::status::next_step::NO_OTHER_SEQUENCER;
 use crate::status::observation::NoResponse;
 
-const RUN_STATUS: &str = "run `status`, and follow its next step";
+pub(super) const RUN_STATUS: &str = "run `status`, and follow its next step";
 /// The hint for a cluster without a responding leader, which `member list` prints too.
 pub(crate) const NO_LEADER_HINT: &str = "run `status`, and follow its next step. On the host of a \
                                          new server, name the cluster with --conductor-rpc or \
@@ -87,6 +87,8 @@ pub(crate) enum Obstacle {
     NotAVoter(String),
     #[error("{0} is already a voter")]
     AlreadyAVoter(String),
+    #[error("the members file has `voting = false` for {0}")]
+    ListedAsNonvoter(String),
     #[error("{id} is already a member, with the address {address}")]
     OtherAddress { id: String, address: String },
     #[error("that Raft address leads to the member {0}")]
@@ -111,6 +113,8 @@ pub(crate) enum Obstacle {
     OpNodeNotVisible(String),
     #[error("{id} is not ready to take over: {problem}")]
     NotReady { id: String, problem: String },
+    #[error("the execution client of {id} lacks the leader's block {number}")]
+    LacksLeaderHead { id: String, number: u64 },
 
     // The calls and their effects.
     #[error("{0} does not report the new membership and the leader")]
@@ -124,6 +128,10 @@ pub(crate) enum Obstacle {
     TransferFailed { target: String, leader: String },
     #[error("{target} produced no block, so leadership was moved back to {leader}")]
     MovedBack { target: String, leader: String },
+    #[error(
+        "{0} is the leader, but its blocks reach no follower, so no other server can take over"
+    )]
+    BlocksNotPropagating(String),
 }
 
 impl Obstacle {
@@ -142,6 +150,7 @@ impl Obstacle {
             Obstacle::NotAMember(_) => "not_a_member",
             Obstacle::NotAVoter(_) => "not_a_voter",
             Obstacle::AlreadyAVoter(_) => "already_a_voter",
+            Obstacle::ListedAsNonvoter(_) => "listed_as_nonvoter",
             Obstacle::OtherAddress { .. } => "other_address",
             Obstacle::AddressInUse(_) => "address_in_use",
             Obstacle::UnusableAddress { .. } => "unusable_address",
@@ -152,11 +161,12 @@ impl Obstacle {
             Obstacle::WrongServer { .. } | Obstacle::OtherFollower(_) => "wrong_server",
             Obstacle::EmptyVoter(_) => "empty_voter",
             Obstacle::OpNodeNotVisible(_) => "op_node_not_visible",
-            Obstacle::NotReady { .. } => "not_ready",
+            Obstacle::NotReady { .. } | Obstacle::LacksLeaderHead { .. } => "not_ready",
             Obstacle::NotJoined(_) => "not_joined",
             Obstacle::CallFailed { .. } => "call_failed",
             Obstacle::TransferFailed { .. } => "transfer_failed",
             Obstacle::MovedBack { .. } => "moved_back",
+            Obstacle::BlocksNotPropagating(_) => "blocks_not_propagating",
         }
     }
 
@@ -169,10 +179,16 @@ impl Obstacle {
     pub(crate) fn hint(&self, request: &Request) -> String {
         let hint = match self {
             Obstacle::NoLeader => NO_LEADER_HINT,
-            Obstacle::NotProducing
-            | Obstacle::Unsafe(_)
-            | Obstacle::NoStandby(_)
-            | Obstacle::MovedBack { .. } => RUN_STATUS,
+            Obstacle::NotProducing | Obstacle::Unsafe(_) | Obstacle::NoStandby(_) => RUN_STATUS,
+            Obstacle::MovedBack { .. } => {
+                "run `status` on the target's host, and check the log and the L1 endpoint of its \
+                 op-node. To choose another server, run `member transfer` with its id"
+            }
+            Obstacle::BlocksNotPropagating(_) => {
+                "check that the leader's op-node has peers, and the right --p2p.sequencer.key or \
+                 remote signer. Then run `status`"
+            }
+            Obstacle::ListedAsNonvoter(_) => "use `member add --nonvoter`, or correct the file",
             Obstacle::UncertainIdentity(_) => {
                 "give the servers' own URLs in --members, and not those of a load balancer"
             }
@@ -238,9 +254,9 @@ impl Obstacle {
                  it follows the chain, add --allow op_node_not_visible",
                 op_node_url_flags(request)
             ),
-            Obstacle::NotReady { .. } => {
-                "repair or resume that server, and repeat this command. To accept the risk, add \
-                 --allow not_ready"
+            Obstacle::NotReady { .. } | Obstacle::LacksLeaderHead { .. } => {
+                "repair or resume that server, or wait until its execution client has synced. Then \
+                 repeat this command. To accept the risk, add --allow not_ready"
             }
             Obstacle::NotJoined(_)
             | Obstacle::CallFailed {

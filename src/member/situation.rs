@@ -5,8 +5,9 @@ use crate::rpc::MemberCall;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::cluster_view::ClusterView;
 use crate::status::next_step::is_leader_producing;
-use crate::status::observation::{Identity, Observations, ServerObservation};
+use crate::status::observation::{ClientSync, Identity, Observations, ServerObservation};
 use crate::status::problem::FailoverImpact;
+use crate::status::takeover::{Takeover, Unready, check_takeover};
 
 /// What to do next.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -94,7 +95,26 @@ impl<'a> Situation<'a> {
         (!is_harmless).then_some(Confirmation::NoOtherSequencer)
     }
 
-    /// Returns whether `server` is seen to acknowledge the leader's entries.
+    /// Checks that `server` could take over, unless the operator has accepted the risk.
+    pub(super) fn check_ready(
+        &self,
+        server: &ServerObservation,
+        takeover: Takeover,
+    ) -> Result<(), Obstacle> {
+        match check_takeover(&self.view, self.status, server, takeover) {
+            Ok(()) => Ok(()),
+            Err(Unready::LacksLeaderHead { id, number }) => {
+                self.refuse(Obstacle::LacksLeaderHead { id, number })
+            }
+            Err(reason) => self.refuse(Obstacle::NotReady {
+                id: server.id.clone(),
+                problem: reason.to_string(),
+            }),
+        }
+    }
+
+    /// Returns whether `server` is seen to receive the leader's heartbeats. After a restart, entries
+    /// can follow up to 10 s later, which no query shows. `status --wait` outlasts that time.
     pub(super) fn is_in_contact(&self, server: &ServerObservation) -> bool {
         server.identity != Identity::Guessed
             && !server.has_wrong_url
@@ -103,6 +123,19 @@ impl<'a> Situation<'a> {
                     && !response.members.is_empty()
                     && response.is_stopped != Some(true)
             })
+    }
+
+    /// Returns whether `server` lacks blocks that are not merely on their way. If neither its op-node nor
+    /// its execution client was seen, a failed health check is taken as the sign of that.
+    pub(super) fn misses_blocks(&self, server: &ServerObservation) -> bool {
+        if server.op_node.status().is_some() {
+            return self.view.is_behind(server);
+        }
+        match server.client_sync {
+            ClientSync::Current => false,
+            ClientSync::BehindChain | ClientSync::BehindOpNode => true,
+            ClientSync::Unknown => server.is_healthy() == Some(false),
+        }
     }
 
     /// Checks that a quorum of `voter_count` voters is in contact with the leader, without counting

@@ -1,11 +1,15 @@
 //! Tests of the decisions, on observations that are built in memory.
 
+use super::effect::{Baseline, Propagation};
 use super::situation::{Situation, Step};
 use super::*;
 use crate::raft::Suffrage;
-use crate::status::observation::{ConductorObservation, Identity, NoResponse};
+use crate::rpc::MemberCall;
+use crate::status::observation::{
+    ChainProgress, ClientSync, ConductorObservation, Identity, NoResponse,
+};
 use crate::status::observe::Candidate;
-use crate::status::tests::builder::{ALL, Cluster, voter};
+use crate::status::tests::builder::{ALL, Cluster, HEAD, block, voter};
 
 /// Returns the methods of the remaining calls, or else the id of the obstacle.
 fn decide_with(
@@ -116,6 +120,11 @@ fn leader_hands_over_before_it_is_removed_or_drained() {
         decide(&visible().unhealthy(&["c"]), &drain("b")),
         "last_peer"
     );
+    let syncing =
+        Cluster::healthy().server("c", |server| server.client_sync = ClientSync::BehindChain);
+    for cluster in [syncing, visible().behind("b", 9).behind("c", 9)] {
+        assert_eq!(decide(&cluster, &drain("b")), "last_peer");
+    }
     assert_eq!(decide(&visible().halted(), &drain("b")), "not_producing");
 }
 
@@ -136,7 +145,9 @@ fn transfer_needs_a_visible_voter_that_can_sequence() {
     );
     assert_eq!(decide(&visible().paused(&["a"]), &transfer("b")), "unsafe");
 
-    let hidden = Cluster::healthy();
+    let proxied = Cluster::healthy();
+    assert_eq!(decide(&proxied, &transfer("b")), "transferLeaderToServer");
+    let hidden = proxied.server("b", |server| server.client_sync = ClientSync::Unknown);
     assert_eq!(decide(&hidden, &transfer("b")), "op_node_not_visible");
     assert_eq!(
         decide_with(&hidden, &transfer("b"), None, &[Risk::OpNodeNotVisible]),
@@ -223,6 +234,9 @@ fn nonvoter_is_promoted_once_it_has_the_log_and_could_take_over() {
         promote(with_nonvoter().unhealthy(&["d"])),
         "wait: not_ready"
     );
+    let syncing =
+        with_nonvoter().server("d", |server| server.client_sync = ClientSync::BehindOpNode);
+    assert_eq!(promote(syncing), "wait: not_ready");
     let empty = with_nonvoter().conductors(&["d"], |response| response.members.clear());
     assert_eq!(promote(empty), "wait: not_joined");
     let standby = with_nonvoter().sequencing("a", Some(false)).paused(&ALL);
@@ -376,4 +390,113 @@ fn refusal_describes_the_problem_of_the_server() {
             .contains(&status.problems[0].to_string()),
         "{obstacle}"
     );
+}
+
+fn evaluate<T>(cluster: &Cluster, question: impl FnOnce(&Situation<'_>) -> T) -> T {
+    question(&Situation::new(&cluster.0, &cluster.status(), &[]).unwrap())
+}
+
+fn transfer_call(id: &str) -> MemberCall {
+    MemberCall::Transfer {
+        id: id.to_owned(),
+        address: voter(id).address,
+    }
+}
+
+#[test]
+fn transfer_chooses_the_standby_with_the_latest_l1_head_and_the_leaders_block() {
+    let older_l1 = visible().op_node("b", |op_node| op_node.l1_head = Some(block(HEAD - 1)));
+    let without_head = visible().server("b", |server| server.missing_leader_head = Some(HEAD));
+    assert_eq!(decide(&without_head, &transfer("b")), "not_ready");
+    for cluster in [older_l1, without_head] {
+        let call = evaluate(&cluster, |situation| situation.plan_any_transfer());
+        assert_eq!(call, Ok(transfer_call("c")));
+    }
+}
+
+/// Returns the chain as it was when a, at block [`HEAD`], passed leadership on.
+fn baseline() -> Baseline {
+    evaluate(&visible(), |situation| Baseline::new(situation, Some(HEAD)))
+}
+
+/// Returns `cluster` after a transfer to b, whose head has just risen to the block `number`.
+fn led_by_b(cluster: Cluster, number: u64) -> Cluster {
+    let cluster = cluster.leader(Some("b")).sequencing("a", Some(false));
+    cluster.op_node("b", |op_node| {
+        op_node.is_sequencing = Some(true);
+        op_node.has_advanced = true;
+        op_node.unsafe_head.number = number;
+        op_node.unsafe_head.timestamp += 2 * i64::try_from(number - HEAD).unwrap();
+    })
+}
+
+#[test]
+fn blocks_of_the_former_leader_do_not_count_for_the_new_one() {
+    for (number, expected) in [(HEAD, None), (HEAD + 1, None), (HEAD + 2, Some(HEAD + 2))] {
+        let cluster = led_by_b(visible(), number);
+        assert_eq!(
+            evaluate(&cluster, |situation| baseline().find_new_block(situation)),
+            expected
+        );
+    }
+}
+
+#[test]
+fn leadership_returns_before_status_confirms_the_halt_unless_that_is_unsafe() {
+    for (cluster, expected) in [
+        (led_by_b(visible(), HEAD), Some(transfer_call("a"))),
+        (
+            led_by_b(visible(), HEAD).unhealthy(&ALL),
+            Some(transfer_call("a")),
+        ),
+        (led_by_b(visible(), HEAD + 1), None),
+        (led_by_b(visible(), HEAD).paused(&["a"]), None),
+        (led_by_b(visible(), HEAD).sequencing("c", Some(true)), None),
+    ] {
+        let cluster = cluster.progress(ChainProgress::Undecided);
+        assert_eq!(
+            evaluate(&cluster, |situation| baseline().plan_return(situation, "a")),
+            expected
+        );
+    }
+}
+
+#[test]
+fn one_follower_with_the_new_block_shows_that_blocks_propagate() {
+    let isolated = led_by_b(visible(), HEAD + 5);
+    let received = isolated
+        .clone()
+        .op_node("c", |op_node| op_node.unsafe_head = block(HEAD + 1));
+    let hidden = led_by_b(Cluster::healthy(), HEAD + 5).unreachable("a");
+    let behind_proxy = hidden
+        .clone()
+        .server("c", |server| server.client_sync = ClientSync::BehindChain);
+    for (cluster, expected) in [
+        (led_by_b(visible(), HEAD + 1), Propagation::Pending),
+        (isolated, Propagation::Failed),
+        (received, Propagation::Confirmed),
+        (hidden, Propagation::Unknown),
+        (behind_proxy, Propagation::Failed),
+    ] {
+        let propagation = evaluate(&cluster, |situation| {
+            baseline().check_propagation(situation, HEAD + 1)
+        });
+        assert_eq!(propagation, expected);
+    }
+}
+
+#[test]
+fn fault_tolerance_after_a_removal_counts_the_ready_voters() {
+    let four = Cluster::with_voters(&["a", "b", "c", "d"]).with_members_file();
+    for (cluster, id, expected) in [
+        (visible(), "c", 0),
+        (four.clone(), "a", 1),
+        (four.clone().down("d"), "d", 1),
+        (four.down("d"), "c", 0),
+    ] {
+        assert_eq!(
+            evaluate(&cluster, |situation| situation.fault_tolerance_without(id)),
+            Some(expected)
+        );
+    }
 }

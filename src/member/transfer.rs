@@ -6,7 +6,10 @@ use crate::rpc::MemberCall;
 use crate::status::classify;
 use crate::status::cluster_view::ClusterView;
 use crate::status::next_step::{Action, is_safe, successors};
-use crate::status::observation::{Backend, Identity, OpNodeObservation, ServerObservation};
+use crate::status::observation::{
+    Backend, ClientSync, Identity, OpNodeObservation, ServerObservation,
+};
+use crate::status::takeover::{Takeover, check_takeover, standby_rank};
 
 impl Situation<'_> {
     /// Returns the transfer to the best standby.
@@ -16,7 +19,11 @@ impl Situation<'_> {
             .voters()
             .filter(|voter| voter.id != self.leader.id)
             .collect();
-        voters.sort_by_key(|voter| (!self.is_successor(voter), voter.op_node.status().is_none()));
+        voters.sort_by_key(|voter| {
+            let has_fault =
+                check_takeover(&self.view, self.status, voter, Takeover::Failover).is_err();
+            (!self.is_successor(voter), has_fault, standby_rank(voter))
+        });
 
         let mut best_obstacle = None;
         for voter in voters {
@@ -46,6 +53,10 @@ impl Situation<'_> {
         if let Err(reason) = target.conductor.clone() {
             return Err(Obstacle::ServerUnreachable { id, reason });
         }
+        if !self.is_paused() {
+            self.check_ready(target, Takeover::Transfer)?;
+        }
+        // A problem of another server can keep even a sound one from starting.
         if !self.is_in_contact(target) || !(self.is_paused() || self.is_successor(target)) {
             self.refuse(Obstacle::NotReady {
                 id: id.clone(),
@@ -64,7 +75,11 @@ impl Situation<'_> {
             if !self.is_safe_with_sound_op_node(target, &action) {
                 return Err(Obstacle::Unsafe(self.describe_problem(target)));
             }
-            self.refuse(Obstacle::OpNodeNotVisible(id.clone()))?;
+            // The target's proxy shows the blocks of its client, but not its L1. That is enough if the
+            // transfer can be undone, which requires a leader that is seen to produce blocks.
+            if target.client_sync != ClientSync::Current || self.produced_block().is_none() {
+                self.refuse(Obstacle::OpNodeNotVisible(id.clone()))?;
+            }
         }
         Ok(MemberCall::Transfer {
             id,

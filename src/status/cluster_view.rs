@@ -265,7 +265,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns whether a server's op-node is seen to lack blocks that are not merely on their way.
-    pub(super) fn is_behind(&self, server: &ServerObservation) -> bool {
+    pub(crate) fn is_behind(&self, server: &ServerObservation) -> bool {
         if self.is_advancing() {
             self.excessive_lag_seconds(server).is_some()
         } else {

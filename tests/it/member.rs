@@ -28,6 +28,26 @@ impl Site {
         report
     }
 
+    /// Returns the JSON object that `status` prints for a cluster that passes.
+    fn status(&self, flags: &str) -> Value {
+        let line = format!("status --members config.toml --timeout 10s --format json {flags}");
+        let mut report = self.run(line.trim_end(), 0).json();
+        jsonschema::validate(&strict_schema("verify"), &report).unwrap();
+        report["live"][0].take()
+    }
+
+    /// Adds the key `voting` to config.toml. It is false for the servers in `nonvoter_ids`.
+    fn list_nonvoters(&self, nonvoter_ids: &[&str]) {
+        let path = self.dir.path().join("config.toml");
+        let mut config = fs::read_to_string(&path).unwrap();
+        for id in ["a", "b", "c", "d"] {
+            let header = format!("[sequencers.{id}]");
+            let is_voting = !nonvoter_ids.contains(&id);
+            config = config.replace(&header, &format!("{header}\nvoting = {is_voting}"));
+        }
+        fs::write(path, config).unwrap();
+    }
+
     fn change_count(&self) -> usize {
         let state = self.cluster.state();
         state.calls.iter().filter(|call| call.is_mutating()).count()
@@ -86,6 +106,7 @@ fn removal_applies_only_to_the_membership_that_was_checked() {
     site.cluster.state().world.clusters[0].members_index = 7;
     let report = site.member("remove c --yes", 0);
     assert_eq!(report["calls"][0]["params"], json!(["c", 7]));
+    assert_eq!(report["fault_tolerance"], 0);
     assert_eq!(report["not_checked"], json!([]));
     assert_eq!(site.cluster.state().world.clusters[0].voters(), [0, 1]);
 }
@@ -109,7 +130,131 @@ fn transfer_that_halts_the_chain_is_undone() {
     }
     let report = site.member("transfer b", 1);
     assert_eq!(report["reason"], "moved_back", "{report}");
+    assert_eq!(report["halted"], false);
     assert_eq!(site.cluster.state().world.producers(), [0]);
+}
+
+#[test]
+fn leadership_moves_back_only_once_and_a_remaining_halt_is_reported_first() {
+    let site = site_without_stray_server();
+    site.cluster.state().intercept(|world, call, _| {
+        if call.is_mutating() {
+            for server in &mut world.servers {
+                server.node.flags.has_conductor_url = false;
+            }
+        }
+        None
+    });
+    let report = site.member("transfer b", 1);
+    assert_eq!(site.change_count(), 2, "{report}");
+    assert_eq!(report["halted"], true);
+    assert!(
+        report["message"]
+            .as_str()
+            .unwrap()
+            .starts_with("the chain is halted")
+    );
+}
+
+#[test]
+fn transfer_fails_and_stays_if_the_new_blocks_reach_no_follower() {
+    let site = site_without_stray_server();
+    site.cluster.state().world.servers[1]
+        .node
+        .flags
+        .has_signing_key = false;
+    for result in ["failed", "refused"] {
+        let report = site.member("transfer b", 1);
+        assert_eq!(report["reason"], "blocks_not_propagating", "{report}");
+        assert_eq!(report["result"], result);
+    }
+    assert_eq!(site.change_count(), 1);
+    assert_eq!(site.cluster.state().world.producers(), [1]);
+}
+
+/// Returns a healthy site, in which d is down and no health check causes a transfer.
+fn site_without_stray_server() -> Site {
+    let site = Site::start(Layout::SeparateHosts);
+    {
+        let world = &mut site.cluster.state().world;
+        world.cut_power(3, 0);
+        world.unsafe_interval_ms = u64::MAX;
+    }
+    site
+}
+
+#[test]
+fn rollout_waits_until_the_leader_replicates_to_the_restarted_server() {
+    let site = site_without_stray_server();
+    {
+        let world = &mut site.cluster.state().world;
+        world.crash_until_longest_backoff(2);
+        world.restart(Process::Conductor(2));
+    }
+    assert!(!survives_loss_of_b(&site));
+    site.status("--wait 5m");
+    assert!(survives_loss_of_b(&site));
+}
+
+/// Returns whether the next block would be on time if the op-conductor of b stopped now.
+fn survives_loss_of_b(site: &Site) -> bool {
+    let mut future = site.cluster.state().world.clone();
+    future.crash(Process::Conductor(1));
+    future.advance(future.block_time_ms);
+    future.is_producing(0)
+}
+
+#[test]
+fn status_prints_the_command_for_a_missing_promotion() {
+    let site = site_without_stray_server();
+    site.cluster.state().world.clusters[0].members[2].is_voter = false;
+    // A file without the key does not say which servers vote.
+    assert_eq!(site.status("")["voting_mismatches"], json!([]));
+
+    site.list_nonvoters(&[]);
+    let status = site.status("");
+    assert_eq!(status["voting_mismatches"], json!(["c"]));
+    let (_, arguments) = status["step"]["command"]
+        .as_str()
+        .unwrap()
+        .split_once(' ')
+        .unwrap();
+    site.run(&format!("{arguments} --timeout 10s"), 0);
+    assert_eq!(site.cluster.state().world.clusters[0].voters(), [0, 1, 2]);
+}
+
+#[test]
+fn only_an_existing_nonvoter_is_promoted_against_the_members_file() {
+    let site = Site::start(Layout::SeparateHosts);
+    site.list_nonvoters(&["d"]);
+    let add = format!(
+        "add d={}",
+        site.cluster.state().world.servers[3].raft_address
+    );
+    assert_eq!(site.member(&add, 1)["reason"], "listed_as_nonvoter");
+    assert_eq!(site.change_count(), 0);
+
+    site.member(&format!("{add} --nonvoter"), 0);
+    site.run(
+        &format!("member {add} --members config.toml --timeout 10s"),
+        0,
+    )
+    .expect_in_stderr("voting = false");
+    let status = site.status("");
+    assert_eq!(status["voting_mismatches"], json!(["d"]));
+    assert!(status["text"].as_str().unwrap().contains("voting = false"));
+    assert_eq!(status["step"], Value::Null);
+}
+
+#[test]
+fn add_looks_again_for_the_process_of_a_server_without_a_url() {
+    let site = Site::start(Layout::SeparateHosts);
+    let url = site.cluster.url(Process::Conductor(0));
+    let address = site.cluster.state().world.servers[3].raft_address.clone();
+    let line =
+        format!("member add d={address} --conductor-rpc {url} --timeout 10s --wait 1s --json");
+    let output = site.run(&line, 1).expect_in_stderr("waiting");
+    assert_eq!(output.json()["reason"], "server_rpc_unknown");
 }
 
 #[test]
@@ -163,8 +308,38 @@ fn only_voter_gets_a_new_address_without_a_members_file() {
 }
 
 #[test]
+fn transfer_chooses_the_follower_whose_proxy_shows_a_current_client() {
+    let site = site_without_stray_server();
+    site.cluster.state().world.crash(Process::Client(1));
+    let url = site.cluster.url(Process::Conductor(0));
+    let line = format!("member transfer --conductor-rpc {url} --timeout 10s --json");
+    let report = site.run(&line, 0).json();
+    assert_eq!(
+        report["not_checked"],
+        json!(["target_op_node", "propagation"])
+    );
+    assert_eq!(site.change_count(), 1);
+    assert_eq!(site.cluster.state().world.producers(), [2]);
+}
+
+#[test]
+fn client_that_a_gateway_hides_is_listed_as_not_checked() {
+    let site = site_without_stray_server();
+    for process in [Process::Conductor(1), Process::Node(1)] {
+        site.cluster.state().gateway(process).blocked_methods = vec!["optimism_outputAtBlock"];
+    }
+    let report = site.member("transfer b --dry-run", 0);
+    assert_eq!(report["not_checked"], json!(["target_client"]));
+}
+
+#[test]
 fn hint_offers_node_rpc_only_to_a_command_that_accepts_it() {
     let site = Site::start(Layout::SeparateHosts);
+    for follower in [1, 2] {
+        site.cluster.state().world.servers[follower]
+            .conductor
+            .has_proxy = false;
+    }
     let url = site.cluster.url(Process::Conductor(0));
     for (command, is_offered) in [
         ("transfer b", true),

@@ -11,6 +11,7 @@ use super::secret::{self, Secret};
 use crate::cli::failure::Failure;
 use crate::cli::render::shell::conductor_flag;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
+use crate::member::ListedVoting;
 use crate::rpc::{RpcAddress, RpcError};
 use crate::status::observe::{RpcTarget, RpcTargetError};
 use crate::text::redact_url;
@@ -23,6 +24,7 @@ pub(crate) struct RpcTargets {
     /// The name of the cluster in the output: its network, or else its first URL without secrets.
     pub(crate) name: String,
     pub(crate) targets: Vec<RpcTarget>,
+    pub(crate) voting: ListedVoting,
     /// The flags with which a printed `member` command finds the same cluster. This is `None` if they
     /// would show a secret.
     pub(crate) member_flags: Option<String>,
@@ -102,6 +104,7 @@ pub(crate) fn from_urls(urls: &[&str], headers: &[Secret]) -> Result<RpcTargets,
     Ok(RpcTargets {
         name: first_address(&targets),
         targets,
+        voting: ListedVoting::default(),
         member_flags,
     })
 }
@@ -150,6 +153,7 @@ pub(crate) fn from_members_file(
     Ok(RpcTargets {
         name,
         targets,
+        voting: ListedVoting::new(&file, list),
         member_flags: can_repeat.then_some(member_flags),
     })
 }

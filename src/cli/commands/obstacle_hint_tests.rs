@@ -70,7 +70,7 @@ fn member_obstacles() -> Vec<member::Obstacle> {
         Obstacle::NotAMember, Obstacle::NotAVoter, Obstacle::AlreadyAVoter, Obstacle::AddressInUse,
         Obstacle::AddressOfLeader, Obstacle::ServerRpcUnknown, Obstacle::OtherCluster,
         Obstacle::OtherFollower, Obstacle::EmptyVoter, Obstacle::OpNodeNotVisible,
-        Obstacle::NotJoined,
+        Obstacle::NotJoined, Obstacle::ListedAsNonvoter, Obstacle::BlocksNotPropagating,
     ];
     obstacles.extend(variants.map(|variant| variant("a".into())));
     obstacles

@@ -161,11 +161,9 @@ impl RunningClusterCheck<'_> {
         if !observations.is_empty() {
             self.set_expected_members(&mut observations)?;
         }
-        Ok(ClusterReport::new(
-            targets.name.clone(),
-            observations,
-            targets.member_flags.as_deref(),
-        ))
+        let member_flags = targets.member_flags.as_deref();
+        let report = ClusterReport::new(targets.name.clone(), observations, member_flags);
+        Ok(report.with_voting(&targets.voting, member_flags))
     }
 
     /// Adds the members that `--expect` lists for the observed cluster.

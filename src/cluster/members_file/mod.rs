@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 pub use error::MembersError;
 use json_object::LenientObject;
+use member::MemberEntry;
 use serde_json::{Map, Value};
 pub(crate) use settings::ClusterSettings;
 
@@ -135,6 +136,12 @@ impl MembersFile {
     pub(crate) fn sequencer_setting(&self, id: &str, key: &str) -> Option<&str> {
         let table = LenientObject::from_value(self.sequencer_tables.0.get(id)?)?;
         table.get(key)?.as_str().map(str::trim)
+    }
+
+    /// Returns whether the `[sequencers.ID]` table of op-conductor-ops says whether the server votes.
+    pub(crate) fn states_suffrage(&self, id: &str) -> bool {
+        let table = self.sequencer_tables.0.get(id);
+        table.is_some_and(|table| MemberEntry::new(id.to_owned(), table).has_suffrage_key())
     }
 
     /// Returns the file with the certificate authorities of op-conductor-ops. A relative path starts

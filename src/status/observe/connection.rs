@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::StatusTimeouts;
 use super::local_host::{NotObserved, observe_local};
@@ -99,8 +99,8 @@ impl Connection {
         self.timeouts.remote_request
     }
 
-    /// Watches the cluster until it is healthy or its problems have lasted.
-    pub(crate) fn observe(&mut self) -> Result<Observations, NoCluster> {
+    /// Watches the cluster until it is healthy or its problems have lasted, but not beyond `deadline`.
+    pub(crate) fn observe(&mut self, deadline: Option<Instant>) -> Result<Observations, NoCluster> {
         // A local op-conductor may have been starting at the last observation.
         let processes = Processes::for_discovery();
         self.conductors = processes.discover().conductors;
@@ -108,6 +108,7 @@ impl Connection {
 
         let request = CheckRequest {
             takeover: Takeover::Transfer,
+            deadline,
             ..CheckRequest::default()
         };
         if !self.targets.is_empty() {

@@ -1,7 +1,7 @@
 //! Samples a cluster until its [`Timeline`] has seen enough.
 
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::sampler::Sampler;
 use crate::status::observation::{
@@ -22,6 +22,9 @@ pub(crate) struct CheckRequest<'a> {
     pub goal: Goal,
     /// The occasion for which the followers are examined.
     pub takeover: Takeover,
+    /// The time from which the latest sample is the result, even if it is not conclusive. With a
+    /// deadline, the execution clients are not probed, because one that hangs would outlast it.
+    pub deadline: Option<Instant>,
     /// This is called after each sample but the last.
     pub on_progress: &'a (dyn Fn(&Awaited) + Sync),
 }
@@ -31,6 +34,7 @@ impl Default for CheckRequest<'_> {
         CheckRequest {
             goal: Goal::default(),
             takeover: Takeover::Failover,
+            deadline: None,
             on_progress: &|_| {},
         }
     }
@@ -47,9 +51,17 @@ pub(super) fn watch_status(
     let mut earlier_log_heads = log_heads(&sample.observations);
     let mut is_repeating_diagnosis = false;
     let mut observations = loop {
-        sampler.probe_clients(&mut sample.observations);
+        if request.deadline.is_none() {
+            sampler.probe_clients(&mut sample.observations);
+        }
         let decision = timeline.record(&mut sample);
         let mut observations = sample.observations;
+        if request
+            .deadline
+            .is_some_and(|deadline| Instant::now() >= deadline)
+        {
+            return observations;
+        }
         let mut pause = SAMPLE_INTERVAL;
         match decision {
             Decision::Passed => break observations,
@@ -73,7 +85,7 @@ pub(super) fn watch_status(
         sleep(pause);
         sample = sampler.sample();
     };
-    if request.takeover == Takeover::Transfer {
+    if request.takeover == Takeover::Transfer && request.deadline.is_none() {
         sampler.probe_leader_head(&mut observations);
     }
     observations

@@ -15,12 +15,13 @@ use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::{Format, parse_pair, parse_timeout};
 use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::cluster_status::describe_voting_mismatch;
 use crate::cli::render::json::member::{ChangeOutput, ListOutput};
 use crate::cli::render::output::notice;
 use crate::cli::render::prompt::confirm;
 use crate::cluster::{check_address, check_id};
 use crate::member::execution::{self, Event, Task};
-use crate::member::{NO_LEADER_HINT, Obstacle, Request, Risk};
+use crate::member::{ListedVoting, NO_LEADER_HINT, Obstacle, Request, Risk};
 use crate::raft::{Server, Suffrage};
 use crate::rpc::RpcAddress;
 use crate::status::observe::{Connection, NoCluster, RpcTarget, ServerUrls, StatusTimeouts};
@@ -270,11 +271,15 @@ impl ClusterOptions {
             .transpose()
     }
 
-    fn connect(&self) -> Result<Connection, Failure> {
+    /// Returns the way to the cluster, and what the members file says about its voters.
+    fn connect(&self) -> Result<(Connection, ListedVoting), Failure> {
+        let mut voting = ListedVoting::default();
         let mut targets = Vec::new();
         if let Some(path) = &self.members {
             let network = self.network.as_deref();
-            targets = rpc_targets::from_members_file(path, network, &self.rpc_header)?.targets;
+            let listed = rpc_targets::from_members_file(path, network, &self.rpc_header)?;
+            targets = listed.targets;
+            voting = listed.voting;
         }
         for url in &self.conductor_rpc {
             let address = rpc_targets::address("--conductor-rpc", url, &self.rpc_header)?;
@@ -284,11 +289,12 @@ impl ClusterOptions {
             StatusTimeouts::default,
             StatusTimeouts::from_request_timeout,
         );
-        Ok(Connection::new(targets, timeouts))
+        Ok((Connection::new(targets, timeouts), voting))
     }
 
     fn list(&self) -> Result<Verdict, Failure> {
-        let report = execution::list(&mut self.connect()?).map_err(to_failure)?;
+        let (mut connection, _) = self.connect()?;
+        let report = execution::list(&mut connection).map_err(to_failure)?;
         if report.members.is_empty() {
             let error = anyhow!("no op-conductor has reported the members");
             return Err(Failure::new(error).hint(NO_LEADER_HINT));
@@ -308,15 +314,16 @@ impl ClusterOptions {
 impl ChangeOptions {
     fn run(&self, request: Request, urls: ServerUrls) -> Result<Verdict, Failure> {
         let format = &self.cluster.format;
+        let (mut connection, voting) = self.cluster.connect()?;
         let mut task = Task {
             request,
             urls,
+            voting,
             allowed: self.allow.clone(),
             is_confirmed: self.yes,
             is_dry_run: self.dry_run,
             wait: self.wait,
         };
-        let mut connection = self.cluster.connect()?;
         let mut on_event = |event: Event<'_>| notice(text::describe_event(event));
         let mut report =
             execution::run(&mut connection, &task, &mut on_event).map_err(to_failure)?;
@@ -331,6 +338,12 @@ impl ChangeOptions {
             report = execution::run(&mut connection, &task, &mut on_event).map_err(to_failure)?;
         }
 
+        if let Some(server) = &report.voting_mismatch {
+            notice(format_args!(
+                "warning: {}",
+                describe_voting_mismatch(server)
+            ));
+        }
         let summary = text::summary(&task, &report);
         format.print(
             || text::render(&task, &report, &summary),

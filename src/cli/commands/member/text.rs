@@ -26,8 +26,17 @@ pub(super) fn render_members(report: &Report) -> String {
     table(&["SERVER", "ADDRESS", "ROLE"], rows)
 }
 
-/// Returns the result in one clause.
+/// Returns the result in one sentence, which begins with a halt if there is one.
 pub(super) fn summary(task: &Task, report: &Report) -> String {
+    let result = describe_result(task, report);
+    if report.is_halted {
+        format!("the chain is halted, and {result}")
+    } else {
+        result
+    }
+}
+
+fn describe_result(task: &Task, report: &Report) -> String {
     if let Some(obstacle) = &report.obstacle {
         return obstacle.to_string();
     }
@@ -72,17 +81,23 @@ pub(super) fn render(task: &Task, report: &Report, summary: &str) -> String {
             one_line(&confirmation.to_string())
         ));
     }
-    if let Some(obstacle) = &report.obstacle {
+    if let Some(hint) = report.hint(&task.request) {
         if !report.calls.is_empty() {
             text += &format!("\n{}\n", render_members(report));
         }
-        return text + &wrap("hint: ", 6, &obstacle.hint(&task.request));
+        return text + &wrap("hint: ", 6, &hint);
     }
 
     let has_changed_members = !task.is_dry_run
         && (report.calls.iter()).any(|record| !matches!(record.call, MemberCall::Transfer { .. }));
     if has_changed_members {
         text += &format!("\n{}\n", render_members(report));
+    }
+    if matches!(task.request, Request::Remove { .. }) {
+        let tolerance = report
+            .fault_tolerance
+            .map_or_else(|| "unknown".to_owned(), |count| count.to_string());
+        text += &format!("Fault tolerance after the removal: {tolerance}\n");
     }
     for unchecked in &report.unchecked {
         text += &wrap("Not checked: ", 2, describe_unchecked(*unchecked));
@@ -102,6 +117,9 @@ fn describe_unchecked(unchecked: Unchecked) -> &'static str {
             "whether its op-node is sequencing, as one is before a handover. To check that, give \
              the op-node URLs in --members"
         }
+        Unchecked::Propagation => "whether the blocks of the new leader reach the other servers",
+        Unchecked::TargetOpNode => "the flags and the L1 endpoint of the target's op-node",
+        Unchecked::TargetClient => "whether the target's execution client has the recent blocks",
         Unchecked::ConcurrentChange => "whether anyone changed the members at the same time",
     }
 }
@@ -124,6 +142,9 @@ pub(super) fn describe_event(event: Event<'_>) -> String {
             _ => describe_call(record),
         },
         Event::Waiting(Obstacle::NotProducing) => "waiting for a new block".to_owned(),
+        Event::Waiting(Obstacle::BlocksNotPropagating(_)) => {
+            "waiting for the new block to reach a follower".to_owned()
+        }
         Event::Waiting(obstacle) => format!("waiting, because {}", one_line(&obstacle.to_string())),
     }
 }

@@ -28,6 +28,7 @@ struct ClusterJson<'a> {
     block: Option<BlockJson>,
     fault_tolerance: Option<usize>,
     servers: Option<Vec<ServerJson<'a>>>,
+    voting_mismatches: Vec<&'a str>,
     problems: Vec<ProblemJson<'a>>,
     not_checked: Vec<NotCheckedJson<'a>>,
     step: Option<&'a RenderedStep>,
@@ -96,6 +97,11 @@ fn cluster_json(report: &ClusterReport) -> ClusterJson<'_> {
         block: status.and_then(|status| status.head).map(block_json),
         fault_tolerance: status.and_then(ClusterStatus::fault_tolerance),
         servers: status.map(|status| status.servers.iter().map(server_json).collect()),
+        voting_mismatches: report
+            .voting_mismatches
+            .iter()
+            .map(|member| member.id.as_str())
+            .collect(),
         problems: status
             .iter()
             .flat_map(|status| &status.problems)

@@ -10,6 +10,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 mod text;
+mod voting;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,11 +20,13 @@ pub(crate) use json::to_json;
 pub(crate) use progress::{Situation, describe_awaited, describe_failed_check};
 pub(crate) use prometheus::render_gauges;
 pub(crate) use text::{render_one_line, render_text, render_text_without_steps};
+pub(crate) use voting::describe_voting_mismatch;
 
 use super::actions::RenderedStep;
 use super::text::shell_quote_path;
 use crate::cli::failure::{ErrorJson, Verdict};
 use crate::host::VisibilityGap;
+use crate::raft::Server;
 use crate::status::cluster_status::{ClusterStatus, State};
 use crate::status::durability::Durability;
 use crate::status::observation::{LocalServer, Observations};
@@ -38,6 +41,8 @@ pub(crate) struct ClusterReport {
     name: String,
     outcome: CheckOutcome,
     step: Option<RenderedStep>,
+    /// The members whose suffrage differs from the members file.
+    voting_mismatches: Vec<Server>,
     /// Whether there is a cluster at all. The JSON output lists only those that were found.
     is_found: bool,
     /// The goal of the check, which decides the verdict.
@@ -74,6 +79,7 @@ impl ClusterReport {
                 observations: Box::new(observations),
             },
             step,
+            voting_mismatches: Vec::new(),
             is_found: true,
             goal: Goal::default(),
             durability: Durability::default(),
@@ -86,6 +92,7 @@ impl ClusterReport {
             name,
             outcome: CheckOutcome::Unchecked { reason },
             step,
+            voting_mismatches: Vec::new(),
             is_found: true,
             goal: Goal::default(),
             durability: Durability::default(),

@@ -3,6 +3,7 @@
 
 use super::durability::durability_lines;
 use super::steps::lowercase_initial;
+use super::voting::voting_lines;
 use super::{CheckOutcome, ClusterReport};
 use crate::cli::render::actions::RenderedStep;
 use crate::cli::render::server_lists::{ids_with_verb, join_with_and};
@@ -92,7 +93,8 @@ fn status_sections(
     };
     let mut details = problem_lines(&other_problems, verbosity)
         + &connection_lines(status, observations, verbosity)
-        + &op_node_lines(status, observations);
+        + &op_node_lines(status, observations)
+        + &voting_lines(&report.voting_mismatches);
     details.extend(
         status
             .quorum

@@ -43,6 +43,8 @@ pub(crate) struct ChangeOutput<'a> {
     reason: Option<&'static str>,
     can_allow: bool,
     needs_confirmation: bool,
+    halted: bool,
+    fault_tolerance: Option<usize>,
     message: &'a str,
     hint: Option<String>,
     calls: Vec<CallJson<'a>>,
@@ -75,6 +77,9 @@ impl<'a> ChangeOutput<'a> {
             Unchecked::Promotion => "promotion",
             Unchecked::Production => "production",
             Unchecked::Sequencing => "sequencing",
+            Unchecked::Propagation => "propagation",
+            Unchecked::TargetOpNode => "target_op_node",
+            Unchecked::TargetClient => "target_client",
             Unchecked::ConcurrentChange => "concurrent_change",
         });
         ChangeOutput {
@@ -83,8 +88,10 @@ impl<'a> ChangeOutput<'a> {
             can_allow: obstacle.and_then(Obstacle::risk).is_some(),
             needs_confirmation: report.confirmation.is_some()
                 || matches!(obstacle, Some(Obstacle::NotConfirmed(_))),
+            halted: report.is_halted,
+            fault_tolerance: report.fault_tolerance,
             message,
-            hint: obstacle.map(|obstacle| obstacle.hint(&task.request)),
+            hint: report.hint(&task.request),
             calls: report.calls.iter().map(CallJson::new).collect(),
             cluster: ListOutput::new(report),
             not_checked: not_checked.collect(),

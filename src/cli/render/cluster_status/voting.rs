@@ -1,0 +1,68 @@
+//! Renders the differences between the membership and the key `voting` of a members file.
+
+use super::ClusterReport;
+use crate::cli::render::actions::{ActionId, Instruction, RenderedStep};
+use crate::cli::render::shell::member_command;
+use crate::cli::render::text::wrap;
+use crate::member::{ListedVoting, Request, is_accepted};
+use crate::raft::{Server, Suffrage};
+use crate::text::one_line;
+
+impl ClusterReport {
+    /// Adds the members that differ from `voting`, which have no effect on the verdict. A missing
+    /// promotion becomes the next step, unless there is another one.
+    pub(crate) fn with_voting(
+        mut self,
+        voting: &ListedVoting,
+        member_flags: Option<&str>,
+    ) -> ClusterReport {
+        if let Some(observations) = self.observations() {
+            self.voting_mismatches = voting.find_mismatches(observations);
+        }
+        if self.step.is_none() {
+            self.step = self.promotion_step(member_flags);
+        }
+        self
+    }
+
+    /// Returns the step for the first nonvoter that the file lists as a voter, as after an interrupted
+    /// `member add`. In the opposite case, the file may be the one that is wrong.
+    fn promotion_step(&self, member_flags: Option<&str>) -> Option<RenderedStep> {
+        let mut mismatches = self.voting_mismatches.iter();
+        let nonvoter = mismatches.find(|member| member.suffrage != Suffrage::Voter)?;
+        let request = Request::Add(Server {
+            suffrage: Suffrage::Voter,
+            ..nonvoter.clone()
+        });
+        let mut command = None;
+        if is_accepted(&request, self.observations()?, self.status()?) {
+            let argument = format!("{}={}", nonvoter.id, nonvoter.address);
+            command = member_flags.and_then(|flags| member_command("add", &argument, flags));
+        }
+
+        let text = format!("Promote {} to a voter", one_line(&nonvoter.id));
+        let instruction = match command {
+            Some(command) => Instruction::with_command(format!("{text}:"), command),
+            None => Instruction::new(format!(
+                "{text} with `member add`, which names anything that prevents the promotion."
+            )),
+        };
+        Some(RenderedStep::new(ActionId::AddServer, instruction))
+    }
+}
+
+/// Renders a note for each member whose suffrage differs from the members file.
+pub(super) fn voting_lines(mismatches: &[Server]) -> String {
+    let notes = mismatches.iter().map(describe_voting_mismatch);
+    notes.map(|note| wrap("Note: ", 2, &note)).collect()
+}
+
+/// Describes a `member` for which the members file has the opposite suffrage.
+pub(crate) fn describe_voting_mismatch(member: &Server) -> String {
+    let id = one_line(&member.id);
+    if member.suffrage == Suffrage::Voter {
+        format!("the members file has `voting = false` for the voter {id}")
+    } else {
+        format!("the members file has `voting = true` for the nonvoter {id}")
+    }
+}

@@ -1,0 +1,132 @@
+//! Decides whether the chain has survived a call, and whether a transfer must be undone.
+
+use super::situation::Situation;
+use crate::rpc::MemberCall;
+use crate::status::classify;
+use crate::status::cluster_status::BlockProduction;
+use crate::status::observation::{ChainProgress, ClientSync, ServerObservation};
+
+/// The chain at the time of a call, which tells later blocks from earlier ones.
+#[derive(Debug, Clone)]
+pub(super) struct Baseline {
+    /// The leader's head just before the call, if the leader was producing blocks.
+    head_before: Option<u64>,
+    /// The head of the first leader that was seen to sequence after the call. A sequencer starts on
+    /// the last block in Raft, so all higher blocks are new.
+    head_after: Option<u64>,
+    /// The members that were not seen to miss blocks before the call.
+    witness_ids: Vec<String>,
+}
+
+/// Whether the blocks of a new leader arrive at other servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Propagation {
+    Confirmed,
+    /// The first block may still be on its way.
+    Pending,
+    Failed,
+    /// No follower is visible that should receive the blocks at once.
+    Unknown,
+}
+
+impl Baseline {
+    pub(super) fn new(situation: &Situation<'_>, head_before: Option<u64>) -> Baseline {
+        let witnesses = situation
+            .view
+            .servers()
+            .filter(|server| server.member.is_some() && !situation.misses_blocks(server));
+        Baseline {
+            head_before,
+            head_after: None,
+            witness_ids: witnesses.map(|server| server.id.clone()).collect(),
+        }
+    }
+
+    pub(super) fn was_producing(&self) -> bool {
+        self.head_before.is_some()
+    }
+
+    /// Records an observation that was made after the call.
+    pub(super) fn record(&mut self, situation: &Situation<'_>) {
+        self.head_after = self.head_after.or(situation.produced_block());
+    }
+
+    /// Returns the number of a block that the leader has produced since the call, if there is one.
+    pub(super) fn find_new_block(&self, situation: &Situation<'_>) -> Option<u64> {
+        let op_node = situation.leader.op_node.status()?;
+        let head = op_node.unsafe_head.number;
+        if op_node.is_sequencing != Some(true) {
+            return None;
+        }
+        if let Some(first) = self.head_after.filter(|first| head > *first) {
+            return Some(first + 1);
+        }
+        // A head also rises by the blocks of the former leader, which can seal one during the call.
+        let last_old_block = self.head_before.map(|number| number.saturating_add(1));
+        (op_node.has_advanced && Some(head) > last_old_block).then_some(head)
+    }
+
+    /// Returns the transfer back to `former_id`, if the leader has halted a running chain without
+    /// producing a block, and the transfer is safe. The leader's time for that block must be over.
+    pub(super) fn plan_return(
+        &self,
+        situation: &Situation<'_>,
+        former_id: &str,
+    ) -> Option<MemberCall> {
+        if !self.was_producing() || self.find_new_block(situation).is_some() {
+            return None;
+        }
+        // `status` counts a stall from its own first sample, and so would confirm it too late.
+        let mut observations = situation.view.observations.clone();
+        let last_known_block = self.head_before.max(self.head_after);
+        let highest = observations.highest_op_node();
+        if highest.is_some_and(|op_node| Some(op_node.unsafe_head.number) <= last_known_block) {
+            observations.chain.progress = ChainProgress::Stalled;
+        }
+        let status = classify(&observations);
+        if status.production != BlockProduction::Halted {
+            return None;
+        }
+        let halted = Situation::new(&observations, &status, situation.allowed).ok()?;
+        halted.plan_transfer(halted.member(former_id).ok()?).ok()
+    }
+
+    /// Returns whether the leader's block `number` has reached a follower.
+    pub(super) fn check_propagation(&self, situation: &Situation<'_>, number: u64) -> Propagation {
+        let mut followers: Vec<&ServerObservation> = situation
+            .view
+            .servers()
+            .filter(|server| server.id != situation.leader.id)
+            .filter(|server| self.witness_ids.contains(&server.id) && !server.has_failed_backend())
+            .collect();
+        let mut op_nodes = followers
+            .iter()
+            .filter_map(|server| server.op_node.status());
+        if op_nodes.any(|op_node| op_node.unsafe_head.number >= number) {
+            return Propagation::Confirmed;
+        }
+        // Through a proxy, only the lack of a block is certain, and only voters are asked.
+        followers.retain(|server| {
+            let is_asked = server.is_voter() && server.client_sync == ClientSync::Current;
+            server.op_node.status().is_some() || is_asked || situation.misses_blocks(server)
+        });
+        let may_have_arrived = followers.iter().any(|server| {
+            server.op_node.status().is_none()
+                && server.missing_leader_head.is_none()
+                && !situation.misses_blocks(server)
+        });
+        // The first blocks after a halt can be too old for gossip, which rejects them after 60 s.
+        // (op-node/p2p/gossip.go BuildBlocksValidator)
+        if followers.is_empty() || may_have_arrived || !self.was_producing() {
+            return Propagation::Unknown;
+        }
+        if followers
+            .iter()
+            .all(|server| situation.misses_blocks(server))
+        {
+            Propagation::Failed
+        } else {
+            Propagation::Pending
+        }
+    }
+}
