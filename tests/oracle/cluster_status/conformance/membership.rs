@@ -1,6 +1,7 @@
 //! Compares the changes of the membership. The server 0 leads, and receives all calls.
 
 use std::fs;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -9,13 +10,15 @@ use super::{Event, Pair};
 use crate::cluster_status::run_alone;
 use crate::common::simulated_cluster::Liveness;
 use crate::common::simulated_cluster::Process::Conductor;
-use crate::devnet::rpc;
+use crate::devnet::{rpc, wait_until};
 
 const ADD_NONVOTER: &str = "conductor_addServerAsNonvoter";
 const ADD_VOTER: &str = "conductor_addServerAsVoter";
 const REMOVE: &str = "conductor_removeServer";
 /// A version that no configuration has.
 const FUTURE_VERSION: u64 = (1 << 53) - 1;
+/// The number of failed attempts to replicate after which the leader makes its longest pause.
+const MAX_FAILURE_SCALE: usize = 12;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn simulated_cluster_changes_members_like_the_real_programs() {
@@ -26,6 +29,11 @@ async fn simulated_cluster_changes_members_like_the_real_programs() {
             pair.apply(Event::Start(0));
             pair.apply(Event::Call(Conductor(0), "conductor_resume"));
             compare_versions(&pair);
+            let is_compared = (0..5).any(|_| compare_replication_pause(&mut pair));
+            assert!(
+                is_compared,
+                "op-conductor never started within the leader's pause"
+            );
             compare_new_servers(&mut pair);
             compare_lost_quorums(&mut pair);
         },
@@ -50,6 +58,52 @@ fn compare_versions(pair: &Pair) {
     assert!(!pair.add(ADD_VOTER, "s2", 1, [0; 2]));
     assert!(pair.add(ADD_NONVOTER, "s2", 2, pair.read_versions()));
     pair.wait_until_alike();
+}
+
+/// Restarts the nonvoter s2 at the beginning of the leader's longest pause, after s2 has missed the
+/// removal of s1. Returns `false` if this host was too slow to query s2 within the simulated pause.
+fn compare_replication_pause(pair: &mut Pair) -> bool {
+    println!("==== a server that returns names the leader before it gets entries");
+    let earlier_count = pair.count_failures_to_replicate();
+    let mut before_pause = Instant::now();
+    let host = pair.real.devnet.host(2);
+    pair.real.devnet.stop_program(&host, "op-conductor");
+    wait_until("the leader's longest pause", || {
+        let now = Instant::now();
+        let has_begun = pair.count_failures_to_replicate() >= earlier_count + MAX_FAILURE_SCALE;
+        if !has_begun {
+            before_pause = now;
+        }
+        has_begun
+    });
+    let pause = {
+        let world = &mut pair.simulated.state().world;
+        world.crash_until_longest_backoff(2);
+        Duration::from_millis(world.clusters[0].member(2).unwrap().retry_at_ms - world.now_ms)
+    };
+
+    assert!(pair.remove("s1", [0; 2]));
+    pair.restart_conductor(2, &[]);
+    let empty_list = json!([]);
+    let no_params = [&empty_list; 2];
+    wait_until("a heartbeat", || {
+        pair.compare_query(Conductor(2), "conductor_leaderWithID", no_params)
+            .is_none()
+    });
+    let memberships = pair.send(Conductor(2), "conductor_clusterMembership", no_params);
+    let is_within_pause = before_pause.elapsed() + Duration::from_secs(1) < pause;
+    if is_within_pause {
+        for membership in memberships {
+            assert_eq!(membership["result"]["servers"].as_array().unwrap().len(), 3);
+        }
+    }
+
+    assert!(pair.add(ADD_NONVOTER, "s1", 1, [0; 2]));
+    pair.simulated.state().world.advance(1_000);
+    pair.wait_until_alike();
+    assert!(pair.add(ADD_VOTER, "s1", 1, [0; 2]));
+    pair.simulated.state().world.clusters[0].has_backoff = false;
+    is_within_pause
 }
 
 fn compare_new_servers(pair: &mut Pair) {
@@ -136,6 +190,16 @@ impl Pair {
             let version = error.strip_prefix(&prefix).expect(&error);
             version.trim_end_matches(')').parse().expect(&error)
         })
+    }
+
+    /// Returns how often the real leader has failed to send entries to s2.
+    fn count_failures_to_replicate(&self) -> usize {
+        let devnet = &self.real.devnet;
+        let log = fs::read(devnet.log_path(&devnet.host(0), "op-conductor")).unwrap();
+        String::from_utf8_lossy(&log)
+            .lines()
+            .filter(|line| line.contains("failed to appendEntries") && line.contains(" s2 "))
+            .count()
     }
 
     fn raft_addresses(&self, server: usize) -> [String; 2] {
