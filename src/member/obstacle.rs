@@ -87,7 +87,7 @@ pub(crate) enum Obstacle {
     NotAVoter(String),
     #[error("{0} is already a voter")]
     AlreadyAVoter(String),
-    #[error("the members file has `voting = false` for {0}")]
+    #[error("the members file has voting = false for {0}")]
     ListedAsNonvoter(String),
     #[error("{id} is already a member, with the address {address}")]
     OtherAddress { id: String, address: String },

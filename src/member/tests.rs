@@ -467,7 +467,9 @@ fn one_follower_with_the_new_block_shows_that_blocks_propagate() {
     let received = isolated
         .clone()
         .op_node("c", |op_node| op_node.unsafe_head = block(HEAD + 1));
-    let hidden = led_by_b(Cluster::healthy(), HEAD + 5).unreachable("a");
+    let hidden = led_by_b(Cluster::healthy(), HEAD + 5)
+        .unreachable("a")
+        .server("a", |server| server.client_sync = ClientSync::Unknown);
     let behind_proxy = hidden
         .clone()
         .server("c", |server| server.client_sync = ClientSync::BehindChain);

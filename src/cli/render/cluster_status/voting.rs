@@ -61,8 +61,8 @@ pub(super) fn voting_lines(mismatches: &[Server]) -> String {
 pub(crate) fn describe_voting_mismatch(member: &Server) -> String {
     let id = one_line(&member.id);
     if member.suffrage == Suffrage::Voter {
-        format!("the members file has `voting = false` for the voter {id}")
+        format!("the members file has voting = false for the voter {id}")
     } else {
-        format!("the members file has `voting = true` for the nonvoter {id}")
+        format!("the members file has voting = true for the nonvoter {id}")
     }
 }
