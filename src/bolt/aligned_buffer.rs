@@ -3,6 +3,8 @@
 use std::io;
 use std::ops::{Deref, DerefMut};
 
+use super::zero_fill::resize_with_zeros;
+
 const CACHE_LINE_LEN: usize = 64;
 
 /// A byte buffer whose first byte is aligned to a cache line.
@@ -24,7 +26,7 @@ impl AlignedBuffer {
             .try_reserve_exact(len.saturating_add(CACHE_LINE_LEN))
             .map_err(|_| io::ErrorKind::OutOfMemory)?;
         let padding_len = storage.as_ptr().align_offset(CACHE_LINE_LEN);
-        storage.resize(padding_len + len, 0);
+        resize_with_zeros(&mut storage, padding_len + len);
         Ok(AlignedBuffer {
             storage,
             padding_len,

@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::error::Error;
 use super::reader::Reader;
 use super::storage::ReadAt;
+use super::zero_fill::resize_with_zeros;
 
 /// How often, and with which delays, a read is retried if the database changes during it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -182,7 +183,7 @@ fn open_after_commit<S: ReadAt>(
             continue;
         };
         let copy_len = reader.file_len().min(MAX_IN_MEMORY_LEN);
-        bytes.resize(usize::try_from(copy_len).unwrap_or_default(), 0);
+        resize_with_zeros(&mut bytes, usize::try_from(copy_len).unwrap_or_default());
         let read_len = reader.read_raw(&mut bytes)?;
         if reader.is_current()? {
             bytes.truncate(read_len);

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use crate::bolt::page::PageId;
 use crate::bolt::storage::Storage;
+use crate::bolt::zero_fill::resize_with_zeros;
 
 /// The number of buffered bytes at which pages should be written. It is large enough to need few
 /// system calls, and small enough for the CPU cache.
@@ -40,7 +41,7 @@ impl DirtyPages {
     /// of the page size, and each page may be added only once.
     pub(super) fn add(&mut self, page: PageId, len: usize) -> &mut [u8] {
         let start = self.bytes.len();
-        self.bytes.resize(start + len, 0);
+        resize_with_zeros(&mut self.bytes, start + len);
         self.runs.push(DirtyRun {
             page,
             range: start..start + len,
