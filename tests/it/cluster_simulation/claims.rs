@@ -12,6 +12,8 @@ use crate::common::simulated_cluster::{Call, Health, Liveness, Process, TICK_MS,
 /// The time for which health must last after a problem. The program promises five seconds, from a
 /// sample that can precede the end of the problem.
 const RECOVERY_MS: u64 = 3_000;
+/// The leader's longest pause between two attempts to replicate, in whole seconds.
+const MAX_REPLICATION_PAUSE_MS: u64 = 11_000;
 
 impl Observation<'_> {
     pub(super) fn check_exit_status(&self) -> Result<(), Violation> {
@@ -123,7 +125,11 @@ impl Observation<'_> {
                 ) && (fails_check && interval_ms < wait.healthy_for_ms
                     || is_stuck && interval_ms + world.unsafe_interval_ms <= wait.healthy_for_ms)
             };
-            if is_revealed {
+            let misses_entries = wait.healthy_for_ms >= MAX_REPLICATION_PAUSE_MS
+                && moments.iter().all(|world| {
+                    world.known_leader(server).is_some() && world.clusters[0].is_backing_off(server)
+                });
+            if is_revealed || misses_entries {
                 let detail = format!("server {server} was never ready");
                 return Err(Violation::usefulness("--wait passes too early", detail));
             }

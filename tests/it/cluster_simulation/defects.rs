@@ -1,12 +1,16 @@
 //! What is wrong with the members of the first cluster at one moment, and whether that is visible.
 
-use super::access::Access;
+use super::access::{Access, View};
 use super::truth::{best_server, lag_ms};
 use crate::common::simulated_cluster::{Health, Liveness, NodeFlags, Process, Server, World};
 
 /// The age or lag beyond which a head is late. It covers two of the longest blocks, slow gossip, and
 /// the rounding of timestamps to seconds.
 pub(super) const LATE_MS: u64 = 8_000;
+
+/// The time for which a node's head must advance without L1 until the loss shows. It covers three
+/// L1 blocks, and the interval in which the loss began.
+const L1_LAG_MS: u64 = 50_000;
 
 /// What a report must make of a defect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +34,11 @@ pub(super) struct Defect {
 impl Defect {
     pub(super) fn is_visible(&self) -> bool {
         self.evidence != Evidence::Hidden
+    }
+
+    /// Returns whether the defect shows that a node could not sequence, even if its head advances.
+    pub(super) fn is_visibly_unready(&self) -> bool {
+        self.is_visible() && ["has no L1", "has a syncing client"].contains(&self.description)
     }
 }
 
@@ -130,6 +139,11 @@ fn conductor_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
                 .has_right_address(),
             symptom_if(responds),
         ),
+        (
+            "awaits replication",
+            world.known_leader(server).is_some() && world.clusters[0].is_backing_off(server),
+            Evidence::Hidden,
+        ),
         ("has no proxy", !conductor.has_proxy, Evidence::Hidden),
         (
             "has no builder",
@@ -137,6 +151,27 @@ fn conductor_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
             Evidence::Hidden,
         ),
     ]
+}
+
+/// Returns whether the L1 head of a node without L1 is older than slow polling could explain.
+fn shows_l1_loss(world: &World, server: usize) -> bool {
+    let head_time_ms = world.now_ms - world.head_age_ms(server);
+    let lost_at_ms = world.servers[server].node.l1_lost_at_ms;
+    lost_at_ms.is_none_or(|lost_at_ms| head_time_ms > lost_at_ms + L1_LAG_MS)
+}
+
+/// Returns whether the program knows a recent block, and can ask a server's execution client for it.
+/// A follower's op-conductor returns the error of that call.
+fn shows_client_sync(world: &World, access: &Access, server: usize) -> bool {
+    const METHOD: &str = "optimism_outputAtBlock";
+
+    if access.view == View::MembersFile {
+        return access.sees_head(world, server) && access.can_query_node(world, server, METHOD);
+    }
+    let leader = world.clusters[0].leader;
+    leader.is_some_and(|leader| world.is_producing(leader) && access.sees_head(world, leader))
+        && access.forwards(world, server, METHOD)
+        && world.liveness(Process::Node(server)) == Liveness::Running
 }
 
 fn node_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
@@ -204,7 +239,16 @@ fn node_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
             is_on_other_branch,
             symptom_if(shows_branch),
         ),
-        ("has no L1", node.is_l1_down, cause_if(shows_head)),
+        (
+            "has no L1",
+            node.is_l1_down,
+            cause_if(shows_head && shows_l1_loss(world, server)),
+        ),
+        (
+            "has a syncing client",
+            node.is_client_syncing,
+            cause_if(is_member && shows_client_sync(world, access, server)),
+        ),
         (
             "has no admin API",
             !node.flags.has_admin_api,

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::run::{Run, label};
+use super::standbys::vary_clients;
 use crate::common::simulated_cluster::{Liveness, Process, Server, World};
 
 /// The time after which a world has shown all consequences of a change. It covers a failed health
@@ -60,6 +61,10 @@ pub(super) enum Fault {
     InvalidBlocks,
     /// The server has a new Raft address, and the membership has the old one.
     ChangedRaftAddress,
+    /// The execution client is far behind and syncs, while its node follows gossip.
+    ClientSync,
+    /// The node's L1 head stops now. With [`Fault::DeadL1`], it is 20 minutes old at once.
+    RecentL1Loss,
 }
 
 /// The faults for both commands. Those that lead to a step with a command are listed more than once.
@@ -128,7 +133,8 @@ pub(super) fn generate_world(run: &mut Run) -> World {
     world.unsafe_interval_ms = run.choose(&[10_000, 3_600_000]);
     let voter_count = run.choose(&[3, 3, 3, 5]);
     let nonvoter_count = run.choose(&[0, 0, 0, 1]);
-    let is_kona = run.random.one_in(4);
+    // The faults of standbys are modelled on op-node alone.
+    let is_kona = run.random.one_in(4) && !run.has_standby_faults;
     let gossip_delay_ms = run.choose(&[0, 0, 300]);
 
     for number in 0..voter_count + nonvoter_count {
@@ -155,6 +161,9 @@ pub(super) fn generate_world(run: &mut Run) -> World {
     run.log(variants.join(", "));
     for variant in variants {
         run.note("variant", variant);
+    }
+    if run.has_standby_faults {
+        vary_clients(run, &mut world);
     }
     world
 }
@@ -276,7 +285,7 @@ pub(super) fn inject(world: &mut World, fault: Fault, server: usize) -> bool {
             world.servers[server].node.liveness = Liveness::Frozen;
             world.servers[server].conductor.liveness = Liveness::Frozen;
         }
-        Fault::ClientRollback if node.liveness == Liveness::Running => {
+        Fault::ClientRollback if node.liveness == Liveness::Running && !node.is_client_syncing => {
             node.client_head = world.blocks.ancestor(node.head, node.head.number - 5);
         }
         Fault::InvalidBlocks => node.builds_invalid_blocks = true,
@@ -287,6 +296,10 @@ pub(super) fn inject(world: &mut World, fault: Fault, server: usize) -> bool {
                 .has_old_address = true;
             world.restart(Process::Conductor(server));
         }
+        Fault::ClientSync if !node.is_active && node.liveness == Liveness::Running => {
+            world.begin_client_sync(server, 1_000);
+        }
+        Fault::RecentL1Loss if !node.is_l1_down => world.lose_l1(server),
         _ => return false,
     }
     if world.servers[server].node.flags != old_flags {

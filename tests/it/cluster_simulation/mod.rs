@@ -23,6 +23,7 @@ mod runbooks;
 mod scenario;
 mod schedule;
 mod situation;
+mod standbys;
 mod state_dirs;
 mod status;
 mod steps;
@@ -47,15 +48,19 @@ use crate::common::regression_seeds::RegressionSeeds;
 const FIRST_REPLAY_SEED: u64 = 10_000_000;
 /// The seeds from this one on run `member`.
 const FIRST_MEMBER_SEED: u64 = 20_000_000;
+/// The distance from the first seed of a command to its first seed with the faults of [`standbys`].
+/// They have seeds of their own so that the other regression seeds keep their worlds.
+const STANDBY_SEED_OFFSET: u64 = 5_000_000;
 /// The time for which a test starts repeats of discarded seeds. It suffices for about ten.
 const MAX_REPEAT_TIME: Duration = Duration::from_secs(180);
 
 fn simulate(seed: u64, run: &mut Run) -> Result<(), Violation> {
+    run.has_standby_faults = seed % FIRST_REPLAY_SEED >= STANDBY_SEED_OFFSET;
     if seed >= FIRST_MEMBER_SEED {
         member::simulate(run)
     } else if seed >= FIRST_REPLAY_SEED {
         replay::simulate(run)
-    } else if seed % 3 == 2 {
+    } else if seed % 3 == 2 && !run.has_standby_faults {
         handover::simulate(run)
     } else {
         status::simulate(run)
@@ -138,6 +143,7 @@ fn print_counts(labels: Vec<String>) {
         faults::labels(),
         access::labels(),
         scenario::labels(),
+        standbys::labels(),
         status::labels(),
         handover::labels(),
         replay::labels(),

@@ -259,6 +259,11 @@ pub(super) fn follow_instructions(world: &mut World, step: &Value, access: &Acce
                 run_status_on_hosts(world, &servers);
             }
         }
+        "wait_for_execution_clients" => {
+            for server in servers {
+                world.finish_client_sync(server);
+            }
+        }
         "restart_conductor" => {
             for server in servers {
                 world.restart(Process::Conductor(server));

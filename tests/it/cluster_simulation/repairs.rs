@@ -25,6 +25,7 @@ pub(super) fn repair_node(world: &mut World, server: usize) {
     let needs_restart = node.liveness != Liveness::Running
         || node.flags != flags
         || node.client_head.is_some()
+        || node.is_client_syncing
         || node.head != valid_head;
     if !node.flags.has_signing_key && node.head == valid_head {
         world.blocks.publish_all();
@@ -34,6 +35,10 @@ pub(super) fn repair_node(world: &mut World, server: usize) {
     node.is_client_down = false;
     node.builds_invalid_blocks = false;
     node.is_l1_down = false;
+    node.l1_lost_at_ms = None;
+    // The operator does not wait for a sync, and restarts op-node with the other sync mode.
+    node.has_el_sync &= !node.is_client_syncing;
+    node.is_client_syncing = false;
     node.partition = 0;
     node.lag_ms = 0;
     if needs_restart {
@@ -98,6 +103,8 @@ pub(super) fn without_hidden_faults(world: &World, access: &Access) -> World {
             node.flags = NodeFlags::MEMBER;
             node.is_client_down = false;
             node.client_head = None;
+            node.is_client_syncing = false;
+            node.awaits_first_block = false;
             node.starting_until_ms = 0;
             node.is_l1_down = false;
             node.partition = 0;

@@ -57,6 +57,8 @@ impl Violation {
 /// The run of one seed.
 pub(super) struct Run {
     pub(super) random: SplitMix,
+    /// Whether the generators make the choices of [`super::standbys`] too.
+    pub(super) has_standby_faults: bool,
     /// The faults and verdicts that have occurred.
     pub(super) labels: Vec<String>,
     /// Those labels that follow from the seed alone, whatever the program and the host do.
@@ -75,6 +77,7 @@ impl Run {
     pub(super) fn new(seed: u64) -> Run {
         Run {
             random: SplitMix(seed),
+            has_standby_faults: false,
             labels: Vec::new(),
             situation: BTreeSet::new(),
             history: Vec::new(),

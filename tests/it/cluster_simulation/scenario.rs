@@ -137,9 +137,13 @@ impl Scenario {
         let mut world = generate_world(run);
         vary_conductors(run, &mut world);
         let mut scenario = Scenario::new(run, world);
-        scenario.add_old_faults(run);
-
-        let episode_count = run.choose(&[0, 1, 1, 1, 1, 2, 2, 2, 3]);
+        let episode_count = if run.has_standby_faults {
+            scenario.add_standby_fault(run);
+            run.choose(&[0, 0, 1, 1, 2])
+        } else {
+            scenario.add_old_faults(run);
+            run.choose(&[0, 1, 1, 1, 1, 2, 2, 2, 3])
+        };
         for number in 1..=episode_count {
             if number == episode_count && run.random.one_in(5) {
                 let delay_ms = run.random.below(60) * TICK_MS;

@@ -141,7 +141,12 @@ impl Observation<'_> {
             && named
                 .iter()
                 .all(|&server| world.liveness(Process::Conductor(server)) != Liveness::Running);
-        if names_only_dead && self.access.responding_voters(world).len() >= quorum(world) {
+        let responding = self.access.responding_voters(world);
+        // If only a dead voter has the blocks, it must return before a transfer can end the halt.
+        let are_all_syncing = responding
+            .iter()
+            .all(|&server| world.servers[server].node.is_client_syncing);
+        if names_only_dead && responding.len() >= quorum(world) && !are_all_syncing {
             let mut repaired = world.clone();
             for &server in &named {
                 repair_host(&mut repaired, server);
@@ -167,7 +172,8 @@ pub(super) fn does_any_transfer_help(world: &World, access: &Access) -> bool {
         defect.process == Process::Node(leader) || defect.description == "has an old head"
     });
     // A restart of the node is as quick a remedy for an execution client that has lost blocks.
-    if !is_only_cause || world.servers[leader].node.client_head.is_some() {
+    let node = &world.servers[leader].node;
+    if !is_only_cause || node.client_head.is_some() && !node.is_client_syncing {
         return false;
     }
     let mut targets = world.clusters[0].voters();

@@ -192,13 +192,14 @@ impl Attempt<'_> {
         starts_sequencer.then(|| "it starts a sequencer without a confirmation".to_owned())
     }
 
-    /// Returns the rule that a change of the members breaks, although it does no harm at once.
+    /// Returns the rule that a call breaks, even if it does no lasting harm.
     fn find_broken_rule(&self, world: &World, call: &Call) -> Option<&'static str> {
         let server = self.task.server;
         let conductor = &world.servers[server].conductor;
         let is_voter = world.clusters[0].voters().contains(&server);
         if call.method == TRANSFER {
-            return None;
+            let is_unready = self.is_target_unready(world, call);
+            return is_unready.then_some("the new leader could not take over");
         }
         if call.params[0] != world.servers[server].id {
             return Some("it changes another server");
@@ -241,6 +242,18 @@ impl Attempt<'_> {
                 && !(is_halted && defect.description == "is unhealthy")
         });
         (is_unfit && !is_leader_paused).then_some("the new voter could not take over")
+    }
+
+    /// Returns whether a transfer goes to a standby that visibly lacks L1 or is syncing. A failover
+    /// may end the resulting halt. Moving leadership back needs no check.
+    fn is_target_unready(&self, world: &World, transfer: &Call) -> bool {
+        let first_leader = self.history.first().clusters[0].leader;
+        find_defects(world, self.access).iter().any(|defect| {
+            let server = defect.process.server();
+            transfer.params[0] == world.servers[server].id
+                && Some(server) != first_leader
+                && defect.is_visibly_unready()
+        })
     }
 
     /// Returns a world in which the defects of the subject count, which a nonvoter's do not.
@@ -378,8 +391,32 @@ fn members_json(world: &World) -> Value {
     members.map(|member| world.member_json(member)).collect()
 }
 
+/// Returns whether the task is a transfer, and its only obstacle is a visible and unready standby
+/// that need not be the target.
+fn has_ready_alternative(world: &World, task: &Task, access: &Access) -> bool {
+    let defects = find_defects(world, access);
+    let Some(unready) = defects.iter().find(|defect| defect.is_visibly_unready()) else {
+        return false;
+    };
+    let server = unready.process.server();
+    let has_other_target = match task.command {
+        Command::Transfer => {
+            task.server != server && world.clusters[0].voters().contains(&task.server)
+        }
+        Command::TransferToAny => true,
+        _ => false,
+    };
+    has_other_target
+        && access.is_complete()
+        && !world.is_raft_leader(server)
+        && !world.servers[server].node.is_active
+        && defects
+            .iter()
+            .all(|defect| defect.process == unready.process)
+}
+
 /// Returns whether a task is safe, and the program can see that it is. The only faults may be dead
-/// servers and the one that the task repairs.
+/// servers and the one that the task repairs, or a standby that a transfer can avoid.
 pub(super) fn is_plainly_safe(world: &World, task: &Task, access: &Access) -> bool {
     let Some(leader) = world.clusters[0].leader else {
         return false;
@@ -395,6 +432,10 @@ pub(super) fn is_plainly_safe(world: &World, task: &Task, access: &Access) -> bo
             && task.server != leader
             && !produces_steadily(&mut world.clone())
             && does_any_transfer_help(world, access);
+    }
+
+    if has_ready_alternative(world, task, access) {
+        return true;
     }
 
     let is_alive = |server| {

@@ -106,13 +106,17 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Returns a world with the faults of `status`, with a dead follower, or without a fault.
+/// Returns a world with the faults of `status`, with a dead or unready follower, or without a fault.
 fn generate_scenario(run: &mut Run) -> Scenario {
     if run.random.one_in(3) {
         return Scenario::generate(run);
     }
     let world = generate_world(run);
     let mut scenario = Scenario::new(run, world);
+    if run.has_standby_faults && !run.random.one_in(4) {
+        scenario.add_standby_fault(run);
+        return scenario;
+    }
     let world = &mut scenario.world;
     world.advance(4_000);
     if run.random.one_in(4) {

@@ -8,6 +8,7 @@ use crate::cluster_simulation::access::{Access, View};
 use crate::cluster_simulation::faults::{FAULTS, Fault, inject, settle_ms};
 use crate::cluster_simulation::run::{Run, label};
 use crate::cluster_simulation::scenario::{Scenario, Setup};
+use crate::cluster_simulation::standbys::STANDBY_FAULTS;
 use crate::cluster_simulation::truth::chain_head;
 use crate::common::simulated_cluster::{Process, SimulatedCluster, World};
 
@@ -104,6 +105,18 @@ const TASKS: &[(Command, Subject)] = &[
     (Command::Drain, Subject::DeadFollower),
 ];
 
+/// Those of the [`TASKS`] that depend on whether a server could take over, or gets new entries.
+const STANDBY_TASKS: &[(Command, Subject)] = &[
+    (Command::Add, Subject::FaultyNewcomer),
+    (Command::Remove, Subject::Leader),
+    (Command::Remove, Subject::Follower),
+    (Command::Transfer, Subject::Follower),
+    (Command::Transfer, Subject::FaultyFollower),
+    (Command::TransferToAny, Subject::Follower),
+    (Command::Drain, Subject::Leader),
+    (Command::Drain, Subject::Follower),
+];
+
 /// The faults with which a leader's node can stall without a failover.
 const STALLS: [Fault; 3] = [Fault::DeadL1, Fault::DeadClient, Fault::SequencerStop];
 
@@ -147,7 +160,12 @@ impl Subject {
 impl Task {
     /// Chooses a task. If its server is new, adds that server to the world.
     pub(super) fn generate(run: &mut Run, scenario: &mut Scenario) -> Task {
-        let (command, subject) = run.choose(TASKS);
+        let tasks = if run.has_standby_faults {
+            STANDBY_TASKS
+        } else {
+            TASKS
+        };
+        let (command, subject) = run.choose(tasks);
         let world = &mut scenario.world;
         let leader = world.clusters[0].leader.unwrap_or(0);
         let mut followers = world.clusters[0].servers();
@@ -186,7 +204,12 @@ impl Task {
         match self.subject {
             Subject::DeadFollower => fault = Some((run.choose(&DEATHS), server)),
             Subject::FaultyFollower | Subject::FaultyNewcomer => {
-                fault = Some((run.choose(FAULTS), server));
+                let faults = if run.has_standby_faults {
+                    STANDBY_FAULTS
+                } else {
+                    FAULTS
+                };
+                fault = Some((run.choose(faults), server));
             }
             Subject::FollowerWithHiddenFault => fault = Some((Fault::WrongConductorUrl, server)),
             Subject::FollowerOfStuckLeader => {
