@@ -75,8 +75,9 @@ impl Ledger {
     }
 
     /// Returns the numbers at which a client now has another block than was recorded, and forgets
-    /// the replaced blocks.
+    /// the checked blocks. The highest one stays, because its hash covers its ancestors.
     pub(super) fn take_replaced_numbers(&self) -> BTreeSet<u64> {
+        let highest_number = self.highest_number();
         let recorded = self.blocks.lock().unwrap().clone();
         let mut replaced = BTreeSet::new();
         for block in recorded.into_keys() {
@@ -84,8 +85,10 @@ impl Ledger {
             for host in &self.hosts {
                 if wait_for("a published block", || query_block(host, &tag)) != block {
                     replaced.insert(block.number);
-                    self.blocks.lock().unwrap().remove(&block);
                 }
+            }
+            if block.number < highest_number || replaced.contains(&block.number) {
+                self.blocks.lock().unwrap().remove(&block);
             }
         }
         replaced

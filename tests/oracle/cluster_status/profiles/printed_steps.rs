@@ -17,8 +17,8 @@ use crate::devnet::{TIMEOUT, rpc, wait_for};
 
 /// The time that the operator gives a step to take effect.
 const STEP_INTERVAL: Duration = Duration::from_secs(3);
-/// The time after which the operator concludes that the sync of a client makes no progress.
-const MAX_SYNC_WAIT: Duration = Duration::from_secs(45);
+/// The time after which the operator concludes that a sync or a start makes no progress.
+const MAX_WAIT: Duration = Duration::from_secs(45);
 
 impl Deployment {
     /// Follows the printed steps until the cluster is healthy, and notes each of them.
@@ -31,8 +31,9 @@ impl Deployment {
                 return;
             }
             assert!(start.elapsed() < 2 * TIMEOUT, "the steps do not end");
-            let is_wait = report.step["action"] == "wait_for_execution_clients";
-            if !is_wait || start.elapsed() > MAX_SYNC_WAIT {
+            let text = report.step["text"].as_str().unwrap_or_default();
+            let is_wait = text.starts_with("Wait") || text.contains("wait if");
+            if !is_wait || start.elapsed() > MAX_WAIT {
                 self.follow_step(host, &report);
             }
             sleep(STEP_INTERVAL);
