@@ -20,7 +20,7 @@ pub(super) struct Deployment {
     pub(super) watchers: BTreeMap<String, Watcher>,
     pub(super) cluster: LocalCluster,
     pub(super) ledger: Ledger,
-    /// What was measured and what the operator had to do in the current scenario.
+    /// The measurements and the steps of the operator in the current scenario.
     notes: Vec<String>,
 }
 
