@@ -101,7 +101,6 @@ pub(crate) fn run(
 
 /// Examines the client until it stands still, or until that does not matter for the result.
 fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
-    let started = Instant::now();
     let mut report = Report::default();
     let Some(chain) = replay.read_chain()? else {
         report.obstacle = Some(Obstacle::NoBlocks);
@@ -110,6 +109,7 @@ fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
     report.raft_head = Some(chain.head.number);
 
     let mut earlier_client_head = None;
+    let mut first_examined_at = None;
     let (situation, trace, plan) = loop {
         match replay.examine(&chain)? {
             Examination::UpToDate => return Ok((report, None)),
@@ -127,7 +127,9 @@ fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
             }
             Examination::Moving => {}
         }
-        if started.elapsed() > replay.timeout.max(2 * STANDSTILL) {
+        // One examination cannot show that the client keeps moving, however long it has taken.
+        let waited = first_examined_at.get_or_insert_with(Instant::now).elapsed();
+        if waited > replay.timeout.max(2 * STANDSTILL) {
             report.obstacle = Some(Obstacle::ClientSyncing);
             return Ok((report, None));
         }
