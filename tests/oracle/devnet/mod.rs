@@ -127,13 +127,16 @@ impl Devnet {
         );
 
         let shared_dir = self.path_string(".");
-        let flags = StackConfig {
+        let mut flags = StackConfig {
             listen: &host,
             files: &shared_dir,
             data: &data_dir,
             peer_port: 0,
         }
         .l1_arguments();
+        // If the L1 misses the signal that its block is built, a rebuild sends another. By default,
+        // none comes before the builder stops. (op-geth miner/payload_building.go buildPayload)
+        flags.push("--miner.recommit=200ms".to_owned());
         self.start_program(&host, "op-geth", &flags);
     }
 
