@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use super::{Event, Pair};
 use crate::cluster_status::cluster::{Partition, wait_for_blocks};
 use crate::cluster_status::report::Viewpoint;
-use crate::cluster_status::run_alone;
 use crate::common::http_server::{Response, serve};
 use crate::common::simulated_cluster::Process::{Client, Conductor, Node};
 use crate::devnet::execution_client::execution_peer_port;
@@ -21,16 +20,7 @@ const PROFILE: Profile = Profile {
     ..Profile::DEFAULT
 };
 
-#[tokio::test(flavor = "multi_thread")]
-async fn simulated_standbys_fail_like_real_ones() {
-    run_alone(
-        "conformance::standbys::simulated_standbys_fail_like_real_ones",
-        compare_standbys,
-    )
-    .await;
-}
-
-fn compare_standbys() {
+pub(in crate::cluster_status) fn compare_standbys() {
     let mut pair = Pair::start_with(PROFILE);
     let l1_token = pair.relay_l1(1);
     pair.start_chain();

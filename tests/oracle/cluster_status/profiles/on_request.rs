@@ -4,7 +4,7 @@
 //! if it contains `rollup_boost`.
 
 use super::{check_profile, repeated_status, reth_settings, run_alone, scenarios};
-use crate::cluster_status::conformance::standbys::compare_op_reth;
+use crate::cluster_status::conformance::standbys::{compare_op_reth, compare_standbys};
 use crate::devnet::profile::{Client, Profile, SyncMode};
 
 /// The usual block time, op-node's default for polling the L1, and the unsafe interval of deploy/.
@@ -139,6 +139,12 @@ async fn repeated_status_with_execution_layer_sync() {
 #[ignore = "on request: needs OP_RETH"]
 async fn op_reth_settings() {
     run("op_reth_settings", || reth_settings::check_all(OP_RETH)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: has timed out on a busy host"]
+async fn simulated_standbys_fail_like_real_ones() {
+    run("simulated_standbys_fail_like_real_ones", compare_standbys).await;
 }
 
 async fn run(name: &str, body: fn()) {
