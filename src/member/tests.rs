@@ -409,8 +409,8 @@ fn transfer_chooses_the_standby_with_the_latest_l1_head_and_the_leaders_block() 
     let without_head = visible().server("b", |server| server.missing_leader_head = Some(HEAD));
     assert_eq!(decide(&without_head, &transfer("b")), "not_ready");
     for cluster in [older_l1, without_head] {
-        let call = evaluate(&cluster, |situation| situation.plan_any_transfer());
-        assert_eq!(call, Ok(transfer_call("c")));
+        let call = evaluate(&cluster, |situation| situation.plan_any_transfer().ok());
+        assert_eq!(call, Some(transfer_call("c")));
     }
 }
 

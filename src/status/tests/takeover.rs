@@ -69,7 +69,7 @@ fn client_whose_op_node_has_stopped_following_is_not_syncing() {
 #[test]
 fn nonvoter_is_judged_as_a_voter() {
     let cluster = cluster().server("c", |server| {
-        server.member.as_mut().unwrap().suffrage = Suffrage::Nonvoter
+        server.member.as_mut().unwrap().suffrage = Suffrage::Nonvoter;
     });
     assert!(cluster.could_take_over("c", Takeover::Failover));
     let syncing = cluster.syncing("c");
@@ -105,7 +105,7 @@ fn halt_leads_to_the_only_server_that_is_not_syncing() {
         halted
             .clone()
             .server("c", |server| {
-                server.op_node = Backend::Failed(NoResponse::BackendError)
+                server.op_node = Backend::Failed(NoResponse::BackendError);
             })
             .assert_step(check(&["c"], Dependency::OpNode));
         halted
