@@ -280,7 +280,8 @@ pub(crate) enum NoResponse {
     #[error("the server has a cluster of its own")]
     OwnCluster,
     #[error(
-        "the URL may lead to another server, because this member's own address does not respond"
+        "the URL may lead to another server, because this member's own address does not respond \
+         or the responses contradict each other"
     )]
     Unconfirmed,
     /// op-conductor forwarded the call, and returned its backend's error.

@@ -13,7 +13,9 @@ use crate::status::observation::{
 use crate::status::observe::branches::find_last_common_block;
 use crate::status::observe::first_election::correct_voters_from_files;
 use crate::status::observe::raft_log::LogExtent;
-use crate::status::observe::responses::{FOLLOWER_PROXY_QUERIES, ProxiedBackends, decode_proxied};
+use crate::status::observe::responses::{
+    CONDUCTOR_QUERIES, FOLLOWER_PROXY_QUERIES, ProxiedBackends, decode_conductor, decode_proxied,
+};
 
 impl Sampler<'_> {
     /// Adds the facts that are too costly or too noisy to gather in every sample.
@@ -22,6 +24,7 @@ impl Sampler<'_> {
             observations.chain.progress,
             ChainProgress::Advancing | ChainProgress::BeforeGenesis { .. }
         );
+        self.discard_balanced_responses(observations);
         self.diagnose_backends(observations);
 
         let deadline = self.elapsed() + self.timeouts.failover;
@@ -49,6 +52,40 @@ impl Sampler<'_> {
         } else {
             self.observe_local_servers(observations, LogExtent::Complete);
         }
+    }
+
+    /// Discards a pause or an override that a URL does not report consistently, so that no command
+    /// goes to a load balancer. A check can end before its samples have revealed one.
+    fn discard_balanced_responses(&self, observations: &mut Observations) {
+        let server_count = observations.servers.len();
+        let results = map_concurrently(&observations.servers, |server| {
+            server.identity == Identity::Assumed
+                && (server.is_paused() == Some(true) || server.has_override())
+                && self.contradicts_sample(server, server_count)
+        });
+        for (server, is_balancer) in observations.servers.iter_mut().zip(results) {
+            if is_balancer == Ok(true) {
+                server.conductor = Err(NoResponse::Unconfirmed);
+            }
+        }
+    }
+
+    /// Returns whether one of `request_count` requests finds another pause or override at the URL of
+    /// `server` than the sample did.
+    fn contradicts_sample(&self, server: &ServerObservation, request_count: usize) -> bool {
+        let (Some(contact), Some(sampled)) = (self.contact(server), server.response()) else {
+            return false;
+        };
+        let Some(address) = &contact.conductor else {
+            return false;
+        };
+        let responses = map_concurrently(&vec![address; request_count], |address| {
+            decode_conductor(&self.query(contact, address, &CONDUCTOR_QUERIES)?)
+        });
+        responses.into_iter().flatten().flatten().any(|response| {
+            let is_resumed = sampled.is_paused == Some(true) && response.is_paused == Some(false);
+            is_resumed || response.has_override != sampled.has_override
+        })
     }
 
     /// Finds out whether the op-node or the execution client of a suspicious server has failed.
