@@ -32,6 +32,7 @@ REAL_CHAIN_TESTS=(
     handover::
     membership_changes::
     migration_guide::
+    unsafe_head_mismatch::
 )
 
 # The prefix of the tests that run the scenarios on each profile of the real stack.
