@@ -352,6 +352,13 @@ impl PodCluster {
 
     /// Adds a pod to the Raft cluster as a voter, as the deployment's README describes.
     pub(super) fn add_member(&self, pod: &str) {
+        // The leader refuses a server that does not listen yet.
+        let deadline = Instant::now() + TIMEOUT;
+        while let Err(error) = self.call_conductor(pod, "conductor_leader", &json!([])) {
+            assert!(Instant::now() < deadline, "{error}\n{}", self.log_tails());
+            sleep(POLL_INTERVAL);
+        }
+
         let address = format!("{}:50050", self.dns_name(pod));
         self.call_conductor(
             &self.wait_for_leader(),
