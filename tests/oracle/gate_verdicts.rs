@@ -15,7 +15,9 @@ use tempfile::TempDir;
 use self::Verdict::{Accepted, Inconclusive, Rejected};
 use crate::common::bolt_corruption::{CORRUPTION_CASES, corrupt_sample_store, sample_store};
 use crate::common::output::{Capture, RunOutput};
-use crate::common::program::{program, program_with_docker};
+use crate::common::program::{
+    docker_and_go_variables, launcher, program, program_path, program_with_docker,
+};
 use crate::common::{assert_no_docker_leftovers, env_number, oracle_image_name, temp_dir};
 
 const ISTHMUS_BLOCK_PATH: &str =
@@ -413,6 +415,23 @@ fn verdict_exit_status_and_reports_agree_for_every_state() {
         }
     }
     assert_cases_pass(dir.path(), cases);
+}
+
+/// On a slow host, the first block of the test chain is older than op-node normally accepts. A clock
+/// that is behind gives the genesis such an age.
+#[test]
+fn slow_start_of_the_real_stack_does_not_reject_a_release() {
+    let dir = temp_dir();
+    let state_dir = dir.path().join("state");
+    generate_state(&state_dir, Some(ISTHMUS_BLOCK_PATH), &THREE_SERVERS);
+    launcher("faketime")
+        .envs(docker_and_go_variables())
+        .args(["--exclude-monotonic", "-f", "-70"])
+        .arg(program_path())
+        .args(["gate", "--stack=real", "--checks=none", "--target=v0.9.4"])
+        .arg(&state_dir)
+        .capture()
+        .expect_exit(0);
 }
 
 /// Generates three servers in `state_dir`, and replaces the stable stores of the first ones with

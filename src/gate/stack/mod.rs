@@ -193,6 +193,9 @@ async fn start_op_nodes(
             format!("--conductor.rpc=http://{conductor_host}:{RPC_PORT}"),
             "--sequencer.stopped".to_owned(),
             "--conductor.enabled".to_owned(),
+            // Block times count from the genesis, so the first blocks are as old as the start was
+            // slow. By default, op-node rejects gossip after a minute. (op-node/p2p/gossip.go)
+            "--p2p.gossip.timestamp.threshold=24h".to_owned(),
         ]);
         starts.push(Container::start_service(
             network,
