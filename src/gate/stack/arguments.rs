@@ -50,6 +50,9 @@ impl StackConfig<'_> {
         arguments.extend(owned_arguments(&[
             "--dev",
             "--dev.period=2",
+            // If the L1 misses the signal that its block is built, a rebuild sends another. By
+            // default, none comes before the builder stops. (op-geth miner/payload_building.go)
+            "--miner.recommit=200ms",
             "--maxpeers=0",
             "--port=0",
         ]));

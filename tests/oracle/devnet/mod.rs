@@ -127,16 +127,13 @@ impl Devnet {
         );
 
         let shared_dir = self.path_string(".");
-        let mut flags = StackConfig {
+        let flags = StackConfig {
             listen: &host,
             files: &shared_dir,
             data: &data_dir,
             peer_port: 0,
         }
         .l1_arguments();
-        // If the L1 misses the signal that its block is built, a rebuild sends another. By default,
-        // none comes before the builder stops. (op-geth miner/payload_building.go buildPayload)
-        flags.push("--miner.recommit=200ms".to_owned());
         self.start_program(&host, "op-geth", &flags);
     }
 
