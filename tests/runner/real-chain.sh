@@ -6,5 +6,6 @@ cd "$(dirname "$0")/../.."
 source tests/runner/steps.sh
 source tests/runner/tiers.sh
 
-set_priority -10
+# This is three times the share of the other tests. More would starve their containers.
+set_priority -5
 run_real_chain_tests

@@ -29,6 +29,8 @@ ROUND_TRIP_TESTS=(
 # them one at a time at a high priority, beside its other tests.
 REAL_CHAIN_TESTS=(
     cluster_status::
+    gate_verdicts::slow_start_
+    gate_verdicts::verdict_
     handover::
     membership_changes::
     migration_guide::
