@@ -100,7 +100,7 @@ impl Sampler<'_> {
                 || self.does_client_lack_head(&view, server),
                 || self.query_follower_proxy(server),
             );
-            (backends, lacks_head == Ok(Some(true)))
+            (backends, lacks_head == Ok(true))
         });
         for (server, result) in observations.servers.iter_mut().zip(results) {
             let (backends, lacks_head) = result.unwrap_or_default();
@@ -135,20 +135,16 @@ impl Sampler<'_> {
     ///
     /// In a halt, an op-node whose head is not visible is asked for a recent block, so that
     /// leadership is not transferred to it in vain.
-    fn does_client_lack_head(
-        &self,
-        view: &ClusterView<'_>,
-        server: &ServerObservation,
-    ) -> Option<bool> {
+    fn does_client_lack_head(&self, view: &ClusterView<'_>, server: &ServerObservation) -> bool {
         let can_use_proxy = server.response().is_some()
             && server.identity != Identity::Guessed
             && !server.has_failed_backend();
         let number = match server.op_node.status() {
-            Some(op_node) => op_node.unsafe_head.number,
-            None if view.is_stalled() && can_use_proxy => view.recent_block(server)?,
-            None => return None,
+            Some(op_node) => Some(op_node.unsafe_head.number),
+            None if view.is_stalled() && can_use_proxy => view.recent_block(server),
+            None => None,
         };
-        Some(self.look_up_block(server, number) == BlockLookup::NotFound)
+        number.is_some_and(|number| self.look_up_block(server, number) == BlockLookup::NotFound)
     }
 
     /// Asks the execution client of a local server for its latest block, if op-node reports another
