@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
@@ -77,7 +77,8 @@ pub(crate) struct SyncStatus {
     pub(crate) current_l1: Option<BlockInfo>,
     /// op-node has this field, and kona-node does not. (op-service/eth/sync_status.go, kona's
     /// protocol/src/sync.rs)
-    pub(super) pending_safe_l2: Option<IgnoredAny>,
+    #[serde(default, deserialize_with = "ignore_invalid")]
+    pub(crate) pending_safe_l2: Option<BlockInfo>,
 }
 
 /// The L1 origin of the unsafe head, in the result of `optimism_syncStatus`.

@@ -308,9 +308,18 @@ fn is_client_syncing(view: &ClusterView<'_>, server: &ServerObservation) -> bool
     ) && view.excessive_lag_seconds(server).is_none();
     match server.client_sync {
         ClientSync::BehindOpNode => op_node.is_before_derivation || keeps_up,
-        ClientSync::Unknown => op_node.is_before_derivation && keeps_up,
-        ClientSync::Current | ClientSync::BehindChain => false,
+        ClientSync::Current | ClientSync::Unknown => {
+            op_node.is_before_derivation && keeps_up && !sequences_without_derivation(view)
+        }
+        ClientSync::BehindChain => false,
     }
+}
+
+/// Returns whether the active sequencer does not derive, as with `--l2.follow.source`. Its standbys
+/// then need not derive either.
+fn sequences_without_derivation(view: &ClusterView<'_>) -> bool {
+    let op_node = view.leader.and_then(|leader| leader.op_node.status());
+    op_node.is_some_and(|node| node.is_before_derivation && node.is_sequencing == Some(true))
 }
 
 /// Returns what keeps a server's op-node from taking over. op-conductor may call such a server

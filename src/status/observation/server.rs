@@ -375,8 +375,8 @@ pub(crate) struct OpNodeObservation {
     pub l1_head: Option<BlockRef>,
     /// The number of the L1 block that is the origin of the unsafe head.
     pub l1_origin: Option<u64>,
-    /// Whether the safe head and the derivation's L1 block are zeros, as they are until the first
-    /// execution-layer sync after a start has finished.
+    /// Whether derivation from L1 has not begun since op-node's start. With execution-layer sync,
+    /// it begins after the first sync, with a walk back to the safe head that prevents sequencing.
     pub is_before_derivation: bool,
     /// The responding server's time, in seconds since the Unix epoch.
     pub clock: Option<i64>,

@@ -114,6 +114,9 @@ fn decode_op_node(response: &BatchResponse, program: NodeProgram) -> Option<OpNo
     if program != NodeProgram::OpNode {
         l1_head = l1_head.or(status.current_l1.filter(is_set));
     }
+    // The end of an execution-layer sync sets the safe head, but only derivation sets the pending
+    // one. (op-node/rollup/status/status.go OnEvent)
+    let derived_head = status.pending_safe_l2.or(status.safe_l2);
     Some(OpNodeObservation {
         program,
         unsafe_head: Some(status.unsafe_l2).filter(is_set)?,
@@ -122,7 +125,7 @@ fn decode_op_node(response: &BatchResponse, program: NodeProgram) -> Option<OpNo
         l1_origin: response
             .result::<UnsafeOrigin>(Query::SyncStatus)
             .map(|origin| origin.number()),
-        is_before_derivation: [status.safe_l2, status.current_l1]
+        is_before_derivation: [derived_head, status.current_l1]
             .iter()
             .all(|block| block.is_some_and(|block| !is_set(&block))),
         clock: response.clock,
@@ -397,6 +400,27 @@ mod tests {
                 decode_direct(&response).unwrap().l1_head.is_some(),
                 has_l1_head
             );
+        }
+    }
+
+    #[test]
+    fn safe_head_from_an_execution_layer_sync_does_not_show_derivation() {
+        let block = json!({"number": 7, "hash": Hash([1; 32]), "timestamp": 9});
+        let zeros = json!({"number": 0, "hash": Hash([0; 32]), "timestamp": 0});
+        for (pending_safe, current_l1, expected) in [
+            (&zeros, &zeros, true),
+            (&block, &zeros, false),
+            (&zeros, &block, false),
+        ] {
+            let status = json!({
+                "unsafe_l2": block,
+                "safe_l2": block,
+                "pending_safe_l2": pending_safe,
+                "current_l1": current_l1,
+            });
+            let response = BatchResponse::from_calls([(Query::SyncStatus, Ok(status))]);
+            let op_node = decode_direct(&response).unwrap();
+            assert_eq!(op_node.is_before_derivation, expected);
         }
     }
 

@@ -49,6 +49,7 @@ fn syncing_client_is_awaited_while_the_chain_advances() {
     for cluster in [
         cluster().syncing("c"),
         cluster().syncing("c").client("c", ClientSync::Unknown),
+        cluster().syncing("c").client("c", ClientSync::Current),
         cluster().client("c", ClientSync::BehindOpNode),
     ] {
         cluster
@@ -56,6 +57,15 @@ fn syncing_client_is_awaited_while_the_chain_advances() {
             .assert_tolerance(Some(0))
             .assert_step(check(&["c"], Dependency::ClientSync));
     }
+}
+
+#[test]
+fn standby_need_not_derive_if_the_sequencer_does_not() {
+    cluster()
+        .op_node("a", |op_node| op_node.is_before_derivation = true)
+        .syncing("c")
+        .client("c", ClientSync::Current)
+        .assert_state(State::Healthy, &[]);
 }
 
 #[test]
