@@ -24,17 +24,19 @@ impl Deployment {
     /// Follows the printed steps until the cluster is healthy, and notes each of them.
     pub(super) fn follow_printed_steps(&mut self) {
         let start = Instant::now();
+        let mut last_step = start;
         for host in self.cluster.hosts().iter().cycle() {
             self.cluster.devnet.restart_exited_programs();
             let report = self.cluster.report(Viewpoint::ServerWithMembersFile(host));
             if report.is_healthy() && report.fault_tolerance == Some(1) {
                 return;
             }
-            assert!(start.elapsed() < 2 * TIMEOUT, "the steps do not end");
+            assert!(start.elapsed() < 4 * TIMEOUT, "the steps do not end");
             let text = report.step["text"].as_str().unwrap_or_default();
             let is_wait = text.starts_with("Wait") || text.contains("wait if");
-            if !is_wait || start.elapsed() > MAX_WAIT {
+            if !is_wait || last_step.elapsed() > MAX_WAIT {
                 self.follow_step(host, &report);
+                last_step = Instant::now();
             }
             sleep(STEP_INTERVAL);
         }

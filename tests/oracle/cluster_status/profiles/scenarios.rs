@@ -18,11 +18,12 @@ pub(super) const FIRST_START: Scenario = ("first start", first_start);
 
 /// The scenarios that follow the first start.
 pub(super) const ALL: &[Scenario] = &[
-    ("rolling restart", rolling_restart),
     ("failover", failover),
     ("new empty server", new_empty_server),
     ("handover", handover),
     ("recovery", recovery),
+    // The runbook ends with this, because the recovered log lacks the blocks in the clients' memory.
+    ("rolling restart", rolling_restart),
     ("crash of the leader's client", leader_client_crash),
     ("power cut 1", power_cut),
     ("power cut 2", power_cut),
