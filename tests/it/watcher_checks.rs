@@ -178,6 +178,21 @@ fn check_of_a_sound_cluster_passes_and_asks_for_no_block() {
 }
 
 #[test]
+fn first_check_uses_the_survey_of_the_start() {
+    let host = Host::new(|_| {});
+    let _watcher = host.start_watcher();
+    host.wait_for("state", "protected");
+
+    // A check queries its own op-node after its survey.
+    let state = host.cluster.state();
+    let calls = state.calls.iter();
+    let surveys = calls
+        .take_while(|call| call.process != Process::Node(1))
+        .filter(|call| call.process == Process::Conductor(2) && call.method == "rpc_modules");
+    assert!(surveys.count() <= 1);
+}
+
+#[test]
 fn unreachable_member_is_named_with_its_address_until_it_responds() {
     let host = Host::new(|_| {});
     host.cluster.state().gateway(Process::Conductor(2)).outage = Some(Failure::Disconnect);

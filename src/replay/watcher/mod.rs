@@ -75,9 +75,11 @@ pub(crate) fn watch(replay: &Replay, saved_dir: &Path, report: Reporter<'_>) -> 
         has_read_log: false,
         reset_at: None,
     };
-    let mut check = SelfCheck::new(replay, saved_dir);
+    // A survey can take seconds, so the blocks are saved first.
+    let chain = watcher.save_at_start();
+    let check = SelfCheck::new(replay, saved_dir);
     let recorder = Recorder {
-        logged: watcher.start(&mut check),
+        logged: watcher.log_start(chain, &check),
         check,
         server: StateDir::new(&replay.server_dir).id().to_owned(),
         saved_dir,
@@ -95,15 +97,17 @@ pub(crate) fn watch(replay: &Replay, saved_dir: &Path, report: Reporter<'_>) -> 
 }
 
 impl Watcher<'_> {
-    /// Saves the blocks, and returns the protection that the first line of the log states.
-    fn start(&mut self, check: &mut SelfCheck<'_>) -> Protection {
+    fn save_at_start(&mut self) -> Option<RaftChain> {
         let client_head = self.replay.node.client_head().ok();
         self.stall.record(client_head, Duration::ZERO);
-        let chain = self.read_and_save(client_head);
+        self.read_and_save(client_head)
+    }
+
+    /// Logs the start, and returns the protection that this line states.
+    fn log_start(&mut self, chain: Option<RaftChain>, check: &SelfCheck<'_>) -> Protection {
         let reason = chain
-            .as_ref()
-            .and_then(find_newer_format)
-            .or_else(|| check.check_cluster())
+            .and_then(|chain| find_newer_format(&chain))
+            .or_else(|| check.cluster_doubt())
             .map(|obstacle| check.describe(&obstacle));
         self.log.add(&Event::Started(reason.clone()));
         self.log.end_stall();

@@ -57,6 +57,7 @@ impl Recorder<'_> {
                 // Whatever has changed the watcher's work has probably outdated the result.
                 next_check = next_check.min(Instant::now() + MIN_RETRY_INTERVAL);
             }
+            self.check.repeat_survey();
         }
     }
 

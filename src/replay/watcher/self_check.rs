@@ -37,25 +37,29 @@ struct LogEnd {
 }
 
 impl<'a> SelfCheck<'a> {
+    /// Creates the check, and makes its first survey of the cluster.
     pub(super) fn new(replay: &'a Replay, saved_dir: &'a Path) -> SelfCheck<'a> {
+        let mut rehearsal = Rehearsal::default();
         SelfCheck {
             replay,
             saved_dir,
-            rehearsal: Rehearsal::default(),
-            cluster: Survey::default(),
+            cluster: rehearsal.survey(&replay.cluster.access()),
+            rehearsal,
             has_read_failed: false,
         }
     }
 
     /// Returns the reason why the cluster would keep the watcher from posting, if there is one.
-    pub(super) fn check_cluster(&mut self) -> Option<Obstacle> {
-        self.cluster = self.rehearsal.survey(&self.replay.cluster.access());
+    pub(super) fn cluster_doubt(&self) -> Option<Obstacle> {
         find_doubt(&self.cluster)
     }
 
-    /// Runs all checks but that of writing, which the record itself proves.
+    pub(super) fn repeat_survey(&mut self) {
+        self.cluster = self.rehearsal.survey(&self.replay.cluster.access());
+    }
+
+    /// Runs all checks on the latest survey, except that of writing, which the record itself proves.
     pub(super) fn run(&mut self) -> Protection {
-        let doubt = self.check_cluster();
         // The client is asked before the log is read, so that the log cannot seem to be behind.
         let client_head = self.replay.node.client_head();
         let client_number = client_head.as_ref().map_or(0, |head| head.number);
@@ -76,7 +80,7 @@ impl<'a> SelfCheck<'a> {
             .and_then(find_newer_format)
             .or(client_head.err())
             .or_else(|| self.replay.node.op_node_state().err())
-            .or(doubt)
+            .or_else(|| self.cluster_doubt())
             .or_else(|| history?.stand_down_obstacle());
         match obstacle {
             Some(obstacle) => Protection::SavesOnly(self.describe(&obstacle)),
