@@ -179,6 +179,10 @@ fn check_room(dir: &Path, block_len: u64) -> Result<(), Reason> {
     }
     let free_len =
         free_space(dir).map_err(|error| unwritable(&IoError::context("writing to", dir)(error)))?;
+    check_free_space(dir, free_len, block_len)
+}
+
+fn check_free_space(dir: &Path, free_len: u64, block_len: u64) -> Result<(), Reason> {
     let needed_len = block_len.max(MIN_FILE_LEN).saturating_mul(UNFLUSHED_BLOCKS);
     if free_len < needed_len.min(COPY_LIMIT.len) {
         return Err(Reason::new(
@@ -210,6 +214,17 @@ pub(super) fn unwritable(error: &IoError) -> Reason {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn volume_is_full_without_room_for_the_blocks_that_a_client_can_lose() {
+        let dir = Path::new("saved");
+        for (block_len, needed_len) in [(0, 512 << 10), (1 << 20, 128 << 20), (u64::MAX, 256 << 20)]
+        {
+            assert_eq!(check_free_space(dir, needed_len, block_len), Ok(()));
+            let reason = check_free_space(dir, needed_len - 1, block_len).unwrap_err();
+            assert_eq!(reason.id(), "disk_full");
+        }
+    }
 
     #[test]
     fn block_that_exceeds_the_capacity_of_the_directory_cannot_be_saved() {
