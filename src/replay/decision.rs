@@ -113,18 +113,20 @@ fn needs_reset(situation: &Situation, op_node: &OpNodeState) -> Result<bool, Obs
         Some(head) if head.hash != situation.client_head.hash => head.number,
         _ => return Ok(false),
     };
+    if situation.is_client_syncing == Some(true) {
+        return Err(Obstacle::ClientSyncing);
+    }
     if op_node <= client {
         return Err(Obstacle::ClientAhead { client, op_node });
     }
     // An op-node that is one block ahead of its client stays there, while the chain moves on.
     let lag = op_node.max(situation.raft_head.number) - client;
-    match situation.is_client_syncing {
-        Some(true) => Err(Obstacle::ClientSyncing),
-        _ if situation.has_block_without_state => {
-            Err(Obstacle::ClientStateMissing { head: client })
-        }
-        Some(false) if lag >= MIN_RESET_LAG => Ok(true),
-        _ => Err(Obstacle::OpNodeAhead { client, op_node }),
+    if situation.has_block_without_state {
+        Err(Obstacle::ClientStateMissing { head: client })
+    } else if situation.is_client_syncing == Some(false) && lag >= MIN_RESET_LAG {
+        Ok(true)
+    } else {
+        Err(Obstacle::OpNodeAhead { client, op_node })
     }
 }
 

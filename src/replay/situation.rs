@@ -101,7 +101,7 @@ impl Replay {
             }
             Position::Below(trace) => Some(trace),
         };
-        if let Some(examination) = self.find_op_node_lag(number) {
+        if let Some(examination) = self.find_op_node_lag(number, &client_head) {
             return Ok(examination);
         }
         let Some(trace) = trace else {
@@ -158,7 +158,8 @@ impl Replay {
 
     /// Returns the result for an op-node that stays below the block `number`, which its client has.
     /// In an L1 reorg, op-node goes back, and the client keeps its head until a new block replaces it.
-    fn find_op_node_lag(&self, number: u64) -> Option<Examination> {
+    /// A client that gets blocks from its peers is ahead of op-node too, but that is no reorg.
+    fn find_op_node_lag(&self, number: u64, client_head: &BlockInfo) -> Option<Examination> {
         let lower_head = || {
             let head = self.node.op_node_state().ok()?.head?;
             (head.number < number).then_some(head.number)
@@ -166,8 +167,16 @@ impl Replay {
         let earlier = lower_head()?;
         sleep(STANDSTILL);
         let op_node = lower_head()?;
-        Some(if op_node > earlier {
+        // A sync that ends between these two requests shows in the head.
+        let is_client_syncing = self.node.is_client_syncing() == Some(true);
+        let has_client_advanced = self
+            .node
+            .client_head()
+            .is_ok_and(|head| head.number > client_head.number);
+        Some(if op_node > earlier || has_client_advanced {
             Examination::Moving
+        } else if is_client_syncing {
+            Examination::Blocked(Obstacle::ClientSyncing)
         } else {
             Examination::Blocked(Obstacle::ClientAhead {
                 client: number,

@@ -141,7 +141,10 @@ fn op_node_is_reset_only_if_an_idle_client_is_two_blocks_behind() {
     one_ahead.raft_head = block(5);
     assert_eq!(refusal(&one_ahead), "op_node_ahead");
 
-    assert_eq!(refusal(&with_op_node_head(Some(block(3)))), "client_ahead");
+    let mut behind = with_op_node_head(Some(block(3)));
+    assert_eq!(refusal(&behind), "client_ahead");
+    behind.is_client_syncing = Some(true);
+    assert_eq!(refusal(&behind), "client_syncing");
     assert_eq!(refusal(&with_op_node_head(Some(block(10)))), "later_block");
 }
 

@@ -494,17 +494,31 @@ fn accepted_request_is_no_success_without_an_import() {
     assert!(outage.client_number() < outage.head.number - 1);
 }
 
+fn put_op_node_behind_its_client(world: &mut World) {
+    for server in SERVERS {
+        world.crash(Process::Conductor(server));
+    }
+    let head = world.servers[1].node.head;
+    let node = &mut world.servers[1].node;
+    node.client_head = Some(head);
+    node.head = world.blocks.ancestor(head, head.number - 5).unwrap();
+}
+
+#[test]
+fn watcher_does_not_stand_down_for_a_client_that_syncs_from_its_peers() {
+    let outage = Outage::new(put_op_node_behind_its_client);
+    let progress = json!({"currentBlock": "0x10", "highestBlock": "0x40"});
+    outage.interfere("eth_syncing", Interference::Reply(Ok(progress)));
+    assert_eq!(
+        outage.start_watcher().first_events(3)[2],
+        "waiting client_syncing"
+    );
+    outage.assert_nothing_posted();
+}
+
 #[test]
 fn op_node_that_has_gone_back_is_reported_as_a_reorg() {
-    let outage = Outage::new(|world| {
-        for server in SERVERS {
-            world.crash(Process::Conductor(server));
-        }
-        let head = world.servers[1].node.head;
-        let node = &mut world.servers[1].node;
-        node.client_head = Some(head);
-        node.head = world.blocks.ancestor(head, head.number - 5).unwrap();
-    });
+    let outage = Outage::new(put_op_node_behind_its_client);
     assert_eq!(outage.replay(&["--yes"], 1)["reason"], "client_ahead");
     assert_eq!(
         outage.start_watcher().first_events(3)[2],
