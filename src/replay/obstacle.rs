@@ -161,7 +161,7 @@ impl Obstacle {
             }
             Obstacle::BlockTooLarge { .. } => {
                 "raise the body limit of the gateway, or give op-node's own URL in --node-rpc. \
-                 Then run `replay` without --watch. op-node itself accepts 5 MiB"
+                 op-node itself accepts 5 MiB"
             }
             Obstacle::ClientStateMissing { head } => &format!(
                 "back up the Raft state, call debug_setHead with \"{head:#x}\" on op-geth, restart \

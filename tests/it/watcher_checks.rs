@@ -265,6 +265,28 @@ fn assert_saves_only(reason: &str, fault: impl FnOnce(&mut World)) {
 }
 
 #[test]
+fn post_that_exceeds_a_body_limit_costs_no_attempt() {
+    let host = Host::new(fail_power);
+    host.cluster.state().intercept(|_, call, _| {
+        let refusal = Failure::Status("413 Content Too Large");
+        (call.method == "admin_postUnsafePayload").then(|| refusal.into())
+    });
+    let _watcher = host.start_watcher();
+    host.wait_for("waiting_for", "block_too_large");
+
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let history = fs::read(host.dir.path().join("saved/b/watcher.json")).unwrap();
+        let history: Value = serde_json::from_slice(&history).unwrap();
+        if history["attempts"].as_array().unwrap().is_empty() {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{history}");
+        sleep(Duration::from_millis(100));
+    }
+}
+
+#[test]
 fn watcher_of_a_missing_or_unused_log_cannot_save() {
     let mut host = Host::new(|_| {});
     let unused = identical_servers(&[]);

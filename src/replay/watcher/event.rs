@@ -105,8 +105,11 @@ impl EventLog<'_> {
     pub(super) fn add(&mut self, event: &Event) {
         match event {
             // These attempts are repeated without a limit, so they are no sign of progress.
-            Event::Replaying(_) if self.activity == Activity::Waiting(Obstacle::OpNodeStarting) => {
-            }
+            Event::Replaying(_)
+                if matches!(
+                    self.activity,
+                    Activity::Waiting(Obstacle::OpNodeStarting | Obstacle::BlockTooLarge { .. })
+                ) => {}
             Event::Reset | Event::Replaying(_) => self.set_activity(Activity::Replaying),
             Event::Replayed { .. } | Event::ReplayedClientHead(_) => {
                 self.replayed_at = Some(Instant::now());

@@ -42,6 +42,8 @@ const READ_TIME_FACTOR: u32 = 5;
 /// The pause after a replay that op-node did not take, so that a short fault does not use up all
 /// attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause after a refused post, which can succeed only once an operator has changed a setting.
+const REFUSAL_INTERVAL: Duration = Duration::from_secs(30);
 
 struct Watcher<'a> {
     replay: &'a Replay,
@@ -306,7 +308,12 @@ impl Watcher<'_> {
             }
         };
 
-        if outcome.obstacle == Some(Obstacle::OpNodeStarting) && outcome.imported.is_none() {
+        // A block that op-node has never taken cannot have crashed the client.
+        if let Some(
+            Obstacle::OpNodeStarting | Obstacle::BlockTooLarge { .. } | Obstacle::AdminApiMissing,
+        ) = outcome.obstacle
+            && outcome.imported.is_none()
+        {
             self.history = history_before;
         }
         self.note_outcome(situation, &plan, outcome)
@@ -346,11 +353,11 @@ impl Watcher<'_> {
                 self.stall.record(None, self.started.elapsed());
                 Err(obstacle)
             }
-            Some(
-                obstacle @ (Obstacle::OpNodeDown(_)
-                | Obstacle::OpNodeStarting
-                | Obstacle::BlockTooLarge { .. }),
-            ) => {
+            Some(obstacle @ (Obstacle::BlockTooLarge { .. } | Obstacle::AdminApiMissing)) => {
+                self.next_pass = Instant::now() + REFUSAL_INTERVAL;
+                Err(obstacle)
+            }
+            Some(obstacle @ (Obstacle::OpNodeDown(_) | Obstacle::OpNodeStarting)) => {
                 self.next_pass = Instant::now() + RETRY_INTERVAL;
                 Err(obstacle)
             }
