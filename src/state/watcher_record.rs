@@ -10,6 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::StateDir;
 use crate::durable::IoError;
 
 pub(crate) const RECORD_FILE: &str = "check.json";
@@ -101,4 +102,10 @@ impl WatcherRecord {
         file.sync_all()?;
         fs::rename(new_path, dir.join(RECORD_FILE))
     }
+}
+
+/// Returns the id that a record has for the state directory `dir`, which may be `.`.
+pub(crate) fn watched_server_id(dir: &Path) -> String {
+    let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
+    StateDir::new(dir).id().to_owned()
 }

@@ -65,10 +65,12 @@ pub(crate) struct WatcherObservation {
     pub record: Result<WatcherRecord, NoRecord>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum NoRecord {
     Missing,
     Invalid,
+    /// The record is from the watcher of the server with this id.
+    OtherServer(String),
     Unreadable(FileError),
     /// The watcher may have its directory in another container, or on another host.
     NotVisible,
@@ -129,7 +131,7 @@ impl WatcherStatus {
     ) -> WatcherStatus {
         let record = match observation.record {
             Ok(record) => record,
-            Err(cause) => return WatcherStatus::without_record(observation, cause),
+            Err(ref cause) => return WatcherStatus::without_record(&observation, cause),
         };
         let age_seconds = now.as_second() - record.checked_at.as_second();
         let is_recent = age_seconds.unsigned_abs() <= MAX_RECORD_AGE.as_secs();
@@ -161,7 +163,7 @@ impl WatcherStatus {
         }
     }
 
-    fn without_record(observation: WatcherObservation, cause: NoRecord) -> WatcherStatus {
+    fn without_record(observation: &WatcherObservation, cause: &NoRecord) -> WatcherStatus {
         let dir = observation.dir.display();
         let reason = match cause {
             NoRecord::Missing => {
@@ -171,6 +173,12 @@ impl WatcherStatus {
                 "record_invalid",
                 format!("the record in {dir} is not valid"),
                 "restart the watcher with this release",
+            ),
+            NoRecord::OtherServer(owner) => Reason::new(
+                "record_of_other_server",
+                format!("the record in {dir} is from the watcher of {owner}"),
+                "run a watcher on <raft.storage.dir>/<server id> of this server, and give each \
+                 watcher its own directory in --saved-blocks",
             ),
             NoRecord::Unreadable(FileError::PermissionDenied) => Reason::new(
                 "permission_denied",
@@ -195,7 +203,7 @@ impl WatcherStatus {
             _ => WatcherState::NoRecentRecord,
         };
         WatcherStatus {
-            server: observation.server,
+            server: observation.server.clone(),
             state,
             reason: Some(reason),
             age_seconds: None,

@@ -323,6 +323,29 @@ fn dead_watcher_is_reported_and_leaves_the_cluster_healthy() {
 }
 
 #[test]
+fn record_protects_only_the_server_that_it_names() {
+    let host = Host::new(|_| {});
+    host.write_record(jiff::Timestamp::now());
+    let saved = host.dir.path().join("saved");
+    fs::rename(saved.join("b"), saved.join("a")).unwrap();
+
+    let line = "replay --check-watcher --saved-blocks=saved/a --format=json";
+    assert_eq!(
+        host.command(line).capture().expect_exit(0).json()["server"],
+        "b"
+    );
+    let report = host
+        .command(line)
+        .arg("state/a")
+        .capture()
+        .expect_exit(1)
+        .json();
+    assert_eq!(report["reason"], "record_of_other_server");
+    let cluster = host.remote_status("saved");
+    assert_eq!(cluster["watchers"][0]["reason"], "record_of_other_server");
+}
+
+#[test]
 fn status_says_whether_a_halt_needs_an_operator() {
     let host = Host::new(|world| {
         fail_power(world);

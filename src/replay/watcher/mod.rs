@@ -29,9 +29,8 @@ use super::posting::{Outcome, Posting};
 use super::situation::{Examination, Situation, find_newer_format};
 use super::{Obstacle, Replay};
 use crate::rpc::responses::BlockInfo;
-use crate::state::StateDir;
 use crate::state::raft_chain::{RaftChain, Trace};
-use crate::state::watcher_record::{Activity, Protection};
+use crate::state::watcher_record::{Activity, Protection, watched_server_id};
 use crate::status::observe::{Survey, survey_cluster};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -83,7 +82,7 @@ pub(crate) fn watch(replay: &Replay, saved_dir: &Path, report: Reporter<'_>) -> 
     let recorder = Recorder {
         logged: watcher.log_start(chain, &check),
         check,
-        server: StateDir::new(&replay.server_dir).id().to_owned(),
+        server: watched_server_id(&replay.server_dir),
         saved_dir,
         report,
         activity: Activity::Idle,

@@ -21,7 +21,7 @@ pub(crate) struct SavedBlocksPath {
     path: PathBuf,
     entries: Vec<String>,
     /// The server whose record is directly in the directory.
-    owner: Option<String>,
+    pub owner: Option<String>,
 }
 
 impl SavedBlocksPath {
@@ -88,9 +88,13 @@ pub(crate) fn observe_durability(
 
 /// Reads the record of the watcher that keeps the blocks of `server` in `dir`.
 pub(crate) fn observe_watcher(server: &str, dir: PathBuf, timeout: Duration) -> WatcherObservation {
+    let record = match read_record(&dir, timeout) {
+        Ok(record) if record.server != server => Err(NoRecord::OtherServer(record.server)),
+        result => result,
+    };
     WatcherObservation {
         server: server.to_owned(),
-        record: read_record(&dir, timeout),
+        record,
         dir,
     }
 }

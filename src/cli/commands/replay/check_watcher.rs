@@ -9,10 +9,10 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::text::{ResultWord, result_line};
 use crate::cli::render::watcher::{WatcherJson, describe_watcher};
-use crate::state::StateDir;
 use crate::state::saved_blocks::SavedBlocks;
+use crate::state::watcher_record::watched_server_id;
 use crate::status::durability::{WatcherState, WatcherStatus};
-use crate::status::observe::{StatusTimeouts, observe_watcher};
+use crate::status::observe::{SavedBlocksPath, StatusTimeouts, observe_watcher};
 
 pub(super) fn run(
     state_dir: Option<&Path>,
@@ -26,8 +26,14 @@ pub(super) fn run(
                 .hint("pass <raft.storage.dir>/<server id>, or --saved-blocks"),
         );
     };
-    let server = StateDir::new(state_dir.unwrap_or(&dir)).id().to_owned();
-    let observation = observe_watcher(&server, dir, StatusTimeouts::default().files);
+    let timeout = StatusTimeouts::default().files;
+    let server = match state_dir {
+        Some(state_dir) => watched_server_id(state_dir),
+        None => SavedBlocksPath::inspect(&dir, timeout)
+            .owner
+            .unwrap_or_else(|| watched_server_id(&dir)),
+    };
+    let observation = observe_watcher(&server, dir, timeout);
     let watcher = WatcherStatus::new(observation, None, Timestamp::now());
 
     let (word, verdict) = match watcher.state {
