@@ -31,6 +31,16 @@ pub(crate) struct Durability {
     pub watchers: Vec<WatcherStatus>,
     /// The local logs that could be searched for replaced blocks.
     pub logs: Vec<SearchedLog>,
+    /// The ids of the local servers whose logs could not be searched.
+    pub unsearched_servers: Vec<String>,
+}
+
+impl Durability {
+    /// Returns whether the local logs either show a recent replacement of blocks or rule one out.
+    pub(crate) fn is_search_conclusive(&self) -> bool {
+        let is_complete = !self.logs.is_empty() && self.unsearched_servers.is_empty();
+        is_complete || self.logs.iter().any(|log| log.replacement.is_some())
+    }
 }
 
 #[derive(Debug)]

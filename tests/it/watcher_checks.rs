@@ -402,6 +402,19 @@ fn status_reports_only_blocks_that_were_just_replaced() {
     assert_eq!(after["state"], before["state"]);
 }
 
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn log_that_was_not_searched_does_not_rule_out_replaced_blocks() {
+    let mut host = Host::new(|_| {});
+    let state = identical_servers(&[]);
+    host.state_dir = state.path().join("b");
+    fs::write(host.state_dir.join("raft-log.db"), "corrupt").unwrap();
+    let local = read_cluster(&mut host.local_status("--format=json"));
+    for cluster in [local, host.remote_status("saved")] {
+        assert_eq!(cluster.get("replaced_blocks"), Some(&Value::Null));
+    }
+}
+
 /// Replaces the time that the fixture has given to the entry `index` with the current time.
 fn date_entry_now(log: &Path, index: i64) {
     let [old, new] = [1_700_000_000 + index, jiff::Timestamp::now().as_second()]

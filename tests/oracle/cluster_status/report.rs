@@ -44,8 +44,7 @@ pub(super) struct Report {
     #[serde(default)]
     pub(super) watchers: Vec<WatcherReport>,
     /// The blocks that were recently replaced in the logs of the local servers.
-    #[serde(default)]
-    pub(super) replaced_blocks: Vec<Value>,
+    pub(super) replaced_blocks: Option<Vec<Value>>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -48,6 +48,10 @@ pub(super) fn durability_lines(report: &ClusterReport, status: &ClusterStatus) -
             Age(replacement.age_seconds)
         );
         text += &wrap("Replaced: ", 2, &line);
+    } else if status.problems.is_empty() && !durability.unsearched_servers.is_empty() {
+        let servers = join_with_and(&durability.unsearched_servers);
+        let line = format!("unknown, because the Raft log of {servers} cannot be read");
+        text += &wrap("Replaced blocks: ", 2, &line);
     }
     let mut watchers = durability.watchers.iter();
     if status.is_log_being_displaced() && !watchers.any(|watcher| watcher.state.saves_blocks()) {
@@ -84,7 +88,7 @@ fn watcher_lines(report: &ClusterReport) -> String {
 #[derive(Serialize)]
 pub(super) struct DurabilityJson<'a> {
     watchers: Vec<ClusterWatcherJson<'a>>,
-    replaced_blocks: Vec<ReplacedBlocksJson<'a>>,
+    replaced_blocks: Option<Vec<ReplacedBlocksJson<'a>>>,
 }
 
 #[derive(Serialize)]
@@ -122,7 +126,9 @@ pub(super) fn durability_json(report: &ClusterReport) -> DurabilityJson<'_> {
     });
     DurabilityJson {
         watchers: watchers.collect(),
-        replaced_blocks: replaced_blocks.collect(),
+        replaced_blocks: durability
+            .is_search_conclusive()
+            .then(|| replaced_blocks.collect()),
     }
 }
 

@@ -203,7 +203,7 @@ pub(super) fn leader_client_crash(deployment: &mut Deployment) {
         let report = deployment
             .cluster
             .report(Viewpoint::ServerWithMembersFile(&leader));
-        assert!(!report.replaced_blocks.is_empty());
+        assert!(!report.replaced_blocks.unwrap().is_empty());
     }
 }
 
