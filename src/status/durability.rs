@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::cluster_status::{BlockProduction, ClusterStatus};
 use crate::host::FileError;
 use crate::state::log_tail::ReplacedBlocks;
 use crate::state::watcher_record::{Activity, MAX_RECORD_AGE, Protection, Reason, WatcherRecord};
@@ -40,6 +41,65 @@ impl Durability {
     pub(crate) fn is_search_conclusive(&self) -> bool {
         let is_complete = !self.logs.is_empty() && self.unsearched_servers.is_empty();
         is_complete || self.logs.iter().any(|log| log.replacement.is_some())
+    }
+
+    /// Returns what `watcher` means for a halt of its cluster. Returns `None` if the watcher was not
+    /// checked, or if neither `status` nor the watcher sees a halt.
+    pub(crate) fn halt_outlook(
+        &self,
+        watcher: &WatcherStatus,
+        status: &ClusterStatus,
+    ) -> Option<HaltOutlook> {
+        let is_halted = match status.production {
+            BlockProduction::Halted => true,
+            BlockProduction::Unknown => !matches!(watcher.activity, None | Some(Activity::Idle)),
+            _ => false,
+        };
+        if !is_halted || watcher.state == WatcherState::NotChecked {
+            return None;
+        }
+
+        let checked = self
+            .watchers
+            .iter()
+            .filter(|other| other.state != WatcherState::NotChecked);
+        let is_any_unseen = checked.count() < status.servers.len();
+        let is_any_replaying = self
+            .watchers
+            .iter()
+            .any(|other| other.activity == Some(Activity::Replaying));
+        Some(match watcher.activity {
+            Some(Activity::Replaying) => HaltOutlook::Working,
+            Some(Activity::Idle) if is_any_replaying && watcher.state.saves_blocks() => {
+                HaltOutlook::OtherWorking
+            }
+            Some(Activity::Idle) if is_any_unseen && watcher.state == WatcherState::Protected => {
+                HaltOutlook::OthersUnseen
+            }
+            _ => HaltOutlook::NeedsOperator,
+        })
+    }
+}
+
+/// What one watcher shows about the end of a halt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HaltOutlook {
+    Working,
+    /// This watcher is idle, and another one is replaying blocks.
+    OtherWorking,
+    /// This watcher is idle, and one that is not visible from here may be replaying blocks.
+    OthersUnseen,
+    NeedsOperator,
+}
+
+impl HaltOutlook {
+    /// Returns whether an operator must act, or `None` if that is not known.
+    pub(crate) fn needs_operator(self) -> Option<bool> {
+        match self {
+            HaltOutlook::Working | HaltOutlook::OtherWorking => Some(false),
+            HaltOutlook::OthersUnseen => None,
+            HaltOutlook::NeedsOperator => Some(true),
+        }
     }
 }
 
@@ -220,11 +280,6 @@ impl WatcherStatus {
             activity: None,
         }
     }
-
-    /// Returns whether an operator must act on a halt, because this watcher is not seen to end it.
-    pub(crate) fn needs_operator(&self) -> bool {
-        self.activity != Some(Activity::Replaying)
-    }
 }
 
 #[cfg(test)]
@@ -237,10 +292,10 @@ mod tests {
 
     #[test]
     fn record_counts_only_while_it_is_recent() {
-        for (now, state, needs_operator) in [
-            (1090, WatcherState::Protected, false),
-            (1091, WatcherState::NoRecentRecord, true),
-            (909, WatcherState::NoRecentRecord, true),
+        for (now, state, activity) in [
+            (1090, WatcherState::Protected, Some(Activity::Replaying)),
+            (1091, WatcherState::NoRecentRecord, None),
+            (909, WatcherState::NoRecentRecord, None),
         ] {
             let observation = WatcherObservation {
                 server: "a".to_owned(),
@@ -254,7 +309,7 @@ mod tests {
             };
             let status = WatcherStatus::new(observation, None, time(now));
             assert_eq!(status.state, state);
-            assert_eq!(status.needs_operator(), needs_operator);
+            assert_eq!(status.activity, activity);
         }
     }
 

@@ -18,27 +18,11 @@ pub(crate) fn describe_watcher(watcher: &WatcherStatus) -> String {
     }
 }
 
-/// Returns whether the watcher is ending a halt. The next step of the report is the remedy.
-pub(crate) fn describe_watcher_in_halt(watcher: &WatcherStatus) -> String {
-    let cause = match (&watcher.activity, &watcher.reason) {
-        (Some(Activity::Replaying), _) => {
-            return "working: it is replaying the lost blocks, so check again before you act"
-                .to_owned();
-        }
-        (Some(Activity::Waiting(reason)), _) if watcher.state.saves_blocks() => {
-            format!("it saves blocks, but {}", reason.message)
-        }
-        (_, Some(reason)) => format!("{}: {}", state_words(watcher.state), reason.message),
-        (_, None) => "it has no block left to replay".to_owned(),
-    };
-    format!("needs an operator; {cause}")
-}
-
 pub(crate) fn describe_reason(reason: &Reason) -> String {
     format!("{}; hint: {}", reason.message, reason.hint)
 }
 
-fn state_words(state: WatcherState) -> &'static str {
+pub(super) fn state_words(state: WatcherState) -> &'static str {
     match state {
         WatcherState::Protected => "protected",
         WatcherState::SavesOnly => "saves only",

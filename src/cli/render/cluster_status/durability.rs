@@ -1,16 +1,15 @@
 //! The watchers and the replaced blocks of a cluster, as text, JSON and gauges.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 
 use super::ClusterReport;
+use super::watchers::watcher_lines;
 use crate::cli::render::prometheus::Gauge;
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::{pluralize, wrap};
-use crate::cli::render::watcher::{WatcherJson, describe_watcher, describe_watcher_in_halt};
-use crate::state::watcher_record::Activity;
-use crate::status::cluster_status::{BlockProduction, ClusterStatus};
+use crate::cli::render::verbosity::Verbosity;
+use crate::cli::render::watcher::WatcherJson;
+use crate::status::cluster_status::ClusterStatus;
 use crate::status::durability::{WatcherState, WatcherStatus};
 use crate::status::problem::Age;
 
@@ -18,23 +17,19 @@ const DISPLACED_LOG_WARNING: &str = "changes of leader can push blocks that the 
     have lost out of the Raft logs within minutes, and no watcher is seen to save them. Act now, or \
     pause every op-conductor, run `replay`, and resume them.";
 
-/// Returns whether the chain is halted or, if that is not known, whether `watcher` sees a stall.
-/// Nothing is said about the part that an unchecked watcher has in a halt.
-fn is_in_halt(report: &ClusterReport, watcher: &WatcherStatus) -> bool {
-    if watcher.state == WatcherState::NotChecked {
-        return false;
-    }
-    match report.status().map(|status| status.production) {
-        Some(BlockProduction::Halted) => true,
-        Some(BlockProduction::Unknown) => !matches!(watcher.activity, None | Some(Activity::Idle)),
-        _ => false,
-    }
+fn needs_operator(report: &ClusterReport, watcher: &WatcherStatus) -> Option<bool> {
+    let outlook = report.durability.halt_outlook(watcher, report.status()?)?;
+    outlook.needs_operator()
 }
 
 /// Renders the watchers, the replaced blocks, and the warning that blocks are about to be lost.
-pub(super) fn durability_lines(report: &ClusterReport, status: &ClusterStatus) -> String {
+pub(super) fn durability_lines(
+    report: &ClusterReport,
+    status: &ClusterStatus,
+    verbosity: Verbosity,
+) -> String {
     let durability = &report.durability;
-    let mut text = watcher_lines(report);
+    let mut text = watcher_lines(durability, status, verbosity);
     // The logs of one cluster have the same entries.
     if let Some(replacement) = durability.logs.iter().find_map(|log| log.replacement) {
         let line = format!(
@@ -56,30 +51,6 @@ pub(super) fn durability_lines(report: &ClusterReport, status: &ClusterStatus) -
     let mut watchers = durability.watchers.iter();
     if status.is_log_being_displaced() && !watchers.any(|watcher| watcher.state.saves_blocks()) {
         text += &wrap("Warning: ", 2, DISPLACED_LOG_WARNING);
-    }
-    text
-}
-
-/// Renders one line for all watchers that have the same status.
-fn watcher_lines(report: &ClusterReport) -> String {
-    let watchers = &report.durability.watchers;
-    let mut groups: BTreeMap<String, Vec<&String>> = BTreeMap::new();
-    for watcher in watchers {
-        let description = if is_in_halt(report, watcher) {
-            describe_watcher_in_halt(watcher)
-        } else {
-            describe_watcher(watcher)
-        };
-        groups.entry(description).or_default().push(&watcher.server);
-    }
-    let mut text = String::new();
-    for (description, servers) in groups {
-        let line = if watchers.len() == 1 {
-            format!("Watcher: {description}")
-        } else {
-            format!("Watcher of {}: {description}", join_with_and(&servers))
-        };
-        text += &wrap("", 2, &line);
     }
     text
 }
@@ -113,7 +84,7 @@ pub(super) fn durability_json(report: &ClusterReport) -> DurabilityJson<'_> {
         .iter()
         .map(|watcher| ClusterWatcherJson {
             watcher: WatcherJson::new(watcher),
-            needs_operator: is_in_halt(report, watcher).then_some(watcher.needs_operator()),
+            needs_operator: needs_operator(report, watcher),
         });
     let replaced_blocks = durability.logs.iter().filter_map(|log| {
         let replacement = log.replacement?;
@@ -141,9 +112,9 @@ pub(super) fn durability_gauges(reports: &[ClusterReport]) -> [Gauge; 4] {
         "watcher_reason",
         "Always 1. The id is the reason why the server is not protected.",
     );
-    let mut needs_operator = Gauge::new(
+    let mut operator_needed = Gauge::new(
         "watcher_needs_operator",
-        "In a halt, 0 if the watcher is replaying blocks, and otherwise 1.",
+        "In a halt, 0 if blocks are being replayed, and 1 if an operator must act.",
     );
     let mut replaced = Gauge::new(
         "replaced_blocks",
@@ -160,8 +131,8 @@ pub(super) fn durability_gauges(reports: &[ClusterReport]) -> [Gauge; 4] {
             if let Some(reason) = &watcher.reason {
                 reasons.set(&[cluster, ("id", reason.id()), server], 1);
             }
-            if is_in_halt(report, watcher) {
-                needs_operator.set(&[cluster, server], u8::from(watcher.needs_operator()));
+            if let Some(is_needed) = needs_operator(report, watcher) {
+                operator_needed.set(&[cluster, server], u8::from(is_needed));
             }
         }
         for log in &report.durability.logs {
@@ -169,5 +140,5 @@ pub(super) fn durability_gauges(reports: &[ClusterReport]) -> [Gauge; 4] {
             replaced.set(&[cluster, ("server", &log.server)], count);
         }
     }
-    [states, reasons, needs_operator, replaced]
+    [states, reasons, operator_needed, replaced]
 }

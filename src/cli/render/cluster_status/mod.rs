@@ -11,6 +11,7 @@ mod steps;
 mod tests;
 mod text;
 mod voting;
+mod watchers;
 
 use std::collections::BTreeMap;
 use std::path::Path;

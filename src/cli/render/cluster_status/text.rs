@@ -122,7 +122,7 @@ fn status_sections(
         details += &not_checked_line(&essential);
     }
 
-    details += &durability_lines(report, status);
+    details += &durability_lines(report, status, verbosity);
 
     let mut sections = vec![
         paragraph(&format!("{word}: {summary}")) + &name_line,

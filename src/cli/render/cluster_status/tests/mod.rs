@@ -3,6 +3,7 @@
 mod formats;
 mod steps;
 mod text;
+mod watchers;
 
 use std::time::Duration;
 
