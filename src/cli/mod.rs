@@ -53,7 +53,8 @@ Environment variables:
   Most flags can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. The man
   pages and `explain reference/cli` list all names. OP_CONDUCTOR_INIT_CONFIG
   names TOML files with default values. A flag overrides a variable, which
-  overrides a file.
+  overrides a file. OP_CONDUCTOR_INIT_CLUSTER names the config.toml of
+  op-conductor-ops for `status`, `member` and `replay`.
 
 Exit status:
   0  success

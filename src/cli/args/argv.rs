@@ -37,6 +37,8 @@ pub(crate) struct Argv<'a> {
     pub(super) tokens: Vec<Token<'a>>,
     /// Whether the command line requests the help or the version.
     pub(crate) requests_help: bool,
+    /// Whether `--members` comes from the setting that names the cluster for all commands.
+    pub(crate) uses_default_cluster: bool,
     unknown_flags: Vec<UnknownFlag>,
     /// The values that were given with `-o`.
     output_paths: Vec<OsString>,
@@ -74,6 +76,7 @@ impl<'a> Argv<'a> {
             commands: vec![root],
             tokens: vec![program],
             requests_help: false,
+            uses_default_cluster: false,
             unknown_flags: Vec::new(),
             output_paths: Vec::new(),
         };

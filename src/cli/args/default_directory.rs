@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 
 use super::argv::Argv;
+use super::special_flags::STATE_FILE_FLAGS;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::text::shell_quote_path;
 use crate::host::{Discovery, VisibilityGap};
@@ -92,10 +93,11 @@ fn requires_running_cluster(argv: &Argv<'_>) -> bool {
         .any(|format| format == "prometheus");
     // Intact files are no answer to the question whether the cluster is healthy.
     let asks_for_health = argv.subcommand_name() == Some("status")
-        && !["--for", "--preflight", "--execution-rpc"]
-            .into_iter()
-            .any(|flag| argv.is_typed(flag));
-    asks_for_health || wants_gauges || !argv.values_of("--members").is_empty()
+        && !STATE_FILE_FLAGS.into_iter().any(|flag| argv.is_typed(flag));
+    let names_cluster = ["--members", "--conductor-rpc"]
+        .into_iter()
+        .any(|flag| !argv.values_of(flag).is_empty());
+    asks_for_health || wants_gauges || names_cluster
 }
 
 impl DefaultDirectory {

@@ -17,6 +17,7 @@
 
 pub(crate) mod aliases;
 pub(crate) mod argv;
+pub(crate) mod cluster;
 mod config;
 pub(crate) mod default_directory;
 pub(crate) mod env;

@@ -14,12 +14,15 @@ use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::member::ListedVoting;
 use crate::rpc::{RpcAddress, RpcError};
 use crate::status::observe::{RpcTarget, RpcTargetError};
-use crate::text::redact_url;
+use crate::text::{redact_url, split_list};
 
+const CONDUCTOR_FLAG: &str = "--conductor-rpc";
 const HEADER_FLAG: &str = "--rpc-header";
 const MEMBERS_FLAG: &str = "--members";
 
-/// The op-conductors of one cluster that the operator named.
+/// The op-conductors of one cluster that the operator named. The default has none, and stands for
+/// the clusters of this host.
+#[derive(Default)]
 pub(crate) struct RpcTargets {
     /// The name of the cluster in the output: its network, or else its first URL without secrets.
     pub(crate) name: String,
@@ -30,8 +33,29 @@ pub(crate) struct RpcTargets {
     pub(crate) member_flags: Option<String>,
 }
 
+impl RpcTargets {
+    /// Returns whether no cluster is named, so that those of this host are meant.
+    pub(crate) fn is_local(&self) -> bool {
+        self.targets.is_empty()
+    }
+
+    /// Returns the cluster of `targets`, which do not come from a members file.
+    fn from_unlisted(targets: Vec<RpcTarget>) -> RpcTargets {
+        let member_flags = targets
+            .iter()
+            .map(|target| Some(conductor_flag(&target.address().to_command_argument()?)))
+            .collect();
+        RpcTargets {
+            name: first_address(&targets),
+            targets,
+            voting: ListedVoting::default(),
+            member_flags,
+        }
+    }
+}
+
 /// Returns whether `text` has the scheme of an RPC URL. The rest is not validated.
-pub(super) fn is_http_url(text: &str) -> bool {
+pub(crate) fn is_http_url(text: &str) -> bool {
     text.split_once("://").is_some_and(|(scheme, _)| {
         scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https")
     })
@@ -64,9 +88,13 @@ pub(crate) fn as_urls(arguments: &[PathBuf]) -> Result<Option<Vec<&str>>, Failur
     Ok(Some(urls.into_iter().flat_map(split_urls).collect()))
 }
 
-/// Splits a comma-separated list of URLs. A comma that no URL follows is part of a password or a
-/// query, unless it ends the list.
+/// Splits a list of URLs. A comma that no URL follows is part of a password or a query, unless it
+/// ends the list.
 fn split_urls(list: &str) -> Vec<&str> {
+    let items = split_list(list);
+    if items.len() > 1 && items.iter().all(|item| is_http_url(item)) {
+        return items;
+    }
     let list = list.trim_end_matches([',', ' ']);
     let mut urls = Vec::new();
     let mut start = 0;
@@ -97,16 +125,26 @@ pub(crate) fn from_urls(urls: &[&str], headers: &[Secret]) -> Result<RpcTargets,
     for url in urls {
         targets.push(RpcTarget::from_url(url, &headers).map_err(|error| url_failure(url, error))?);
     }
-    let member_flags = targets
-        .iter()
-        .map(|target| Some(conductor_flag(&target.address().to_command_argument()?)))
-        .collect();
-    Ok(RpcTargets {
-        name: first_address(&targets),
-        targets,
-        voting: ListedVoting::default(),
-        member_flags,
-    })
+    Ok(RpcTargets::from_unlisted(targets))
+}
+
+/// Validates the `values` of `--conductor-rpc`, each of which is a list of URLs or `@FILE`.
+pub(super) fn from_conductor_flag(
+    values: &[Secret],
+    headers: &[Secret],
+) -> Result<RpcTargets, Failure> {
+    let header_lines = resolve_headers(headers)?;
+    let headers: Vec<&str> = header_lines.iter().map(Cow::as_ref).collect();
+
+    let mut targets = Vec::new();
+    for value in values {
+        let lists = secret::resolve_all(CONDUCTOR_FLAG, value.expose())?;
+        for url in lists.iter().flat_map(|list| split_urls(list)) {
+            let address = parse_address(CONDUCTOR_FLAG, url, &headers)?;
+            targets.push(RpcTarget::from_address(address));
+        }
+    }
+    Ok(RpcTargets::from_unlisted(targets))
 }
 
 /// Validates the `url` in `flag`, and the `headers` that are sent to it.
@@ -114,7 +152,11 @@ pub(crate) fn address(flag: &str, url: &Secret, headers: &[Secret]) -> Result<Rp
     let header_lines = resolve_headers(headers)?;
     let headers: Vec<&str> = header_lines.iter().map(Cow::as_ref).collect();
     let url = secret::resolve_one(flag, url.expose())?;
-    RpcAddress::parse(&url, &headers).map_err(|error| match error {
+    parse_address(flag, &url, &headers)
+}
+
+fn parse_address(flag: &str, url: &str, headers: &[&str]) -> Result<RpcAddress, Failure> {
+    RpcAddress::parse(url, headers).map_err(|error| match error {
         RpcError::Header { .. } => Failure::new(error).context(HEADER_FLAG),
         _ => Failure::new(error).context(flag).hint(
             "give the program's HTTP URL, also if op-conductor uses a WebSocket or a socket file",

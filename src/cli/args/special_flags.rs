@@ -31,6 +31,9 @@ pub(super) const MEMBERS_FILE_FLAG: &str = "members";
 /// The flags that list the members on the command line.
 pub(super) const MEMBER_LIST_FLAGS: [&str; 2] = ["nodes", "server-ids"];
 
+/// The flags with which `status` checks state files instead of a running cluster.
+pub(super) const STATE_FILE_FLAGS: [&str; 3] = ["--for", "--preflight", "--execution-rpc"];
+
 #[cfg(test)]
 mod tests {
     use clap::Command;

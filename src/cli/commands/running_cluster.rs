@@ -21,8 +21,8 @@ use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::raft::Server;
 use crate::status::observation::Observations;
 use crate::status::observe::{
-    CheckRequest, RpcTarget, SavedBlocksPath, StatusTimeouts, observe_durability, observe_local,
-    observe_targets,
+    CheckRequest, ObservedClusters, SavedBlocksPath, StatusTimeouts, involves_local_host,
+    observe_clusters, observe_durability, observe_local,
 };
 use crate::verify::Report;
 
@@ -52,13 +52,6 @@ impl From<CiFormat> for Format {
     }
 }
 
-/// The op-conductors to query.
-pub(super) enum Targets {
-    /// Those of this host, which may belong to several clusters.
-    Local,
-    Remote(RpcTargets),
-}
-
 /// The settings for a check of running clusters.
 pub(crate) struct RunningClusterCheck<'a> {
     /// The file of `--expect`, and its path.
@@ -73,7 +66,7 @@ pub(crate) struct RunningClusterCheck<'a> {
 impl RunningClusterCheck<'_> {
     /// Checks the clusters of the `targets`, writes all requested output, and returns the verdict
     /// of the cluster in the worst state.
-    pub(super) fn run(&self, targets: &Targets) -> Result<Verdict, Failure> {
+    pub(super) fn run(&self, targets: &RpcTargets) -> Result<Verdict, Failure> {
         check_distinct_reports(self.junit, self.html)?;
         self.write(&self.query(targets, StatusTimeouts::default(), CheckRequest::default())?)
     }
@@ -81,7 +74,7 @@ impl RunningClusterCheck<'_> {
     /// Checks the clusters of the `targets` once. The cluster in the worst state comes first.
     pub(super) fn query(
         &self,
-        targets: &Targets,
+        targets: &RpcTargets,
         timeouts: StatusTimeouts,
         request: CheckRequest<'_>,
     ) -> Result<Vec<ClusterReport>, Failure> {
@@ -89,10 +82,7 @@ impl RunningClusterCheck<'_> {
             .saved_blocks
             .map(|path| SavedBlocksPath::inspect(path, timeouts.files));
         let saved = saved.as_ref();
-        let mut reports = match targets {
-            Targets::Local => self.query_local(saved, timeouts, request)?,
-            Targets::Remote(targets) => vec![self.query_remote(targets, saved, timeouts, request)?],
-        };
+        let mut reports = self.observe(targets, saved, timeouts, request)?;
         for report in &mut reports {
             report.goal = request.goal;
             if let Some(observations) = report.observations() {
@@ -102,68 +92,48 @@ impl RunningClusterCheck<'_> {
         Ok(worst_first(reports))
     }
 
-    fn query_local(
-        &self,
-        saved: Option<&SavedBlocksPath>,
-        timeouts: StatusTimeouts,
-        request: CheckRequest<'_>,
-    ) -> Result<Vec<ClusterReport>, Failure> {
-        let processes = Processes::for_discovery();
-        let Discovery {
-            mut conductors,
-            gaps,
-        } = processes.discover();
-        if conductors.is_empty() {
-            return Ok(vec![ClusterReport::for_host_without_conductor(
-                gaps.first(),
-            )]);
-        }
-        for gap in &gaps {
-            notice(format_args!("note: {gap}"));
-        }
-
-        if saved.is_some() && has_repeated_id(&conductors) {
-            let error = anyhow!("several op-conductors of this host have the same server id");
-            return Err(Failure::new(error)
-                .hint("select one cluster with `status --members FILE --saved-blocks DIR`"));
-        }
-        assign_saved_blocks(&mut conductors, saved);
-        let mut clusters = observe_local(&conductors, processes.own_netns_id(), timeouts, request);
-        for cluster in &mut clusters {
-            if let Ok(observations) = &mut cluster.observations {
-                self.set_expected_members(observations)?;
-            }
-        }
-        Ok(ClusterReport::from_local_clusters(clusters))
-    }
-
-    fn query_remote(
+    /// Returns a report for each cluster of the `targets`, or one that says that there is none.
+    fn observe(
         &self,
         targets: &RpcTargets,
         saved: Option<&SavedBlocksPath>,
         timeouts: StatusTimeouts,
         request: CheckRequest<'_>,
-    ) -> Result<ClusterReport, Failure> {
+    ) -> Result<Vec<ClusterReport>, Failure> {
         let processes = Processes::for_discovery();
-        let mut local_conductors = if targets.targets.iter().any(RpcTarget::is_listed) {
-            processes.conductors()
-        } else {
-            Vec::new()
-        };
-        assign_saved_blocks(&mut local_conductors, saved);
-        let mut observations = observe_targets(
-            &targets.targets,
-            &local_conductors,
-            processes.own_netns_id(),
-            timeouts,
-            request,
-        );
-        if !observations.is_empty() {
-            self.set_expected_members(&mut observations)?;
+        let mut conductors = Vec::new();
+        if targets.is_local() {
+            let discovery = processes.discover();
+            if discovery.conductors.is_empty() {
+                let report = ClusterReport::for_host_without_conductor(discovery.gaps.first());
+                return Ok(vec![report]);
+            }
+            check_discovery(&discovery, saved)?;
+            conductors = discovery.conductors;
+        } else if involves_local_host(&targets.targets) {
+            conductors = processes.conductors();
         }
-        let member_flags = targets.member_flags.as_deref();
-        let report = ClusterReport::new(targets.name.clone(), observations, member_flags);
-        Ok(report.with_voting(&targets.voting, member_flags))
+        assign_saved_blocks(&mut conductors, saved);
+
+        let netns_id = processes.own_netns_id();
+        match observe_clusters(&targets.targets, &conductors, netns_id, timeouts, request) {
+            ObservedClusters::Named(mut observations) => {
+                if !observations.is_empty() {
+                    self.set_expected_members(&mut observations)?;
+                }
+                let member_flags = targets.member_flags.as_deref();
+                let report = ClusterReport::new(targets.name.clone(), *observations, member_flags);
+                Ok(vec![report.with_voting(&targets.voting, member_flags)])
+            }
+            ObservedClusters::Local(mut clusters) => {
+                for cluster in &mut clusters {
+                    if let Ok(observations) = &mut cluster.observations {
+                        self.set_expected_members(observations)?;
+                    }
+                }
+                Ok(ClusterReport::from_local_clusters(clusters))
+            }
+        }
     }
 
     /// Adds the members that `--expect` lists for the observed cluster.
@@ -225,6 +195,20 @@ pub(super) fn query_local_clusters(
         CheckRequest::default(),
     );
     worst_first(ClusterReport::from_local_clusters(clusters))
+}
+
+/// Notes what may be missing from `discovery`. Fails if the `saved` blocks could belong to several
+/// of its servers.
+fn check_discovery(discovery: &Discovery, saved: Option<&SavedBlocksPath>) -> Result<(), Failure> {
+    for gap in &discovery.gaps {
+        notice(format_args!("note: {gap}"));
+    }
+    if saved.is_some() && has_repeated_id(&discovery.conductors) {
+        let error = anyhow!("several op-conductors of this host have the same server id");
+        return Err(Failure::new(error)
+            .hint("select one cluster with `status --members FILE --saved-blocks DIR`"));
+    }
+    Ok(())
 }
 
 /// Returns whether two servers have the same id, so that a watcher's record may be of either.

@@ -9,11 +9,12 @@ use anyhow::anyhow;
 use clap::Arg;
 use repeat::RepeatedCheck;
 
-use super::running_cluster::{Format, Targets};
+use super::running_cluster::Format;
 use super::verify::{CheckOptions, check_state_files};
 use crate::cli::args::argv::Argv;
+use crate::cli::args::cluster::ClusterSelector;
 use crate::cli::args::expected::ExpectedCluster;
-use crate::cli::args::rpc_targets;
+use crate::cli::args::rpc_targets::{self, RpcTargets};
 use crate::cli::args::values::{parse_duration, parse_timeout};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::CiFormat;
@@ -63,23 +64,16 @@ Exit status:
 )]
 pub(crate) struct Options {
     /// RPC URL of an op-conductor, or a state directory. Repeatable
-    #[arg(long, value_name = "URL", hide = true)]
-    state_dir: Vec<PathBuf>,
-
-    /// The config.toml of op-conductor-ops. Each sequencer's conductor_rpc_url and node_rpc_url
-    /// are queried, which shows every op-node's unsafe head and whether it is sequencing. On a
-    /// sequencer's host, the process and the Raft log of that server are checked too
-    #[arg(long, value_name = "FILE", conflicts_with = "state_dir")]
-    members: Option<PathBuf>,
-
-    /// Network to check, if the file of --members has several
     #[arg(
         long,
-        value_name = "NAME",
-        requires = "members",
-        conflicts_with = "state_dir"
+        value_name = "URL",
+        hide = true,
+        conflicts_with_all = ["members", "network", "conductor_rpc"]
     )]
-    network: Option<String>,
+    state_dir: Vec<PathBuf>,
+
+    #[command(flatten)]
+    cluster: ClusterSelector,
 
     /// Directory in which the watcher keeps its blocks and its record, or one that has such a
     /// directory for each server id [default: <raft.storage.dir>-replay]
@@ -147,17 +141,18 @@ impl Options {
     /// Checks the cluster at the given URLs or, without any, the clusters of this host.
     pub(crate) fn run(&self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
         let targets = self.targets()?;
-        let is_local = matches!(targets, Targets::Local);
+        let is_local = targets.is_local();
         if is_local && (!self.state_dir.is_empty() || self.checks.state_file_flag().is_some()) {
             return self.check_state_files(argv);
         }
 
         let expected = self.checks.read_expected()?;
+        // Only the state files show whether a recovery plan has been applied.
+        let expects_plan = matches!(expected, Some(ExpectedCluster::Plan(_)));
+        if expects_plan && (is_local || argv.uses_default_cluster) {
+            return self.check_state_files(argv);
+        }
         if is_local {
-            // Only the state files show whether a recovery plan has been applied.
-            if matches!(expected, Some(ExpectedCluster::Plan(_))) {
-                return self.check_state_files(argv);
-            }
             self.checks.refuse_unused_headers()?;
         }
         let timeouts = self.timeout.map_or_else(
@@ -189,15 +184,11 @@ impl Options {
     }
 
     /// Returns the op-conductors that the arguments name.
-    fn targets(&self) -> Result<Targets, Failure> {
+    fn targets(&self) -> Result<RpcTargets, Failure> {
         let headers = self.checks.rpc_headers();
-        if let Some(path) = &self.members {
-            return rpc_targets::from_members_file(path, self.network.as_deref(), headers)
-                .map(Targets::Remote);
-        }
         match rpc_targets::as_urls(&self.state_dir)? {
-            Some(urls) => rpc_targets::from_urls(&urls, headers).map(Targets::Remote),
-            None => Ok(Targets::Local),
+            Some(urls) => rpc_targets::from_urls(&urls, headers),
+            None => self.cluster.resolve(headers),
         }
     }
 

@@ -5,14 +5,15 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use super::StatusTimeouts;
-use super::local_host::{NotObserved, observe_local};
+use super::clusters::{ObservedClusters, observe_clusters};
+use super::local_host::NotObserved;
 use super::local_server::run_beside;
 use super::network::NetworkView;
-use super::remote::{is_served_by, observe_targets, system_network};
+use super::remote::{is_served_by, system_network};
 use super::responses::{CONDUCTOR_QUERIES, decode_conductor};
 use super::target::RpcTarget;
 use super::watch::CheckRequest;
-use crate::host::{ConductorProcess, Processes};
+use crate::host::{ConductorProcess, Discovery, Processes, VisibilityGap};
 use crate::raft::Server;
 use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient};
 use crate::status::observation::{
@@ -21,10 +22,12 @@ use crate::status::observation::{
 use crate::status::takeover::Takeover;
 
 /// The reason why this host does not lead to exactly one cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NoCluster {
     #[error("no op-conductor was found on this host")]
     NoConductor,
+    #[error("no op-conductor was found on this host, but this command {0}")]
+    MayBeHidden(VisibilityGap),
     #[error("this host has op-conductors of several clusters")]
     SeveralClusters,
     #[error(transparent)]
@@ -103,7 +106,8 @@ impl Connection {
     pub(crate) fn observe(&mut self, deadline: Option<Instant>) -> Result<Observations, NoCluster> {
         // A local op-conductor may have been starting at the last observation.
         let processes = Processes::for_discovery();
-        self.conductors = processes.discover().conductors;
+        let Discovery { conductors, gaps } = processes.discover();
+        self.conductors = conductors;
         self.own_netns_id = processes.own_netns_id();
 
         let request = CheckRequest {
@@ -111,24 +115,22 @@ impl Connection {
             deadline,
             ..CheckRequest::default()
         };
-        if !self.targets.is_empty() {
-            let has_listings = self.targets.iter().any(RpcTarget::is_listed);
-            let locals = if has_listings {
-                &self.conductors[..]
-            } else {
-                &[]
-            };
-            let netns_id = self.own_netns_id;
-            return Ok(observe_targets(
-                &self.targets,
-                locals,
-                netns_id,
-                self.timeouts,
-                request,
-            ));
+        let observed = observe_clusters(
+            &self.targets,
+            &self.conductors,
+            self.own_netns_id,
+            self.timeouts,
+            request,
+        );
+        let clusters = match observed {
+            ObservedClusters::Named(observations) => return Ok(*observations),
+            ObservedClusters::Local(clusters) => clusters,
+        };
+        if clusters.is_empty()
+            && let Some(gap) = gaps.into_iter().next()
+        {
+            return Err(NoCluster::MayBeHidden(gap));
         }
-
-        let clusters = observe_local(&self.conductors, self.own_netns_id, self.timeouts, request);
         let mut results: Vec<_> = clusters
             .into_iter()
             .map(|cluster| cluster.observations)

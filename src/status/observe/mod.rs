@@ -2,6 +2,7 @@
 //! hosts that the user or the cluster's membership names.
 
 mod branches;
+mod clusters;
 mod connection;
 mod durability;
 mod first_election;
@@ -27,13 +28,13 @@ mod watch;
 
 use std::time::Duration;
 
+pub(crate) use clusters::{ObservedClusters, involves_local_host, observe_clusters};
 pub(crate) use connection::{Candidate, Connection, NoCluster, ServerUrls};
 pub(crate) use durability::{SavedBlocksPath, observe_durability, observe_watcher};
 pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_local};
 pub(crate) use local_server::run_beside;
 pub(crate) use network::NetworkView;
 pub(crate) use rehearsal::Rehearsal;
-pub(crate) use remote::observe_targets;
 pub(crate) use state_probe::run_state_probe;
 #[cfg(test)]
 pub(crate) use survey::SurveyedServer;

@@ -19,13 +19,34 @@ use crate::status::observation::{Observations, Vantage};
 /// `local_conductors` are those of this host, and `own_netns_id` identifies the network namespace
 /// of this process. If a members file lists one of them, it is observed as it is without that file.
 /// Only this combination shows both the leader's log and every op-node.
-pub(crate) fn observe_targets(
+pub(super) fn observe_targets(
     targets: &[RpcTarget],
     local_conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
     timeouts: StatusTimeouts,
     request: CheckRequest<'_>,
 ) -> Observations {
+    with_target_sampler(
+        targets,
+        local_conductors,
+        own_netns_id,
+        timeouts,
+        |mut sampler| {
+            let first_sample = sampler.sample();
+            watch_status(&mut sampler, first_sample, request)
+        },
+    )
+}
+
+/// Runs `observe` with a sampler for the cluster of `targets`, including those of the
+/// `local_conductors` that belong to it.
+pub(super) fn with_target_sampler<T>(
+    targets: &[RpcTarget],
+    local_conductors: &[ConductorProcess],
+    own_netns_id: Option<u64>,
+    timeouts: StatusTimeouts,
+    observe: impl FnOnce(Sampler<'_>) -> T,
+) -> T {
     let network = system_network(timeouts);
     let mut targets = distinct_targets(targets, &network);
     let inspected = map_concurrently(local_conductors, |process| {
@@ -56,15 +77,8 @@ pub(crate) fn observe_targets(
         members.clone_from(&local.members);
     }
 
-    let mut sampler = Sampler::new(
-        &network,
-        Roster::new(members, targets),
-        locals,
-        vantage,
-        timeouts,
-    );
-    let first_sample = sampler.sample();
-    watch_status(&mut sampler, first_sample, request)
+    let roster = Roster::new(members, targets);
+    observe(Sampler::new(&network, roster, locals, vantage, timeouts))
 }
 
 pub(super) fn system_network(timeouts: StatusTimeouts) -> NetworkView {

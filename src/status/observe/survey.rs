@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::StatusTimeouts;
 use super::local_server::LocalConductor;
-use super::remote::{distinct_targets, system_network};
+use super::remote::with_target_sampler;
 use super::roster::Roster;
 use super::sampler::{BlockLookup, Sampler};
 use super::target::RpcTarget;
@@ -101,17 +101,7 @@ pub(super) fn with_sampler(
             ))
         }
         ClusterAccess::Named(targets) if targets.is_empty() => Survey::default(),
-        ClusterAccess::Named(targets) => {
-            let network = system_network(timeouts);
-            let roster = Roster::new(Vec::new(), distinct_targets(targets, &network));
-            survey(Sampler::new(
-                &network,
-                roster,
-                Vec::new(),
-                Vantage::Remote,
-                timeouts,
-            ))
-        }
+        ClusterAccess::Named(targets) => with_target_sampler(targets, &[], None, timeouts, survey),
     }
 }
 

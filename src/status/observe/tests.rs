@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{CheckRequest, RpcTarget, StatusTimeouts, observe_targets};
+use super::remote::observe_targets;
+use super::{CheckRequest, RpcTarget, StatusTimeouts};
 use crate::http_server::{Response, serve};
 use crate::payload::Hash;
 use crate::status::classify::classify;

@@ -3,6 +3,7 @@
 
 mod aliases;
 mod closed_pipe;
+mod cluster_naming;
 mod completions;
 mod control_characters;
 mod dash_ids;

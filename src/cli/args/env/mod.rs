@@ -10,6 +10,7 @@
 //! a variable conflicts with a flag that should override it.
 
 mod clap_adapter;
+mod default_cluster;
 mod names;
 mod suggest;
 #[cfg(test)]
@@ -23,6 +24,7 @@ use std::path::Path;
 use anyhow::anyhow;
 use clap::{Arg, ArgGroup, Command};
 pub(crate) use clap_adapter::{add_env_vars_to_help, allow_switch_values};
+use default_cluster::{CLUSTER_ENV_VAR, CLUSTER_KEYS};
 pub(crate) use names::example_env_var;
 use names::{ENV_PREFIX, FlagNames, all_flag_names, env_var_for_key, flag_names, to_env_case};
 
@@ -94,6 +96,7 @@ impl Environment {
         let known_keys: Vec<String> = all_flag_names(root)
             .into_iter()
             .flat_map(|flag| flag.config_keys)
+            .chain(CLUSTER_KEYS.map(str::to_owned))
             .collect();
 
         let mut result = Ok(());
@@ -150,12 +153,13 @@ impl Environment {
     }
 
     /// Adds the values of the flags that `argv` lacks. Returns a note for each variable that has
-    /// been renamed or is ignored.
+    /// been renamed or is ignored, and for the default cluster.
     pub(crate) fn apply(&self, argv: &mut Argv<'_>) -> Vec<String> {
         let mut notes = Vec::new();
         for settings in self.sources().filter(|settings| !settings.is_empty()) {
             notes.extend(apply_settings(settings, argv));
         }
+        notes.extend(self.apply_default_cluster(argv));
         notes.extend(self.ignored_force_note(argv));
         notes
     }
@@ -192,6 +196,7 @@ impl Environment {
             known.extend(flag.env_vars);
             known.extend(flag.legacy_env_var);
         }
+        known.extend(CLUSTER_KEYS.map(env_var_for_key));
 
         let mut warnings = Vec::new();
         for name in self.env_vars.keys().filter(|name| !known.contains(*name)) {
@@ -228,8 +233,15 @@ fn is_valid_key(key: &str, known_keys: &[String]) -> bool {
 }
 
 fn unknown_key_failure(path: &Path, key: &str, known_keys: &[String]) -> Failure {
-    let hint = suggest::similar_config_key(key, known_keys)
-        .map(|similar| format!("did you mean {similar}?"));
+    let is_from_ops_config = key.starts_with("networks.") || key == "cert_path";
+    let hint = if is_from_ops_config {
+        Some(format!(
+            "name the config.toml of op-conductor-ops in {CLUSTER_ENV_VAR} instead"
+        ))
+    } else {
+        suggest::similar_config_key(key, known_keys)
+            .map(|similar| format!("did you mean {similar}?"))
+    };
     Failure::new(anyhow!(
         "{}: unknown configuration key {key}",
         path.display()

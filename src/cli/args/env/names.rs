@@ -29,7 +29,8 @@ pub(super) const GO_TOOL_FLAGS: [&str; 7] = [
 pub(super) const SAFETY_OVERRIDE_FLAGS: [&str; 3] = ["ALLOW", "NO_HASH_CHECK", "YES"];
 
 /// The flags of `status` that `verify` does not have.
-const STATUS_ONLY_FLAGS: [&str; 6] = [
+const STATUS_ONLY_FLAGS: [&str; 7] = [
+    "CONDUCTOR_RPC",
     "MEMBERS",
     "NETWORK",
     "SAVED_BLOCKS",

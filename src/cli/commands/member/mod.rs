@@ -3,14 +3,13 @@
 mod text;
 
 use std::io::{self, IsTerminal};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 
-use crate::cli::args::rpc_targets;
+use crate::cli::args::cluster::ClusterRpcOptions;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::{Format, parse_pair, parse_timeout};
@@ -24,7 +23,7 @@ use crate::member::execution::{self, Event, Task};
 use crate::member::{ListedVoting, NO_LEADER_HINT, Obstacle, Request, Risk};
 use crate::raft::{Server, Suffrage};
 use crate::rpc::RpcAddress;
-use crate::status::observe::{Connection, NoCluster, RpcTarget, ServerUrls, StatusTimeouts};
+use crate::status::observe::{Connection, NoCluster, ServerUrls, StatusTimeouts};
 
 const HELP: &str = "\
 Examples:
@@ -136,24 +135,8 @@ struct EntryOptions {
 
 #[derive(Debug, Args)]
 struct ClusterOptions {
-    /// The config.toml of op-conductor-ops, which shows every op-node [default: the cluster of this
-    /// host]
-    #[arg(long, value_name = "FILE")]
-    members: Option<PathBuf>,
-
-    /// Network of the cluster, if the file of --members has several
-    #[arg(long, value_name = "NAME", requires = "members")]
-    network: Option<String>,
-
-    /// RPC URL of an op-conductor of the cluster, in place of --members. With one URL, the other
-    /// members are expected on the same port. Repeatable
-    #[arg(long, value_name = "URL", conflicts_with = "members")]
-    conductor_rpc: Vec<Secret>,
-
-    /// HTTP header for the given URLs and those of --members. Pass 'Name: value', or @FILE with one
-    /// header per line. Repeatable
-    #[arg(long, value_name = "HEADER")]
-    rpc_header: Vec<Secret>,
+    #[command(flatten)]
+    rpc: ClusterRpcOptions,
 
     /// Time limit for each query, for slow gateways [default: 2s for a URL, and otherwise 1s]
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
@@ -267,29 +250,17 @@ impl EntryOptions {
 
 impl ClusterOptions {
     fn address(&self, flag: &str, url: Option<&Secret>) -> Result<Option<RpcAddress>, Failure> {
-        url.map(|url| rpc_targets::address(flag, url, &self.rpc_header))
-            .transpose()
+        url.map(|url| self.rpc.address(flag, url)).transpose()
     }
 
     /// Returns the way to the cluster, and what the members file says about its voters.
     fn connect(&self) -> Result<(Connection, ListedVoting), Failure> {
-        let mut voting = ListedVoting::default();
-        let mut targets = Vec::new();
-        if let Some(path) = &self.members {
-            let network = self.network.as_deref();
-            let listed = rpc_targets::from_members_file(path, network, &self.rpc_header)?;
-            targets = listed.targets;
-            voting = listed.voting;
-        }
-        for url in &self.conductor_rpc {
-            let address = rpc_targets::address("--conductor-rpc", url, &self.rpc_header)?;
-            targets.push(RpcTarget::from_address(address));
-        }
+        let cluster = self.rpc.resolve()?;
         let timeouts = self.timeout.map_or_else(
             StatusTimeouts::default,
             StatusTimeouts::from_request_timeout,
         );
-        Ok((Connection::new(targets, timeouts), voting))
+        Ok((Connection::new(cluster.targets, timeouts), cluster.voting))
     }
 
     fn list(&self) -> Result<Verdict, Failure> {
@@ -358,5 +329,6 @@ impl ChangeOptions {
 }
 
 fn to_failure(error: NoCluster) -> Failure {
-    Failure::new(error).hint("name the cluster with --members or --conductor-rpc")
+    Failure::new(error)
+        .hint("name the cluster with --members, --conductor-rpc or OP_CONDUCTOR_INIT_CLUSTER")
 }

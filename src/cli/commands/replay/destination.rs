@@ -1,10 +1,11 @@
 //! Finds the op-node that receives the blocks, its execution client, and their cluster.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::anyhow;
 use clap::Args;
 
+use crate::cli::args::cluster::ClusterRpcOptions;
 use crate::cli::args::rpc_targets;
 use crate::cli::args::secret::Secret;
 use crate::cli::failure::Failure;
@@ -26,23 +27,8 @@ pub(super) struct DestinationOptions {
     #[arg(long, value_name = "URL", requires = "node_rpc")]
     execution_rpc: Option<Secret>,
 
-    /// RPC URL of an op-conductor of the cluster, which is searched for other sequencers. The other
-    /// members are expected on the same port
-    #[arg(long, value_name = "URL", conflicts_with = "members")]
-    conductor_rpc: Option<Secret>,
-
-    /// The config.toml of op-conductor-ops, in place of --conductor-rpc
-    #[arg(long, value_name = "FILE")]
-    members: Option<PathBuf>,
-
-    /// Network of the cluster, if the file of --members has several
-    #[arg(long, value_name = "NAME", requires = "members")]
-    network: Option<String>,
-
-    /// HTTP header for the given URLs and those of --members. Pass 'Name: value', or @FILE with one
-    /// header per line. Repeatable
-    #[arg(long, value_name = "HEADER")]
-    rpc_header: Vec<Secret>,
+    #[command(flatten)]
+    cluster: ClusterRpcOptions,
 }
 
 pub(super) struct Destination {
@@ -58,15 +44,15 @@ impl DestinationOptions {
     /// Lets `cluster` follow the changes of the members file, unless that file or a header comes from
     /// a pipe, which cannot be read a second time.
     pub(super) fn follow_members_file(&self, cluster: &ClusterSource) {
-        let Some(path) = &self.members else {
+        let Some(path) = &self.cluster.selector.members else {
             return;
         };
-        let mut header_files = self.rpc_header.iter().filter_map(Secret::file);
+        let mut header_files = self.cluster.rpc_header.iter().filter_map(Secret::file);
         if !path.is_file() || !header_files.all(Path::is_file) {
             return;
         }
-        let network = self.network.clone();
-        let headers = self.rpc_header.clone();
+        let network = self.cluster.selector.network.clone();
+        let headers = self.cluster.rpc_header.clone();
         cluster.follow_file(
             path.clone(),
             Box::new(move |path| {
@@ -80,19 +66,11 @@ impl DestinationOptions {
     /// Returns the given programs, or else those of a local op-conductor. If there are several,
     /// `state_dir` selects one.
     pub(super) fn resolve(&self, state_dir: Option<&Path>) -> Result<Destination, Failure> {
-        let address = |flag, url| rpc_targets::address(flag, url, &self.rpc_header);
-        let targets = match (&self.members, &self.conductor_rpc) {
-            (Some(path), _) => {
-                rpc_targets::from_members_file(path, self.network.as_deref(), &self.rpc_header)?
-                    .targets
-            }
-            (None, Some(url)) => vec![RpcTarget::from_address(address("--conductor-rpc", url)?)],
-            (None, None) => Vec::new(),
-        };
+        let targets = self.cluster.resolve()?.targets;
         if let (Some(op_node), Some(client)) = (&self.node_rpc, &self.execution_rpc) {
             return Ok(Destination {
-                op_node: address("--node-rpc", op_node)?,
-                client: address("--execution-rpc", client)?,
+                op_node: self.cluster.address("--node-rpc", op_node)?,
+                client: self.cluster.address("--execution-rpc", client)?,
                 cluster: ClusterAccess::Named(targets),
                 local: None,
                 own_netns_id: None,

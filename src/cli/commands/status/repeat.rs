@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
-use crate::cli::commands::running_cluster::{Format, RunningClusterCheck, Targets, worst_verdict};
+use crate::cli::args::rpc_targets::RpcTargets;
+use crate::cli::commands::running_cluster::{Format, RunningClusterCheck, worst_verdict};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::cluster_status::{
     ClusterReport, Situation, describe_awaited, describe_failed_check,
@@ -21,7 +22,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// A check that can be repeated.
 pub(super) struct RepeatedCheck<'a> {
     pub(super) check: RunningClusterCheck<'a>,
-    pub(super) targets: Targets,
+    pub(super) targets: RpcTargets,
     pub(super) timeouts: StatusTimeouts,
     pub(super) goal: Goal,
 }

@@ -20,9 +20,9 @@ pub(super) use options::CheckOptions;
 pub(crate) use summary::result_word;
 
 use self::state_files::LocalConductors;
-use super::running_cluster::{Targets, query_local_clusters};
+use super::running_cluster::query_local_clusters;
 use crate::cli::args::argv::Argv;
-use crate::cli::args::rpc_targets;
+use crate::cli::args::rpc_targets::{self, RpcTargets};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::{CiFormat, CiFormatOption};
 use crate::cli::render::output::notice;
@@ -89,9 +89,7 @@ impl Options {
     pub(crate) fn run(&self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
         let format = self.format.get();
         let targets = match rpc_targets::as_urls(&self.state_dir)? {
-            Some(urls) => {
-                Targets::Remote(rpc_targets::from_urls(&urls, self.checks.rpc_headers())?)
-            }
+            Some(urls) => rpc_targets::from_urls(&urls, self.checks.rpc_headers())?,
             None if !self.state_dir.is_empty() || self.requires_state_files() => {
                 return check_state_files(&self.checks, &self.state_dir, format);
             }
@@ -103,7 +101,7 @@ impl Options {
                     return check_local_host(&self.checks, format, &discovery, &processes);
                 }
                 // `status` explains why no op-conductor was found.
-                Targets::Local
+                RpcTargets::default()
             }
         };
         let expected = self.checks.read_expected()?;

@@ -1,0 +1,44 @@
+//! Observes the cluster that the user names or, if there is none, the clusters of this host.
+
+use super::StatusTimeouts;
+use super::local_host::{LocalCluster, observe_local};
+use super::remote::observe_targets;
+use super::target::RpcTarget;
+use super::watch::CheckRequest;
+use crate::host::ConductorProcess;
+use crate::status::observation::Observations;
+
+/// The result of [`observe_clusters`].
+#[derive(Debug)]
+pub(crate) enum ObservedClusters {
+    Named(Box<Observations>),
+    /// The clusters of this host, of which there may be none.
+    Local(Vec<LocalCluster>),
+}
+
+/// Returns whether the op-conductors of this host take part in an observation of `targets`. They
+/// do unless the cluster is named by URLs alone.
+pub(crate) fn involves_local_host(targets: &[RpcTarget]) -> bool {
+    targets.is_empty() || targets.iter().any(RpcTarget::is_listed)
+}
+
+/// Observes the cluster of `targets` or, without any, the clusters of the `conductors` of this host.
+/// `own_netns_id` identifies the network namespace of this process.
+pub(crate) fn observe_clusters(
+    targets: &[RpcTarget],
+    conductors: &[ConductorProcess],
+    own_netns_id: Option<u64>,
+    timeouts: StatusTimeouts,
+    request: CheckRequest<'_>,
+) -> ObservedClusters {
+    if targets.is_empty() {
+        return ObservedClusters::Local(observe_local(conductors, own_netns_id, timeouts, request));
+    }
+    let locals = if involves_local_host(targets) {
+        conductors
+    } else {
+        &[]
+    };
+    let observations = observe_targets(targets, locals, own_netns_id, timeouts, request);
+    ObservedClusters::Named(Box::new(observations))
+}
