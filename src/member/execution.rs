@@ -151,10 +151,10 @@ impl Report {
 }
 
 /// Returns the members and the leader of a cluster.
-pub(crate) fn list(connection: &mut Connection) -> Result<Report, NoCluster> {
+pub(crate) fn list(observations: &Observations) -> Report {
     let mut report = Report::default();
-    report.describe(&connection.observe(None)?);
-    Ok(report)
+    report.describe(observations);
+    report
 }
 
 /// Carries out `task`. Fails only before the first call.

@@ -74,6 +74,15 @@ impl RpcAddress {
         Some(SocketAddr::new(ip, self.port).to_string())
     }
 
+    /// Returns the URL with its scheme and port, or `None` if it may hold a secret.
+    pub(crate) fn to_public_url(&self) -> Option<String> {
+        if self.url.as_ref().is_some_and(RpcUrl::may_have_secret) {
+            return None;
+        }
+        let scheme = if self.is_https() { "https" } else { "http" };
+        Some(format!("{scheme}://{}", self.host_and_port()))
+    }
+
     /// Returns whether both addresses have the same port and path. Behind a gateway, another path
     /// is another server.
     pub(crate) fn has_same_port_and_path(&self, other: &RpcAddress) -> bool {

@@ -51,6 +51,7 @@ mod log;
 mod manual;
 #[cfg(target_os = "linux")]
 mod member;
+mod member_draft;
 mod monitoring;
 mod output_escaping;
 mod pages;

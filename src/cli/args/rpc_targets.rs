@@ -226,12 +226,16 @@ fn url_failure(url: &str, error: RpcError) -> Failure {
 
 /// Returns the failure for a members file whose URLs cannot be used, or for an invalid header.
 fn members_failure(path: &Path, error: RpcTargetError) -> Failure {
+    let context = error_context(MEMBERS_FLAG, path);
     match error {
-        RpcTargetError::InvalidUrl { cause, .. } if matches!(*cause, RpcError::Header { .. }) => Failure::new(*cause).context(HEADER_FLAG),
-        RpcTargetError::InvalidUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)),
-        RpcTargetError::MissingUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)).hint(
-            "give the config.toml of op-conductor-ops. To compare the membership with another kind \
-             of file, use `status --expect`",
+        RpcTargetError::InvalidUrl { cause, .. } if matches!(*cause, RpcError::Header { .. }) => {
+            Failure::new(*cause).context(HEADER_FLAG)
+        }
+        RpcTargetError::InvalidUrl { .. } => Failure::new(error).context(context),
+        RpcTargetError::MissingUrl { .. } => Failure::new(error).context(context).hint(
+            "give the config.toml of op-conductor-ops, with that URL filled in. \
+             `member list --format toml` drafts one. To compare the membership with another \
+             kind of file, use `status --expect`",
         ),
     }
 }

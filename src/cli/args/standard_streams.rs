@@ -35,13 +35,16 @@ pub(super) fn stream_support(subcommand: &str, arg: &Arg) -> StreamSupport {
 
 /// Returns what the command writes to stdout. The command line need not be valid.
 pub(crate) fn stdout_content(argv: &Argv<'_>) -> StdoutContent {
-    let prints_metrics = argv.values_of("--format").contains(&"prometheus".into());
+    let formats = argv.values_of("--format");
+    let has_data_format = formats
+        .iter()
+        .any(|format| format == "prometheus" || format == "toml");
     let has_stream_destination = argv.values_of("--backup-dir").contains(&STREAM_PATH.into());
     match argv.full_subcommand_name().as_str() {
         "backup" if has_stream_destination && !argv.requests_help => StdoutContent::Archive,
         // `log search` is not listed, because a quiet search only tests for a match, like `grep -q`.
         "log" | "log export" | "completions" => StdoutContent::Data,
-        _ if prints_metrics => StdoutContent::Data,
+        _ if has_data_format => StdoutContent::Data,
         _ => StdoutContent::Report,
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::StatusTimeouts;
 use super::clusters::{ObservedClusters, observe_clusters};
+use super::confirmed_urls::{ConfirmedUrls, UrlSources};
 use super::local_host::NotObserved;
 use super::local_server::run_beside;
 use super::network::NetworkView;
@@ -147,6 +148,31 @@ impl Connection {
         }
         let result = results.pop().ok_or(NoCluster::NoConductor)?;
         result.map_err(NoCluster::NotObserved)
+    }
+
+    /// Returns each member in `observations`, with those of its URLs that can be confirmed.
+    pub(crate) fn confirm_urls(&self, observations: &Observations) -> Vec<ConfirmedUrls> {
+        let network = system_network(self.timeouts);
+        let mut confirmed = Vec::new();
+        for server in &observations.servers {
+            let Some(member) = &server.member else {
+                continue;
+            };
+            let listed_name = server.listed_as.as_ref().unwrap_or(&server.id);
+            let pid = server.local.as_ref().and_then(|local| local.pid);
+            let mut processes = self.conductors.iter();
+            let sources = UrlSources {
+                member,
+                server,
+                listed: self.targets.iter().find(|target| target.lists(listed_name)),
+                process: processes.find(|process| pid.is_some() && process.pid == pid),
+                is_in_other_namespace: observations.netns_pid(server).is_some(),
+                network: &network,
+                timeout: self.timeouts.remote_request,
+            };
+            confirmed.push(sources.confirm());
+        }
+        confirmed
     }
 
     /// Queries the op-conductor that is to become `server`. Its URL comes from `urls`, a members file

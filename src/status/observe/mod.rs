@@ -3,6 +3,7 @@
 
 mod branches;
 mod clusters;
+mod confirmed_urls;
 mod connection;
 mod durability;
 mod first_election;
@@ -29,6 +30,7 @@ mod watch;
 use std::time::Duration;
 
 pub(crate) use clusters::{ObservedClusters, involves_local_host, observe_clusters};
+pub(crate) use confirmed_urls::ConfirmedUrls;
 pub(crate) use connection::{Candidate, Connection, NoCluster, ServerUrls};
 pub(crate) use durability::{SavedBlocksPath, observe_durability, observe_watcher};
 pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_local};

@@ -1,11 +1,12 @@
 //! The `member` subcommand, which lists and changes the members of a running cluster.
 
+mod list;
+mod ops_config;
 mod text;
 
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use anyhow::anyhow;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 
@@ -15,19 +16,19 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::{Format, parse_pair, parse_timeout};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::cluster_status::describe_voting_mismatch;
-use crate::cli::render::json::member::{ChangeOutput, ListOutput};
+use crate::cli::render::json::member::ChangeOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::prompt::confirm;
 use crate::cluster::{check_address, check_id};
 use crate::member::execution::{self, Event, Task};
-use crate::member::{ListedVoting, NO_LEADER_HINT, Obstacle, Request, Risk};
+use crate::member::{ListedVoting, Obstacle, Request, Risk};
 use crate::raft::{Server, Suffrage};
 use crate::rpc::RpcAddress;
 use crate::status::observe::{Connection, NoCluster, ServerUrls, StatusTimeouts};
 
 const HELP: &str = "\
 Examples:
-  op-conductor-init member list
+  op-conductor-init member list --format toml > config.toml
   op-conductor-init member add sequencer-4=seq-4:50050 --members config.toml
   op-conductor-init member remove sequencer-3 --members config.toml
   op-conductor-init member transfer sequencer-2 --members config.toml
@@ -55,11 +56,8 @@ pub(crate) struct Options {
 
 #[derive(Debug, Subcommand)]
 enum MemberCommand {
-    /// List the members and the leader
-    List {
-        #[command(flatten)]
-        cluster: ClusterOptions,
-    },
+    /// List the members and the leader, or draft a config.toml
+    List(list::ListOptions),
     /// Add a server as a nonvoter, and promote it once it could take over
     Add {
         #[command(flatten)]
@@ -141,15 +139,15 @@ struct ClusterOptions {
     /// Time limit for each query, for slow gateways [default: 2s for a URL, and otherwise 1s]
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
     timeout: Option<Duration>,
-
-    #[command(flatten)]
-    format: FormatOption,
 }
 
 #[derive(Debug, Args)]
 struct ChangeOptions {
     #[command(flatten)]
     cluster: ClusterOptions,
+
+    #[command(flatten)]
+    format: FormatOption,
 
     /// Run the checks and print the calls, without sending them
     #[arg(long)]
@@ -194,7 +192,7 @@ fn parse_entry(text: &str) -> Result<Server, String> {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         match &self.command {
-            MemberCommand::List { cluster } => cluster.list(),
+            MemberCommand::List(options) => options.run(),
             MemberCommand::Add {
                 entry,
                 nonvoter,
@@ -262,29 +260,11 @@ impl ClusterOptions {
         );
         Ok((Connection::new(cluster.targets, timeouts), cluster.voting))
     }
-
-    fn list(&self) -> Result<Verdict, Failure> {
-        let (mut connection, _) = self.connect()?;
-        let report = execution::list(&mut connection).map_err(to_failure)?;
-        if report.members.is_empty() {
-            let error = anyhow!("no op-conductor has reported the members");
-            return Err(Failure::new(error).hint(NO_LEADER_HINT));
-        }
-        self.format.print(
-            || text::render_members(&report),
-            || ListOutput::new(&report),
-        )?;
-        if report.leader.is_some() {
-            return Ok(Verdict::Passed);
-        }
-        notice("note: no leader responds, so this list may be out of date");
-        Ok(Verdict::Inconclusive)
-    }
 }
 
 impl ChangeOptions {
     fn run(&self, request: Request, urls: ServerUrls) -> Result<Verdict, Failure> {
-        let format = &self.cluster.format;
+        let format = &self.format;
         let (mut connection, voting) = self.cluster.connect()?;
         let mut task = Task {
             request,

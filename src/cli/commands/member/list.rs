@@ -1,0 +1,71 @@
+//! Runs `member list`.
+
+use anyhow::anyhow;
+use clap::{Args, ValueEnum};
+
+use super::{ClusterOptions, ops_config, text, to_failure};
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::json::member::ListOutput;
+use crate::cli::render::output::{notice, print, print_json};
+use crate::member::{NO_LEADER_HINT, execution};
+use crate::status::observe::ConfirmedUrls;
+
+/// The name of the network in a draft, unless `--network` gives one.
+const DEFAULT_NETWORK: &str = "default";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum ListFormat {
+    /// Human-readable text
+    Text,
+    /// JSON, for scripts
+    Json,
+    /// A draft of the config.toml of op-conductor-ops
+    Toml,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ListOptions {
+    #[command(flatten)]
+    cluster: ClusterOptions,
+
+    /// Output format
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = ListFormat::Text)]
+    format: ListFormat,
+}
+
+impl ListOptions {
+    pub(super) fn run(&self) -> Result<Verdict, Failure> {
+        let (mut connection, _) = self.cluster.connect()?;
+        let observations = connection.observe(None).map_err(to_failure)?;
+        let report = execution::list(&observations);
+        if report.members.is_empty() {
+            let error = anyhow!("no op-conductor has reported the members");
+            return Err(Failure::new(error).hint(NO_LEADER_HINT));
+        }
+        match self.format {
+            ListFormat::Text => print(&text::render_members(&report))?,
+            ListFormat::Json => print_json(&ListOutput::new(&report))?,
+            ListFormat::Toml => self.print_draft(&connection.confirm_urls(&observations))?,
+        }
+        if report.leader.is_some() {
+            return Ok(Verdict::Passed);
+        }
+        notice("note: no leader responds, so this list may be out of date");
+        Ok(Verdict::Inconclusive)
+    }
+
+    fn print_draft(&self, servers: &[ConfirmedUrls]) -> Result<(), Failure> {
+        let network = self.cluster.rpc.selector.network.as_deref();
+        print(&ops_config::render(
+            network.unwrap_or(DEFAULT_NETWORK),
+            servers,
+        ))?;
+        if servers
+            .iter()
+            .any(|urls| urls.conductor.is_none() || urls.op_node.is_none())
+        {
+            notice("note: some URLs are not confirmed. Fill in the lines that are comments");
+        }
+        Ok(())
+    }
+}
