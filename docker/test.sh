@@ -3,7 +3,16 @@
 #                     named leader sequences, and tears all of it down; the exit status tells. With STACK=real, each has
 #                     a real op-node and op-geth in place of the stub, and more is tried (gate --stack real)
 # ./test.sh inspect   info and verify of what was generated
+#
+# The practice cluster (docs/guides/practice.md):
+# ./test.sh up                          starts three servers with op-node, op-geth and watchers, and leaves them running
+# ./test.sh op-conductor-init ARGS...   runs the program in the cluster's network
+# ./test.sh compose ARGS...             runs Docker Compose on the cluster
+# ./test.sh cut-power                   kills and restarts all servers, whose execution clients lose their last blocks
+# ./test.sh down                        removes the cluster with its images and files
 set -euo pipefail
+action=${1:-}
+caller_dir=$PWD
 cd "$(dirname "$0")"
 leader=sequencer-2
 head=../tests/vectors/payload/v3.ssz
@@ -22,15 +31,26 @@ compose() {
 
 # Prints one line for each prerequisite that is missing.
 list_missing_prerequisites() {
-    command -v cargo >/dev/null || echo "Rust: install it with rustup (https://rustup.rs)"
-    command -v cc >/dev/null || echo "a C compiler: on Debian, install gcc and libc6-dev"
-    command -v go >/dev/null || echo "Go: install it from https://go.dev/dl"
+    if [ "$action" = test ] || [ -z "${PROGRAM:-}" ]; then
+        command -v cargo >/dev/null || echo "Rust: install it with rustup (https://rustup.rs)"
+        command -v cc >/dev/null || echo "a C compiler: on Debian, install gcc and libc6-dev"
+    fi
+    if [ "$action" = test ] || [ -z "${ORACLE_BIN:-}" ]; then
+        command -v go >/dev/null || echo "Go: install it from https://go.dev/dl"
+    fi
+    if [ "$action" = up ]; then
+        command -v curl >/dev/null || echo "curl: install it with your package manager"
+        command -v jq >/dev/null || echo "jq: install it with your package manager"
+    fi
     if ! command -v docker >/dev/null; then
         echo "Docker: install it and start its daemon"
     elif ! docker version >/dev/null 2>&1; then
         echo "a Docker daemon that this user can access: start it, or set DOCKER_HOST"
     fi
-    if [ "${STACK:-stub}" != real ] && ! docker compose version >/dev/null 2>&1 && ! command -v docker-compose >/dev/null; then
+    if [ "$action" = test ] && [ "${STACK:-stub}" = real ]; then
+        return
+    fi
+    if ! docker compose version >/dev/null 2>&1 && ! command -v docker-compose >/dev/null; then
         echo "Docker Compose: install the plugin, or docker-compose"
     fi
 }
@@ -86,7 +106,7 @@ boot() {
     echo "PASSED: $leader leads and sequences"
 }
 
-case ${1:-} in
+case $action in
 test)
     check_prerequisites
     if [ "${STACK:-stub}" = real ]; then
@@ -106,8 +126,14 @@ inspect)
     tool info --state-dir work/raft-state
     tool verify --state-dir work/raft-state
     ;;
+up | down | op-conductor-init | compose | cut-power)
+    [ "$action" != up ] || check_prerequisites
+    # PROGRAM and ORACLE_BIN may be relative paths.
+    cd "$caller_dir"
+    exec "$(dirname "$0")/practice.sh" "$@"
+    ;;
 *)
-    sed -n '2,5s/^# //p' "$0" >&2
+    sed -En '2,12s/^# ?//p' test.sh >&2
     exit 2
     ;;
 esac

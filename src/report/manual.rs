@@ -31,6 +31,7 @@ pub(crate) static DOCUMENTS: &[Document] = documents![
     "guides/monitoring",
     "guides/new-cluster",
     "guides/operations",
+    "guides/practice",
     "guides/standby-site",
     "guides/systemd",
     "guides/upgrade-testing",

@@ -46,7 +46,7 @@ create_chain() {
 
 # init_database SERVICE GENESIS_FILE
 init_database() {
-    docker compose --progress quiet run --rm --entrypoint /op-geth l1 --verbosity=2 init --datadir="/chain/$1" "/chain/$2"
+    docker compose --progress quiet run --rm --entrypoint /op-geth l1 --verbosity=1 init --datadir="/chain/$1" "/chain/$2"
 }
 
 # container_address SERVICE
@@ -104,7 +104,8 @@ cut_power() {
     local services=("$@" "${OP_NODES[@]}" "${CLIENTS_OF_CHAIN[@]}") client
     # The disk that survives is a copy from some blocks earlier.
     for client in "${CLIENTS_OF_CHAIN[@]}"; do
-        docker compose --progress quiet pause "$client"
+        # On a busy host, Docker can time out while it freezes the processes.
+        wait_until docker compose --progress quiet pause "$client"
         cp -a "chain/$client" "chain/$client.disk"
         docker compose --progress quiet unpause "$client"
     done

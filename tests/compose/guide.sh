@@ -1,17 +1,17 @@
 # shellcheck shell=bash
-# Extracts the command blocks from the Docker Compose guide, and runs them unchanged. Source steps.sh first.
+# Extracts the command blocks from the guides, and runs them unchanged. Source steps.sh first.
 
 BLOCKS_DIR=$SCRATCH/blocks
 BLOCK_TIMEOUT_SECONDS=600
 
-# Writes each `sh` block to the file BLOCKS_DIR/HEADING.NUMBER.sh. The numbers start at 1 in each section.
+# extract_guide_blocks FILE: writes each `sh` block to the file BLOCKS_DIR/HEADING.NUMBER.sh. The numbers start at 1 in each section.
 extract_guide_blocks() {
     mkdir "$BLOCKS_DIR"
     awk -v dir="$BLOCKS_DIR" '
         /^ *```/ { file = ($1 == "```sh") ? dir "/" heading "." (++number) ".sh" : ""; next }
         file { print > file; next }
         /^## / { heading = substr($0, 4); number = 0 }
-    ' docs/guides/docker-compose.md
+    ' "$1"
 }
 
 # guide_block HEADING NUMBER: prints a block, and records that it was used.
@@ -24,6 +24,18 @@ follow_guide() {
     local commands
     commands=$(guide_block "$1" "$2") || return 2
     timeout "$BLOCK_TIMEOUT_SECONDS" bash -e -o pipefail -c "$commands"
+}
+
+# The test must not change the crontab of its user, so this program keeps the table in a file.
+replace_crontab() {
+    mkdir "$SCRATCH/bin"
+    cat >"$SCRATCH/bin/crontab" <<END
+#!/bin/sh
+[ "\$1" != -l ] || exec cat "$SCRATCH/crontab"
+cat >"$SCRATCH/crontab.new" && mv "$SCRATCH/crontab.new" "$SCRATCH/crontab"
+END
+    chmod +x "$SCRATCH/bin/crontab"
+    PATH=$SCRATCH/bin:$PATH
 }
 
 every_block_of_the_guide_was_run() {

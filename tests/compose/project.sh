@@ -1,9 +1,7 @@
 # shellcheck shell=bash
-# Creates the images and the directory in which the guide's commands run. Source steps.sh first.
+# Creates the images and the directory of a Compose project, for the test and for docker/practice.sh. First set PROJECT to its
+# name, PROJECT_DIR to its directory, IMAGE_LABEL to the label of its images, and SCRATCH to a directory for temporary files.
 
-# With this name, remove_leftovers in tests/runner/docker.sh finds the objects of a test that was killed.
-PROJECT=oci$$-compose
-PROJECT_DIR=$SCRATCH/project
 IMAGE_PREFIX=op-conductor-init/$PROJECT
 
 # add_program ROOT NAME PROGRAM: copies a program and its shared libraries into the root directory of an image.
@@ -21,7 +19,8 @@ build_image() {
     local root=$SCRATCH/images/$1
     install -d -m 1777 "$root/tmp"
     tar -c -C "$root" . |
-        docker import --change "LABEL op-conductor-init.cluster=$PROJECT" --change "$2" - "$IMAGE_PREFIX-$1" >/dev/null
+        docker import --change "LABEL $IMAGE_LABEL" --change "$2" - "$IMAGE_PREFIX-$1" >/dev/null
+    rm -r "$root"
 }
 
 create_project() {
@@ -44,22 +43,21 @@ OP_CONDUCTOR_INIT_IMAGE=$IMAGE_PREFIX-tool
 OP_CONDUCTOR_IMAGE=$IMAGE_PREFIX-conductor
 STACK_IMAGE=$IMAGE_PREFIX-stack
 END
-    # The caller's environment must not select another project or other files.
-    unset COMPOSE_PROJECT_NAME COMPOSE_FILE COMPOSE_PROFILES OWNER OP_CONDUCTOR_IMAGE OP_CONDUCTOR_INIT_IMAGE
-
-    # The test must not change the crontab of its user, so this program keeps the table in a file.
-    mkdir "$SCRATCH/bin"
-    cat >"$SCRATCH/bin/crontab" <<END
-#!/bin/sh
-[ "\$1" != -l ] || exec cat "$SCRATCH/crontab"
-cat >"$SCRATCH/crontab.new" && mv "$SCRATCH/crontab.new" "$SCRATCH/crontab"
-END
-    chmod +x "$SCRATCH/bin/crontab"
-    PATH=$SCRATCH/bin:$PATH
 }
 
+# Keeps the caller's environment from selecting another project, other files or other images.
+select_project() {
+    unset "${!COMPOSE_@}" OWNER OP_CONDUCTOR_IMAGE OP_CONDUCTOR_INIT_IMAGE STACK_IMAGE
+    export COMPOSE_PROJECT_NAME=$PROJECT
+}
+
+# Removes the containers, the network and the images, as far as they exist.
 remove_project() {
+    local images image
     # Without its files, Compose finds the objects by the name of the project.
-    (cd "$SCRATCH" && docker compose --progress quiet --project-name "$PROJECT" down --timeout 0 --remove-orphans) || true
-    docker image rm "$IMAGE_PREFIX"-{tool,conductor,stack} >/dev/null || true
+    (cd / && docker compose --progress quiet --project-name "$PROJECT" down --timeout 0 --remove-orphans) || return
+    images=$(docker image ls --format '{{.Repository}}' "$IMAGE_PREFIX-*") || return
+    for image in $images; do
+        docker image rm "$image" >/dev/null || return
+    done
 }

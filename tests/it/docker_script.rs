@@ -1,4 +1,4 @@
-//! `docker/test.sh test` checks its prerequisites before it builds anything.
+//! `docker/test.sh` checks its prerequisites before it builds anything.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -39,12 +39,14 @@ impl Host {
         fs::remove_file(self.0.path().join(program)).unwrap();
     }
 
+    fn script(&self, action: &str) -> Command {
+        let mut command = Command::new("docker/test.sh");
+        command.arg(action).env_clear().env("PATH", self.0.path());
+        command
+    }
+
     fn run_script(&self) -> RunOutput {
-        Command::new("docker/test.sh")
-            .arg("test")
-            .env_clear()
-            .env("PATH", self.0.path())
-            .capture()
+        self.script("test").capture()
     }
 
     /// Asserts that the script stops before a build, with a message that contains all `needles`.
@@ -92,4 +94,32 @@ fn macos_is_told_to_use_linux() {
     let host = Host::complete();
     host.install("uname", "echo Darwin");
     host.assert_refuses(&["macOS", "Linux virtual machine"]);
+}
+
+#[test]
+fn practice_cluster_needs_no_compiler_for_supplied_programs() {
+    let host = Host::complete();
+    host.uninstall("cargo");
+    host.uninstall("go");
+    let mut script = host.script("up");
+    let stderr = script
+        .env("PROGRAM", "supplied")
+        .capture()
+        .expect_exit(2)
+        .stderr;
+    assert!(stderr.contains("Go:") && stderr.contains("jq:"), "{stderr}");
+    assert!(!stderr.contains("Rust:"), "{stderr}");
+}
+
+#[test]
+fn practice_cluster_refuses_the_daemon_of_another_host() {
+    let host = Host::complete();
+    for program in ["cksum", "cut"] {
+        symlink(format!("/usr/bin/{program}"), host.0.path().join(program)).unwrap();
+    }
+    host.install("docker", "echo ssh://production.example");
+    host.script("compose")
+        .capture()
+        .expect_exit(2)
+        .expect_in_stderr("ssh://production.example");
 }
