@@ -22,8 +22,10 @@ macro_rules! documents {
 pub(crate) static DOCUMENTS: &[Document] = documents![
     "architecture",
     "guides/backup-restore",
+    "guides/checklist",
     "guides/ci",
     "guides/docker-compose",
+    "guides/existing-cluster",
     "guides/inspecting-state",
     "guides/install",
     "guides/kubernetes",
