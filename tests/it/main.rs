@@ -27,6 +27,7 @@ mod cli;
 mod cluster_simulation;
 mod compact;
 mod corrupt_log;
+mod dashboard;
 mod docker_script;
 mod docs_commands;
 mod docs_guarantees;
