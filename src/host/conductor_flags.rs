@@ -5,7 +5,8 @@ use std::fmt;
 
 /// The flags that are retained, each with op-conductor's default value. All other flags are
 /// discarded, because they may hold secrets. (op-conductor/flags/flags.go, op-service/rpc/cli.go)
-const RETAINED_FLAGS: [(&str, &str); 16] = [
+const RETAINED_FLAGS: [(&str, &str); 17] = [
+    ("raft.bootstrap", "false"),
     ("raft.server.id", ""),
     ("raft.storage.dir", ""),
     ("raft.round-robin-leader-transfer", "false"),

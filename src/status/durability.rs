@@ -1,5 +1,6 @@
-//! Whether committed blocks are kept: the state of the watchers, and the blocks that were recently
-//! replaced. Neither changes the state of a cluster, which describes its availability.
+//! Whether committed blocks are kept: the state of the watchers, the blocks that were recently
+//! replaced, and leftover bootstrap flags. None of these changes the state of a cluster, which
+//! describes its availability.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -34,6 +35,8 @@ pub(crate) struct Durability {
     pub logs: Vec<SearchedLog>,
     /// The ids of the local servers whose logs could not be searched.
     pub unsearched_servers: Vec<String>,
+    /// The ids of the local servers that would bootstrap a new cluster after the loss of a disk.
+    pub bootstrap_servers: Vec<String>,
 }
 
 impl Durability {

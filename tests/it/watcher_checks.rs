@@ -375,6 +375,20 @@ fn server_that_starts_paused_is_not_protected() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn bootstrap_flag_is_only_a_warning_of_status() {
+    let host = Host::new(|_| {});
+    let [without, with] = ["false", "true"].map(|value| {
+        let mut status = host.local_status("--format=json");
+        read_cluster(status.env("OP_CONDUCTOR_RAFT_BOOTSTRAP", value))
+    });
+    assert_eq!(without["warnings"], json!([]));
+    assert_eq!(with["warnings"][0]["servers"], json!(["b"]));
+    assert!(with["text"].as_str().unwrap().contains("NODE-039"));
+    assert_eq!(with["exit_status"], without["exit_status"], "{with}");
+}
+
+#[test]
 #[ignore = "extended: needs promtool"]
 fn metrics_serve_the_alerts() {
     let host = Host::new(|_| {});

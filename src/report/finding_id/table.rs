@@ -189,6 +189,7 @@ finding_ids! {
     LocksNotChecked = "NODE-036", ServerDirectory, Other;
     ReplacedStateNotChecked = "NODE-037", ServerDirectory, Other;
     BackupInService = "NODE-038", ServerDirectory, Other;
+    BootstrapFlagSet = "NODE-039", ServerDirectory, Other;
 
     LogsDiverge = "CLUSTER-001", Cluster, Other;
     ConfigurationsDiffer = "CLUSTER-002", Cluster, Other;

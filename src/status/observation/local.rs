@@ -25,6 +25,8 @@ pub(crate) struct LocalServer {
     pub is_in_container: bool,
     /// Whether op-conductor is seen to have `--paused`.
     pub starts_paused: bool,
+    /// Whether op-conductor is seen to have `--raft.bootstrap`.
+    pub has_bootstrap_flag: bool,
     pub supervisor: Supervisor,
     /// The activity of the systemd service, which is known only if op-conductor is stopped.
     pub unit_activity: UnitActivity,
@@ -57,6 +59,7 @@ impl LocalServer {
             saved_blocks_dir: None,
             is_in_container: false,
             starts_paused: false,
+            has_bootstrap_flag: false,
             supervisor: Supervisor::Unknown,
             unit_activity: UnitActivity::Unknown,
             is_process_one: false,

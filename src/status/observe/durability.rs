@@ -83,6 +83,11 @@ pub(crate) fn observe_durability(
         let status = WatcherStatus::new(watcher, paused_voter, Timestamp::now());
         durability.watchers.push(status);
     }
+    for server in observations.all_servers() {
+        if matches!(&server.local, Some(local) if local.has_bootstrap_flag) {
+            durability.bootstrap_servers.push(server.id.clone());
+        }
+    }
     for server in servers.iter().filter(|server| server.local.is_some()) {
         if !durability.logs.iter().any(|log| log.server == server.id) {
             durability.unsearched_servers.push(server.id.clone());

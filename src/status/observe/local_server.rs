@@ -332,6 +332,7 @@ fn process_facts(process: &ConductorProcess) -> LocalServer {
         saved_blocks_dir: process.saved_blocks_dir.clone(),
         is_in_container: process.root != Path::new("/") || process.is_own_namespace_init(),
         starts_paused: process.flags.is_enabled("paused"),
+        has_bootstrap_flag: process.flags.is_enabled("raft.bootstrap"),
         supervisor: process
             .service
             .clone()

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::checks::permissions::{self, User};
 use super::forecast::VolumeFault;
 use crate::durable::{IoError, Volume};
-use crate::host::DatabaseLock;
+use crate::host::{ConductorProcess, DatabaseLock};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::{Growth, Node};
 
@@ -198,6 +198,30 @@ impl HostCheck {
             problems: host.find_problems(nodes, locks),
             is_complete: true,
         }
+    }
+
+    /// Adds a warning for each of the `nodes` whose op-conductor has `--raft.bootstrap`.
+    pub(crate) fn with_flags(
+        mut self,
+        nodes: &[Node],
+        conductors: &[ConductorProcess],
+    ) -> HostCheck {
+        for node in nodes {
+            let has_flag = conductors.iter().any(|conductor| {
+                conductor.flags.is_enabled("raft.bootstrap") && conductor.uses_directory(&node.path)
+            });
+            if has_flag {
+                let finding = Finding::warning(
+                    FindingId::BootstrapFlagSet,
+                    "op-conductor has --raft.bootstrap, so it can form a second cluster if it \
+                     loses its disk",
+                )
+                .hint("remove that flag or OP_CONDUCTOR_RAFT_BOOTSTRAP before the next start");
+                let servers = std::slice::from_ref(&node.id);
+                self.problems.push(HostProblem::new(servers, finding, None));
+            }
+        }
+        self
     }
 
     /// Finds the errors that keep op-conductor from starting on the local host. Returns `None` if

@@ -15,7 +15,7 @@ use op_conductor_init::state::dir::LOG_FILE;
 use op_conductor_init::verify::{HostEnvironment, User, verify};
 use serde_json::Value;
 
-use crate::common::command::{run, run_in};
+use crate::common::command::{command, run, run_in};
 use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{append_log_entry, create_test_cluster};
@@ -406,4 +406,22 @@ fn volume_filled_by_free_pages_is_no_error_and_compaction_is_advised() {
         steps_text(&in_use).contains("compact full/a --output-dir OTHER-DISK && cp "),
         "{in_use:#}"
     );
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn bootstrap_flag_is_a_warning_for_its_own_server() {
+    let temp = temp_dir();
+    let state = create_test_cluster(temp.path());
+    for (value, dir, expected_count) in [("true", ".", 1), ("false", ".", 0), ("true", "a", 0)] {
+        let report = command(&state, &["verify", dir, "--preflight", "--json"])
+            .env("OP_CONDUCTOR_RAFT_SERVER_ID", "b")
+            .env("OP_CONDUCTOR_RAFT_STORAGE_DIR", &state)
+            .env("OP_CONDUCTOR_RAFT_BOOTSTRAP", value)
+            .capture()
+            .expect_exit(0)
+            .json();
+        let findings = findings_with_id(&report, "NODE-039");
+        assert_eq!(findings.count(), expected_count, "{report}");
+    }
 }

@@ -233,7 +233,7 @@ fn inspect_host(
                 (node.id.clone(), lock)
             })
             .collect();
-        Some(HostCheck::preflight(&host, nodes, &locks))
+        Some(HostCheck::preflight(&host, nodes, &locks).with_flags(nodes, conductors))
     } else if sources.iter().any(StateSource::is_unpacked) {
         // No server will start on the temporary directory of an unpacked backup.
         None

@@ -1,4 +1,4 @@
-//! The watchers and the replaced blocks of a cluster, as text, JSON and gauges.
+//! The watchers, the replaced blocks and the bootstrap flags of a cluster, as text, JSON and gauges.
 
 use serde::Serialize;
 
@@ -9,6 +9,7 @@ use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::{pluralize, wrap};
 use crate::cli::render::verbosity::Verbosity;
 use crate::cli::render::watcher::WatcherJson;
+use crate::report::FindingId;
 use crate::status::cluster_status::ClusterStatus;
 use crate::status::durability::{WatcherState, WatcherStatus};
 use crate::status::problem::Age;
@@ -22,7 +23,7 @@ fn needs_operator(report: &ClusterReport, watcher: &WatcherStatus) -> Option<boo
     outlook.needs_operator()
 }
 
-/// Renders the watchers, the replaced blocks, and the warning that blocks are about to be lost.
+/// Renders the watchers, the replaced blocks, and the warnings.
 pub(super) fn durability_lines(
     report: &ClusterReport,
     status: &ClusterStatus,
@@ -52,14 +53,42 @@ pub(super) fn durability_lines(
     if status.is_log_being_displaced() && !watchers.any(|watcher| watcher.state.saves_blocks()) {
         text += &wrap("Warning: ", 2, DISPLACED_LOG_WARNING);
     }
+    if let Some(warning) = bootstrap_warning(&durability.bootstrap_servers) {
+        text += &wrap("Warning: ", 2, &warning.message);
+    }
     text
 }
 
-/// The keys that the JSON of a cluster has for its watchers and its replaced blocks.
+/// A risk that changes neither the state nor the exit status.
+#[derive(Serialize)]
+struct Warning<'a> {
+    id: &'static str,
+    servers: &'a [String],
+    message: String,
+}
+
+fn bootstrap_warning(servers: &[String]) -> Option<Warning<'_>> {
+    if servers.is_empty() {
+        return None;
+    }
+    let id = FindingId::BootstrapFlagSet.code();
+    let message = format!(
+        "remove --raft.bootstrap from {}; see `explain {id}`",
+        join_with_and(servers)
+    );
+    Some(Warning {
+        id,
+        servers,
+        message,
+    })
+}
+
+/// The keys that the JSON of a cluster has for its watchers, its replaced blocks and its warnings.
 #[derive(Serialize)]
 pub(super) struct DurabilityJson<'a> {
     watchers: Vec<ClusterWatcherJson<'a>>,
     replaced_blocks: Option<Vec<ReplacedBlocksJson<'a>>>,
+    warnings: Vec<Warning<'a>>,
 }
 
 #[derive(Serialize)]
@@ -100,6 +129,7 @@ pub(super) fn durability_json(report: &ClusterReport) -> DurabilityJson<'_> {
         replaced_blocks: durability
             .is_search_conclusive()
             .then(|| replaced_blocks.collect()),
+        warnings: Vec::from_iter(bootstrap_warning(&durability.bootstrap_servers)),
     }
 }
 

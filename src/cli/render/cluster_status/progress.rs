@@ -66,6 +66,7 @@ pub(crate) struct Situation {
     not_checked: Vec<NotChecked>,
     watchers: Vec<WatcherStatus>,
     replaced_blocks: Option<ReplacedBlocks>,
+    bootstrap_servers: Vec<String>,
 }
 
 impl Situation {
@@ -93,6 +94,7 @@ impl Situation {
                 .map(|status| status.not_checked.clone())
                 .unwrap_or_default(),
             watchers,
+            bootstrap_servers: report.durability.bootstrap_servers.clone(),
             replaced_blocks: logs.find_map(|log| Some(log.replacement?.blocks)),
         }
     }

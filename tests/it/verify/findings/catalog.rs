@@ -761,7 +761,7 @@ fn error_catalog_lists_exactly_the_tested_findings() {
     let tested_here = CASES.iter().map(|(id, ..)| (*id).to_owned());
     let tested_elsewhere = (1..=29)
         .map(|number| format!("BOLT-{number:03}"))
-        .chain([6, 15, 16, 17, 32, 33, 36, 37, 38].map(|number| format!("NODE-{number:03}")))
+        .chain([6, 15, 16, 17, 32, 33, 36, 37, 38, 39].map(|number| format!("NODE-{number:03}")))
         .chain(["PAY-010", "CLUSTER-026", "CLUSTER-029", "CLUSTER-030"].map(str::to_owned));
     let tested: BTreeSet<String> = tested_here.chain(tested_elsewhere).collect();
 
