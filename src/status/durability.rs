@@ -22,6 +22,7 @@ pub(crate) const ASSUMPTIONS: &[&str] = &[
     "consensus_layer_sync",
     "client_storage",
     "l1_unchanged",
+    "log_has_unwritten_blocks",
 ];
 
 const NO_RECORD_HINT: &str = "start the watcher, or read its log to see whether it can write to \
