@@ -17,7 +17,8 @@ mod tests;
 
 pub(crate) use action::{Action, Dependency, KeepRunningReason, PauseReason, Runbook};
 use failed_servers::{
-    before_restoring_quorum, check_election, repair_servers, update_raft_address,
+    before_restoring_quorum, check_election, inspect_absent_server, repair_servers,
+    update_raft_address,
 };
 pub(crate) use final_check::is_safe;
 use final_check::{can_raft_commit, can_start_sequencer};
@@ -69,7 +70,8 @@ pub(crate) fn choose_next_step(
         .flat_map(|problem| actions_for(&view, status, problem))
         .find(|action| is_safe(&view, status, action))
         .unwrap_or_else(|| action_without_cause(&view, status));
-    // An action without a cause changes nothing, so it passes the check too.
+    let action = inspect_absent_server(&view, &action).unwrap_or(action);
+    // These two kinds of action change nothing, so they pass the check too.
     debug_assert!(is_safe(&view, status, &action));
 
     Some(ChosenStep {

@@ -419,3 +419,24 @@ fn plain_verify_lists_forbidden_files_as_not_checked() {
         &[r#"[0,null,"permission denied"]"#],
     );
 }
+
+#[test]
+#[ignore = "extended: needs root, unshare and ip"]
+fn host_of_a_crashed_server_is_recognized_by_its_address() {
+    for (host, expected) in [
+        ("192.0.2.1", "belongs on this host"),
+        ("192.0.2.2", "verify_other_servers"),
+        ("127.0.0.1", "verify_other_servers"),
+    ] {
+        let output = run_on_new_host(&format!(
+            r#"
+            ip link set lo up
+            ip address add 192.0.2.1/32 dev lo
+            printf '%s\n' '[networks.test]' 'sequencers = ["a"]' '[sequencers.a]' \
+                'raft_addr = "{host}:50050"' 'conductor_rpc_url = "http://{host}:8547"' >config.toml
+            run status --members config.toml --json
+            "#
+        ));
+        assert_contains(&output, &[expected, "status 2"]);
+    }
+}

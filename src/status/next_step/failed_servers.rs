@@ -126,6 +126,27 @@ fn repair_remote_servers(
     Some(Action::RunStatusOn { servers })
 }
 
+/// Returns the replacement for an `action` that would send the operator to the present host.
+pub(super) fn inspect_absent_server(view: &ClusterView<'_>, action: &Action) -> Option<Action> {
+    let (Action::RunStatusOn { servers }
+    | Action::CheckReachability { servers, .. }
+    | Action::BringBackVoters { servers }
+    | Action::StartInitialLeader { servers }
+    | Action::RestoreQuorum {
+        down: servers,
+        survivor: None,
+    }) = action
+    else {
+        return None;
+    };
+    let server = view
+        .servers()
+        .find(|server| server.is_absent_here && servers.contains(&server.key()))?;
+    Some(Action::VerifyStateFiles {
+        server: server.key(),
+    })
+}
+
 /// Points to the Raft connections if enough voters respond to elect a leader, but there is none.
 pub(super) fn check_election(view: &ClusterView<'_>) -> Option<Action> {
     if view.leader.is_some() {

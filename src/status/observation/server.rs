@@ -49,6 +49,9 @@ pub(crate) struct ServerObservation {
     pub client_head: Option<BlockRef>,
     /// The server's process and files, if it is on the local host.
     pub local: Option<LocalServer>,
+    /// Whether the server's address is one of the local host, where it has no open port and no known
+    /// process or service.
+    pub is_absent_here: bool,
     /// Whether the local Raft log has got a block since the first sample.
     pub has_log_grown: bool,
 }
@@ -77,6 +80,7 @@ impl ServerObservation {
             missing_leader_head: None,
             client_head: None,
             local: None,
+            is_absent_here: false,
             has_log_grown: false,
         }
     }

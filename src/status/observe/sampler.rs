@@ -1,5 +1,6 @@
 //! Takes one sample of a cluster: queries its servers, and then reads the local logs.
 
+mod absence;
 mod clients;
 mod diagnosis;
 mod quiet;
@@ -249,6 +250,7 @@ impl<'a> Sampler<'a> {
             _ => proxied,
         };
         self.check_raft_address(contact, &mut server);
+        server.is_absent_here = self.is_absent_here(contact, &server);
 
         let mut sample = ServerSample {
             server,

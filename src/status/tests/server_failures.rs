@@ -106,6 +106,19 @@ fn remote_server_that_is_down_is_not_started_unseen() {
 }
 
 #[test]
+fn operator_on_the_host_of_a_crashed_server_is_not_sent_there() {
+    for cluster in [
+        Cluster::healthy().down("c"),
+        Cluster::healthy().unreachable("c"),
+        Cluster::healthy().halted().down("a").down("c").leader(None),
+    ] {
+        cluster
+            .server("c", |server| server.is_absent_here = true)
+            .assert_step(Action::VerifyStateFiles { server: key("c") });
+    }
+}
+
+#[test]
 fn lost_quorum_leads_to_recovery_from_the_local_survivor() {
     let cluster = Cluster::healthy().on_host("c").halted().down("a").down("b");
     cluster

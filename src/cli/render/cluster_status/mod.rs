@@ -1,5 +1,6 @@
 //! Renders the status of running clusters as text, JSON, Prometheus gauges and CI reports.
 
+mod absent_server;
 mod ci_reports;
 mod commands;
 mod durability;
@@ -71,8 +72,10 @@ impl ClusterReport {
         member_flags: Option<&str>,
     ) -> ClusterReport {
         let status = classify(&observations);
-        let step = choose_next_step(&observations, &status)
-            .map(|step| steps::render(&step, &status, &observations, member_flags));
+        let step = choose_next_step(&observations, &status).map(|step| {
+            absent_server::render(&step.action, &observations)
+                .unwrap_or_else(|| steps::render(&step, &status, &observations, member_flags))
+        });
         ClusterReport {
             name,
             outcome: CheckOutcome::Checked {
@@ -141,7 +144,8 @@ impl ClusterReport {
             reason += &format!(", but `status` {gap}");
         }
         let step = match gap {
-            None | Some(VisibilityGap::SystemdTimedOut) => steps::name_a_target(),
+            None => absent_server::for_unidentified_host(),
+            Some(VisibilityGap::SystemdTimedOut) => steps::name_a_target(),
             Some(_) => steps::run_as_root(),
         };
         ClusterReport {
