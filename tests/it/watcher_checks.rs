@@ -179,9 +179,14 @@ fn check_of_a_sound_cluster_passes_and_asks_for_no_block() {
 
 #[test]
 fn first_check_uses_the_survey_of_the_start() {
-    let host = Host::new(|_| {});
+    // A new block would make the watcher query op-node before the check does.
+    let host = Host::new(|world| {
+        world.servers[1].node.flags.has_admin_api = false;
+        world.servers[1].node.partition = 1;
+        world.advance(1_000);
+    });
     let _watcher = host.start_watcher();
-    host.wait_for("state", "protected");
+    host.wait_for("reason", "admin_api_missing");
 
     // A check queries its own op-node after its survey.
     let state = host.cluster.state();
