@@ -14,6 +14,8 @@ use crate::payload::Release;
 pub(crate) fn report(mut failure: Failure, argv: &Argv<'_>) -> ExitCode {
     if let Some(hint) = suggestions::backups_hint(argv) {
         failure = failure.hint(hint);
+    } else if let Some(hint) = suggestions::host_name_hint(argv) {
+        failure = failure.hint(hint);
     }
     let failure = failure.map_text(|text| redact_arguments(text, argv));
     write_requested_formats(&failure, argv);

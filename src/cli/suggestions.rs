@@ -6,17 +6,20 @@ use clap::Command;
 
 use super::args::aliases::is_alias;
 use super::args::argv::Argv;
+use super::args::rpc_targets::is_http_url;
 
 /// The subcommands, each with other words for its job. clap would suggest a name that is merely
 /// spelled similarly.
-const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 13] = [
+const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 15] = [
     ("generate", &["create", "init", "new"]),
     ("info", &["inspect", "show"]),
     ("member", &["members", "membership", "replace"]),
     ("member add", &["add", "add-server", "join", "promote"]),
     ("member drain", &["drain", "restart"]),
     ("member list", &["leader"]),
+    ("member pause", &["pause"]),
     ("member remove", &["leave", "remove", "remove-server"]),
+    ("member resume", &["resume", "unpause"]),
     ("member set-address", &["move", "set-address"]),
     (
         "member transfer",
@@ -94,4 +97,20 @@ pub(super) fn backups_hint(argv: &Argv<'_>) -> Option<String> {
     Some(format!(
         "did you mean `op-conductor-init backups {name}`? `backup` only creates a backup"
     ))
+}
+
+/// Returns a hint if `status` has failed for a missing directory that may be meant as a host name.
+pub(super) fn host_name_hint(argv: &Argv<'_>) -> Option<&'static str> {
+    let typed = argv.first_typed_directory()?.to_str()?;
+    let may_be_host = argv.subcommand_name() == Some("status")
+        && typed.starts_with(char::is_alphabetic)
+        && !typed.contains(['/', ':'])
+        && Path::new(typed).symlink_metadata().is_err();
+    may_be_host.then_some("give an existing state directory, or a URL such as http://HOST:8547")
+}
+
+/// Returns a tip if the `argument` that clap has rejected is a URL that lacks its flag.
+pub(super) fn url_tip(argument: &str, argv: &Argv<'_>) -> Option<String> {
+    argv.flag("--conductor-rpc")?;
+    is_http_url(argument).then(|| "give the URL of an op-conductor in --conductor-rpc".to_owned())
 }

@@ -67,7 +67,9 @@ fn improve_suggestions(error: &mut clap::Error, argv: &Argv<'_>) {
     if error.kind() == ErrorKind::UnknownArgument
         && let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg)
     {
-        tip = tip.or_else(|| suggestions::alias_tip(flag, argv));
+        tip = tip
+            .or_else(|| suggestions::alias_tip(flag, argv))
+            .or_else(|| suggestions::url_tip(flag, argv));
     }
     if error.kind() == ErrorKind::InvalidSubcommand {
         tip = tip.or_else(|| suggestions::nested_subcommands_tip(argv));

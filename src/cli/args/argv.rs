@@ -339,6 +339,8 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
                 self.read_flag(argument);
             } else if argument == IGNORED_SUBCOMMAND && self.argv.tokens.len() == 1 {
                 continue;
+            } else if argument == "version" && self.argv.tokens.len() == 1 {
+                self.read_flag("--version".as_ref());
             } else if let Some(subcommand) = self.argv.invoked_command().find_subcommand(argument) {
                 self.argv.commands.push(subcommand);
                 self.argv.tokens.push(Token::verbatim(argument));

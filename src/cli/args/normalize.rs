@@ -11,7 +11,7 @@ use clap::Arg;
 
 use super::argv::{Argv, takes_path};
 use super::path_url::{file_url_to_path, is_remote, looks_remote, path_exists};
-use super::rpc_targets::{as_bare_address, is_http_url};
+use super::rpc_targets::{complete_bare_addresses, is_http_url};
 use super::secret::takes_secret;
 use super::standard_streams::{STREAM_PATH, StreamSupport, stream_support};
 use crate::backup::NoBackup;
@@ -244,7 +244,7 @@ pub(super) fn split_flag_value<'a>(arg: &Arg, text: &'a str) -> Vec<&'a str> {
 fn normalize_path_or_rpc_url(text: &str) -> Result<String, InvalidValue> {
     let url = trim_pasted(text);
     let has_scheme = url.contains("://") && !url.to_ascii_lowercase().starts_with("file:");
-    if !has_scheme && as_bare_address(Path::new(url)).is_none() {
+    if !has_scheme && complete_bare_addresses(Path::new(url)).is_none() {
         return normalize_path(text);
     }
     refuse_placeholder(url)?;

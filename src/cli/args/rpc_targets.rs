@@ -1,6 +1,7 @@
 //! Resolves the op-conductor URLs of a command, which are given as arguments or in a members file.
 
 use std::borrow::Cow;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
@@ -16,6 +17,8 @@ use crate::rpc::{RpcAddress, RpcError};
 use crate::status::observe::{RpcTarget, RpcTargetError};
 use crate::text::{redact_url, split_list};
 
+/// The RPC port of op-conductor in the manual, which is suggested for an address without a port.
+const USUAL_RPC_PORT: u16 = 8547;
 const CONDUCTOR_FLAG: &str = "--conductor-rpc";
 const HEADER_FLAG: &str = "--rpc-header";
 const MEMBERS_FLAG: &str = "--members";
@@ -66,11 +69,11 @@ pub(crate) fn is_http_url(text: &str) -> bool {
 /// # Errors
 /// Fails if they are a mixture of URLs and directories, or if a URL lacks its scheme.
 pub(crate) fn as_urls(arguments: &[PathBuf]) -> Result<Option<Vec<&str>>, Failure> {
-    if let Some(address) = arguments.iter().find_map(|path| as_bare_address(path)) {
-        let error = anyhow!("{address} is neither a directory nor a URL");
-        return Err(
-            Failure::new(error).hint(format!("to query an op-conductor, give http://{address}"))
-        );
+    for argument in arguments {
+        if let Some(urls) = complete_bare_addresses(argument) {
+            let error = anyhow!("{} is neither a directory nor a URL", argument.display());
+            return Err(Failure::new(error).hint(format!("to query an op-conductor, give {urls}")));
+        }
     }
 
     let urls: Vec<&str> = arguments
@@ -108,12 +111,24 @@ fn split_urls(list: &str) -> Vec<&str> {
     urls
 }
 
-/// Returns `argument` if it has the form `host:port`, and no file has that name.
-pub(super) fn as_bare_address(argument: &Path) -> Option<&str> {
-    let text = argument.to_str()?;
+/// Returns the URLs that `argument` stands for, if it is a list of addresses without a scheme and no
+/// file has that name.
+pub(super) fn complete_bare_addresses(argument: &Path) -> Option<String> {
+    let addresses = argument.to_str()?.split(',').map(str::trim);
+    let urls: Vec<String> = addresses
+        .map(complete_bare_address)
+        .collect::<Option<_>>()?;
+    argument.symlink_metadata().is_err().then(|| urls.join(" "))
+}
+
+/// Returns the URL for an IP address or for `host:port`.
+fn complete_bare_address(text: &str) -> Option<String> {
+    if let Ok(ip) = text.trim_matches(['[', ']']).parse::<IpAddr>() {
+        return Some(format!("http://{}", SocketAddr::new(ip, USUAL_RPC_PORT)));
+    }
     let (host, port) = text.rsplit_once(':')?;
     let is_address = !host.contains(['/', '@', '?', '#']) && port.parse::<u16>().is_ok();
-    (is_address && argument.symlink_metadata().is_err()).then_some(text)
+    is_address.then(|| format!("http://{text}"))
 }
 
 /// Validates the `urls` of the command line, and the `headers` that are sent to them.

@@ -5,6 +5,7 @@ pub(crate) mod actions;
 pub(crate) mod cluster_status;
 pub(crate) mod color;
 pub(crate) mod findings;
+mod fold;
 pub(crate) mod github;
 pub(crate) mod html;
 pub(crate) mod interruption;

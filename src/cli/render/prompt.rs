@@ -14,7 +14,8 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
 
-use crate::cli::failure::Failure;
+use super::output::notice;
+use crate::cli::failure::{Failure, Verdict};
 
 /// An event that ends the wait for a reply.
 enum PromptEvent {
@@ -48,6 +49,12 @@ pub(crate) fn confirm(question: &str) -> Result<bool, Failure> {
             Ok(reply == "y" || reply == "yes")
         }
     }
+}
+
+/// Acknowledges that the reply to a prompt was no, and returns the verdict of the command.
+pub(crate) fn report_cancellation() -> Verdict {
+    notice("The command was cancelled, and nothing was changed.");
+    Verdict::Failed
 }
 
 fn prompt_failure(error: io::Error) -> Failure {

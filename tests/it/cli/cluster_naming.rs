@@ -106,16 +106,21 @@ fn conductor_flag_takes_a_list_in_every_command() {
     let dir = site.dir.path();
     let urls = [0, 1, 2].map(|server| site.cluster.url(Process::Conductor(server)));
     fs::write(dir.join("urls"), urls.join("\n")).unwrap();
+    // Headers go only to the given URLs, so the cluster is healthy only if all of those are used.
+    for server in 0..urls.len() {
+        site.cluster
+            .state()
+            .gateway(Process::Conductor(server))
+            .required_header = Some(("x-key", "1"));
+    }
     for list in [
         urls.join(","),
         urls.join(" --conductor-rpc "),
         "@urls".to_owned(),
     ] {
         for line in ["status", "member list"] {
-            site.cluster.state().calls.clear();
-            run_line(dir, &format!("{line} --timeout 10s --conductor-rpc {list}")).expect_exit(0);
-            let calls = &site.cluster.state().calls;
-            assert!(calls.iter().any(|call| call.process.server() == 2));
+            let flags = format!("--timeout 10s --rpc-header x-key:1 --conductor-rpc {list}");
+            run_line(dir, &format!("{line} {flags}")).expect_exit(0);
         }
         // The URLs are validated before the state directory is found to be missing.
         let node = site.cluster.url(Process::Node(0));

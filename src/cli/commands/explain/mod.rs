@@ -9,7 +9,9 @@ use anyhow::anyhow;
 
 use self::lookup::{find_error_code, look_up, look_up_log};
 use crate::cli::args::shared::FormatOption;
+use crate::cli::args::values::Format;
 use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::output::{print_json, print_paged};
 use crate::durable::read_input;
 use crate::report::explain::Explanation;
 use crate::report::symptoms;
@@ -64,7 +66,10 @@ impl Options {
         } else {
             look_up(query.trim()).ok_or_else(|| not_found(&query))?
         };
-        self.format.print(|| text::render(&lookup), || &lookup)?;
+        match self.format.get() {
+            Format::Text => print_paged(&text::render(&lookup))?,
+            Format::Json => print_json(&lookup)?,
+        }
         Ok(Verdict::Passed)
     }
 }

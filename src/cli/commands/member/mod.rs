@@ -18,7 +18,7 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::cluster_status::describe_voting_mismatch;
 use crate::cli::render::json::member::ChangeOutput;
 use crate::cli::render::output::notice;
-use crate::cli::render::prompt::confirm;
+use crate::cli::render::prompt::{confirm, report_cancellation};
 use crate::cluster::{check_address, check_id};
 use crate::member::execution::{self, Event, Task};
 use crate::member::{ListedVoting, Obstacle, Request, Risk};
@@ -28,7 +28,7 @@ use crate::status::observe::{Connection, NoCluster, ServerUrls, StatusTimeouts};
 
 const HELP: &str = "\
 Examples:
-  op-conductor-init member list --format toml > config.toml
+  op-conductor-init member list --format toml
   op-conductor-init member add sequencer-4=seq-4:50050 --members config.toml
   op-conductor-init member remove sequencer-3 --members config.toml
   op-conductor-init member transfer sequencer-2 --members config.toml
@@ -283,8 +283,10 @@ impl ChangeOptions {
             && report.calls.is_empty()
             && io::stdin().is_terminal()
             && format.get() == Format::Text
-            && confirm(&text::question(confirmation))?
         {
+            if !confirm(&text::question(confirmation))? {
+                return Ok(report_cancellation());
+            }
             task.is_confirmed = true;
             report = execution::run(&mut connection, &task, &mut on_event).map_err(to_failure)?;
         }

@@ -15,7 +15,7 @@ pub(super) fn render_members(report: &Report) -> String {
         let role = if report.leader.as_ref() == Some(&member.id) {
             "leader"
         } else if member.suffrage == Suffrage::Voter {
-            "voter"
+            "follower"
         } else {
             "nonvoter"
         };

@@ -19,7 +19,7 @@ use crate::cli::args::values::{self, Format};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::replay::ReplayOutput;
 use crate::cli::render::progress::ProgressBar;
-use crate::cli::render::prompt::confirm;
+use crate::cli::render::prompt::{confirm, report_cancellation};
 use crate::replay::manual::{self, Report};
 use crate::replay::{ClusterSource, Obstacle, Replay};
 use crate::state::raft_chain;
@@ -121,6 +121,9 @@ impl Options {
         let report = destination
             .run_beside(|| self.replay_once(&replay))?
             .map_err(|failure| state.replace_temp_path_in(failure))?;
+        let Some(report) = report else {
+            return Ok(report_cancellation());
+        };
         self.format.print(
             || text::render(&report, self.dry_run),
             || ReplayOutput::new(&report, self.dry_run, text::summary(&report, self.dry_run)),
@@ -147,10 +150,11 @@ impl Options {
         }
     }
 
-    /// Replays the blocks, and asks for the confirmation if it is needed and can be given.
-    fn replay_once(&self, replay: &Replay) -> Result<Report, Failure> {
+    /// Replays the blocks, and asks for the confirmation if it is needed and can be given. Returns
+    /// `None` if the operator declines before anything has changed.
+    fn replay_once(&self, replay: &Replay) -> Result<Option<Report>, Failure> {
         if self.dry_run {
-            return manual::dry_run(replay).map_err(read_failure);
+            return manual::dry_run(replay).map(Some).map_err(read_failure);
         }
         let run = |is_confirmed| {
             manual::run(replay, is_confirmed, &ProgressBar::blocks("replaying"))
@@ -159,13 +163,13 @@ impl Options {
         let report = run(self.yes)?;
         let can_ask = io::stdin().is_terminal() && self.format.get() == Format::Text;
         // The answer can take long, so all checks are repeated afterwards.
-        if report.obstacle == Some(Obstacle::NotConfirmed)
-            && can_ask
-            && confirm(&text::question(&report))?
-        {
-            return run(true);
+        if report.obstacle == Some(Obstacle::NotConfirmed) && can_ask {
+            if !confirm(&text::question(&report))? {
+                return Ok(report.has_begun.then_some(report));
+            }
+            return run(true).map(Some);
         }
-        Ok(report)
+        Ok(Some(report))
     }
 }
 

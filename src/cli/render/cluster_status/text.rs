@@ -181,7 +181,17 @@ fn summarize(status: &ClusterStatus) -> (String, Vec<&Problem>) {
 }
 
 fn describe_silence(observations: &Observations) -> String {
+    let has_other_response = observations.all_servers().any(|server| {
+        matches!(
+            server.conductor,
+            Err(NoResponse::InvalidResponse | NoResponse::HttpStatus(_))
+        )
+    });
     match observations.all_servers().count() {
+        1 if has_other_response => "the server responds, but not as an op-conductor".to_owned(),
+        count if has_other_response => {
+            format!("none of the {count} servers responds as an op-conductor")
+        }
         1 => "the server does not respond".to_owned(),
         count => format!("none of the {count} servers responds"),
     }

@@ -7,6 +7,7 @@
 
 mod escape;
 mod line_stream;
+mod pager;
 mod quiet;
 mod stdout_content;
 
@@ -26,6 +27,7 @@ use stdout_content::stdout_content;
 pub(crate) use stdout_content::{StdoutContent, set_stdout_content};
 
 use super::color;
+use super::fold::fold_own_commands;
 use super::text::wrap;
 use crate::cli::failure::Failure;
 use crate::text::{escape_except_newlines, one_line};
@@ -67,11 +69,22 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
     print_even_if_quiet(text)
 }
 
+/// Prints a part of the manual, in a pager if it is long and stdout is a terminal.
+pub(crate) fn print_paged(text: &str) -> Result<(), Failure> {
+    if !withholds_results() && pager::try_show(&escape_text(text)) {
+        return Ok(());
+    }
+    print(text)
+}
+
 /// Prints text to stdout even in a quiet run, such as the changes that a prompt refers to.
 pub(crate) fn print_even_if_quiet(text: &str) -> Result<(), Failure> {
     let mut text = escape_text(text);
-    if io::stdout().is_terminal() && color::is_allowed() {
-        text = color::highlight(&text);
+    if io::stdout().is_terminal() {
+        text = fold_own_commands(&text);
+        if color::is_allowed() {
+            text = color::highlight(&text);
+        }
     }
     write_result(&text)
 }
@@ -177,7 +190,7 @@ pub(crate) fn print_error(message: impl Display) {
     // Messages are wrapped only on a terminal, so that logs can be searched for them.
     let is_terminal = io::stderr().is_terminal();
     if is_terminal {
-        text = wrap_prose(&text);
+        text = fold_own_commands(&wrap_prose(&text));
     }
     text = escape_text(&text);
     if is_terminal && color::is_allowed() {

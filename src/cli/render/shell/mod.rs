@@ -1,13 +1,12 @@
 //! Renders the shell commands that the output suggests. They can be pasted unchanged.
 
-mod fold;
 mod rpc_calls;
 
 use std::path::Path;
 
-pub(crate) use fold::fold_command;
 pub(crate) use rpc_calls::{direct_curl_command, leader_call_command};
 
+pub(crate) use super::fold::fold_command;
 use super::output_file::{unused_name, unused_plan_name};
 use super::text::{shell_quote, shell_quote_path};
 use crate::durable::parent;

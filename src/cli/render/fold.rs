@@ -24,6 +24,23 @@ pub(crate) fn fold_command(command: &str, indent: usize) -> String {
     text
 }
 
+/// Folds each indented line of `text` that is a command of this program, because a terminal would
+/// break it within a word. A line with a comment or a continuation is left as it was written.
+pub(crate) fn fold_own_commands(text: &str) -> String {
+    let mut lines = Vec::new();
+    for line in text.split('\n') {
+        let command = line.trim_start_matches(' ');
+        let indent = line.len() - command.len();
+        let is_command = indent > 0 && command.starts_with("op-conductor-init ");
+        if is_command && !command.contains(" #") && !command.ends_with('\\') {
+            lines.push(fold_command(command, indent).trim_end().to_owned());
+        } else {
+            lines.push(line.to_owned());
+        }
+    }
+    lines.join("\n")
+}
+
 /// A byte offset at which a line can be broken.
 #[derive(Clone, Copy)]
 enum BreakPoint {
