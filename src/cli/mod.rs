@@ -121,6 +121,7 @@ enum Subcommand {
 impl Subcommand {
     /// Runs the subcommand, which was parsed from `argv`.
     fn run(self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
+        args::cluster::refuse_ambiguous_default(argv)?;
         if self.replaces_state()
             && let Some(reason) = Processes::for_discovery().visibility_warning()
         {

@@ -440,3 +440,20 @@ fn host_of_a_crashed_server_is_recognized_by_its_address() {
         assert_contains(&output, &[expected, "status 2"]);
     }
 }
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn default_cluster_is_not_changed_from_a_host_of_another_cluster() {
+    for (raft_address, is_refused) in [("other:1", true), ("b:1", false)] {
+        let output = run_on_new_host(&format!(
+            r#"
+            printf '%s\n' 'networks.n.sequencers = ["b"]' '[sequencers.b]' >config.toml \
+                'raft_addr = "{raft_address}"' 'conductor_rpc_url = "http://127.0.0.1:1"'
+            env -i PATH="$PWD/bin" OP_CONDUCTOR_INIT_CLUSTER=config.toml \
+                OP_CONDUCTOR_RAFT_SERVER_ID=a OP_CONDUCTOR_RAFT_STORAGE_DIR="$PWD/state" \
+                "$BINARY" replay --dry-run || true
+            "#
+        ));
+        assert_eq!(output.contains("another cluster"), is_refused, "{output}");
+    }
+}

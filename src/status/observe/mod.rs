@@ -37,6 +37,7 @@ pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_l
 pub(crate) use local_server::run_beside;
 pub(crate) use network::NetworkView;
 pub(crate) use rehearsal::Rehearsal;
+pub(crate) use remote::is_of_other_cluster;
 pub(crate) use state_probe::run_state_probe;
 #[cfg(test)]
 pub(crate) use survey::SurveyedServer;

@@ -86,6 +86,31 @@ pub(super) fn system_network(timeouts: StatusTimeouts) -> NetworkView {
     NetworkView::from_system(timeouts.remote_request.max(Duration::from_secs(10)))
 }
 
+/// Returns whether the local `process` is seen to belong to another cluster than that of `targets`.
+/// A server whose members are not known is not, and neither is one with a listed Raft address
+/// among its members.
+pub(crate) fn is_of_other_cluster(
+    process: &ConductorProcess,
+    targets: &[RpcTarget],
+    own_netns_id: Option<u64>,
+) -> bool {
+    let timeouts = StatusTimeouts::default();
+    let inspected = run_beside(process, own_netns_id, || {
+        LocalConductor::inspect(process, timeouts)
+    });
+    let Ok(local) = inspected else {
+        return false;
+    };
+    let mut listings = targets.iter().flat_map(|target| &target.listings);
+    let has_listed_member = listings.any(|listing| {
+        let mut members = local.members.iter();
+        members.any(|member| member.address == listing.address)
+    });
+    !local.members.is_empty()
+        && !has_listed_member
+        && find_target(&local, targets, own_netns_id, &system_network(timeouts)).is_none()
+}
+
 /// Returns the index of the target that stands for a local server. An equal server id is not
 /// enough, because another cluster may use the same ids.
 fn find_target(

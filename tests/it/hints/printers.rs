@@ -46,6 +46,7 @@ const MODULES: &[(&str, Printers)] = &[
         "cli/args/rpc_targets",
         All(&["status", "member list", "replay"]),
     ),
+    ("cli/args/cluster", All(&["replay"])),
     ("cli/args/unsafe_head", All(&["generate", "recover plan"])),
     (
         "cli/render/cluster_status/commands",

@@ -14,8 +14,7 @@ pub(super) const CLUSTER_KEYS: [&str; 2] = ["cluster", "cluster-network"];
 
 impl Environment {
     /// Adds `--members` and `--network` of the default cluster, unless `argv` names something else
-    /// to work on. All other settings must have been applied. Returns a note that names the file
-    /// if the command can change the cluster.
+    /// to work on. All other settings must have been applied. Returns a note that names the file.
     pub(super) fn apply_default_cluster(&self, argv: &mut Argv<'_>) -> Option<String> {
         let file = self.get(CLUSTER_ENV_VAR)?;
         if !lacks_cluster(argv) {
@@ -25,7 +24,8 @@ impl Environment {
         self.add_if_missing(argv, "--network", NETWORK_ENV_VAR);
         argv.uses_default_cluster = true;
 
-        if argv.subcommand_name() == Some("status") {
+        // Metrics name their cluster in a label, and cron would mail a note after every run.
+        if argv.values_of("--format").contains(&"prometheus".into()) {
             return None;
         }
         Some(format!(

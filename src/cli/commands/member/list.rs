@@ -8,9 +8,9 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::member::ListOutput;
 use crate::cli::render::output::{notice, print, print_json};
 use crate::member::{NO_LEADER_HINT, execution};
-use crate::status::observe::ConfirmedUrls;
+use crate::status::observe::{ConfirmedUrls, Connection};
 
-/// The name of the network in a draft, unless `--network` gives one.
+/// The name of the network in a draft, unless a members file gives one.
 const DEFAULT_NETWORK: &str = "default";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -35,7 +35,8 @@ pub(super) struct ListOptions {
 
 impl ListOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
-        let (mut connection, _) = self.cluster.connect()?;
+        let cluster = self.cluster.rpc.resolve()?;
+        let mut connection = Connection::new(cluster.targets, self.cluster.timeouts());
         let observations = connection.observe(None).map_err(to_failure)?;
         let report = execution::list(&observations);
         if report.members.is_empty() {
@@ -45,7 +46,10 @@ impl ListOptions {
         match self.format {
             ListFormat::Text => print(&text::render_members(&report))?,
             ListFormat::Json => print_json(&ListOutput::new(&report))?,
-            ListFormat::Toml => self.print_draft(&connection.confirm_urls(&observations))?,
+            ListFormat::Toml => {
+                let servers = connection.confirm_urls(&observations);
+                self.print_draft(&cluster.name, &servers)?;
+            }
         }
         if report.leader.is_some() {
             return Ok(Verdict::Passed);
@@ -54,12 +58,13 @@ impl ListOptions {
         Ok(Verdict::Inconclusive)
     }
 
-    fn print_draft(&self, servers: &[ConfirmedUrls]) -> Result<(), Failure> {
-        let network = self.cluster.rpc.selector.network.as_deref();
-        print(&ops_config::render(
-            network.unwrap_or(DEFAULT_NETWORK),
-            servers,
-        ))?;
+    fn print_draft(&self, cluster_name: &str, servers: &[ConfirmedUrls]) -> Result<(), Failure> {
+        let network = if self.cluster.rpc.selector.members.is_some() {
+            cluster_name
+        } else {
+            DEFAULT_NETWORK
+        };
+        print(&ops_config::render(network, servers))?;
         if servers
             .iter()
             .any(|urls| urls.conductor.is_none() || urls.op_node.is_none())

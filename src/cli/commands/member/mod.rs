@@ -254,11 +254,15 @@ impl ClusterOptions {
     /// Returns the way to the cluster, and what the members file says about its voters.
     fn connect(&self) -> Result<(Connection, ListedVoting), Failure> {
         let cluster = self.rpc.resolve()?;
-        let timeouts = self.timeout.map_or_else(
+        let connection = Connection::new(cluster.targets, self.timeouts());
+        Ok((connection, cluster.voting))
+    }
+
+    fn timeouts(&self) -> StatusTimeouts {
+        self.timeout.map_or_else(
             StatusTimeouts::default,
             StatusTimeouts::from_request_timeout,
-        );
-        Ok((Connection::new(cluster.targets, timeouts), cluster.voting))
+        )
     }
 }
 
