@@ -11,6 +11,7 @@ mod finding_id;
 pub(crate) mod junit;
 pub(crate) mod log_scan;
 pub(crate) mod manual;
+pub(crate) mod output_ids;
 #[doc(hidden)]
 pub mod progress;
 pub(crate) mod status_terms;

@@ -246,15 +246,54 @@ fn every_entry_is_plain_text_that_fits_the_terminal_and_names_existing_documents
     }
 }
 
-#[test]
-fn every_problem_id_of_status_has_its_own_entry() {
-    let source = include_str!("../../src/status/problem.rs");
-    let ids: Vec<&str> = source
+/// Returns the ids to which the arms of a `match` in this source file evaluate.
+fn ids_in_source(path: &str) -> Vec<String> {
+    let source = std::fs::read_to_string(repository().join(path)).unwrap();
+    let ids: Vec<String> = source
         .lines()
         .filter_map(|line| line.split_once("=> \"")?.1.strip_suffix("\","))
+        .filter(|text| !text.contains([' ', '-']))
+        .map(str::to_owned)
         .collect();
-    assert!(ids.contains(&"raft_bypassed"));
-    for id in ids {
-        assert_titles(&[(id, id)]);
+    assert!(ids.len() > 5, "{path}: {ids:?}");
+    ids
+}
+
+#[test]
+fn every_problem_and_reason_has_an_entry_for_its_command() {
+    for (path, command) in [
+        ("src/status/problem.rs", "status --verbose"),
+        ("src/member/obstacle.rs", "of `member`"),
+        ("src/replay/obstacle.rs", "of `replay`"),
+    ] {
+        for id in ids_in_source(path) {
+            let mut entries = find_symptoms(&id).into_iter();
+            let is_explained = entries
+                .any(|entry| entry["phrases"][0] == id && entry.to_string().contains(command));
+            assert!(is_explained, "{id}");
+        }
     }
+}
+
+#[test]
+fn ids_of_checks_steps_results_and_the_watcher_are_explained() {
+    for path in [
+        "src/status/cluster_status.rs",
+        "src/cli/render/json/member.rs",
+    ] {
+        for id in ids_in_source(path).iter().filter(|id| id.contains('_')) {
+            run(&["explain", id]).expect_exit(0);
+        }
+    }
+    let ids = [
+        "op_node_rpc",
+        "keep_paused",
+        "no_other_sequencer",
+        "would_replay",
+        "stood_down",
+        "saves_only",
+        "record_outdated",
+        "l1_unchanged",
+    ];
+    assert_titles(&ids.map(|id| (id, id)));
 }

@@ -3,6 +3,7 @@
 use crate::report::explain::{Explanation, all, find, find_check, titled};
 use crate::report::log_scan::{self, LogScan};
 use crate::report::manual::{self, Section};
+use crate::report::output_ids::{find_json_values, find_reasons};
 use crate::report::status_terms;
 use crate::report::symptoms::{self, Symptom};
 
@@ -122,7 +123,11 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
         if is_problem_id || symptoms.is_empty() {
             symptoms = vec![term];
         }
+        symptoms.extend(find_reasons(query));
         return Some(Lookup::Symptoms { symptoms });
+    }
+    if let Some(reasons) = full_results(find_reasons(query)) {
+        return Some(reasons);
     }
     let findings = mentioned_error_codes(query);
     match findings[..] {
@@ -137,10 +142,21 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
     if let Some(procedure) = symptoms::find_procedure(query) {
         return Some(document_result(procedure, query));
     }
+    // An id that is an ordinary word, such as "salvage", is more likely meant as a keyword.
+    let json_values = full_results(find_json_values(query));
+    if query.contains('_') && json_values.is_some() {
+        return json_values;
+    }
     search_results(symptoms::with_keyword(query))
         .or_else(|| search_results(symptoms::with_fragment(query)))
         .or_else(|| look_up_title(query))
         .or_else(|| search_results(symptoms::with_keyword_in(query)))
+        .or(json_values)
+}
+
+/// Wraps entries that are all shown in full.
+fn full_results(symptoms: Vec<&'static Symptom>) -> Option<Lookup> {
+    (!symptoms.is_empty()).then_some(Lookup::Symptoms { symptoms })
 }
 
 /// Returns the `gate` check for a query such as `gate quorum` or `first-leader`.

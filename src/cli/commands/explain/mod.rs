@@ -43,7 +43,7 @@ Exit status:
   2  no entry matches")]
 pub(crate) struct Options {
     /// Error code, log message, keywords or document. Examples are BOLT-017, disk full,
-    /// runbooks/chain-halted, a state or problem id of `status` (degraded, no_leader), an alert
+    /// runbooks/chain-halted, a state or an id in the output (degraded, quorum_lost), an alert
     /// (OpConductorChainHalted) and a gate check (gate first-leader). Use - to read a log from
     /// standard input [default: list all error codes]
     #[allow(clippy::doc_markdown, reason = "this comment is help text")]
