@@ -1,6 +1,6 @@
 //! Chooses the next call of each request, by judging the state that the call would lead to.
 
-use super::situation::{Situation, Step};
+use super::situation::{Situation, Step, check_single_cluster};
 use super::{Confirmation, Obstacle, Request};
 use crate::cluster::is_same_endpoint;
 use crate::raft::{Server, Suffrage};
@@ -9,7 +9,7 @@ use crate::status::classify;
 use crate::status::cluster_status::ClusterStatus;
 use crate::status::next_step::{Action, is_safe};
 use crate::status::observation::{
-    AnnouncedAddress, ConductorObservation, NoResponse, Observations, ServerObservation,
+    AnnouncedAddress, ConductorObservation, Observations, ServerObservation,
 };
 use crate::status::observe::Candidate;
 use crate::status::problem::ProblemCause;
@@ -43,15 +43,7 @@ impl Situation<'_> {
         request: &Request,
         candidate: Option<&Candidate>,
     ) -> Result<Step, Obstacle> {
-        // A members file names the cluster. Of bare URLs, a majority may well be the wrong ones.
-        let has_foreign_url = self.view.servers().any(|server| {
-            server.conductor == Err(NoResponse::OtherCluster)
-                && !(server.is_listed || server.rpc.is_derived || server.local.is_some())
-                && request.id() != Some(&server.id)
-        });
-        if has_foreign_url {
-            return Err(Obstacle::SeveralClusters);
-        }
+        check_single_cluster(&self.view, request.id())?;
 
         let unknown = Candidate::unknown();
         let candidate = candidate.unwrap_or(&unknown);

@@ -16,7 +16,7 @@ use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{ClientSync, Observations};
 use crate::status::observe::{Candidate, Connection, NoCluster, ServerUrls};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(300);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The pause between two queries for the block after which leadership is transferred.
 const BLOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time for which a removed server can still name the leader, which makes a last attempt to reach
@@ -27,7 +27,7 @@ const MAX_BLOCK_WAIT: Duration = Duration::from_secs(12);
 /// The pause before a failed call is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a call. op-conductor waits up to 5 s for a connection, and as long for Raft.
-const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_ATTEMPTS: usize = 3;
 /// The time within which the process of a unit appears after `systemctl start` has returned.
 const PROCESS_START_TIME: Duration = Duration::from_secs(5);

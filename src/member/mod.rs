@@ -5,7 +5,8 @@
 //! and sends it. Nothing is remembered between two runs, so a repeated command continues where the
 //! cluster stands, and the effect of a failed call shows in the next observation.
 //!
-//! Nothing here starts or stops a process, resumes an op-conductor or touches a file.
+//! Nothing here starts or stops a process or touches a file, and only [`pause`] resumes an
+//! op-conductor.
 
 mod candidate;
 mod decision;
@@ -13,6 +14,7 @@ mod drain_forecast;
 mod effect;
 pub(crate) mod execution;
 mod obstacle;
+pub(crate) mod pause;
 mod situation;
 #[cfg(test)]
 mod tests;

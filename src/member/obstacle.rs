@@ -49,6 +49,8 @@ pub(crate) enum Confirmation {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Obstacle {
     // The cluster.
+    #[error("no op-conductor responds")]
+    NothingResponds,
     #[error("no op-conductor responds as the leader")]
     NoLeader,
     #[error("the URL of {0} may lead to another server")]
@@ -156,7 +158,7 @@ impl Obstacle {
             Obstacle::UnusableAddress { .. } => "unusable_address",
             Obstacle::AddressOfLeader(_) => "address_of_leader",
             Obstacle::ServerRpcUnknown(_) => "server_rpc_unknown",
-            Obstacle::ServerUnreachable { .. } => "server_unreachable",
+            Obstacle::NothingResponds | Obstacle::ServerUnreachable { .. } => "server_unreachable",
             Obstacle::OtherCluster(_) => "other_cluster",
             Obstacle::WrongServer { .. } | Obstacle::OtherFollower(_) => "wrong_server",
             Obstacle::EmptyVoter(_) => "empty_voter",
@@ -178,7 +180,7 @@ impl Obstacle {
     /// Returns what the operator can do, with the flags that the command for `request` has.
     pub(crate) fn hint(&self, request: &Request) -> String {
         let hint = match self {
-            Obstacle::NoLeader => NO_LEADER_HINT,
+            Obstacle::NothingResponds | Obstacle::NoLeader => NO_LEADER_HINT,
             Obstacle::NotProducing | Obstacle::Unsafe(_) | Obstacle::NoStandby(_) => RUN_STATUS,
             Obstacle::MovedBack { .. } => {
                 "run `status` on the target's host, and check the log and the L1 endpoint of its \

@@ -5,7 +5,9 @@ use crate::rpc::MemberCall;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::cluster_view::ClusterView;
 use crate::status::next_step::is_leader_producing;
-use crate::status::observation::{ClientSync, Identity, Observations, ServerObservation};
+use crate::status::observation::{
+    ClientSync, Identity, NoResponse, Observations, ServerObservation,
+};
 use crate::status::problem::FailoverImpact;
 use crate::status::takeover::{Takeover, Unready, check_takeover};
 
@@ -18,6 +20,24 @@ pub(super) enum Step {
     Send(Vec<MemberCall>, Option<Confirmation>),
     /// This obstacle is expected to pass.
     Wait(Obstacle),
+}
+
+/// Checks that no bare URL leads to another cluster, except that of the server `exempt_id`.
+///
+/// A members file names the cluster. Of bare URLs, a majority may well be the wrong ones.
+pub(super) fn check_single_cluster(
+    view: &ClusterView<'_>,
+    exempt_id: Option<&str>,
+) -> Result<(), Obstacle> {
+    let has_foreign_url = view.servers().any(|server| {
+        server.conductor == Err(NoResponse::OtherCluster)
+            && !(server.is_listed || server.rpc.is_derived || server.local.is_some())
+            && exempt_id != Some(&server.id)
+    });
+    if has_foreign_url {
+        return Err(Obstacle::SeveralClusters);
+    }
+    Ok(())
 }
 
 /// A cluster whose leader responds.

@@ -57,6 +57,27 @@ impl MemberCall {
     }
 }
 
+/// A call that every op-conductor accepts, and that suspends or continues its control of the sequencer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PauseCall {
+    Pause,
+    Resume,
+}
+
+impl PauseCall {
+    pub(crate) fn method(self) -> &'static str {
+        match self {
+            PauseCall::Pause => "conductor_pause",
+            PauseCall::Resume => "conductor_resume",
+        }
+    }
+
+    /// Returns whether op-conductor is paused after the call.
+    pub(crate) fn pauses(self) -> bool {
+        self == PauseCall::Pause
+    }
+}
+
 /// The reason why a call has failed. The server's message is dropped, because it may repeat a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum MemberCallError {
@@ -66,6 +87,8 @@ pub(crate) enum MemberCallError {
     VersionChanged { latest: u64 },
     #[error("the leader cannot connect to the server's Raft address")]
     AddressUnreachable,
+    #[error("op-conductor cannot query its op-node")]
+    OpNodeUnreachable,
     #[error("this op-conductor or its gateway does not offer the method")]
     Unsupported,
     /// The call may have had its effect. That includes Raft's error "leadership lost".
@@ -75,7 +98,7 @@ pub(crate) enum MemberCallError {
 
 impl MemberCallError {
     /// Classifies a JSON-RPC error. (hashicorp/raft configuration.go nextConfiguration,
-    /// op-conductor/consensus/raft.go checkTCPPortOpen)
+    /// op-conductor/consensus/raft.go checkTCPPortOpen, op-conductor/conductor/service.go Resume)
     fn new(code: i64, message: &str) -> MemberCallError {
         let latest = message
             .split_once("configuration changed since")
@@ -85,6 +108,8 @@ impl MemberCallError {
             MemberCallError::VersionChanged { latest }
         } else if message.contains("node is not the leader") {
             MemberCallError::NotLeader
+        } else if message.starts_with("cannot resume because") {
+            MemberCallError::OpNodeUnreachable
         } else if message.contains("dial tcp") && code == SERVER_ERROR_CODE {
             MemberCallError::AddressUnreachable
         } else if matches!(
@@ -102,7 +127,7 @@ impl MemberCallError {
 /// The code of every error that a method of op-conductor returns.
 const SERVER_ERROR_CODE: i64 = -32000;
 
-/// A client that can only send a [`MemberCall`]. Failed calls are not repeated.
+/// A client that can only send a [`MemberCall`] or a [`PauseCall`]. Failed calls are not repeated.
 #[derive(Debug)]
 pub(crate) struct MemberClient(StatusClient);
 
@@ -118,9 +143,26 @@ impl MemberClient {
         call: &MemberCall,
         version: u64,
     ) -> Result<(), MemberCallError> {
-        let response = self
-            .0
-            .call(address, ips, call.method(), &call.params(version));
+        self.call(address, ips, call.method(), &call.params(version))
+    }
+
+    pub(crate) fn set_paused(
+        &self,
+        address: &RpcAddress,
+        ips: &[IpAddr],
+        call: PauseCall,
+    ) -> Result<(), MemberCallError> {
+        self.call(address, ips, call.method(), &json!([]))
+    }
+
+    fn call(
+        &self,
+        address: &RpcAddress,
+        ips: &[IpAddr],
+        method: &str,
+        params: &Value,
+    ) -> Result<(), MemberCallError> {
+        let response = self.0.call(address, ips, method, params);
         match response.map_err(|_| MemberCallError::Unknown)? {
             Ok(()) => Ok(()),
             Err(JsonError::Answer { code, message }) => Err(MemberCallError::new(code, &message)),

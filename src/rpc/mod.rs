@@ -60,7 +60,7 @@ pub(crate) use identify_program::{NodeProgram, Program};
 #[cfg(feature = "gate")]
 pub(crate) use jsonrpc::encode_request;
 pub(crate) use jsonrpc::{decode_object, decode_part, decode_unredacted_error, keep_null};
-pub(crate) use member_client::{MemberCall, MemberCallError, MemberClient};
+pub(crate) use member_client::{MemberCall, MemberCallError, MemberClient, PauseCall};
 pub use op_node::{Block, Chain};
 pub(crate) use op_node::{OpNodeClient, OpNodeControl};
 pub(crate) use rejection::StartRejection;

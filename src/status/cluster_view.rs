@@ -335,7 +335,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns the servers other than the leader that can publish blocks.
-    pub(super) fn publishers_outside_raft(&self) -> Vec<&'a ServerObservation> {
+    pub(crate) fn publishers_outside_raft(&self) -> Vec<&'a ServerObservation> {
         self.servers()
             .filter(|server| self.can_publish(server) && !self.is_leader(server))
             .collect()

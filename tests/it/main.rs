@@ -53,6 +53,8 @@ mod manual;
 #[cfg(target_os = "linux")]
 mod member;
 mod member_draft;
+#[cfg(target_os = "linux")]
+mod member_pause;
 mod monitoring;
 mod output_escaping;
 mod pages;

@@ -14,7 +14,7 @@ const MAIN_COMMANDS: &str = "\
 Set up and upgrade:
   generate     Generate the initial Raft state of a new cluster
   handover     Move sequencing to another op-node without halting the chain
-  member       Add, remove or drain a server, or change the leader
+  member       Add, remove, drain or pause a server, or change the leader
   gate         {gate}
 Inspect and troubleshoot:
   status       Show the health of a running cluster
@@ -77,7 +77,7 @@ const COMMON_FLAGS: &[&str] = &[
     "format",
 ];
 /// The commands for which [`COMMON_FLAGS`] would miss what their runbook needs, with their flags.
-const COMMAND_FLAGS: [(&str, &[&str]); 2] = [
+const COMMAND_FLAGS: [(&str, &[&str]); 4] = [
     (
         "plan",
         &[
@@ -90,6 +90,8 @@ const COMMAND_FLAGS: [(&str, &[&str]); 2] = [
             "remove",
         ],
     ),
+    ("pause", &["all", "members", "dry-run", "format"]),
+    ("resume", &["all", "members", "yes", "dry-run", "format"]),
     ("status", &["members", "wait", "watch", "verbose", "format"]),
 ];
 /// The height of the short help. Together with the prompt, it fills a terminal of 24 lines.

@@ -14,6 +14,7 @@ use super::remote::{is_served_by, system_network};
 use super::responses::{CONDUCTOR_QUERIES, decode_conductor};
 use super::target::RpcTarget;
 use super::watch::CheckRequest;
+use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, Discovery, Processes, VisibilityGap};
 use crate::raft::Server;
 use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient};
@@ -305,6 +306,20 @@ impl Connection {
         self.send(observations, server, |address, ips| {
             client.query(address, ips, queries).ok()
         })?
+    }
+
+    /// Queries the op-conductor of `server` once for each server of the cluster, so that a load
+    /// balancer would show different ones. Returns the responses that have arrived.
+    pub(crate) fn poll_conductor(
+        &self,
+        observations: &Observations,
+        server: &ServerObservation,
+    ) -> Vec<ConductorObservation> {
+        let servers: Vec<_> = observations.all_servers().collect();
+        let responses = map_concurrently(&servers, |_| {
+            decode_conductor(&self.query(observations, server, &CONDUCTOR_QUERIES)?).ok()
+        });
+        responses.into_iter().flatten().flatten().collect()
     }
 
     /// Returns the members that `server` has now.

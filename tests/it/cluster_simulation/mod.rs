@@ -48,6 +48,8 @@ use crate::common::regression_seeds::RegressionSeeds;
 const FIRST_REPLAY_SEED: u64 = 10_000_000;
 /// The seeds from this one on run `member`.
 const FIRST_MEMBER_SEED: u64 = 20_000_000;
+/// The seeds from this one on run `member pause` and `member resume`.
+const FIRST_PAUSE_SEED: u64 = 30_000_000;
 /// The distance from the first seed of a command to its first seed with the faults of [`standbys`].
 /// They have seeds of their own so that the other regression seeds keep their worlds.
 const STANDBY_SEED_OFFSET: u64 = 5_000_000;
@@ -56,7 +58,9 @@ const MAX_REPEAT_TIME: Duration = Duration::from_secs(180);
 
 fn simulate(seed: u64, run: &mut Run) -> Result<(), Violation> {
     run.has_standby_faults = seed % FIRST_REPLAY_SEED >= STANDBY_SEED_OFFSET;
-    if seed >= FIRST_MEMBER_SEED {
+    if seed >= FIRST_PAUSE_SEED {
+        member::pause::simulate(run)
+    } else if seed >= FIRST_MEMBER_SEED {
         member::simulate(run)
     } else if seed >= FIRST_REPLAY_SEED {
         replay::simulate(run)

@@ -33,6 +33,7 @@ const MODULES: &[(&str, Printers)] = &[
     ("log/export", All(&["log export"])),
     ("log/import", All(&["log import"])),
     ("log/search", All(&["log search"])),
+    ("member/pause", All(&["member resume"])),
     ("member", All(MEMBER_CHANGES)),
     ("recover", OneOf(RECOVER)),
     ("replay", All(&["replay"])),

@@ -198,7 +198,7 @@ fn all_paused(cluster: &mut LocalCluster, [follower, _]: &Followers) {
         &["chain_halted", "conductor_paused"],
     );
     assert!(report.is_conditional(), "{}", report.text);
-    cluster.paste_step(&report, "conductor_resume");
+    cluster.paste_resume(&report);
     for host in cluster.hosts() {
         assert!(rpc::returns_true(
             &rpc::conductor_url(&host),
@@ -351,7 +351,7 @@ fn override_node(host: &str) {
 
 /// Asserts that the step neither starts a sequencer nor lets an op-conductor start one.
 fn assert_starts_no_sequencer(report: &Report) {
-    for method in ["admin_startSequencer", "conductor_resume"] {
+    for method in ["admin_startSequencer", "conductor_resume", "member resume"] {
         assert!(!report.command().contains(method), "{}", report.text);
     }
 }

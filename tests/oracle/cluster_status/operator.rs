@@ -48,6 +48,17 @@ impl LocalCluster {
         self.paste(report.command());
     }
 
+    /// Runs the `member resume` of a step until it succeeds. The command observes the cluster again,
+    /// and can refuse while a busy host delays the blocks.
+    pub(super) fn paste_resume(&mut self, report: &Report) {
+        assert!(
+            report.command().contains("member resume"),
+            "{}",
+            report.text
+        );
+        wait_until("the resume", || self.try_shell(report.command()));
+    }
+
     /// Runs the step that copies the deleted databases of the server on `host` back, and waits
     /// until its op-conductor has exited.
     pub(super) fn paste_database_rescue(&mut self, report: &Report, host: &str) {

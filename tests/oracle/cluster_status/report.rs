@@ -155,7 +155,14 @@ impl Report {
     /// Asserts that the step has no command that sends a request, or that starts or stops a
     /// process.
     pub(super) fn assert_changes_nothing(&self) {
-        for program in ["curl ", "systemctl ", "kill ", "docker "] {
+        for program in [
+            "curl ",
+            "member pause",
+            "member resume",
+            "systemctl ",
+            "kill ",
+            "docker ",
+        ] {
             assert!(!self.command().contains(program), "{}", self.text);
         }
     }

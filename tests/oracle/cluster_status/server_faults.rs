@@ -51,8 +51,9 @@ fn paused_follower(cluster: &mut LocalCluster, [follower, _]: &Followers) {
         report.state == "degraded"
             && report.servers_with("conductor_paused") == [cluster.server_id(follower)]
             && report.step["command"].is_string()
+            && report.command().contains("member resume")
     });
-    cluster.paste_step(&report, "conductor_resume");
+    cluster.paste_resume(&report);
 }
 
 /// `status` recommends starting the service, and `restore` refuses to replace the server's state

@@ -72,12 +72,14 @@ impl<'a> CodeBlock<'a> {
         })
     }
 
-    /// Returns whether the commands change nothing, so that they can be retried.
-    fn is_read_only(&self) -> bool {
+    /// Returns whether the commands can be retried, because they change nothing or only resume.
+    fn is_repeatable(&self) -> bool {
         let has_side_effects = SIDE_EFFECT_MARKERS
             .iter()
             .any(|marker| self.commands.contains(marker));
-        !has_side_effects || self.commands.contains("--dry-run")
+        !has_side_effects
+            || self.commands.contains("--dry-run")
+            || self.commands.contains(" member resume ")
     }
 }
 
@@ -205,7 +207,7 @@ impl GuideRunner {
     }
 
     /// Runs a code block, and asserts that it succeeds with the output that the guide describes. A
-    /// read-only block is retried until the timeout.
+    /// repeatable block is retried until the timeout.
     fn run_until_expected_output(&self, block: &CodeBlock<'_>, server: Option<usize>) {
         let commands = block.commands;
         let deadline = Instant::now() + TIMEOUT;
@@ -227,7 +229,7 @@ impl GuideRunner {
                 return;
             }
 
-            let can_retry = block.is_read_only() && Instant::now() <= deadline;
+            let can_retry = block.is_repeatable() && Instant::now() <= deadline;
             assert!(
                 can_retry,
                 "{commands}\n{output}\n{}",

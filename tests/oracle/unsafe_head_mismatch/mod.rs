@@ -177,7 +177,7 @@ fn start_sequencer_manually(cluster: &MismatchCluster) {
     };
 
     // Pause the cluster, and find the server with the highest block. The leader wins a tie.
-    cluster.run_commands_on_all(pause);
+    repeat_until_ok(cluster, pause);
     for response in cluster.run_commands_on_all(is_active) {
         assert!(response.contains("\"result\":false"), "{response}");
     }
@@ -217,7 +217,14 @@ fn start_sequencer_manually(cluster: &MismatchCluster) {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
         (timestamp + 5 > now).then_some(())
     });
-    cluster.run_commands_on_all(resume);
+    repeat_until_ok(cluster, &format!("{resume} --yes"));
+}
+
+/// Runs a `member` command until it succeeds, because a busy host can make a server miss a request.
+fn repeat_until_ok(cluster: &MismatchCluster, command: &str) {
+    cluster.wait_until(command, || {
+        cluster.run_commands(0, command).starts_with("OK")
+    });
 }
 
 /// Extracts the unsafe head from a response to `optimism_syncStatus`.

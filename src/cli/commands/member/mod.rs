@@ -2,6 +2,8 @@
 
 mod list;
 mod ops_config;
+mod pause;
+mod pause_text;
 mod text;
 
 use std::io::{self, IsTerminal};
@@ -32,10 +34,11 @@ Examples:
   op-conductor-init member add sequencer-4=seq-4:50050 --members config.toml
   op-conductor-init member remove sequencer-3 --members config.toml
   op-conductor-init member transfer sequencer-2 --members config.toml
+  op-conductor-init member pause --all --members config.toml
 
-Each command checks the cluster as `status` does, and refuses a change that
-could halt the chain. It can be repeated, and continues after an interruption.
-For the rules, run `explain reference/member`.
+Except for a pause, each command checks the cluster as `status` does, and
+refuses a change that could halt the chain. It can be repeated, and continues
+after an interruption. For the rules, run `explain reference/member`.
 
 Exit status:
   0  the cluster is as requested, or the dry run passed
@@ -114,6 +117,11 @@ enum MemberCommand {
         #[command(flatten)]
         change: ChangeOptions,
     },
+    /// Keep op-conductors from starting or stopping their sequencers
+    #[command(after_help = pause_text::AFTER_PAUSE)]
+    Pause(pause::PauseOptions),
+    /// Let paused op-conductors control their sequencers again
+    Resume(pause::ResumeOptions),
 }
 
 #[derive(Debug, Args)]
@@ -230,6 +238,8 @@ impl Options {
                 };
                 change.run(Request::Transfer(id.clone()), urls)
             }
+            MemberCommand::Pause(options) => options.run(),
+            MemberCommand::Resume(options) => options.run(),
             MemberCommand::Drain { id, change } => {
                 change.run(Request::Drain(id.clone()), ServerUrls::default())
             }

@@ -10,8 +10,10 @@ use crate::cli::render::actions::systemctl_command;
 use crate::cli::render::shell::{direct_curl_command, member_command};
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::host::Supervisor;
+use crate::member::pause::{Selection, find_selection};
 use crate::member::{Request, is_accepted};
 use crate::raft::Server;
+use crate::rpc::PauseCall;
 use crate::status::cluster_status::ClusterStatus;
 use crate::status::next_step::{Action, ChosenStep};
 use crate::status::observation::{LocalServer, Observations, ServerKey, ServerObservation};
@@ -56,7 +58,21 @@ pub(super) fn member(
     observations: &Observations,
     cluster_flags: &str,
 ) -> Option<String> {
+    let yes = if step.needs_confirmation {
+        " --yes"
+    } else {
+        ""
+    };
+    let flags = format!("{cluster_flags}{yes}");
     let (request, subcommand, argument) = match &step.action {
+        Action::PauseConductors { servers, .. } => {
+            let selection = find_selection(PauseCall::Pause, servers, observations, status)?;
+            return selection_command("pause", &selection, &flags);
+        }
+        Action::ResumeConductors { servers } => {
+            let selection = find_selection(PauseCall::Resume, servers, observations, status)?;
+            return selection_command("resume", &selection, &flags);
+        }
         Action::TransferLeadership {
             target: ServerKey::Id(id),
             ..
@@ -80,12 +96,22 @@ pub(super) fn member(
     if !is_accepted(&request, observations, status) {
         return None;
     }
-    let yes = if step.needs_confirmation {
-        " --yes"
-    } else {
-        ""
+    member_command(subcommand, &argument, &flags)
+}
+
+/// Returns a `member` command for several servers, unless an id would be taken for a flag or a URL.
+fn selection_command(subcommand: &str, selection: &Selection, flags: &str) -> Option<String> {
+    let mut command = format!("op-conductor-init member {subcommand}");
+    let Selection::Ids(ids) = selection else {
+        return Some(format!("{command} --all{flags}"));
     };
-    member_command(subcommand, &argument, &format!("{cluster_flags}{yes}"))
+    for id in ids {
+        if id.starts_with('-') || id.contains('/') {
+            return None;
+        }
+        command += &format!(" {}", shell_quote(id));
+    }
+    Some(command + flags)
 }
 
 /// Returns the `replay` command for a local server, which finds the URLs in op-conductor's flags.

@@ -60,9 +60,11 @@ fn render_action(
 ) -> RenderedStep {
     match action {
         Action::PauseConductors { servers, reason } => {
-            pause_conductors(servers, *reason, observations)
+            pause_conductors(servers, *reason, observations, member_command)
         }
-        Action::ResumeConductors { servers } => resume_conductors(servers, observations),
+        Action::ResumeConductors { servers } => {
+            resume_conductors(servers, observations, member_command)
+        }
         Action::TransferLeadership {
             leader,
             target,
@@ -161,6 +163,7 @@ fn pause_conductors(
     servers: &[ServerKey],
     reason: PauseReason,
     observations: &Observations,
+    member_command: Option<String>,
 ) -> RenderedStep {
     let purpose = match reason {
         PauseReason::ExternalSequencer => "so that no second sequencer starts and forks the chain",
@@ -172,6 +175,9 @@ fn pause_conductors(
         "Pause op-conductor on {}, {purpose}",
         join_with_and(servers)
     );
+    if member_command.is_some() {
+        return step(ActionId::PauseConductors, &text, member_command);
+    }
     call_step(
         ActionId::PauseConductors,
         &text,
@@ -189,8 +195,15 @@ fn pause_call(servers: &[ServerKey]) -> ServerCall<'_> {
     }
 }
 
-fn resume_conductors(servers: &[ServerKey], observations: &Observations) -> RenderedStep {
+fn resume_conductors(
+    servers: &[ServerKey],
+    observations: &Observations,
+    member_command: Option<String>,
+) -> RenderedStep {
     let text = format!("Resume op-conductor on {}", join_with_and(servers));
+    if member_command.is_some() {
+        return step(ActionId::ResumeConductors, &text, member_command);
+    }
     let call = ServerCall {
         receiver: Receiver::Conductor,
         servers,

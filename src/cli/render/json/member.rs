@@ -5,8 +5,9 @@ use serde_json::Value;
 
 use crate::member::Obstacle;
 use crate::member::execution::{CallRecord, Report, Task, Unchecked};
-use crate::raft::Suffrage;
-use crate::rpc::MemberCallError;
+use crate::member::pause::{Outcome, PauseReport};
+use crate::raft::{Server, Suffrage};
+use crate::rpc::{MemberCallError, PauseCall};
 
 /// The output of `member list`. Its members are in the form of `conductor_clusterMembership`.
 #[derive(Serialize)]
@@ -24,13 +25,17 @@ struct MemberJson<'a> {
 
 impl ListOutput<'_> {
     pub(crate) fn new(report: &Report) -> ListOutput<'_> {
-        let servers = report.members.iter().map(|member| MemberJson {
+        ListOutput::from_members(report.leader.as_deref(), &report.members)
+    }
+
+    fn from_members<'a>(leader: Option<&'a str>, members: &'a [Server]) -> ListOutput<'a> {
+        let servers = members.iter().map(|member| MemberJson {
             id: &member.id,
             addr: &member.address,
             suffrage: u8::from(member.suffrage != Suffrage::Voter),
         });
         ListOutput {
-            leader: report.leader.as_deref(),
+            leader,
             servers: servers.collect(),
         }
     }
@@ -43,7 +48,8 @@ pub(crate) struct ChangeOutput<'a> {
     reason: Option<&'static str>,
     can_allow: bool,
     needs_confirmation: bool,
-    halted: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    halted: Option<bool>,
     fault_tolerance: Option<usize>,
     message: &'a str,
     hint: Option<String>,
@@ -51,6 +57,16 @@ pub(crate) struct ChangeOutput<'a> {
     #[serde(flatten)]
     cluster: ListOutput<'a>,
     not_checked: Vec<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    conductors: Option<Vec<ConductorJson<'a>>>,
+}
+
+#[derive(Serialize)]
+struct ConductorJson<'a> {
+    server: &'a str,
+    paused: Option<bool>,
+    result: &'static str,
+    reason: Option<&'static str>,
 }
 
 #[derive(Serialize)]
@@ -88,13 +104,55 @@ impl<'a> ChangeOutput<'a> {
             can_allow: obstacle.and_then(Obstacle::risk).is_some(),
             needs_confirmation: report.confirmation.is_some()
                 || matches!(obstacle, Some(Obstacle::NotConfirmed(_))),
-            halted: report.is_halted,
+            halted: Some(report.is_halted),
             fault_tolerance: report.fault_tolerance,
             message,
             hint: report.hint(&task.request),
             calls: report.calls.iter().map(CallJson::new).collect(),
             cluster: ListOutput::new(report),
             not_checked: not_checked.collect(),
+            conductors: None,
+        }
+    }
+
+    pub(crate) fn from_pause(
+        call: PauseCall,
+        report: &'a PauseReport,
+        message: &'a str,
+    ) -> ChangeOutput<'a> {
+        let calls = report.calls.iter().map(|record| CallJson {
+            server: record.server.as_str(),
+            method: call.method(),
+            params: Value::Array(Vec::new()),
+            outcome: call_outcome_id(record.result),
+        });
+        let conductors = report.conductors.iter().map(|conductor| ConductorJson {
+            server: conductor.server.as_str(),
+            paused: conductor.is_paused,
+            result: outcome_id(report.outcome_of(conductor)),
+            reason: conductor.obstacle.as_ref().map(Obstacle::id),
+        });
+        let mut not_checked = Vec::new();
+        if report.has_deferred_resume {
+            not_checked.push("deferred_resume");
+        }
+        if report.has_unidentified_server() {
+            not_checked.push("identity");
+        }
+        ChangeOutput {
+            result: outcome_id(report.outcome()),
+            reason: report.obstacle().map(Obstacle::id),
+            can_allow: false,
+            needs_confirmation: report.confirmation.is_some()
+                || matches!(report.refusal, Some(Obstacle::NotConfirmed(_))),
+            halted: None,
+            fault_tolerance: None,
+            message,
+            hint: report.hint().map(str::to_owned),
+            calls: calls.collect(),
+            cluster: ListOutput::from_members(report.leader.as_deref(), &report.members),
+            not_checked,
+            conductors: Some(conductors.collect()),
         }
     }
 }
@@ -105,12 +163,27 @@ impl CallJson<'_> {
             server: &record.leader,
             method: record.call.method(),
             params: record.call.params(record.version),
-            outcome: match record.result {
-                None => "planned",
-                Some(Ok(())) => "accepted",
-                Some(Err(MemberCallError::Unknown)) => "unknown",
-                Some(Err(_)) => "rejected",
-            },
+            outcome: call_outcome_id(record.result),
         }
+    }
+}
+
+fn call_outcome_id(result: Option<Result<(), MemberCallError>>) -> &'static str {
+    match result {
+        None => "planned",
+        Some(Ok(())) => "accepted",
+        Some(Err(MemberCallError::Unknown)) => "unknown",
+        Some(Err(_)) => "rejected",
+    }
+}
+
+fn outcome_id(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Unchanged => "unchanged",
+        Outcome::WouldChange => "would_change",
+        Outcome::Changed => "changed",
+        Outcome::Refused => "refused",
+        Outcome::Failed => "failed",
+        Outcome::Unknown => "unknown",
     }
 }

@@ -2,6 +2,7 @@
 
 mod checker;
 mod execution;
+pub(super) mod pause;
 mod task;
 
 pub(super) use execution::execute;

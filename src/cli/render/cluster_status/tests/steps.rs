@@ -3,15 +3,24 @@
 use std::process::Command;
 
 use super::{IDS, conductor, halted, healthy, json_of, op_node, report, text_of};
+use crate::cli::render::cluster_status::ClusterReport;
 use crate::cli::render::cluster_status::commands::supervisor_command;
 use crate::host::Supervisor;
 use crate::status::observation::{Branches, Observations, Vantage};
+
+/// Returns the report for a cluster that no `member` command would find, so that its step uses curl.
+fn report_with_raw_calls(observations: Observations) -> ClusterReport {
+    ClusterReport::new("main".to_owned(), observations, None)
+}
 
 /// Runs the printed command of the next step, with stand-ins for curl and nsenter that succeed.
 /// Returns their arguments, with one line for each invocation.
 fn run_step(observations: Observations) -> Vec<String> {
     let stand_ins = r#"curl() { echo "curl $*" >&2; echo '{"result":null}'; }; nsenter() { echo "nsenter $*" >&2; echo '{"result":null}'; }"#;
-    let command = report(observations).step.unwrap().command_lines(2);
+    let command = report_with_raw_calls(observations)
+        .step
+        .unwrap()
+        .command_lines(2);
     let output = Command::new("sh")
         .args(["-c", &format!("{stand_ins}\n{command}")])
         .output()
@@ -36,7 +45,7 @@ fn command_that_can_start_a_sequencer_is_behind_its_condition() {
 
     let text = text_of(halted(&IDS));
     assert!(
-        text.find("no other sequencer").unwrap() < text.find("curl").unwrap(),
+        text.find("no other sequencer").unwrap() < text.find("member resume --all --yes").unwrap(),
         "{text}"
     );
 }
@@ -72,7 +81,7 @@ fn command_enters_the_network_namespace_of_the_cluster() {
 fn no_command_is_printed_if_it_would_omit_a_server() {
     let mut observations = halted(&IDS);
     observations.servers[1].rpc.command_url = None;
-    let step = json_of(report(observations))["step"].take();
+    let step = json_of(report_with_raw_calls(observations))["step"].take();
     assert!(
         step.get("command").is_none() && step["only_if"].get("command").is_none(),
         "{step}"

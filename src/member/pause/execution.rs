@@ -1,0 +1,229 @@
+//! Sends a pause or a resume in rounds, each of which begins with an observation of the cluster.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::Selection;
+use super::decision::{PausePlan, Treatment};
+use super::report::{ConductorResult, PauseRecord, PauseReport};
+use crate::member::Obstacle;
+use crate::member::execution::{CALL_TIMEOUT, POLL_INTERVAL};
+use crate::rpc::{MemberCallError, MemberClient, PauseCall};
+use crate::status::classify;
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::{
+    ConductorObservation, Identity, Observations, ServerKey, ServerObservation,
+};
+use crate::status::observe::{Connection, NoCluster};
+
+/// A pause or a resume, and the operator's choices about it.
+#[derive(Debug, Clone)]
+pub(crate) struct PauseTask {
+    pub call: PauseCall,
+    pub selection: Selection,
+    pub is_confirmed: bool,
+    pub is_dry_run: bool,
+    /// The time for which a resume waits for a server that cannot be resumed yet.
+    pub wait: Duration,
+}
+
+/// Carries out `task`, and calls `on_wait` before each further round. Fails only before the first call.
+pub(crate) fn run(
+    connection: &mut Connection,
+    task: &PauseTask,
+    on_wait: &mut dyn FnMut(&PauseReport),
+) -> Result<PauseReport, NoCluster> {
+    let mut run = PauseRun {
+        connection,
+        task,
+        report: PauseReport::default(),
+        duplicates: Vec::new(),
+    };
+    let start = Instant::now();
+    // A pause does not depend on the state of the chain, so it begins after a single sample.
+    let mut deadline = task.call.pauses().then_some(start);
+    loop {
+        let call_count = run.report.calls.len();
+        match run.connection.observe(deadline) {
+            Ok(observations) => run.report.refusal = run.run_round(&observations).err(),
+            Err(error) if call_count == 0 => return Err(error),
+            Err(_) => return Ok(run.report),
+        }
+        let has_further_round = match task.call {
+            // A complete observation also finds the servers that are slow.
+            PauseCall::Pause => deadline.take().is_some() && run.report.obstacle().is_some(),
+            PauseCall::Resume => {
+                let has_time = run.report.calls.len() > call_count || start.elapsed() < task.wait;
+                has_time && run.may_resume_later()
+            }
+        };
+        if !has_further_round {
+            return Ok(run.report);
+        }
+        on_wait(&run.report);
+        sleep(POLL_INTERVAL);
+    }
+}
+
+struct PauseRun<'a> {
+    connection: &'a mut Connection,
+    task: &'a PauseTask,
+    report: PauseReport,
+    /// The URLs whose op-conductor has changed with a call to another URL.
+    duplicates: Vec<ServerKey>,
+}
+
+impl PauseRun<'_> {
+    /// Returns whether an obstacle to a resume is expected to pass.
+    fn may_resume_later(&self) -> bool {
+        if self.task.is_dry_run || matches!(self.report.refusal, Some(Obstacle::NotConfirmed(_))) {
+            return false;
+        }
+        self.report.obstacles().any(|obstacle| match obstacle {
+            Obstacle::Unsafe(_) => !self.report.calls.is_empty(),
+            // A server that is named may have been restarted a moment ago.
+            Obstacle::ServerUnreachable { .. } => self.task.selection != Selection::All,
+            _ => false,
+        })
+    }
+
+    /// Sends the calls that `observations` allow, and records the state of each selected server.
+    fn run_round(&mut self, observations: &Observations) -> Result<(), Obstacle> {
+        let task = self.task;
+        let leader = ClusterView::new(observations).responding_leader();
+        self.report.leader = leader.map(|leader| leader.id.clone());
+        self.report.members = observations.members().cloned().collect();
+
+        let status = classify(observations);
+        let plan = PausePlan::new(task.call, &task.selection, observations, &status)?;
+        if task.is_dry_run {
+            self.report.calls.clear();
+            self.report.confirmation.clone_from(&plan.confirmation);
+        } else if let (Some(confirmation), false) = (&plan.confirmation, task.is_confirmed) {
+            return Err(Obstacle::NotConfirmed(confirmation.clone()));
+        }
+
+        let has_receivers = !plan.receivers().is_empty();
+        let mut deferred_calls = Vec::new();
+        self.report.conductors.clear();
+        for (server, treatment) in plan.treatments {
+            let mut result = ConductorResult {
+                server: server.key(),
+                is_paused: server.is_paused(),
+                obstacle: None,
+            };
+            match treatment {
+                Treatment::Keep => result.obstacle = self.check_url(observations, server).err(),
+                Treatment::Send => self.change(observations, server, &mut result),
+                Treatment::Defer(_) if task.is_dry_run && has_receivers => {
+                    deferred_calls.push(planned_call(server));
+                }
+                Treatment::Defer(obstacle) | Treatment::Skip(obstacle) => {
+                    result.obstacle = Some(obstacle);
+                }
+            }
+            if matches!(result.obstacle, Some(Obstacle::UncertainIdentity(_))) {
+                result.is_paused = None;
+            }
+            self.report.conductors.push(result);
+        }
+        self.report.has_deferred_resume = !deferred_calls.is_empty();
+        self.report.calls.extend(deferred_calls);
+        Ok(())
+    }
+
+    /// Checks that the URL of `server` is neither a load balancer nor a second way to a server that
+    /// has just been changed. An observation can miss both.
+    fn check_url(
+        &mut self,
+        observations: &Observations,
+        server: &ServerObservation,
+    ) -> Result<(), Obstacle> {
+        let responses = self.connection.poll_conductor(observations, server);
+        let has_changed =
+            agreed_state(&responses).is_some_and(|state| server.is_paused() == Some(!state));
+        if has_changed && server.identity == Identity::Assumed {
+            self.duplicates.push(server.key());
+        }
+        if are_from_several_servers(&responses) || self.duplicates.contains(&server.key()) {
+            return Err(Obstacle::UncertainIdentity(server.id.clone()));
+        }
+        Ok(())
+    }
+
+    /// Sends the call to `server`, and reads its state back, because a failed call may have had its
+    /// effect.
+    fn change(
+        &mut self,
+        observations: &Observations,
+        server: &ServerObservation,
+        result: &mut ConductorResult,
+    ) {
+        if let Err(obstacle) = self.check_url(observations, server) {
+            result.obstacle = Some(obstacle);
+            return;
+        }
+        if self.task.is_dry_run {
+            self.report.calls.push(planned_call(server));
+            return;
+        }
+
+        let call = self.task.call;
+        let earlier_calls = self.report.calls_to(&result.server);
+        let response = match earlier_calls.last().and_then(|record| record.result) {
+            // A resume is not repeated, because another operator may have paused the server again.
+            Some(response) if call == PauseCall::Resume => response,
+            _ => self.send(observations, server),
+        };
+        result.is_paused = agreed_state(&self.connection.poll_conductor(observations, server));
+        if result.is_paused != Some(call.pauses()) {
+            result.obstacle = Some(Obstacle::CallFailed {
+                method: call.method(),
+                cause: response.err().unwrap_or(MemberCallError::Unknown),
+            });
+        }
+    }
+
+    fn send(
+        &mut self,
+        observations: &Observations,
+        server: &ServerObservation,
+    ) -> Result<(), MemberCallError> {
+        let call = self.task.call;
+        let client = MemberClient::new(CALL_TIMEOUT.max(self.connection.request_timeout()));
+        let response = self
+            .connection
+            .send(observations, server, |address, ips| {
+                client.set_paused(address, ips, call)
+            })
+            .unwrap_or(Err(MemberCallError::Unknown));
+        self.report.calls.push(PauseRecord {
+            server: server.key(),
+            result: Some(response),
+        });
+        response
+    }
+}
+
+fn planned_call(server: &ServerObservation) -> PauseRecord {
+    PauseRecord {
+        server: server.key(),
+        result: None,
+    }
+}
+
+/// Returns whether responses of one URL differ in a way that no election explains.
+fn are_from_several_servers(responses: &[ConductorObservation]) -> bool {
+    responses.windows(2).any(|pair| {
+        let has_same_leader = pair[0].leader_id.is_some() && pair[0].leader_id == pair[1].leader_id;
+        (has_same_leader && pair[0].is_leader != pair[1].is_leader)
+            || pair[0].is_paused != pair[1].is_paused
+    })
+}
+
+/// Returns whether an op-conductor is paused, if there are responses and all of them agree.
+fn agreed_state(responses: &[ConductorObservation]) -> Option<bool> {
+    let mut states = responses.iter().filter_map(|response| response.is_paused);
+    let first = states.next()?;
+    states.all(|state| state == first).then_some(first)
+}
