@@ -25,6 +25,7 @@ mod render;
 mod repair;
 mod resource_limits;
 mod suggestions;
+mod trace;
 mod usage_error;
 
 use std::ffi::OsString;
@@ -200,6 +201,7 @@ pub fn main() -> ExitCode {
     }
     resource_limits::raise_open_file_limit();
     resource_limits::handle_file_size_signal();
+    trace::start_if_requested();
     run(&args)
 }
 

@@ -3,11 +3,13 @@
 //! The typed clients do not fit here. `gate` also calls a REST API, lets its callers name any
 //! JSON-RPC method, and reports failures with its own public error type.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ureq::http::Request;
 
+use super::trace::trace_request;
 use super::transport::{base_config, new_agent};
+use super::url::redact_uri;
 
 /// Redirects are followed here, because requests to a container carry no secrets.
 const MAX_REDIRECTS: u32 = 10;
@@ -35,9 +37,20 @@ pub(crate) fn send_to_container(
         .max_redirects(MAX_REDIRECTS)
         .allow_non_standard_methods(true);
     let agent = new_agent(config.build());
-    let mut response = agent.run(request)?;
-    Ok(ContainerResponse {
-        is_success: response.status().is_success(),
-        body: response.body_mut().read_to_string()?,
-    })
+    let target = format!("{http_method} {}", redact_uri(request.uri()));
+
+    let start = Instant::now();
+    let result = agent.run(request).and_then(|mut response| {
+        Ok(ContainerResponse {
+            is_success: response.status().is_success(),
+            body: response.body_mut().read_to_string()?,
+        })
+    });
+    let response = match &result {
+        Ok(response) if response.is_success => Ok(response.body.as_bytes()),
+        Ok(_) => Err("HTTP error status".to_owned()),
+        Err(error) => Err(error.to_string()),
+    };
+    trace_request(&target, body, start, response);
+    result
 }

@@ -21,6 +21,7 @@ use super::proxy_settings::ProxySettings;
 use super::proxy_transport::ProxiedRequest;
 use super::secrets::Secrets;
 use super::tls::TrustStore;
+use super::trace::trace_request;
 use super::transport::{base_config, new_agent};
 use super::url::{RpcUrl, redact_uri};
 use crate::cluster::is_same_endpoint;
@@ -166,7 +167,11 @@ impl Endpoint {
         let request_body = encode_request(method, params);
         let deadline = Instant::now() + RETRY_TIMEOUT;
         loop {
-            match self.post(&request_body) {
+            let start = Instant::now();
+            let result = self.post(&request_body);
+            let response = result.as_deref().map_err(describe_without_body);
+            trace_request(self, &request_body, start, response);
+            match result {
                 Err(error)
                     if retry == Retry::WhileOverloaded
                         && error.is_retryable()
@@ -357,6 +362,14 @@ impl fmt::Debug for Endpoint {
             .field("url", &self.url)
             .field("headers", &self.header_names())
             .finish()
+    }
+}
+
+/// Describes a failed request without the body of its response.
+fn describe_without_body(error: &RpcError) -> String {
+    match error {
+        RpcError::Status { status, .. } => format!("HTTP status {status}"),
+        other => other.to_string(),
     }
 }
 

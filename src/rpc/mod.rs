@@ -42,6 +42,7 @@ mod system_resolver;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod trace;
 mod transport;
 mod url;
 

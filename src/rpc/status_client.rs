@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
@@ -20,6 +20,7 @@ use super::identify_program::NodeProgram;
 use super::jsonrpc::{decode_result, request_object};
 use super::system_resolver::FixedResolver;
 use super::tls::TrustStore;
+use super::trace::trace_request;
 use super::transport::base_config;
 
 /// The most bytes that are read of a response. A block's list of transaction hashes is the largest.
@@ -187,7 +188,7 @@ impl StatusClient {
         ips: &[IpAddr],
         queries: &[Query],
     ) -> Result<BatchResponse, BatchError> {
-        let (body, clock) = self.send(address, ips, encode_queries(queries))?;
+        let (body, clock) = self.send(address, ips, &encode_queries(queries))?;
         let decoded = BatchResponse::decode(queries, &body).ok_or(BatchError::InvalidResponse)?;
         Ok(BatchResponse { clock, ..decoded })
     }
@@ -201,7 +202,7 @@ impl StatusClient {
         params: &Value,
     ) -> Result<Result<(), JsonError>, BatchError> {
         let request = request_object(0, method, params).to_string();
-        let (body, _) = self.send(address, ips, request)?;
+        let (body, _) = self.send(address, ips, &request)?;
         Ok(decode_result::<IgnoredAny>(&body).map(drop))
     }
 
@@ -210,7 +211,23 @@ impl StatusClient {
         &self,
         address: &RpcAddress,
         ips: &[IpAddr],
-        body: String,
+        body: &str,
+    ) -> Result<(Vec<u8>, Option<i64>), BatchError> {
+        let start = Instant::now();
+        let result = self.post(address, ips, body);
+        let response = match &result {
+            Ok((body, _)) => Ok(body.as_slice()),
+            Err(error) => Err(format!("{error:?}")),
+        };
+        trace_request(address, body, start, response);
+        result
+    }
+
+    fn post(
+        &self,
+        address: &RpcAddress,
+        ips: &[IpAddr],
+        body: &str,
     ) -> Result<(Vec<u8>, Option<i64>), BatchError> {
         if ips.is_empty() {
             return Err(BatchError::UnresolvedHost);

@@ -127,13 +127,25 @@ pub(super) fn can_start_sequencer(action: &Action) -> bool {
 
 /// Returns whether the state that `action` leads to is safe, according to all that was seen.
 pub(crate) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &Action) -> bool {
+    let is_safe = is_effect_safe(view, status, SequencerEffect::from_action(action));
+    if !is_safe {
+        log::debug!("the final check rejects {action:?}");
+    }
+    is_safe
+}
+
+fn is_effect_safe(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    effect: SequencerEffect<'_>,
+) -> bool {
     // No sequencer may start beside one that Raft does not control. In a fork, a start would choose
     // a branch for the operator. Old blocks that are still arriving may be such a sequencer's.
     let may_start = status.production != BlockProduction::External
         && view.publishers_outside_raft().is_empty()
         && !view.is_forked()
         && !view.is_syncing();
-    match SequencerEffect::from_action(action) {
+    match effect {
         // A rescue is never withheld, but it needs the same confirmation as any other start.
         SequencerEffect::None | SequencerEffect::Rescues => true,
         SequencerEffect::EnablesStart => may_start,

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::responses::{CONDUCTOR_QUERIES, decode_conductor};
 use crate::host::{NameResolver, is_own_address};
@@ -134,8 +134,12 @@ pub(super) fn probe_raft_port(endpoints: &[SocketAddr], timeout: Duration) -> Po
     }
     let mut refused_count = 0;
     for endpoint in endpoints {
-        match TcpStream::connect_timeout(endpoint, timeout) {
-            Ok(_) => return PortState::Open,
+        let start = Instant::now();
+        let result = TcpStream::connect_timeout(endpoint, timeout).map(drop);
+        let duration_ms = start.elapsed().as_millis();
+        log::debug!("{endpoint} {duration_ms} ms: Raft port = {result:?}");
+        match result {
+            Ok(()) => return PortState::Open,
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => refused_count += 1,
             Err(_) => {}
         }

@@ -19,5 +19,7 @@ mod quiet;
 mod read_only;
 mod secrets;
 mod terminal;
+#[cfg(target_os = "linux")]
+mod trace;
 mod unusual_environment;
 mod usage_errors;

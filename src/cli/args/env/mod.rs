@@ -34,6 +34,8 @@ use super::normalize::split_flag_value;
 use super::special_flags::{FORCE_FLAG, HEADER_FLAG, MEMBER_LIST_FLAGS, MEMBERS_FILE_FLAG};
 use crate::cli::failure::Failure;
 
+/// The variable that turns the trace on. It has no flag and no config key.
+pub(crate) const TRACE_ENV_VAR: &str = "OP_CONDUCTOR_INIT_TRACE";
 /// Variables of the Go tool of the same name that are accepted and have no effect.
 const IGNORED_ENV_VARS: [&str; 4] = ["LOG_LEVEL", "LOG_FORMAT", "LOG_COLOR", "LOG_PID"];
 
@@ -192,6 +194,7 @@ impl Environment {
             .iter()
             .map(|name| format!("{ENV_PREFIX}{name}"))
             .collect();
+        known.insert(TRACE_ENV_VAR.to_owned());
         for flag in all_flag_names(root) {
             known.extend(flag.env_vars);
             known.extend(flag.legacy_env_var);
