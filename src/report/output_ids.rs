@@ -12,7 +12,7 @@ use super::symptoms::Symptom;
 struct IdTable {
     page: &'static str,
     anchor: &'static str,
-    /// What the ids are.
+    /// A noun phrase that describes any of the ids.
     kind: &'static str,
     /// The position of the explanation among the other columns.
     column: usize,

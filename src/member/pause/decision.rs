@@ -12,7 +12,7 @@ use crate::status::observation::{
 };
 use crate::status::problem::ProblemCause;
 
-/// What to do with one op-conductor.
+/// The decision for one op-conductor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Treatment {
     /// The op-conductor is as requested.

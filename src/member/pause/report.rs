@@ -23,7 +23,7 @@ pub(crate) struct ConductorResult {
     pub obstacle: Option<Obstacle>,
 }
 
-/// What a command has done to one op-conductor, or to all of them.
+/// The effect of a command on one op-conductor, or on all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Unchanged,
@@ -43,7 +43,7 @@ pub(crate) struct PauseReport {
     pub conductors: Vec<ConductorResult>,
     /// Why no further server may get the call.
     pub refusal: Option<Obstacle>,
-    /// What a real run would ask, if this is a dry run.
+    /// The question that a real run would ask, if this is a dry run.
     pub confirmation: Option<Confirmation>,
     /// Whether a dry run has planned a resume that is safe only if the earlier ones have their effect.
     pub has_deferred_resume: bool,
