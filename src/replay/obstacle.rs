@@ -165,8 +165,9 @@ impl Obstacle {
                  op-node itself accepts 5 MiB"
             }
             Obstacle::ClientStateMissing { head } => &format!(
-                "back up the Raft state, call debug_setHead with \"{head:#x}\" on op-geth, restart \
-                 op-geth and op-node, and run `replay`. For the commands, run \
+                "back up the Raft state. On every server with this fault, stop op-node, call \
+                 debug_setHead with op-geth's head (\"{head:#x}\" here), and restart op-geth. Only \
+                 then start the op-nodes, and run `replay`. For the commands, run \
                  `explain \"Replay to op-geth without an archive\"`"
             ),
             Obstacle::OpNodeStarting => {
@@ -177,7 +178,10 @@ impl Obstacle {
                  Otherwise it is still starting, so read its log"
             }
             Obstacle::ClientDown(_) => "start the execution client, or correct --execution-rpc",
-            Obstacle::ClientSyncing => "wait, and run `replay` if the client stops too early",
+            Obstacle::ClientSyncing => {
+                "wait, and run `replay` if the sync ends too early. If the client's head does not \
+                 move, read its log"
+            }
             Obstacle::OpNodeDown(_) => "start op-node, or correct --node-rpc",
             Obstacle::AdminApiMissing => {
                 "start op-node with --rpc.enable-admin, and give its own URL in --node-rpc"

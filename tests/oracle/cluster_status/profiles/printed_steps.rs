@@ -45,7 +45,8 @@ impl Deployment {
     fn follow_step(&mut self, host: &str, report: &Report) {
         let text = report.step["text"].as_str().unwrap_or_default();
         let mut named_hosts = self.cluster.hosts();
-        named_hosts.retain(|host| text.contains(self.cluster.server_id(host)));
+        let means_other_hosts = text.contains("on their hosts");
+        named_hosts.retain(|host| text.contains(self.cluster.server_id(host)) != means_other_hosts);
 
         if !report.command().is_empty() {
             self.note_step(report.step["action"].as_str().unwrap(), host);
@@ -86,7 +87,7 @@ impl Deployment {
             return;
         }
         if text.contains("debug_setHead") {
-            self.drop_unexecuted_blocks(host);
+            self.drop_unexecuted_blocks();
         } else if text.contains("hint: restart op-node")
             || (text.contains("--syncmode") && self.has_sync_mode_flag(host))
         {
@@ -94,17 +95,24 @@ impl Deployment {
         }
     }
 
-    /// Makes op-geth forget the blocks above its head, which it would not execute again.
-    fn drop_unexecuted_blocks(&mut self, host: &str) {
-        self.note_step("debug_setHead, restart op-geth and op-node", host);
-        let head = json!([format!("{:#x}", client_head_number(host))]);
-        wait_for("debug_setHead", || {
-            rpc::call_with(&rpc::execution_url(host), "debug_setHead", &head)
-        });
-        self.cluster.devnet.stop_program(host, "op-node");
-        self.cluster.devnet.start_execution_client(host);
+    /// Makes each op-geth that is behind forget the blocks above its head, which it would not
+    /// execute again.
+    fn drop_unexecuted_blocks(&mut self) {
+        let mut hosts = self.cluster.hosts();
+        hosts.retain(|host| client_head_number(host) + 1 < self.ledger.highest_number());
+        for host in &hosts {
+            self.note_step("debug_setHead, restart op-geth and op-node", host);
+            self.cluster.devnet.stop_program(host, "op-node");
+            let head = json!([format!("{:#x}", client_head_number(host))]);
+            wait_for("debug_setHead", || {
+                rpc::call_with(&rpc::execution_url(host), "debug_setHead", &head)
+            });
+            self.cluster.devnet.start_execution_client(host);
+        }
         self.cluster.devnet.connect_execution_clients();
-        self.cluster.start_node(host);
+        for host in &hosts {
+            self.cluster.start_node(host);
+        }
     }
 
     /// Restarts an op-node without `--syncmode`. Its next start follows the profile again.
