@@ -85,7 +85,7 @@ impl Durability {
     }
 }
 
-/// What one watcher shows about the end of a halt.
+/// The prospect that a halt ends unattended, as far as one watcher shows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HaltOutlook {
     Working,

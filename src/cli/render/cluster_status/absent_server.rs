@@ -18,7 +18,8 @@ pub(super) fn render(action: &Action, observations: &Observations) -> Option<Ren
     }
     let text = format!(
         "Read the log of op-conductor, because {} belongs on this host but is not running. \
-         {VERIFY_BEFORE_START} If its state is lost, follow `explain runbooks/replace-server`.",
+         {VERIFY_BEFORE_START} If its state is lost, follow `explain runbooks/replace-server` or, \
+         without a leader, `explain runbooks/disaster-recovery`.",
         one_line(server.as_str())
     );
     Some(RenderedStep::new(

@@ -47,7 +47,7 @@ fn assert_one_line(report: &ClusterReport, words: &str) {
 #[test]
 fn one_line_has_the_worst_state_and_verbose_output_has_the_details() {
     let protected = Ok(record(Protection::Protected, Activity::Idle));
-    let reason = Reason::new("disk_full", "no room", "free some space");
+    let reason = Reason::new("disk_full", "the volume is full", "free some space");
     let full = Ok(record(Protection::CannotSave(reason), Activity::Idle));
     for (records, words, detail) in [
         (vec![protected.clone(); 3], "Watcher: protected", "--paused"),
