@@ -280,7 +280,7 @@ pub(super) fn assert_no_false_alarm(status_command: impl Fn() -> Command) {
 }
 
 /// Counts the lines about the cluster. The notes on watchers and replaced blocks are left out,
-/// because their length depends on the paths and on the number of local servers.
+/// because their length depends on the local servers.
 fn count_lines_without_notes(lines: &[&str]) -> usize {
     let paragraphs = lines.chunk_by(|_, next| next.starts_with("  "));
     paragraphs
