@@ -203,8 +203,11 @@ impl Obstacle {
                 "start that server or, if its RPC has another address, give `replay` the URLs in \
                  --members. In a halt, {REPLAY_BY_HAND}"
             ),
-            Obstacle::ConductorPaused { .. }
-            | Obstacle::LeaderOverride { .. }
+            Obstacle::ConductorPaused { .. } => &format!(
+                "run `member resume --all` once the pause is no longer needed. In a halt, \
+                 {REPLAY_BY_HAND} first"
+            ),
+            Obstacle::LeaderOverride { .. }
             | Obstacle::OperatorTookOver
             | Obstacle::BlocksDropped => REPLAY_BY_HAND,
             Obstacle::TooManyAttempts => {
