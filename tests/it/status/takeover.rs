@@ -90,7 +90,11 @@ fn pruned_client_and_filtered_method_are_listed_as_not_checked() {
 fn client_that_has_just_stopped_importing_gets_no_transfer() {
     // With such long blocks, the client still has a recent one at the end of the test.
     let servers = TestCluster::with_block_time(60_000);
-    servers.state().world.begin_client_sync(1, 1);
+    let mut state = servers.state();
+    let world = &mut state.world;
+    let head = world.servers[1].node.head;
+    world.servers[1].node.client_head = world.blocks.ancestor(head, head.number - 1);
+    drop(state);
     assert_state(&status_with_members(&servers), "healthy", 0);
 
     let dir = temp_dir();
