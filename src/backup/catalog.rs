@@ -74,7 +74,7 @@ pub(super) struct ClusterId(usize);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Advancement {
     pub(super) head_number: Option<u64>,
-    last_term: u64,
+    pub(super) last_term: u64,
     last_index: Option<u64>,
 }
 

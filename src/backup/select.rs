@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::catalog::{Catalog, CatalogEntry, ManifestStatus};
+use super::cluster_order::is_of_later_cluster;
 use super::condition::{Corruption, Grade};
 use super::error::{Error, NoBackup};
 use crate::cluster::find_member_id;
@@ -56,7 +57,7 @@ pub(crate) enum SkipCause {
 
 /// Chooses the latest backups in `directory` that together hold all voters, or `only_server`. They
 /// all belong to one cluster: that of the state in `destination` if it has a backup, and otherwise
-/// that of the latest backup.
+/// that of the latest backup, which must also be the cluster with the latest state.
 ///
 /// An unusable backup is always skipped. One whose only corruption is a wrong block hash is skipped
 /// only if an older backup of the same servers is intact. An error about the cluster is not
@@ -129,17 +130,20 @@ impl<'a> Choice<'a> {
             .is_some_and(|entry| entry.cluster.is_some());
         let mut clusters = BTreeSet::new();
         let mut latest_of_each: Vec<_> = with_state
-            .into_iter()
+            .iter()
+            .copied()
             .filter(|entry| {
                 entry
                     .cluster
                     .is_some_and(|cluster| clusters.insert(cluster))
             })
             .collect();
+        let mut is_cluster_of_destination = false;
         if latest_of_each.len() > 1
             && let Some(members) = destination.and_then(read_members)
         {
             latest_of_each.sort_by_key(|entry| !entry.shares_member_with(&members));
+            is_cluster_of_destination = latest_of_each[0].shares_member_with(&members);
         }
         let Some((latest, others)) = latest_of_each.split_first() else {
             return Ok(());
@@ -155,6 +159,9 @@ impl<'a> Choice<'a> {
         }
 
         for other in others {
+            if !is_cluster_of_destination && !is_of_later_cluster(latest, other, &with_state) {
+                return Err(ambiguous_cluster_error(directory, &latest_of_each));
+            }
             let reason = format!(
                 "it belongs to the cluster of {}, but the chosen backup belongs to the cluster of {}",
                 other.first_address().unwrap_or_default(),
@@ -436,6 +443,17 @@ fn can_substitute_for(older: &CatalogEntry, newer: &CatalogEntry) -> bool {
         .voter_ids()
         .any(|id| newer.server(id).is_some() && older.server(id).is_none());
     shares_a_server && !lacks_a_voter
+}
+
+fn ambiguous_cluster_error(directory: &Path, latest_of_each: &[&CatalogEntry]) -> Error {
+    let backups = latest_of_each.iter().map(|entry| {
+        let address = entry.first_address().unwrap_or_default();
+        (entry.info.name.clone(), address.to_owned())
+    });
+    Error::AmbiguousCluster {
+        path: directory.to_owned(),
+        backups: backups.collect(),
+    }
 }
 
 fn unreadable_error(entry: &CatalogEntry) -> Error {

@@ -307,7 +307,12 @@ impl Error {
                 "list all members with --members, or with --server-ids and --nodes"
             }
             Error::TwoClusters { .. } => {
-                "pass only the directories of one cluster, as in `recover plan DIR/a DIR/b`"
+                "pass only the directories of one cluster, as in `recover plan DIR/a DIR/b`. If \
+                 another cluster's directory is in the place of a member, move it aside"
+            }
+            Error::UnknownMember { .. } => {
+                "check the id. If the server has joined after a backup was made, add it with --add \
+                 ID=HOST:PORT, or list all members with --members FILE"
             }
             Error::Forgotten { .. } => {
                 "replace the server with `member remove` and `member add`. If it has not run since \
@@ -325,6 +330,7 @@ impl Error {
             Error::Unverified { .. } => "do not start this server, and run `verify --expect PLAN`",
             Error::OneDirectory { .. } => "select the server with --only ID",
             Error::Read(state::Error::Bolt { .. }) => "run `verify` to diagnose the file",
+            Error::Backup(error) => return error.hint(),
             Error::State(error) => return error.hint(),
             Error::Durable(error) => return error.hint(),
             _ => return None,
@@ -346,6 +352,7 @@ impl Error {
     pub fn is_refusal(&self) -> bool {
         match self {
             Error::TwoClusters { .. }
+            | Error::Backup(backup::Error::AmbiguousCluster { .. })
             | Error::Forgotten { .. }
             | Error::RanAgain { .. }
             | Error::Unseen { .. }

@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 
 use super::selection::{Backups, cluster_at, file_name};
 use super::{UNREADABLE_ARCHIVE, update_checksums};
-use crate::fixtures::cluster::{ABC, Cluster, block_chain, encode_members, identical_servers};
+use crate::fixtures::cluster::{
+    ABC, Cluster, block_chain, encode_members, identical_servers, noops,
+};
 use crate::schemas::assert_matches_schema;
 
 const SERVER_A: &str = r#"server="a""#;
@@ -191,7 +193,7 @@ fn each_server_has_the_time_of_its_own_latest_backup() {
 #[test]
 fn clusters_with_the_same_ids_are_kept_apart() {
     let backups = Backups::new();
-    let other = backups.add_in(2019, &other_cluster_at(109));
+    let other = backups.add_in(2019, &other_cluster_at(101));
     let advanced = backups.add_in(2020, &cluster_at(102));
     let latest = backups.add_in(2021, &cluster_at(101));
 
@@ -213,6 +215,57 @@ fn clusters_with_the_same_ids_are_kept_apart() {
     )
     .unwrap();
     backups.run("restore backups new --dry-run").expect_exit(1);
+}
+
+/// Returns the cluster with the usual addresses, whose last entry has a later term than its blocks.
+fn moved_cluster_at(head: usize) -> Cluster {
+    let cluster = Cluster::new();
+    let log = [block_chain(head - 100), noops(1002, 1)].concat();
+    for id in ABC {
+        cluster.server(id, 1002, ABC, &log);
+    }
+    cluster
+}
+
+#[test]
+fn backup_of_a_retired_cluster_is_not_chosen_by_its_date() {
+    for moved in [cluster_at(102), moved_cluster_at(101)] {
+        let backups = Backups::new();
+        backups.add_in(2019, &other_cluster_at(101));
+        let present = backups.add_in(2020, &moved);
+        backups.assert_chosen(&present);
+
+        let retired = backups.add_in(2021, &other_cluster_at(101));
+        for command in [
+            "restore backups new --force",
+            "restore backups new --force --node a",
+            PLAN,
+        ] {
+            let error = backups.run(command).expect_exit(1).json()["error"].to_string();
+            for text in [file_name(&present), file_name(&retired), "a.test:1"] {
+                assert!(error.contains(text), "{command}: {error}");
+            }
+        }
+
+        let in_place = format!("restore backups {} --dry-run", moved.path().display());
+        assert_eq!(backups.run(&in_place).json()["plan"]["backup"], present);
+    }
+}
+
+#[test]
+fn lagging_or_corrupt_backup_does_not_make_a_retired_cluster_the_latest() {
+    let backups = Backups::new();
+    let advanced = backups.add_in(2019, &cluster_at(103));
+    let lagging = backups.add_in(2020, &cluster_at(100));
+    backups.add_in(2021, &other_cluster_at(101));
+    backups.run("restore backups new --dry-run").expect_exit(1);
+
+    for backup in [lagging, advanced] {
+        for id in ABC {
+            fs::write(backups.path(&backup, id).join("raft-log.db"), "{").unwrap();
+        }
+        backups.run("restore backups new --dry-run").expect_exit(1);
+    }
 }
 
 #[test]

@@ -45,13 +45,13 @@ pub(super) fn clients_summary(clients: &[(ObservedClient, ClientFit)]) -> String
     text
 }
 
-/// Renders the role of each member, and the changes to the membership.
+/// Renders the role and the address of each member, and the changes to the membership.
 pub(super) fn members_summary(file: &PlanFile) -> String {
     let members = file.members.iter().map(|server| {
         let role = role_name(file, server);
         let facts = match describe_change(file, server) {
             Some(change) => format!("{role} at {}, {change}", server.address),
-            None => role.to_owned(),
+            None => format!("{role} at {}", server.address),
         };
         (server.id.clone(), facts)
     });
