@@ -11,7 +11,7 @@ use super::facts::Damage;
 use crate::durable::{self, PendingReplacement};
 use crate::report::FindingId;
 use crate::state::entries::has_entry;
-use crate::state::{CheckLevel, Node, ReplacedState, StateDir};
+use crate::state::{CheckLevel, Node, ReplacedState, StateDir, is_behind_replaced_block};
 
 /// The journals of interrupted replacements in the parent of the servers' directories.
 pub(super) struct ReplacementTraces {
@@ -57,17 +57,16 @@ impl ReplacementTraces {
     }
 }
 
-/// Returns a message if one of the `replaced` states has a term or a last entry that the `current`
-/// state lacks, and the cluster has not moved on since. `last_block_time` is when a leader appended
-/// the current state's last block.
+/// Returns a message if one of the `replaced` states has a term, an entry or a block that the
+/// `current` state lacks, and the cluster has not moved on since. `last_block_time` is when a leader
+/// appended the current state's last block.
 pub(super) fn rollback_evidence(
     current: &Node,
     last_block_time: Option<Timestamp>,
     replaced: &[ReplacedState],
 ) -> Option<String> {
     let newer = replaced.iter().find(|replaced| {
-        !has_moved_on(current, last_block_time, replaced)
-            && has_lost_term_or_entry(current, &replaced.path)
+        !has_moved_on(current, last_block_time, replaced) && has_lost_data(current, replaced)
     })?;
     Some(format!(
         "{} has a higher term or additional entries",
@@ -107,19 +106,34 @@ fn has_moved_on(
         .is_some_and(|(appended_at, replaced_at)| appended_at > replaced_at)
 }
 
-/// Returns whether `current` lacks the term or the last entry of the state in `old_dir`.
+/// Returns whether `current` lacks the term, the last entry or the last block of `replaced`.
 ///
 /// For example, a server had reached entry 120 when a backup that ends at entry 100 was restored.
-/// It may have acknowledged the entries 101 to 120, which only `old_dir` still shows.
+/// It may have acknowledged the entries 101 to 120, which only `replaced` still shows.
 ///
 /// If the current log cannot be read, the entry counts as lost. If the old state cannot be loaded
 /// or was never used, nothing counts as lost, so a rollback from such state goes unnoticed here.
-fn has_lost_term_or_entry(current: &Node, old_dir: &Path) -> bool {
-    let old = Node::load(&StateDir::new(old_dir), CheckLevel::Content);
+fn has_lost_data(current: &Node, replaced: &ReplacedState) -> bool {
+    let old = Node::load(&StateDir::new(&replaced.path), CheckLevel::Content);
     let Some(old) = old.ok().filter(Node::has_been_used) else {
         return false;
     };
     let (index, term) = old.last();
     old.seen_term() > Some(current.stable.term())
         || !matches!(has_entry(current, index, term), Ok(true))
+        || has_lost_block(current, replaced)
+}
+
+/// Returns whether `current` is behind the last block of `replaced`. Terms and indexes can hide that,
+/// because the leader of a halted chain keeps appending entries without blocks.
+fn has_lost_block(current: &Node, replaced: &ReplacedState) -> bool {
+    // The plan that wrote unused state has named the blocks that it discards. Planning again from
+    // that state, as for another initial leader, discards no more.
+    if current.is_recovered() {
+        return false;
+    }
+    let head = current.head.map(|stored| stored.head);
+    replaced
+        .last_block()
+        .is_some_and(|block| is_behind_replaced_block(head, block))
 }

@@ -107,6 +107,16 @@ impl ReplacedState {
     }
 }
 
+/// Returns whether a server whose unsafe head is `current` is behind the `replaced` block.
+///
+/// After a chain was reset, its blocks have lower numbers but later timestamps. Equal timestamps show
+/// no reset, because a chain can have several blocks per second.
+pub(crate) fn is_behind_replaced_block(current: Option<Head>, replaced: Head) -> bool {
+    current.is_none_or(|current| {
+        current.number < replaced.number && current.timestamp <= replaced.timestamp
+    })
+}
+
 /// Returns whether `path` holds state, or the reason why that state cannot be opened.
 fn can_be_read(path: &Path) -> Result<bool, String> {
     if !has_state(path).map_err(|error| with_sources(&error))? {

@@ -215,6 +215,45 @@ fn snapshot_does_not_cover_a_replaced_entry_of_a_later_term() {
     }
 }
 
+/// State that was generated again repeats the old terms and indexes.
+#[test]
+fn entries_without_blocks_do_not_hide_a_rollback() {
+    let cluster = TestCluster::empty();
+    let old_log = [
+        bootstrap(ABC),
+        block(2, 5, BLOCK_100),
+        block(3, 5, &child_of(BLOCK_100)),
+    ];
+    let new_log = [
+        bootstrap(ABC),
+        block(2, 5, BLOCK_100),
+        noop(3, 5),
+        noop(4, 5),
+    ];
+    for id in ABC {
+        cluster.write_server(
+            &format!(".replaced-20260131-235959/{id}"),
+            &old_log,
+            5,
+            None,
+        );
+        cluster.write_server(id, &new_log, 5, None);
+    }
+    assert_eq!(servers_with_finding(&cluster.verify(), "NODE-030"), ABC);
+    assert_eq!(rolled_back_ids(&cluster.compared_inputs()), ABC);
+    assert!(cluster.plan(ABC).refused_by.contains(&"RECOVER-004"));
+}
+
+#[test]
+fn block_that_a_plan_has_discarded_does_not_prevent_planning_again() {
+    let cluster = TestCluster::with_three_voters();
+    cluster.put_entry("a", &block(4, 5, &child_of(BLOCK_100)));
+    let head = given_head(BLOCK_100);
+    let first = plan(cluster.inputs(ABC), &options_with_head(&head)).unwrap();
+    cluster.apply(&first.file).unwrap();
+    assert_eq!(cluster.plan(ABC).refused_by, NO_IDS);
+}
+
 /// Overwrites server a with a log of a lower term that ends in `last`, which was appended at
 /// `unix_seconds`, and returns whether that counts as a rollback.
 fn is_rolled_back_if_used(cluster: &TestCluster, last: Log<'static>, unix_seconds: i64) -> bool {

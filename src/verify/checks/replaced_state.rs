@@ -5,7 +5,7 @@
 
 use crate::payload::Head;
 use crate::report::{Finding, FindingId};
-use crate::state::{Node, ReplacedState, ServerDirs};
+use crate::state::{Node, ReplacedState, ServerDirs, is_behind_replaced_block};
 use crate::verify::node_queries::unsafe_head;
 
 /// Reports those of `servers` whose unsafe head is missing, or older than in their replaced state.
@@ -24,14 +24,11 @@ pub(crate) fn check(servers: &ServerDirs, nodes: &[Node]) -> Vec<Finding> {
 /// Warns if the state that this server replaced has a newer block than its current state.
 fn check_server(node: &Node, states: Vec<ReplacedState>) -> Option<Finding> {
     let (replaced, state) = newest_replaced_state(states)?;
-    let current_state = match unsafe_head(node) {
-        // After a chain was reset, its blocks have lower numbers but later timestamps. Equal
-        // timestamps show no reset, because a chain can have several blocks per second.
-        Some(current)
-            if replaced.number <= current.number || replaced.timestamp < current.timestamp =>
-        {
-            return None;
-        }
+    let head = unsafe_head(node);
+    if !is_behind_replaced_block(head, replaced) {
+        return None;
+    }
+    let current_state = match head {
         Some(current) => format!("ends at block {}", current.number),
         None => "has no readable block".to_owned(),
     };
