@@ -11,8 +11,9 @@ use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};
 
 const OTHER_CHAIN_HINT: &str = "the chain was reset, or an input belongs to another network. Plan \
-                                only from the inputs of the chain to keep. Allow this check only \
-                                to discard the other chain on purpose";
+                                only from the inputs of the chain to keep, and move the other \
+                                directories aside. Allow this check only to discard the other \
+                                chain on purpose";
 
 /// Names every stored block that `head` does not keep. That is an error (RECOVER-003) unless
 /// the block was never committed (RECOVER-017), or the relation is unknown (RECOVER-018).
@@ -72,8 +73,8 @@ fn check_other_tip(seen: &SeenBlocks<'_>, tip: &OtherTip<'_>, head: BlockRef) ->
                  bare --execution-rpc URL"
             } else {
                 "check which branch the execution clients have. To keep this one, pass such a \
-                 client as a bare --execution-rpc URL, or plan from this input alone. Allow this \
-                 check only if the blocks were abandoned"
+                 client as a bare --execution-rpc URL, or its last block as --unsafe-head FILE. \
+                 Allow this check only if the blocks were abandoned"
             };
             Finding::error(FindingId::RecoveryChangesHead, message).hint(hint)
         }

@@ -89,7 +89,7 @@ impl DraftPlan<'_> {
 
         // The members must reach each other, and every input must be trustworthy.
         findings.extend(check_members_reachable(spec));
-        findings.extend(check_not_rolled_back(source, inputs));
+        findings.extend(check_not_rolled_back(coverage, source, inputs));
         findings.extend(check_inputs_intact(source, inputs));
         findings.extend(check_servers_stopped(inputs));
         findings.extend(check_origins_known(coverage, source, inputs));
@@ -214,10 +214,7 @@ fn check_split_brain(
     let mut kept_addresses = Vec::new();
     let old_members = source.facts().members().unwrap_or_default();
     for server in &old_members.servers {
-        let has_survived = inputs
-            .iter()
-            .any(|input| input.facts.id == server.id && !input.is_copy());
-        if !has_survived {
+        if !has_own_state(inputs, &server.id) {
             lost.push(server.id.as_str());
         }
         let is_address_kept = spec
@@ -270,6 +267,13 @@ fn check_leader_has_state(inputs: &[Input], spec: &ClusterSpec) -> Option<Findin
 
 fn has_input(inputs: &[Input], id: &str) -> bool {
     inputs.iter().any(|input| input.facts.id == id)
+}
+
+/// Returns whether the server `id` has an input that is not a copy.
+fn has_own_state(inputs: &[Input], id: &str) -> bool {
+    inputs
+        .iter()
+        .any(|input| input.facts.id == id && !input.is_copy())
 }
 
 /// Warns about members that keep an address at which the other members cannot reach them.
@@ -335,8 +339,9 @@ fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) -> Finding {
         "this server may belong to another cluster, because no member of {} has its id and address",
         source.id()
     );
-    let hint = "remove inputs of other clusters. Allow this check only if the members have changed \
-                and the source server has the new ones";
+    let hint = "leave out the inputs of other clusters, and move such a directory aside if it is \
+                in the place of a member. Allow this check only if the members have changed and \
+                the source server has the new ones";
     Finding::error(FindingId::RecoveryForeignInput, message)
         .hint(hint)
         .in_node(&input.facts.id)
@@ -346,7 +351,11 @@ fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) -> Finding {
 /// (RECOVER-004).
 ///
 /// The check is skipped for a cluster that has never been used, because nothing was acknowledged.
-fn check_not_rolled_back(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Finding> {
+fn check_not_rolled_back(
+    coverage: &Coverage,
+    source: &SourceServer<'_>,
+    inputs: &[Input],
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     let is_cluster_used = inputs
         .iter()
@@ -355,19 +364,39 @@ fn check_not_rolled_back(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Fin
         return findings;
     }
     for input in inputs {
-        if let Some(exclusion) =
+        let Some(exclusion) =
             exclusion_reason(input, source, inputs).filter(Exclusion::is_rollback)
+        else {
+            continue;
+        };
+        // A plan that was applied on some hosts only leaves such state. The quorum has every entry
+        // that the server had helped to commit.
+        if matches!(exclusion, Exclusion::RecoveredButUnused { .. })
+            && coverage.has_quorum()
+            && !may_have_run_elsewhere(input, inputs)
         {
-            let message = format!(
-                "this server may have lost entries that it acknowledged, because {exclusion}"
-            );
-            let hint = "plan without this server. If it has not run since its state was replaced, \
-                        you can instead undo that with `undo DIR POINT`";
-            let finding = Finding::error(FindingId::RecoveryInputRolledBack, message).hint(hint);
-            findings.push(finding.in_node(&input.facts.id));
+            continue;
         }
+        let message =
+            format!("this server may have lost entries that it acknowledged, because {exclusion}");
+        // Without this input, `recover apply` would refuse to replace the server's state.
+        let hint = "keep this input, and add the state of every other host and any \
+                    `.replaced-<time>` directory that has later blocks. If the plan then has the \
+                    latest block, allow this check";
+        let finding = Finding::error(FindingId::RecoveryInputRolledBack, message).hint(hint);
+        findings.push(finding.in_node(&input.facts.id));
     }
     findings
+}
+
+/// Returns whether the voters of the `recovered` state that have no input are a quorum, so that they
+/// may have committed blocks. That is possible if the recovery has changed the members.
+fn may_have_run_elsewhere(recovered: &Input, inputs: &[Input]) -> bool {
+    let members = recovered.facts.members().unwrap_or_default();
+    let unseen_voters = members
+        .voters()
+        .filter(|voter| !has_own_state(inputs, &voter.id));
+    unseen_voters.count() >= members.quorum()
 }
 
 /// Refuses a corrupt source server, and warns about other corrupt inputs (RECOVER-005).

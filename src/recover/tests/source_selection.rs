@@ -182,7 +182,7 @@ fn servers_that_advanced_without_a_recovery_are_preferred_to_it() {
     let outcome = cluster.plan(ABC);
     assert_eq!(outcome.file.base.id, "b");
     assert_eq!(outcome.file.head.number, 101);
-    assert_eq!(outcome.refused_by, ["RECOVER-004"]);
+    assert_eq!(outcome.refused_by, NO_IDS);
     assert_eq!(outcome.file.coverage.counted, ["b", "c"]);
     assert_eq!(
         servers_with_finding(&cluster.verify(), "CLUSTER-003"),
@@ -193,10 +193,9 @@ fn servers_that_advanced_without_a_recovery_are_preferred_to_it() {
     let outcome = cluster.plan(&["a", "b"]);
     assert_eq!(outcome.file.base.id, "b");
     assert_eq!(outcome.file.head.number, 101);
-    assert!(
-        outcome.refused_by.contains(&"RECOVER-001"),
-        "{:?}",
-        outcome.refused_by
+    assert_eq!(
+        outcome.refused_by,
+        ["RECOVER-001", "RECOVER-002", "RECOVER-004"]
     );
     assert_eq!(outcome.file.coverage.counted, ["b"]);
 }

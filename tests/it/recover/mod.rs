@@ -9,6 +9,7 @@ mod library;
 mod output;
 mod plan;
 mod returned_host;
+mod separate_hosts;
 
 use std::fs;
 use std::path::PathBuf;

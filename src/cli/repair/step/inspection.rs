@@ -43,9 +43,9 @@ pub(crate) fn verify_all_servers(unchecked: &[String]) -> RepairStep {
 /// Fetches and verifies the `unchecked` servers, because a recovery needs their state.
 pub(crate) fn verify_all_servers_for_recovery(unchecked: &[String]) -> RepairStep {
     let text = format!(
-        "Copy the state of {} to this host, as directories or as the output of `recover collect`. \
-         Verify all servers together, and follow the steps in the output. A recovery needs the \
-         state of every server.",
+        "A recovery needs the state of every server. Copy the directories of {} to this host, \
+         verify all servers together, and follow the steps in the output. If those steps stop a \
+         running server, copy its directory again before `recover plan`.",
         join_with_and(unchecked)
     );
     RepairStep::new(ActionId::VerifyOtherServers, Starts::NoServer, text)

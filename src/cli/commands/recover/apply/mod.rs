@@ -279,7 +279,9 @@ fn unseen_state_hint(id: &str, directory: &Path) -> Message {
     let text = format!(
         "if the recovered cluster is already running, replace server {id} as `explain \
          runbooks/replace-server` shows. Otherwise, this state may have newer blocks, even if it is \
-         corrupt. Create a new plan from the state of every host, and add the inputs of this plan"
+         corrupt. Create a new plan from the state of every host, including those that have \
+         applied this plan. Run `recover collect DIR --output FILE` on the other hosts, and add \
+         those files and any backups of this plan to the command below"
     );
     plan_hint(&text, &[directory])
 }
