@@ -136,9 +136,9 @@ impl Error {
         match self {
             Error::Backup(error) => error.hint(),
             Error::Durable(durable::Error::MountPoint { .. }) => Some(
-                "stop all servers, then restore each one separately: pass its mount point as the \
-                 state directory, with --node ID --allow GUARD-005. To rename servers, restore to \
-                 a new directory instead, and copy each server's files to its volume",
+                "a restore cannot replace several volumes together. Pass the current state and the \
+                 backup to `recover plan` instead. If the cluster has a single server, pass the \
+                 mount point as the state directory",
             ),
             Error::Durable(durable::Error::Io(error))
                 if error.source.kind() == ErrorKind::ReadOnlyFilesystem =>

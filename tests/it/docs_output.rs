@@ -423,6 +423,75 @@ fn disaster_recovery_runbook_shows_the_output_of_its_commands() {
     runbook.finish();
 }
 
+/// Returns a host for each server. Each has made a backup, and has seen an election since.
+fn hosts_after_failed_upgrade() -> [Host; 3] {
+    const TERM: u64 = 1006;
+
+    let cluster = Host::with_used_cluster();
+    SERVERS.map(|id| {
+        let host = Host::new();
+        let server = host.path("raft-state").join(id);
+        fs::create_dir(host.path("raft-state")).unwrap();
+        fs::rename(cluster.path("raft-state").join(id), &server).unwrap();
+        host.prepare(&["backup", "raft-state", "backups"]);
+        append_log_entry(&server.join(LOG_FILE), 5, TERM, LogType::Noop, None);
+        put_store_value(
+            &server.join(STABLE_FILE),
+            CONF_BUCKET,
+            CURRENT_TERM.as_bytes(),
+            &TERM.to_be_bytes(),
+        );
+        host
+    })
+}
+
+#[test]
+fn backup_guide_leads_back_from_a_failed_upgrade_on_separate_hosts() {
+    let mut guide = Document::open("docs/guides/backup-restore.md");
+    let [verify, collect, plan, apply] = [
+        "verify raft-state --for",
+        "recover collect",
+        "recover plan",
+        "recover apply",
+    ]
+    .map(|fragment| guide.next_example(fragment).commands);
+    guide.finish();
+
+    for has_corrupt_logs in [false, true] {
+        let hosts = hosts_after_failed_upgrade();
+        let first = &hosts[0];
+        for (host, id) in hosts.iter().zip(SERVERS) {
+            if has_corrupt_logs {
+                host.open_log(id).set_len(9000).unwrap();
+            }
+            host.run_shell(&verify)
+                .expect_exit(i32::from(has_corrupt_logs));
+            host.run_shell(&collect.replace(SERVERS[0], id))
+                .expect_exit(0);
+            let name = format!("{id}.json");
+            fs::rename(host.path(&name), first.path(&name)).unwrap();
+        }
+
+        if has_corrupt_logs {
+            first.run_shell(&plan).expect_exit(1);
+            first
+                .run_shell(&format!("{plan} --allow RECOVER-001"))
+                .expect_exit(0);
+        } else {
+            first.run_shell(&plan).expect_exit(0);
+        }
+
+        let plan_file = fs::read(first.path("plan.json")).unwrap();
+        for (host, id) in hosts.iter().zip(SERVERS) {
+            fs::write(host.path("plan.json"), &plan_file).unwrap();
+            host.run_shell(&apply.replace(SERVERS[0], id))
+                .expect_exit(0);
+            host.prepare(&["verify", "raft-state", "--expect", "plan.json"]);
+            host.run_shell(&verify).expect_exit(0);
+        }
+    }
+}
+
 /// `status` needs a running cluster, so this runbook describes its exit status and quotes none of
 /// its output.
 #[test]

@@ -74,13 +74,7 @@ fn per_host_backups_are_never_restored_together() {
         let suggestion = format!(
             "op-conductor-init recover plan {c} {b} {a} --execution-rpc \"$CLIENTS\" --output plan.json\n"
         );
-        let first_hint = output.stderr.split("hint: if the backups").next().unwrap();
-        assert!(first_hint.ends_with(&suggestion), "{output}");
-        assert_eq!(
-            output.stderr.contains("`explain GUARD-005`"),
-            source != &per_host,
-            "{output}"
-        );
+        assert!(output.stderr.ends_with(&suggestion), "{output}");
     }
 
     // That command, and a plan from the directory, both start from the longest log.

@@ -9,9 +9,6 @@ use crate::report::FindingId;
 use crate::restore::{RestartMethod, RestorePlan, RestoreRemedy};
 use crate::text::flag_with_value;
 
-/// The safety check that refuses a backup of only some servers.
-const PARTIAL_RESTORE: &str = FindingId::RestoreSingleServer.code();
-
 /// Returns the hint for a plan that at least one safety check refused.
 pub(super) fn refusal_hint(
     remedy: &RestoreRemedy<'_>,
@@ -55,16 +52,6 @@ pub(super) fn refusal_hint(
                 rename_flag("--rename-address", &rename.addresses)
             ),
         ),
-        RestoreRemedy::Restart(
-            method
-            @ (RestartMethod::RecoverFromBackup | RestartMethod::RecoverFromServerBackups(_)),
-        ) if plan.refused_by == [PARTIAL_RESTORE] => {
-            let each_host = format!(
-                "hint: if the backups of all servers were made while the cluster was stopped, \
-                 `explain {PARTIAL_RESTORE}` shows how to restore each host from its own"
-            );
-            restart_hint(method, plan).followed_by(each_host.into())
-        }
         RestoreRemedy::Restart(method) => restart_hint(method, plan),
         RestoreRemedy::ExplainCheck => Message::with_command(
             "to learn about this safety check, run:",
@@ -105,7 +92,8 @@ pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan) -> Messag
             &[state_dir],
         ),
         RestartMethod::RecoverFromBackup => plan_hint(
-            "the current state is missing or unreadable. Create a recovery plan from the backup",
+            "the current state is missing or unreadable. Create a recovery plan from the backup, \
+             and add any state that is left on a host, even if it is corrupt",
             &[&plan.backup],
         ),
         RestartMethod::RecoverFromServerBackups(backups) => recover_from_backups(backups),
@@ -115,7 +103,8 @@ pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan) -> Messag
 /// Suggests a recovery from several backups that each hold different servers.
 pub(super) fn recover_from_backups(backups: &[PathBuf]) -> Message {
     plan_hint(
-        "create a recovery plan from the latest backup of each server",
+        "create a recovery plan from the latest backup of each server. If any host still has \
+         state, add its directory or its `recover collect` file",
         backups,
     )
 }
