@@ -311,9 +311,11 @@ fn log_end_proofs(log: ServerLog<'_>) -> Vec<MajorityProof> {
     };
     let mut claims = Vec::from_iter(log.history.last_entry_before_lease().map(Claim::Lease));
     // A former voter may have been the leader, and may have appended more than it replicated.
+    // The entries of a recovery come from the plan, and not from a voter.
     let mut earlier = log.history.configurations().iter();
     if !is_voter(&members, log.id())
         && !earlier.any(|entry| is_voter(&entry.configuration, log.id()))
+        && !log.node.is_recovered()
     {
         claims.push(Claim::Replicated(last_log_id(log.node)));
     }
