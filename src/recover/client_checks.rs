@@ -100,8 +100,8 @@ impl<'a> ClientComparison<'a> {
                     ),
                 )
                 .hint(
-                    "send the client the missing blocks with `replay`, or let it sync, and run this \
-                     command again",
+                    "send the client the missing blocks with `replay`, or let it sync, and run \
+                     this command again",
                 );
             }
             findings.push(finding);

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::Error;
 use super::facts::Damage;
 use crate::durable::{self, PendingReplacement};
+use crate::payload::Head;
 use crate::report::FindingId;
 use crate::state::entries::has_entry;
 use crate::state::{CheckLevel, Node, ReplacedState, StateDir, is_behind_replaced_block};
@@ -68,10 +69,11 @@ pub(super) fn rollback_evidence(
     let newer = replaced.iter().find(|replaced| {
         !has_moved_on(current, last_block_time, replaced) && has_lost_data(current, replaced)
     })?;
-    Some(format!(
-        "{} has a higher term or additional entries",
-        newer.point.file_name()?.display()
-    ))
+    let point = newer.point.file_name()?.display();
+    Some(match lost_block(current, newer) {
+        Some(block) => format!("{point} has the later block {}", block.number),
+        None => format!("{point} has a higher term or additional entries"),
+    })
 }
 
 /// Returns whether the `current` state has superseded the `replaced` one.
@@ -121,19 +123,19 @@ fn has_lost_data(current: &Node, replaced: &ReplacedState) -> bool {
     let (index, term) = old.last();
     old.seen_term() > Some(current.stable.term())
         || !matches!(has_entry(current, index, term), Ok(true))
-        || has_lost_block(current, replaced)
+        || lost_block(current, replaced).is_some()
 }
 
-/// Returns whether `current` is behind the last block of `replaced`. Terms and indexes can hide that,
+/// Returns the last block of `replaced` if `current` is behind it. Terms and indexes can hide that,
 /// because the leader of a halted chain keeps appending entries without blocks.
-fn has_lost_block(current: &Node, replaced: &ReplacedState) -> bool {
+fn lost_block(current: &Node, replaced: &ReplacedState) -> Option<Head> {
     // The plan that wrote unused state has named the blocks that it discards. Planning again from
     // that state, as for another initial leader, discards no more.
     if current.is_recovered() {
-        return false;
+        return None;
     }
     let head = current.head.map(|stored| stored.head);
     replaced
         .last_block()
-        .is_some_and(|block| is_behind_replaced_block(head, block))
+        .filter(|&block| is_behind_replaced_block(head, block))
 }

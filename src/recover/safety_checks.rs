@@ -17,7 +17,7 @@ use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, unreachable_members};
 use crate::live_checks::{OtherLeader, explain_head_mismatch};
 use crate::payload::{EnvelopeError, Head, Release};
-use crate::raft::Index;
+use crate::raft::{Index, Server};
 use crate::report::{Finding, FindingId};
 use crate::text::flag_with_value;
 
@@ -89,7 +89,7 @@ impl DraftPlan<'_> {
 
         // The members must reach each other, and every input must be trustworthy.
         findings.extend(check_members_reachable(spec));
-        findings.extend(check_not_rolled_back(coverage, source, inputs));
+        findings.extend(check_not_rolled_back(self));
         findings.extend(check_inputs_intact(source, inputs));
         findings.extend(check_servers_stopped(inputs));
         findings.extend(check_origins_known(coverage, source, inputs));
@@ -214,7 +214,10 @@ fn check_split_brain(
     let mut kept_addresses = Vec::new();
     let old_members = source.facts().members().unwrap_or_default();
     for server in &old_members.servers {
-        if !has_own_state(inputs, &server.id) {
+        let has_survived = inputs
+            .iter()
+            .any(|input| input.facts.id == server.id && !input.is_copy());
+        if !has_survived {
             lost.push(server.id.as_str());
         }
         let is_address_kept = spec
@@ -267,13 +270,6 @@ fn check_leader_has_state(inputs: &[Input], spec: &ClusterSpec) -> Option<Findin
 
 fn has_input(inputs: &[Input], id: &str) -> bool {
     inputs.iter().any(|input| input.facts.id == id)
-}
-
-/// Returns whether the server `id` has an input that is not a copy.
-fn has_own_state(inputs: &[Input], id: &str) -> bool {
-    inputs
-        .iter()
-        .any(|input| input.facts.id == id && !input.is_copy())
 }
 
 /// Warns about members that keep an address at which the other members cannot reach them.
@@ -351,11 +347,8 @@ fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) -> Finding {
 /// (RECOVER-004).
 ///
 /// The check is skipped for a cluster that has never been used, because nothing was acknowledged.
-fn check_not_rolled_back(
-    coverage: &Coverage,
-    source: &SourceServer<'_>,
-    inputs: &[Input],
-) -> Vec<Finding> {
+fn check_not_rolled_back(draft: &DraftPlan<'_>) -> Vec<Finding> {
+    let DraftPlan { inputs, source, .. } = draft;
     let mut findings = Vec::new();
     let is_cluster_used = inputs
         .iter()
@@ -363,40 +356,64 @@ fn check_not_rolled_back(
     if !is_cluster_used {
         return findings;
     }
-    for input in inputs {
+    for input in *inputs {
         let Some(exclusion) =
             exclusion_reason(input, source, inputs).filter(Exclusion::is_rollback)
         else {
             continue;
         };
-        // A plan that was applied on some hosts only leaves such state. The quorum has every entry
-        // that the server had helped to commit.
-        if matches!(exclusion, Exclusion::RecoveredButUnused { .. })
-            && coverage.has_quorum()
-            && !may_have_run_elsewhere(input, inputs)
-        {
+        let has_unused_plan = matches!(exclusion, Exclusion::RecoveredButUnused { .. });
+        if has_unused_plan && can_replace_unused_plan(draft, input) {
             continue;
         }
         let message =
             format!("this server may have lost entries that it acknowledged, because {exclusion}");
         // Without this input, `recover apply` would refuse to replace the server's state.
-        let hint = "keep this input, and add the state of every other host and any \
-                    `.replaced-<time>` directory that has later blocks. If the plan then has the \
-                    latest block, allow this check";
+        let hint = if has_unused_plan {
+            "keep this input, add the state of every other host, and repeat the earlier plan's \
+             changes to the members. Allow this check only if no other host has started from that \
+             plan"
+        } else {
+            "keep this input, and add the state of every other host and any `.replaced-<time>` \
+             directory that has later blocks. If the plan then has the latest block, allow this \
+             check"
+        };
         let finding = Finding::error(FindingId::RecoveryInputRolledBack, message).hint(hint);
         findings.push(finding.in_node(&input.facts.id));
     }
     findings
 }
 
-/// Returns whether the voters of the `recovered` state that have no input are a quorum, so that they
-/// may have committed blocks. That is possible if the recovery has changed the members.
-fn may_have_run_elsewhere(recovered: &Input, inputs: &[Input]) -> bool {
-    let members = recovered.facts.members().unwrap_or_default();
-    let unseen_voters = members
-        .voters()
-        .filter(|voter| !has_own_state(inputs, &voter.id));
-    unseen_voters.count() >= members.quorum()
+/// Returns whether the draft loses nothing of the earlier plan that wrote the unused `recovered`
+/// state. A plan that was applied on some hosts only leaves such state.
+fn can_replace_unused_plan(draft: &DraftPlan<'_>, recovered: &Input) -> bool {
+    let planned = recovered.facts.members().unwrap_or_default();
+    let old_members = draft.source.facts().members().unwrap_or_default();
+    let keeps_member_changes = planned.has_same_members(&old_members)
+        || planned.has_same_members(draft.spec.configuration());
+
+    // New or moved voters may have elected a leader without any of the inputs.
+    let unseen_voters = planned.voters().filter(|voter| {
+        !draft
+            .inputs
+            .iter()
+            .any(|input| is_own_state_of(input, voter))
+    });
+    let may_have_run = unseen_voters.count() >= planned.quorum();
+
+    draft.coverage.has_quorum() && keeps_member_changes && !may_have_run
+}
+
+/// Returns whether `input` is the state of `server`, and neither a copy nor a disk that the server
+/// had at another address.
+fn is_own_state_of(input: &Input, server: &Server) -> bool {
+    if input.is_copy() || input.facts.id != server.id {
+        return false;
+    }
+    let members = input.facts.members().unwrap_or_default();
+    members
+        .server(&server.id)
+        .is_some_and(|stored| stored.address == server.address)
 }
 
 /// Refuses a corrupt source server, and warns about other corrupt inputs (RECOVER-005).

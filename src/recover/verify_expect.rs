@@ -79,9 +79,11 @@ fn advanced_finding(plan: &PlanFile, node: &Node) -> Finding {
          log that ends at index {} in term {}",
         source.index, source.term
     );
-    Finding::error(FindingId::ClusterAdvancedAfterPlan, message)
-        .hint("do not apply the plan, because that would discard newer blocks. If the recovered cluster \
-         is already running, keep this server stopped, and follow `explain runbooks/replace-server`")
+    Finding::error(FindingId::ClusterAdvancedAfterPlan, message).hint(
+        "do not apply the plan, because that would discard newer blocks. If the recovered cluster \
+         is already running, keep this server stopped, and follow `explain \
+         runbooks/replace-server`",
+    )
 }
 
 fn difference_finding(difference: &Difference) -> Finding {

@@ -22,7 +22,7 @@ fn half_applied_cluster(changes: &str) -> StoppedCluster {
 
 #[test]
 fn half_applied_plan_is_replaced_without_an_override() {
-    for changes in ["--initial-leader a", "--set c=new:1", "--add d=d:1"] {
+    for changes in ["--initial-leader b", "--set c=new:1", "--add d=d:1"] {
         let cluster = half_applied_cluster(changes);
         cluster
             .recover("apply first.json state --only b")
@@ -34,7 +34,9 @@ fn half_applied_plan_is_replaced_without_an_override() {
                 .expect_exit(0);
         }
         let output = cluster
-            .recover("plan state/b a.json c.json --output second.json")
+            .recover(&format!(
+                "plan state/b a.json c.json {changes} --output second.json"
+            ))
             .expect_exit(0)
             .json();
         assert_eq!(output["plan"]["head"]["number"], 101);
@@ -48,15 +50,35 @@ fn half_applied_plan_is_replaced_without_an_override() {
 
 #[test]
 fn half_applied_plan_is_not_ignored_if_its_new_members_are_a_quorum() {
-    let cluster = half_applied_cluster("--remove b,c --add d=d:1 --add e=e:1");
-    let output = cluster.recover("plan state").expect_exit(1).json();
+    for changes in [
+        "--remove b,c --add d=d:1 --add e=e:1",
+        "--set b=new-b:1 --set c=new-c:1",
+    ] {
+        let output = half_applied_cluster(changes)
+            .recover(&format!("plan state {changes}"))
+            .json();
+        assert_eq!(output["refused_by"], json!(["RECOVER-004"]), "{changes}");
+    }
+}
+
+#[test]
+fn second_plan_may_change_members_but_does_not_silently_undo_a_change() {
+    let change = "--set c=new:1";
+    half_applied_cluster("--initial-leader a")
+        .recover(&format!("plan state {change}"))
+        .expect_exit(0);
+
+    let output = half_applied_cluster(change).recover("plan state").json();
     assert_eq!(output["refused_by"], json!(["RECOVER-004"]));
 }
 
 #[test]
 fn verify_asks_for_state_that_it_can_read() {
     let cluster = StoppedCluster::new();
-    let flags = format!("--execution-rpc {} --json", start_client(main_branch(105)));
+    for id in ABC {
+        cluster.store_blocks(id, &main_branch(105));
+    }
+    let flags = format!("--execution-rpc {} --json", start_client(main_branch(101)));
     let dir = cluster.dir.path();
 
     let output = run_line(dir, &format!("verify state/a {flags}"))

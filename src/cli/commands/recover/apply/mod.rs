@@ -281,7 +281,7 @@ fn unseen_state_hint(id: &str, directory: &Path) -> Message {
          runbooks/replace-server` shows. Otherwise, this state may have newer blocks, even if it is \
          corrupt. Create a new plan from the state of every host, including those that have \
          applied this plan. Run `recover collect DIR --output FILE` on the other hosts, and add \
-         those files and any backups of this plan to the command below"
+         those files, and the backups and options of this plan, to the command below"
     );
     plan_hint(&text, &[directory])
 }

@@ -25,12 +25,9 @@ pub(super) fn plan_steps(
             "To write the plan, run this command again with --output {plan_path}."
         )));
     }
-    steps.push(NextStep::new(if file.coverage.has_quorum() {
-        "Keep every op-conductor and sequencer stopped. Never start the old state."
-    } else {
-        "Keep every op-conductor and sequencer stopped, including those of the lost servers. \
-         Never start the old state."
-    }));
+    steps.push(NextStep::new(
+        "Keep every op-conductor and sequencer stopped. Never start the old state.",
+    ));
     steps.extend(missing_members_step(file));
     steps.extend(unchecked_clients_step(file, clients));
     steps.push(apply_step(file, &plan_path));
