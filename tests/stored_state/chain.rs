@@ -118,8 +118,9 @@ impl BlockTree {
     /// Returns the highest block of `acknowledged_head`'s branch that is among the `seen` blocks and
     /// that `new_head` discards.
     ///
-    /// A loss counts only if the seen blocks prove it. Below a gap in the branch of `new_head`, no
-    /// program can tell an ancestor from a block of another branch, unless that block is the later one.
+    /// Exemption: a loss counts only if the seen blocks prove it. Below a gap in the branch of
+    /// `new_head`, no program can tell an ancestor from a block of another branch, unless that block
+    /// is the later one.
     pub(super) fn provable_loss(
         &self,
         acknowledged_head: Block,

@@ -130,6 +130,15 @@ impl Disk {
         (self.term_at(self.last_index()), self.last_index())
     }
 
+    /// Returns whether the server accepts the entries that follow the snapshot of `leader`.
+    ///
+    /// A log that reaches the snapshot's index takes precedence over the installed snapshot, so its
+    /// term must match there (hashicorp/raft raft.go appendEntries, state.go getLastEntry).
+    pub(super) fn can_continue_from_snapshot_of(&self, leader: &Disk) -> bool {
+        let index = leader.snapshot_index();
+        self.last_index() < index || self.term_at(index) == leader.term_at(index)
+    }
+
     /// Returns the latest configuration and its index.
     pub(super) fn members(&self) -> Option<(u64, Configuration)> {
         for (index, entry) in self.log.range(self.snapshot_index() + 1..).rev() {

@@ -98,8 +98,7 @@ impl World {
 
     /// Returns a cluster with the same server ids, but with other addresses and another chain.
     pub(super) fn generate_other_cluster(&mut self) -> Moment {
-        let disks = self.present().disks;
-        let ids: Vec<String> = disks.into_iter().map(|disk| disk.id).collect();
+        let ids = self.present().ids();
         self.run_staging_cluster(&ids)
     }
 
@@ -209,6 +208,20 @@ impl<'a> Cluster<'a> {
         }
     }
 
+    /// Starts all servers but the `absent` one, and produces blocks.
+    pub(super) fn run_without(&mut self, absent: usize) {
+        self.elect_without(absent);
+        self.commit_blocks();
+    }
+
+    /// Produces at least 20 blocks under the present leader.
+    pub(super) fn commit_many_blocks(&mut self) {
+        let target = self.now.head.number + 20;
+        while self.now.head.number < target {
+            self.commit_blocks();
+        }
+    }
+
     /// Lets the leader reach every server.
     pub(super) fn connect_all(&mut self) {
         self.connected = (0..self.now.disks.len()).collect();
@@ -251,9 +264,7 @@ impl<'a> Cluster<'a> {
             Event::IsolatedLeader => {
                 self.append_block();
                 self.save_moment();
-                self.connected = (0..self.now.disks.len()).collect();
-                self.connected.remove(self.leader);
-                self.elect();
+                self.elect_without(self.leader);
             }
             Event::Snapshot => self.take_snapshots(),
             Event::AddedServer => {
@@ -327,6 +338,12 @@ impl<'a> Cluster<'a> {
         voters
             .max_by_key(|server| self.now.disks[*server].position())
             .unwrap()
+    }
+
+    fn elect_without(&mut self, absent: usize) {
+        self.connected = (0..self.now.disks.len()).collect();
+        self.connected.remove(absent);
+        self.elect();
     }
 
     fn elect(&mut self) {

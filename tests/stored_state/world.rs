@@ -40,8 +40,23 @@ impl Moment {
         self.disks.iter().find(|disk| disk.id == id)
     }
 
-    /// Returns whether all members have heard from a leader. The files of one that has not look like
-    /// those of a server that has lost its state, so the program may object to them.
+    pub(super) fn ids(&self) -> Vec<String> {
+        self.disks.iter().map(|disk| disk.id.clone()).collect()
+    }
+
+    /// Returns whether `ids` include a majority of the voters.
+    pub(super) fn is_quorum(&self, ids: &[String]) -> bool {
+        let included = self
+            .members
+            .voters()
+            .filter(|voter| ids.contains(&voter.id));
+        2 * included.count() > self.members.voters().count()
+    }
+
+    /// Returns whether all members have heard from a leader.
+    ///
+    /// Exemption: the program may object to a member that has not, because its files look like
+    /// those of a server that has lost its state.
     pub(super) fn have_all_run(&self) -> bool {
         self.disks.iter().all(Disk::has_run)
     }

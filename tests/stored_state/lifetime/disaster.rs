@@ -7,6 +7,7 @@ use std::sync::Arc;
 use op_conductor_init::raft::Server;
 
 use super::Site;
+use super::plan::AcceptedPlan;
 use crate::stored_state::chain::Block;
 use crate::stored_state::disk::{Disk, STABLE_FILE};
 use crate::stored_state::host::{Outcome, items, text};
@@ -58,9 +59,7 @@ impl Site<'_> {
     pub(super) fn recover_from_disaster(&mut self) {
         let before = self.now();
         let mut survivors = self.destroy_disks();
-        let voters = || before.members.voters();
-        let intact_voters = voters().filter(|voter| survivors.intact_ids.contains(&voter.id));
-        let has_quorum = 2 * intact_voters.count() > voters().count();
+        let has_quorum = before.is_quorum(&survivors.intact_ids);
 
         let mut flags = String::new();
         if !has_quorum {
@@ -73,7 +72,7 @@ impl Site<'_> {
             // The survivors may have missed a change of the members.
             flags = before.exact_member_flags();
         } else if self.world().inject("changed address", 4) {
-            flags = self.change_address();
+            flags = self.change_address(0);
         }
         if survivors.blocks.is_empty() {
             return self.rebuild_without_backup();
@@ -98,7 +97,7 @@ impl Site<'_> {
         {
             return;
         }
-        if !has_quorum {
+        if !has_quorum && (first.is_success() || planned_head(&first).is_some()) {
             // The runbook accepts the first two risks on the strength of the clients' answers.
             let mut refusals = first.refused_by().into_iter();
             let goes_beyond_runbook =
@@ -127,7 +126,11 @@ impl Site<'_> {
         }
         self.check_loss(&plan, &survivors, has_quorum);
 
-        self.apply(&plan_file, &plan, &client_flag);
+        let plan = AcceptedPlan {
+            file: plan_file,
+            outcome: plan,
+        };
+        self.apply(&plan, &client_flag);
         self.adopt(head);
         let was_all_intact = survivors.intact_ids.len() == before.disks.len();
         if was_all_intact && self.world().inject("undo", 3) {
@@ -180,22 +183,20 @@ impl Site<'_> {
                 }
             }
 
-            let mut path = dir;
-            if uses_collect {
-                let file = self.world().host.new_name("collected") + ".json";
-                let outcome = self.run(&format!("recover collect {path} --output {file}"));
-                self.check("recover: any server can be collected", outcome.is_success());
-                path = file;
-            }
+            let path = if uses_collect {
+                self.collect(&dir)
+            } else {
+                dir
+            };
             survivors.paths.push(path);
         }
         survivors
     }
 
-    /// Gives the first member a new address, and returns the flag for that.
-    fn change_address(&mut self) -> String {
+    /// Gives the member at `position` a new address, and returns the flag for that.
+    pub(super) fn change_address(&mut self, position: usize) -> String {
         let address = self.world().host.new_name("moved") + ".example:50050";
-        let member = &mut self.cluster.now.members.servers[0];
+        let member = &mut self.cluster.now.members.servers[position];
         *member = Arc::new(Server {
             address,
             ..Server::clone(member)
@@ -237,23 +238,6 @@ impl Site<'_> {
             self.check(
                 "recover: discarding an acknowledged block needs --allow",
                 is_accepted,
-            );
-        }
-    }
-
-    fn apply(&mut self, plan_file: &str, plan: &Outcome, client_flag: &str) {
-        let overrides = plan.json["plan"]["overrides"].to_string();
-        let allow = if overrides.contains("RECOVER-016") {
-            "--allow RECOVER-016"
-        } else {
-            ""
-        };
-        for (dir, only) in self.hosts() {
-            let command = format!("recover apply {plan_file} {dir} {only} {client_flag} {allow}");
-            let outcome = self.replace(&command);
-            self.check(
-                "recover: the plan can be applied on every host",
-                outcome.is_success(),
             );
         }
     }

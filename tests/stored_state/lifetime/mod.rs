@@ -3,6 +3,9 @@
 
 mod disaster;
 mod mistakes;
+mod partial_recovery;
+mod plan;
+mod retired_host;
 mod routine;
 
 use std::fs;
@@ -35,6 +38,9 @@ enum Task {
     RestoreOldBackup,
     UnpackBackup,
     Disaster,
+    ReturningHost,
+    HalfAppliedPlan,
+    RetiredHost,
 }
 
 const TASKS: &[(Task, usize)] = &[
@@ -48,6 +54,13 @@ const TASKS: &[(Task, usize)] = &[
     (Task::RestoreOldBackup, 3),
     (Task::UnpackBackup, 1),
     (Task::Disaster, 7),
+];
+
+/// The additional tasks of [`Layout::HostPerServer`].
+const SEPARATE_HOST_TASKS: &[(Task, usize)] = &[
+    (Task::ReturningHost, 3),
+    (Task::HalfAppliedPlan, 3),
+    (Task::RetiredHost, 2),
 ];
 
 /// A cluster, its hosts and its backups. `cluster.now` is the truth about the present.
@@ -66,6 +79,10 @@ impl World {
     pub(crate) fn live(&mut self) {
         let layouts = [(Layout::OneHost, 3), (Layout::HostPerServer, 2)];
         let layout = self.choose("layout", &layouts);
+        let mut tasks = TASKS.to_vec();
+        if layout == Layout::HostPerServer {
+            tasks.extend(SEPARATE_HOST_TASKS);
+        }
         let mut site = Site {
             cluster: Cluster::in_real_time(self),
             layout,
@@ -81,7 +98,7 @@ impl World {
                 return;
             }
             site.run_cluster();
-            match site.world().choose("lifetime task", TASKS) {
+            match site.world().choose("lifetime task", &tasks) {
                 Task::BackUp => site.back_up_and_prune(),
                 Task::Compact => site.compact(),
                 Task::SalvageAndMoveIn => site.salvage_and_move_in(),
@@ -92,6 +109,9 @@ impl World {
                 Task::RestoreOldBackup => site.restore_old_backup(),
                 Task::UnpackBackup => site.unpack_backup(),
                 Task::Disaster => site.recover_from_disaster(),
+                Task::ReturningHost => site.recover_without_one_host(),
+                Task::HalfAppliedPlan => site.plan_again_after_partial_apply(),
+                Task::RetiredHost => site.move_and_leave_timer_running(),
             }
         }
     }

@@ -69,7 +69,8 @@ impl Site<'_> {
             .filter_map(|line| line.split("server=\"").nth(1)?.split('"').next())
             .collect();
         let members: BTreeSet<&str> = now.disks.iter().map(|disk| &*disk.id).collect();
-        // A backup that is behind an earlier one may be that of a server which has missed a change.
+        // Exemption: a removed server may stay while the latest backup is behind an earlier one,
+        // because that backup may be of a server which has missed a change of the members.
         let is_most_advanced = (self.backups.iter())
             .all(|(_, earlier)| earlier.head == now.head || earlier.head.number < now.head.number);
         let is_exact = watched == members || (watched.is_superset(&members) && !is_most_advanced);
@@ -87,7 +88,7 @@ impl Site<'_> {
 
     /// Replaces the directories of most servers with their salvaged state.
     pub(super) fn salvage_and_move_in(&mut self) {
-        // A reorg looks like pages of another log, so `salvage` cannot prove that nothing is lost.
+        // Exemption: `salvage` may doubt a log with a reorg, which looks like pages of another log.
         for disk in self.now().disks[1..]
             .iter()
             .filter(|disk| !disk.has_reorg())

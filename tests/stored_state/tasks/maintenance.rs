@@ -64,7 +64,8 @@ pub(super) fn maintain(world: &mut World) {
     }
     if world.inject_kill(2) {
         world.run_and_kill(&command);
-        // A mix of old and new files must block the service, until a command completes the swap.
+        // Exemption: after the commit point, the operator repeats the command, because a mix of old
+        // and new files must block the service.
         if world.host.has_committed_stage() {
             world.run(&command);
         }

@@ -152,8 +152,9 @@ pub(super) fn follow_verify(world: &mut World) {
     }
 }
 
-/// Returns whether two inputs may differ in an entry of the same index and term. Only the bytes of the
-/// logs reveal that, and `collect` files lack them.
+/// Returns whether two inputs may differ in an entry of the same index and term.
+///
+/// Exemption: `collect` files may then pass, because they lack the bytes of the entries.
 fn has_conflicting_entries(inputs: &[Input]) -> bool {
     inputs.iter().any(|input| {
         input.has_altered_entry
@@ -240,8 +241,10 @@ fn check_plan(world: &mut World, outcome: &Outcome, inputs: &[Input], head: &Hea
         counted_origins.extend(origins);
     }
 
-    // The promise assumes that the counted directories are those on which the servers last ran, and
-    // it says nothing about a head from outside of Raft.
+    // Exemption: a plain copy, or the disk of another cluster with the same ids, may count toward a
+    // quorum, because it looks like the server's own disk unless another input contradicts it.
+    // Exemption: the promise is about Raft's head, so it does not hold if the operator has chosen
+    // another head or has accepted a loss.
     let is_assumption_true = !counted_origins.contains(&Origin::OldCopy)
         && !counted_origins.contains(&Origin::OtherCluster);
     if plan["coverage"]["covered"] == true && is_assumption_true && !admits_loss && !head.may_refuse

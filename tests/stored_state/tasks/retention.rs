@@ -113,7 +113,7 @@ pub(super) fn keep_backups(world: &mut World) {
 
     check_listing(world, &backups);
     if world.random.one_in(2) {
-        restore_latest(world, &backups);
+        restore_latest(world, backups);
     } else {
         prune(world, &backups);
     }
@@ -199,7 +199,7 @@ fn check_listing(world: &mut World, backups: &[Backup]) {
 }
 
 /// Lets `restore` and `recover plan` choose from the directory.
-fn restore_latest(world: &mut World, backups: &[Backup]) {
+fn restore_latest(world: &mut World, mut backups: Vec<Backup>) {
     let backup = &backups[world.random.index(backups.len())];
     let has_unreadable_backup = !backup.name.ends_with(ARCHIVE_EXTENSION)
         && world.inject_unreadable("unreadable backup", 8);
@@ -207,7 +207,17 @@ fn restore_latest(world: &mut World, backups: &[Backup]) {
         world.host.make_unreadable(&backup.path());
     }
 
-    let restore = world.run("restore all restored --force --allow GUARD-005");
+    let command = "restore all restored --force --allow GUARD-005";
+    let mut restore = world.run(command);
+    if !has_unreadable_backup && is_refused_for_two_clusters(&restore, &backups) {
+        // The hint says to move the other cluster's backups away.
+        for foreign in backups.iter().filter(|backup| backup.is_foreign()) {
+            let host = &world.host;
+            fs::rename(host.path(&foreign.path()), host.path(&foreign.name)).unwrap();
+        }
+        backups.retain(|backup| !backup.is_foreign());
+        restore = world.run(command);
+    }
     let restored_path = text(&restore.json["plan"]["backup"]);
     let restored = backups
         .iter()
@@ -215,7 +225,7 @@ fn restore_latest(world: &mut World, backups: &[Backup]) {
     if let Some(restored) = restored {
         let rule = "restore: the restored state is that of the backup";
         world.check(rule, world.holds("restored", &restored.disks));
-        check_choice(world, backups, &[restored], &restore);
+        check_choice(world, &backups, &[restored], &restore);
     }
 
     let plan = world.run("recover plan all");
@@ -225,7 +235,7 @@ fn restore_latest(world: &mut World, backups: &[Backup]) {
         .filter(|backup| inputs.contains(&backup.name));
     let planned: Vec<&Backup> = planned.collect();
     if !planned.is_empty() {
-        check_choice(world, backups, &planned, &plan);
+        check_choice(world, &backups, &planned, &plan);
         if let Some(restored) = restored {
             let rule = "backups: restore and recover plan choose the same backup";
             world.check(rule, inputs.contains(&restored.name));
@@ -234,7 +244,8 @@ fn restore_latest(world: &mut World, backups: &[Backup]) {
     let has_blocks = backups
         .iter()
         .any(|backup| !backup.is_corrupt && !backup.valuable_disks(world).is_empty());
-    // A plan from a nonvoter needs `--initial-leader`.
+    // Exemption: the operator must choose if there is a nonvoter, which needs `--initial-leader`, a
+    // second cluster, or an unreadable backup, which may be the latest one.
     let mut disks = backups.iter().flat_map(|backup| &backup.disks);
     let has_nonvoter = disks.any(|disk| disk.has_run() && !disk.is_voter());
     if has_blocks
@@ -247,6 +258,13 @@ fn restore_latest(world: &mut World, backups: &[Backup]) {
             planned_head(&plan).is_some() || backups.iter().any(|backup| names(&plan, backup)),
         );
     }
+}
+
+/// Returns whether the command's error names a backup of each cluster.
+fn is_refused_for_two_clusters(outcome: &Outcome, backups: &[Backup]) -> bool {
+    let error = text(&outcome.json["error"]["message"]);
+    let mut named = backups.iter().filter(|backup| error.contains(&backup.name));
+    named.clone().any(Backup::is_foreign) && named.any(|backup| !backup.is_foreign())
 }
 
 /// Returns whether the output lists `backup` as used or skipped, or names it in its error.
@@ -283,13 +301,13 @@ fn check_choice(world: &mut World, backups: &[Backup], chosen: &[&Backup], outco
         world.check(rule, chosen.iter().all(|backup| backup.kind != Kind::Empty));
     }
 
-    // A backup from the future has no place in time, and an empty one belongs to no cluster.
+    // Exemption: a backup from the future has no place in time, and an empty one has no cluster.
     let latest = backups.iter().max_by_key(|backup| backup.date).unwrap();
     if latest.date < Timestamp::now() && latest.disks.iter().all(Disk::has_run) {
         let is_same_cluster = chosen
             .iter()
             .all(|backup| backup.is_foreign() == latest.is_foreign());
-        // The cluster of a backup without a readable manifest cannot be known.
+        // Exemption: the cluster of a backup without a readable manifest cannot be known.
         let is_anonymous = latest.is_corrupt
             && (latest.kind == Kind::GoTool || latest.name.ends_with(ARCHIVE_EXTENSION));
         let rule = "backups: another cluster does not take the place of the latest backup";
@@ -336,6 +354,7 @@ fn prune(world: &mut World, backups: &[Backup]) {
             && BTreeSet::from_iter(reported)
                 == removed.iter().map(|backup| &*backup.name).collect(),
     );
+    // Exemption: after a fault, `prune` may keep more, because the latest backup may not be the best.
     let is_routine = backups
         .windows(2)
         .all(|pair| is_routine(&pair[0], &pair[1]));

@@ -1,0 +1,77 @@
+//! The steps that all recoveries share: collect the state, accept a plan, and apply it.
+
+use super::Site;
+use crate::stored_state::host::{Outcome, items};
+
+/// A plan that `recover plan` has written.
+pub(super) struct AcceptedPlan {
+    pub(super) file: String,
+    pub(super) outcome: Outcome,
+}
+
+impl AcceptedPlan {
+    pub(super) fn has_overrides(&self) -> bool {
+        !items(&self.outcome.json["plan"]["overrides"]).is_empty()
+    }
+
+    /// Returns `recover apply` with `arguments`, and with the override that it must repeat.
+    fn apply_command(&self, arguments: &str) -> String {
+        let mut command = format!("recover apply {} {arguments}", self.file);
+        let overrides = items(&self.outcome.json["plan"]["overrides"]);
+        if overrides.iter().any(|check| check["id"] == "RECOVER-016") {
+            command += " --allow RECOVER-016";
+        }
+        command
+    }
+}
+
+impl Site<'_> {
+    /// Runs `recover collect` on a server's directory, and returns the name of the file.
+    pub(super) fn collect(&mut self, dir: &str) -> String {
+        let file = self.world().host.new_name("collected") + ".json";
+        let outcome = self.run(&format!("recover collect {dir} --output {file}"));
+        self.check("recover: any server can be collected", outcome.is_success());
+        file
+    }
+
+    /// Creates a plan, with the override that a refusal offers. Returns `None` after a violation.
+    pub(super) fn plan_and_accept_risks(
+        &mut self,
+        inputs: &[String],
+        flags: &str,
+    ) -> Option<AcceptedPlan> {
+        let file = self.world().host.new_name("plan") + ".json";
+        let command = format!("recover plan {} {flags} --output {file}", inputs.join(" "));
+        let mut outcome = self.run(&command);
+        if let Some(allow) = outcome.suggested_override() {
+            outcome = self.run(&format!("{command} {allow}"));
+        }
+        if !self.check(
+            "recover: intact inputs lead to a plan",
+            outcome.is_success(),
+        ) {
+            return None;
+        }
+        Some(AcceptedPlan { file, outcome })
+    }
+
+    /// Applies a plan on every host.
+    pub(super) fn apply(&mut self, plan: &AcceptedPlan, client_flag: &str) {
+        for (dir, only) in self.hosts() {
+            let outcome = self.replace(&plan.apply_command(&format!("{dir} {only} {client_flag}")));
+            let rule = "recover: the plan can be applied on every host";
+            self.check(rule, outcome.is_success());
+        }
+    }
+
+    /// Tries to apply a plan on the host of the server `id`.
+    pub(super) fn apply_on_host(
+        &mut self,
+        plan: &AcceptedPlan,
+        id: &str,
+        client_flag: &str,
+    ) -> Outcome {
+        let dir = self.storage_dir(id);
+        self.replace(&plan.apply_command(&format!("{dir} --only {id} {client_flag}")))
+    }
+}
