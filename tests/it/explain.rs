@@ -262,7 +262,7 @@ fn ids_in_source(path: &str) -> Vec<String> {
 #[test]
 fn every_problem_and_reason_has_an_entry_for_its_command() {
     for (path, command) in [
-        ("src/status/problem.rs", "status --verbose"),
+        ("src/status/problem/mod.rs", "status --verbose"),
         ("src/member/obstacle.rs", "of `member`"),
         ("src/replay/obstacle.rs", "of `replay`"),
     ] {

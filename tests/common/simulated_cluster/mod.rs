@@ -3,7 +3,7 @@
 //!
 //! [`World`] has the truth and upstream's rules, and this file connects it to sockets and to the
 //! clock. No thread drives the world. It catches up with the clock whenever it is accessed.
-//! tests/oracle/cluster_status/conformance.rs compares it with the real programs.
+//! tests/oracle/cluster_status/conformance/mod.rs compares it with the real programs.
 
 mod chain;
 mod conductor;

@@ -1,11 +1,11 @@
 //! State stored by earlier releases can still be opened, and commands and programs written for them
 //! still work. tests/released/README.md describes the fixtures.
 
-#[path = "../released/conductor.rs"]
+#[path = "../../released/conductor.rs"]
 mod conductor;
 mod json_shape;
 #[rustfmt::skip]
-#[path = "../released/library/mod.rs"]
+#[path = "../../released/library/mod.rs"]
 #[allow(deprecated, unreachable_pub, clippy::disallowed_names, reason = "the programs are kept as their users wrote them")]
 mod library;
 mod replay;
@@ -114,7 +114,7 @@ fn gate_accepts_the_flags_added_in_0_7_0() {
 /// 100 would report it as missing. One that could not read watcher.json would begin by standing down.
 #[test]
 fn watcher_continues_with_the_directories_of_0_7_0() {
-    let archive = zstd::decode_all(&include_bytes!("../released/0.7.0.tar.zst")[..]).unwrap();
+    let archive = zstd::decode_all(&include_bytes!("../../released/0.7.0.tar.zst")[..]).unwrap();
     let dir = crate::common::temp_dir();
     replay::unpack_named_directories(&archive, dir.path(), "watched");
     let stored = read_file_tree(dir.path());
