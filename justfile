@@ -206,9 +206,9 @@ release-fixture VERSION:
     #!/usr/bin/env bash
     set -euo pipefail
     cargo build --features gate
-    cd tests/released
+    cd tests/vectors/releases
     test -e {{VERSION}}.commands || cp "$(ls -v [0-9]*.commands | tail -1)" {{VERSION}}.commands
-    ./make.py "../../${CARGO_TARGET_DIR:-target}/debug/op-conductor-init" {{VERSION}}
+    ../../released/make.py "../../../${CARGO_TARGET_DIR:-target}/debug/op-conductor-init" {{VERSION}}
 
 # Check that the library is compatible with the last release, or with another revision (needs cargo-semver-checks).
 semver BASELINE="":

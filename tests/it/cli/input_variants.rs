@@ -1,7 +1,7 @@
 //! Input that people type, paste or save is either read as intended or refused with the reason.
 //!
-//! Each row of tests/inputs/rows.tsv has a name, an expected outcome and a bash command. The
-//! outcome is one of these:
+//! Each row of tests/vectors/inputs/rows.tsv has a name, an expected outcome and a bash command.
+//! The outcome is one of these:
 //!
 //! - `clean`: the row is a baseline with canonical input, and must succeed.
 //! - The name of a clean row: the command must have the same result as that row.
@@ -24,11 +24,11 @@ use crate::common::program::{PROGRAM, launcher, search_path};
 use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
-const ROWS: &str = include_str!("../../inputs/rows.tsv");
-const INPUT_FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/inputs/files");
+const ROWS: &str = include_str!("../../vectors/inputs/rows.tsv");
+const INPUT_FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/inputs/files");
 
-const HEAD_RESPONSE: &str = include_str!("../../inputs/files/head.json");
-const NEXT_RESPONSE: &str = include_str!("../../inputs/files/next.json");
+const HEAD_RESPONSE: &str = include_str!("../../vectors/inputs/files/head.json");
+const NEXT_RESPONSE: &str = include_str!("../../vectors/inputs/files/next.json");
 const WORKER_COUNT: usize = 4;
 
 /// Creates the state, the log and the backup that the rows use.

@@ -47,7 +47,7 @@ fn library_programs_of_each_release_compile_and_run() {
 
 #[test]
 fn commands_of_each_release_still_work() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/releases");
     let files = read_file_tree(&directory).into_keys();
     let versions: Vec<String> = files
         .filter_map(|name| Some(name.strip_suffix(".commands")?.to_owned()))
@@ -114,7 +114,8 @@ fn gate_accepts_the_flags_added_in_0_7_0() {
 /// 100 would report it as missing. One that could not read watcher.json would begin by standing down.
 #[test]
 fn watcher_continues_with_the_directories_of_0_7_0() {
-    let archive = zstd::decode_all(&include_bytes!("../../released/0.7.0.tar.zst")[..]).unwrap();
+    let archive =
+        zstd::decode_all(&include_bytes!("../../vectors/releases/0.7.0.tar.zst")[..]).unwrap();
     let dir = crate::common::temp_dir();
     replay::unpack_named_directories(&archive, dir.path(), "watched");
     let stored = read_file_tree(dir.path());
@@ -150,7 +151,10 @@ fn watcher_continues_with_the_directories_of_0_7_0() {
 
 /// Replays the `.commands` file of a release with the current program, and returns the regressions.
 fn check_release(version: &str) -> Vec<String> {
-    let path = format!("{}/tests/released/{version}", env!("CARGO_MANIFEST_DIR"));
+    let path = format!(
+        "{}/tests/vectors/releases/{version}",
+        env!("CARGO_MANIFEST_DIR")
+    );
     let archive = zstd::decode_all(File::open(format!("{path}.tar.zst")).unwrap()).unwrap();
     let commands_path = format!("{path}.commands");
 
