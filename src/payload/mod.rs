@@ -12,6 +12,12 @@
 //!
 //! A later hard fork can append fields or change the block hash. The number, hashes and timestamp of
 //! such a block can still be read, and [`PayloadChecker`] reports it as newer, and not as corrupt.
+//!
+//! The Keccak batching, the trie and RLP are written here, and not taken from alloy, because block
+//! hashes take nearly all the time of checking a log. With alloy, blocks are hashed one at a time,
+//! over a copy of each transaction. This module reads blocks in place, and hashes the trie nodes of
+//! several blocks together, one per SIMD lane. It needs only a trie whose keys are indexes, and
+//! saves 55 dependencies. The permutation itself comes from the `keccak` crate.
 
 mod ancestry;
 mod block;
