@@ -17,36 +17,30 @@ impl Situation<'_> {
         entry: &Server,
         candidate: &'c Candidate,
     ) -> Result<&'c ConductorObservation, Obstacle> {
-        let id = || entry.id.clone();
-        let wrong_server = |other: &str| Obstacle::WrongServer {
-            id: id(),
-            other: other.to_owned(),
-        };
+        let id = entry.id.clone();
         if let Some(owner) = self.find_address_owner(entry, candidate) {
             return Err(Obstacle::AddressInUse(owner.to_owned()));
         }
         self.check_address(entry)?;
-        if let Some(local_id) = candidate
-            .local_id
-            .as_ref()
-            .filter(|other| **other != entry.id)
+        if let Some(local_id) = &candidate.local_id
+            && *local_id != entry.id
         {
-            return Err(wrong_server(local_id));
+            return Err(wrong_server(entry, local_id));
         }
         let response = match &candidate.response {
             Ok(response) => response,
-            Err(NoResponse::NotQueried) => return Err(Obstacle::ServerRpcUnknown(id())),
+            Err(NoResponse::NotQueried) => return Err(Obstacle::ServerRpcUnknown(id)),
             Err(reason) => {
                 let reason = reason.clone();
-                return Err(Obstacle::ServerUnreachable { id: id(), reason });
+                return Err(Obstacle::ServerUnreachable { id, reason });
             }
         };
         if self.is_foreign(entry, response) {
             // The leader is in this cluster, so its URL must be wrong, and not its state.
             if entry.id == self.leader.id {
-                return Err(wrong_server("a server of another cluster"));
+                return Err(wrong_server(entry, "a server of another cluster"));
             }
-            return Err(Obstacle::OtherCluster(id()));
+            return Err(Obstacle::OtherCluster(id));
         }
         if response.has_override {
             return Err(Obstacle::Unsafe(format!(
@@ -58,18 +52,18 @@ impl Situation<'_> {
         // Only members hear from the leader, and only the leader knows its own id.
         let member = self.member(&entry.id).ok();
         if response.is_leader && entry.id != self.leader.id {
-            return Err(wrong_server(&self.leader.id));
+            return Err(wrong_server(entry, &self.leader.id));
         }
         let is_follower =
             !response.is_leader && response.leader_id.is_some() && !response.members.is_empty();
         if is_follower && member.is_none_or(|member| member.id == self.leader.id) {
-            return Err(Obstacle::OtherFollower(id()));
+            return Err(Obstacle::OtherFollower(id));
         }
         if member.is_some_and(|member| member.has_wrong_url) {
-            return Err(wrong_server("another server"));
+            return Err(wrong_server(entry, "another server"));
         }
         if response.members.is_empty() && member.is_some_and(ServerObservation::is_voter) {
-            return Err(Obstacle::EmptyVoter(id()));
+            return Err(Obstacle::EmptyVoter(id));
         }
         Ok(response)
     }
@@ -133,5 +127,13 @@ impl Situation<'_> {
             .as_ref()
             .is_some_and(|leader| self.member(leader).is_err());
         (!response.members.is_empty() && !has_common_member) || names_other_leader
+    }
+}
+
+/// Returns the obstacle for a URL that leads to `other`, and not to the server of `entry`.
+fn wrong_server(entry: &Server, other: &str) -> Obstacle {
+    Obstacle::WrongServer {
+        id: entry.id.clone(),
+        other: other.to_owned(),
     }
 }

@@ -1,6 +1,6 @@
-//! Chooses the next call of each request, by judging the state that the call would lead to.
+//! Chooses the next call of each request, by checking the state that the call would lead to.
 
-use super::situation::{Situation, Step, check_single_cluster};
+use super::situation::{QuorumChange, Situation, Step, check_single_cluster};
 use super::{Confirmation, Obstacle, Request};
 use crate::cluster::is_same_endpoint;
 use crate::raft::{Server, Suffrage};
@@ -71,6 +71,7 @@ impl Situation<'_> {
         Step::Send(vec![call], self.start_confirmation())
     }
 
+    /// Returns [`Step::Done`] if the leader produces blocks, or if the cluster is paused.
     fn check_production(&self) -> Result<Step, Obstacle> {
         if self.is_paused() || self.produced_block().is_some() {
             Ok(Step::Done)
@@ -102,10 +103,6 @@ impl Situation<'_> {
         classify(&remaining).fault_tolerance()
     }
 
-    fn voter_count(&self) -> usize {
-        self.view.voters().count()
-    }
-
     /// Adds a nonvoter, which cannot harm the quorum, and promotes it once it could take over.
     fn add(&self, entry: &Server, candidate: &Candidate) -> Result<Step, Obstacle> {
         let server = self.member(&entry.id).ok();
@@ -128,14 +125,7 @@ impl Situation<'_> {
         let mut calls = Vec::new();
         let mut confirmation = None;
         if entry.suffrage == Suffrage::Voter && !is_voter {
-            self.check_quorum(&id, self.voter_count() + 1, 1)?;
-            if self.is_paused() && response.is_paused != Some(true) {
-                let problem = format!("{id} is not paused, unlike the other servers");
-                return Err(Obstacle::Unsafe(problem));
-            }
-            if !self.is_paused() && !candidate.has_op_node_url {
-                self.refuse(Obstacle::OpNodeNotVisible(id.clone()))?;
-            }
+            self.check_promotion(&id, candidate, response)?;
             confirmation = self.start_confirmation();
             calls.push(MemberCall::AddVoter {
                 id: id.clone(),
@@ -156,8 +146,26 @@ impl Situation<'_> {
         if let Err(obstacle) = self.check_new_voter(server) {
             return Ok(Step::Wait(obstacle));
         }
-        self.check_reconnection(server, &address)?;
+        self.check_may_become_leader(server, &address)?;
         Ok(Step::Send(calls, confirmation))
+    }
+
+    /// Checks those conditions for a new voter that are visible before the server has joined.
+    fn check_promotion(
+        &self,
+        id: &str,
+        candidate: &Candidate,
+        response: &ConductorObservation,
+    ) -> Result<(), Obstacle> {
+        self.check_quorum(id, QuorumChange::AddVoter)?;
+        if self.is_paused() && response.is_paused != Some(true) {
+            let problem = format!("{id} is not paused, unlike the other servers");
+            return Err(Obstacle::Unsafe(problem));
+        }
+        if !self.is_paused() && !candidate.has_op_node_url {
+            self.refuse_unless_allowed(Obstacle::OpNodeNotVisible(id.to_owned()))?;
+        }
+        Ok(())
     }
 
     /// Returns whether the server of `member` has the log up to its own entry, and names the leader.
@@ -172,13 +180,17 @@ impl Situation<'_> {
         }
         self.check_ready(server, Takeover::Failover)?;
         if server.op_node.status().is_none() {
-            self.refuse(Obstacle::OpNodeNotVisible(server.id.clone()))?;
+            self.refuse_unless_allowed(Obstacle::OpNodeNotVisible(server.id.clone()))?;
         }
         Ok(())
     }
 
-    /// Runs the final check of `status` for a server that can become the leader after a change.
-    fn check_reconnection(
+    /// Checks that it is safe for `server` to become electable, as a voter at `address`.
+    ///
+    /// A promotion has the same effect on the sequencers as a corrected address: a server that
+    /// could not win an election now can. The final check of `status` knows that effect as
+    /// [`Action::UpdateRaftAddress`], so that action stands for both changes.
+    fn check_may_become_leader(
         &self,
         server: &ServerObservation,
         address: &str,
@@ -196,6 +208,7 @@ impl Situation<'_> {
         }
     }
 
+    /// Returns the next step that gives a member the address of `entry`.
     fn set_address(&self, entry: &Server, candidate: &Candidate) -> Result<Step, Obstacle> {
         let server = self.member(&entry.id)?;
         let response = self.check_candidate(entry, candidate)?;
@@ -209,6 +222,8 @@ impl Situation<'_> {
             });
         }
 
+        // For a member, this call changes only the address, so a voter stays a voter.
+        // (hashicorp/raft configuration.go nextConfiguration)
         let call = MemberCall::AddNonvoter {
             id: entry.id.clone(),
             address: entry.address.clone(),
@@ -220,28 +235,29 @@ impl Situation<'_> {
             let is_acceptable = match &candidate.announced_address {
                 Some(announced) => has_address(entry, announced),
                 // The only voter cannot hand over first, and keeps its quorum at any address.
-                None => self.voter_count() == 1,
+                None => self.view.voters().count() == 1,
             };
             if !is_acceptable {
                 return Err(Obstacle::AddressOfLeader(server.id.clone()));
             }
         } else {
             // Nothing shows that the leader will reach the new address.
-            match self.check_quorum(&server.id, self.voter_count(), 0) {
+            match self.check_quorum(&server.id, QuorumChange::Disconnect) {
                 Err(Obstacle::QuorumLost { required, .. }) => {
                     let unseen = vec![server.id.clone()];
-                    self.refuse(Obstacle::QuorumUnproven { unseen, required })?;
+                    self.refuse_unless_allowed(Obstacle::QuorumUnproven { unseen, required })?;
                 }
                 result => result?,
             }
         }
-        self.check_reconnection(server, &entry.address)?;
+        self.check_may_become_leader(server, &entry.address)?;
         Ok(self.step_with_start_confirmation(call))
     }
 
+    /// Returns the calls that remove `server`. A leader transfers its leadership first.
     fn remove(&self, server: &ServerObservation) -> Result<Step, Obstacle> {
         if server.is_voter() {
-            self.check_quorum(&server.id, self.voter_count() - 1, 0)?;
+            self.check_quorum(&server.id, QuorumChange::RemoveVoter)?;
         }
         let mut calls = vec![MemberCall::Remove {
             id: server.id.clone(),
@@ -257,17 +273,12 @@ impl Situation<'_> {
         Ok(Step::Send(calls, confirmation))
     }
 
-    /// Reaches a state in which the chain would continue if `server` stopped.
+    /// Returns the next step toward a state in which the chain would continue if `server` stopped.
     fn drain(&self, server: &ServerObservation) -> Result<Step, Obstacle> {
-        self.check_quorum(&server.id, self.voter_count(), 0)?;
-        // op-conductor stops a sequencer without peers. A halt makes every server unhealthy.
-        let others = || self.view.voters().filter(|voter| voter.id != server.id);
-        let healthy_count = others()
-            .filter(|voter| voter.is_healthy() == Some(true) && !voter.has_failed_backend())
-            .filter(|voter| !self.misses_blocks(voter))
-            .count();
-        if self.produced_block().is_some() && healthy_count < others().count().min(2) {
-            self.refuse(Obstacle::LastPeer(server.id.clone()))?;
+        self.check_quorum(&server.id, QuorumChange::Disconnect)?;
+        // A halt makes every server unhealthy, so health counts only while blocks are produced.
+        if self.produced_block().is_some() && !self.has_enough_peers_without(server) {
+            self.refuse_unless_allowed(Obstacle::LastPeer(server.id.clone()))?;
         }
 
         if server.id == self.leader.id {
@@ -281,6 +292,22 @@ impl Situation<'_> {
             return Err(Obstacle::Unsafe(self.describe_problem(self.leader)));
         }
         self.check_production()
+    }
+
+    /// Returns whether two of the other voters are healthy, or all of them if there are fewer.
+    /// op-conductor stops a sequencer that has no peer.
+    fn has_enough_peers_without(&self, server: &ServerObservation) -> bool {
+        let others: Vec<_> = self
+            .view
+            .voters()
+            .filter(|voter| voter.id != server.id)
+            .collect();
+        let healthy_count = others
+            .iter()
+            .filter(|voter| voter.is_healthy() == Some(true) && !voter.has_failed_backend())
+            .filter(|voter| !self.misses_blocks(voter))
+            .count();
+        healthy_count >= others.len().min(2)
     }
 }
 

@@ -113,7 +113,7 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    fn describe(&mut self, observations: &Observations) {
+    fn record_membership(&mut self, observations: &Observations) {
         let leader = ClusterView::new(observations).responding_leader();
         self.leader = leader.map(|leader| leader.id.clone());
         self.members = observations.members().cloned().collect();
@@ -153,7 +153,7 @@ impl Report {
 /// Returns the members and the leader of a cluster.
 pub(crate) fn list(observations: &Observations) -> Report {
     let mut report = Report::default();
-    report.describe(observations);
+    report.record_membership(observations);
     report
 }
 
@@ -183,7 +183,7 @@ pub(crate) fn run(
             Err(error) if run.report.calls.is_empty() => return Err(error),
             Err(_) => Err(Obstacle::NoLeader),
         };
-        let (obstacle, patience) = match result {
+        let (obstacle, max_wait) = match result {
             Ok(Progress::Done) => return Ok(run.report),
             Ok(Progress::Continue) => {
                 awaited = None;
@@ -192,12 +192,12 @@ pub(crate) fn run(
             Ok(Progress::Wait(obstacle)) if task.is_dry_run => (obstacle, Duration::ZERO),
             Ok(Progress::Wait(obstacle)) => (obstacle, task.wait),
             Err(obstacle) => {
-                let patience = run.patience_for(&obstacle);
-                (obstacle, patience)
+                let max_wait = run.max_wait_for(&obstacle);
+                (obstacle, max_wait)
             }
         };
-        // One observation can outlast the patience, so there is always a second one.
-        if patience.is_zero() || (awaited.is_some() && run.step_started.elapsed() >= patience) {
+        // One observation can outlast `max_wait`, so there is always a second one.
+        if max_wait.is_zero() || (awaited.is_some() && run.step_started.elapsed() >= max_wait) {
             run.report.obstacle = Some(obstacle);
             return Ok(run.report);
         }
@@ -216,7 +216,15 @@ enum Progress {
     Wait(Obstacle),
 }
 
-/// The last call, as long as the cluster has not shown that it has survived it.
+/// The reason why a call is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Request,
+    /// The call undoes a transfer that has halted the chain.
+    Return,
+}
+
+/// The last call, until an observation shows that the chain has survived the call.
 struct Pending {
     record: CallRecord,
     baseline: Baseline,
@@ -259,7 +267,7 @@ struct Run<'a> {
 
 impl Run<'_> {
     /// Returns for how long `obstacle` is given the chance to pass by itself.
-    fn patience_for(&self, obstacle: &Obstacle) -> Duration {
+    fn max_wait_for(&self, obstacle: &Obstacle) -> Duration {
         let has_begun = !self.report.calls.is_empty();
         match obstacle {
             Obstacle::NoLeader if has_begun => self.task.wait,
@@ -280,7 +288,7 @@ impl Run<'_> {
 
     /// Acts on one observation.
     fn advance(&mut self, observations: &Observations) -> Result<Progress, Obstacle> {
-        self.report.describe(observations);
+        self.report.record_membership(observations);
         let status = classify(observations);
         self.report.is_halted = status.production == BlockProduction::Halted;
         let task = self.task;
@@ -321,24 +329,29 @@ impl Run<'_> {
                 self.note_unseen_backends(&situation, call);
             }
         }
+        self.take_step(&situation, step)
+    }
+
+    /// Sends the first call of `step`. A dry run records all of its calls instead.
+    fn take_step(&mut self, situation: &Situation<'_>, step: Step) -> Result<Progress, Obstacle> {
         match step {
             Step::Done => {
-                self.describe_result(&situation);
+                self.record_result(situation);
                 Ok(Progress::Done)
             }
             Step::Wait(obstacle) => Ok(Progress::Wait(obstacle)),
-            Step::Send(calls, confirmation) if task.is_dry_run => {
-                self.record_plan(&situation, calls, confirmation);
-                self.describe_result(&situation);
+            Step::Send(calls, confirmation) if self.task.is_dry_run => {
+                self.record_plan(situation, calls, confirmation);
+                self.record_result(situation);
                 Ok(Progress::Done)
             }
-            Step::Send(_, Some(confirmation)) if !task.is_confirmed => {
+            Step::Send(_, Some(confirmation)) if !self.task.is_confirmed => {
                 Err(Obstacle::NotConfirmed(confirmation))
             }
             Step::Send(calls, _) => {
                 if let Some(call) = calls.into_iter().next() {
                     self.pause_before_retry(&call)?;
-                    self.send(&situation, call, false);
+                    self.send(situation, call, Purpose::Request);
                 }
                 Ok(Progress::Continue)
             }
@@ -359,7 +372,10 @@ impl Run<'_> {
         let (MemberCall::Transfer { id, .. } | MemberCall::AddVoter { id, .. }) = call else {
             return;
         };
-        let (Ok(target), false) = (situation.member(id), situation.is_paused()) else {
+        if situation.is_paused() {
+            return;
+        }
+        let Ok(target) = situation.member(id) else {
             return;
         };
         if target.op_node.status().is_none() {
@@ -371,7 +387,7 @@ impl Run<'_> {
     }
 
     /// Records the consequences of a request that has succeeded, or whose dry run has passed.
-    fn describe_result(&mut self, situation: &Situation<'_>) {
+    fn record_result(&mut self, situation: &Situation<'_>) {
         match &self.request {
             Request::Add(entry) if self.task.voting.contradicts(entry) => {
                 self.report.voting_mismatch = Some(entry.clone());
@@ -534,13 +550,14 @@ impl Run<'_> {
         if self.query_head(situation) > situation.status.head.map(|head| head.number) {
             return false;
         }
-        self.send(situation, call, true);
+        self.send(situation, call, Purpose::Return);
         true
     }
 
-    /// Sends `call` to the leader. Its result counts for little, because a failed call may have had
-    /// its effect.
-    fn send(&mut self, situation: &Situation<'_>, call: MemberCall, is_return: bool) {
+    /// Sends `call` to the leader, and records it as pending. The next observation decides whether
+    /// it has succeeded, because a call that returns an error may have had its effect.
+    fn send(&mut self, situation: &Situation<'_>, call: MemberCall, purpose: Purpose) {
+        let is_return = purpose == Purpose::Return;
         if !is_return && situation.status.production == BlockProduction::Unknown {
             self.report.note_unchecked(Unchecked::Production);
         }
@@ -566,19 +583,7 @@ impl Run<'_> {
             result.unwrap_or(Err(MemberCallError::Unknown))
         });
 
-        match (&mut self.request, &call) {
-            (Request::Transfer(target), MemberCall::Transfer { id, .. }) => {
-                target.get_or_insert_with(|| id.clone());
-            }
-            (Request::Remove { may_be_absent, .. }, MemberCall::Remove { .. }) => {
-                *may_be_absent = true;
-            }
-            // A cluster of one has no other address by which it could be recognized.
-            (Request::SetAddress(entry), _) if entry.id == situation.leader.id => {
-                self.known_members.push(entry.clone());
-            }
-            _ => {}
-        }
+        self.update_goal(situation, &call);
         let record = CallRecord {
             leader: situation.leader.id.clone(),
             call,
@@ -599,6 +604,23 @@ impl Run<'_> {
         }
         if result != Err(MemberCallError::AddressUnreachable) {
             self.step_started = Instant::now();
+        }
+    }
+
+    /// Adjusts what this run expects, so that later observations recognize the effect of `call`.
+    fn update_goal(&mut self, situation: &Situation<'_>, call: &MemberCall) {
+        match (&mut self.request, call) {
+            (Request::Transfer(target), MemberCall::Transfer { id, .. }) => {
+                target.get_or_insert_with(|| id.clone());
+            }
+            (Request::Remove { may_be_absent, .. }, MemberCall::Remove { .. }) => {
+                *may_be_absent = true;
+            }
+            // A cluster of one has no other address by which it could be recognized.
+            (Request::SetAddress(entry), _) if entry.id == situation.leader.id => {
+                self.known_members.push(entry.clone());
+            }
+            _ => {}
         }
     }
 
@@ -631,8 +653,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Returns the version of the membership that was judged, so that Raft refuses the call if anyone
-    /// changes it first.
+    /// Returns the version of the membership that was checked, so that Raft refuses the call if
+    /// anyone changes the membership first. Returns 0, which matches any version, if it is unknown.
     fn read_version(
         &mut self,
         situation: &Situation<'_>,

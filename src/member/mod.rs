@@ -2,8 +2,8 @@
 //!
 //! op-conductor checks almost nothing, so one call can halt the chain. [`execution`] is therefore a
 //! loop: it observes the cluster as `status` does, lets the pure [`decision`] choose the next call,
-//! and sends it. Nothing is remembered between two runs, so a repeated command continues where the
-//! cluster stands, and the effect of a failed call shows in the next observation.
+//! and sends it. Nothing is remembered between two runs, so a repeated command continues from the
+//! current state, and the effect of a failed call shows in the next observation.
 //!
 //! Nothing here starts or stops a process or touches a file, and only [`pause`] resumes an
 //! op-conductor.

@@ -22,6 +22,16 @@ pub(super) enum Step {
     Wait(Obstacle),
 }
 
+/// The effect of a request on one server's part in the quorum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum QuorumChange {
+    /// The server becomes a voter, and counts as reachable.
+    AddVoter,
+    RemoveVoter,
+    /// The server keeps its suffrage, but may lose contact with the leader.
+    Disconnect,
+}
+
 /// Checks that no bare URL leads to another cluster, except that of the server `exempt_id`.
 ///
 /// A members file names the cluster. Of bare URLs, a majority may well be the wrong ones.
@@ -76,7 +86,7 @@ impl<'a> Situation<'a> {
     }
 
     /// Fails with `obstacle`, unless the operator has accepted it.
-    pub(super) fn refuse(&self, obstacle: Obstacle) -> Result<(), Obstacle> {
+    pub(super) fn refuse_unless_allowed(&self, obstacle: Obstacle) -> Result<(), Obstacle> {
         match obstacle.risk() {
             Some(risk) if self.allowed.contains(&risk) => Ok(()),
             _ => Err(obstacle),
@@ -124,9 +134,9 @@ impl<'a> Situation<'a> {
         match check_takeover(&self.view, self.status, server, takeover) {
             Ok(()) => Ok(()),
             Err(Unready::LacksLeaderHead { id, number }) => {
-                self.refuse(Obstacle::LacksLeaderHead { id, number })
+                self.refuse_unless_allowed(Obstacle::LacksLeaderHead { id, number })
             }
-            Err(reason) => self.refuse(Obstacle::NotReady {
+            Err(reason) => self.refuse_unless_allowed(Obstacle::NotReady {
                 id: server.id.clone(),
                 problem: reason.to_string(),
             }),
@@ -158,31 +168,38 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Checks that a quorum of `voter_count` voters is in contact with the leader, without counting
-    /// the server `changed_id`. `spare_count` is 1 if that server will be one of them.
+    /// Checks that a quorum would be in contact with the leader after `change` to the server
+    /// `changed_id`.
     pub(super) fn check_quorum(
         &self,
         changed_id: &str,
-        voter_count: usize,
-        spare_count: usize,
+        change: QuorumChange,
     ) -> Result<(), Obstacle> {
+        let mut voter_count = self.view.voters().count();
+        let mut reachable = 0;
+        match change {
+            QuorumChange::AddVoter => {
+                voter_count += 1;
+                reachable += 1;
+            }
+            QuorumChange::RemoveVoter => voter_count -= 1,
+            QuorumChange::Disconnect => {}
+        }
+
         // Servers whose ids are assumed may be swapped, so one of their responses may be that of the
         // changed server.
         let changed = self.view.observations.server(changed_id);
         let mut may_be_swapped = changed.is_some_and(|server| {
             server.identity == Identity::Assumed && !self.is_in_contact(server)
         });
-        let mut reachable = spare_count;
         let mut unseen = Vec::new();
         for voter in self.view.voters().filter(|voter| voter.id != changed_id) {
-            let has_lost_contact = self.view.is_down(voter)
-                || voter.is_in_other_cluster()
-                || (voter.response().is_some() && !voter.has_override() && !voter.has_wrong_url);
             if !self.is_in_contact(voter) {
-                if !has_lost_contact || voter.identity != Identity::Confirmed {
+                if !self.is_lost_contact_certain(voter) {
                     unseen.push(voter.id.clone());
                 }
-            } else if voter.identity == Identity::Assumed && std::mem::take(&mut may_be_swapped) {
+            } else if voter.identity == Identity::Assumed && may_be_swapped {
+                may_be_swapped = false;
                 unseen.push(voter.id.clone());
             } else {
                 reachable += 1;
@@ -193,7 +210,7 @@ impl<'a> Situation<'a> {
         if reachable >= required {
             Ok(())
         } else if reachable + unseen.len() >= required {
-            self.refuse(Obstacle::QuorumUnproven { unseen, required })
+            self.refuse_unless_allowed(Obstacle::QuorumUnproven { unseen, required })
         } else {
             Err(Obstacle::QuorumLost {
                 reachable: reachable + unseen.len(),
@@ -202,17 +219,27 @@ impl<'a> Situation<'a> {
         }
     }
 
+    /// Returns whether `voter`, which is not seen to be in contact with the leader, certainly has
+    /// none. Otherwise, the voter may only be hidden from this host.
+    fn is_lost_contact_certain(&self, voter: &ServerObservation) -> bool {
+        let has_reliable_response =
+            voter.response().is_some() && !voter.has_override() && !voter.has_wrong_url;
+        voter.identity == Identity::Confirmed
+            && (has_reliable_response || self.view.is_down(voter) || voter.is_in_other_cluster())
+    }
+
     /// Describes the problem that most likely keeps `server` from taking over.
     pub(super) fn describe_problem(&self, server: &ServerObservation) -> String {
-        let problems = || self.status.problems.iter();
-        let problem = problems()
+        let problems = &self.status.problems;
+        let problem = problems
+            .iter()
             .find(|problem| problem.affects(server))
             .or_else(|| {
-                problems().find(|problem| {
+                problems.iter().find(|problem| {
                     self.view.failover_impact(problem) == FailoverImpact::BlocksFailover
                 })
             })
-            .or_else(|| problems().next());
+            .or_else(|| problems.first());
         problem.map_or_else(
             || "too little of the cluster can be seen".to_owned(),
             ToString::to_string,

@@ -44,8 +44,9 @@ impl Situation<'_> {
     /// Returns the transfer to `target`, which is not the leader.
     pub(super) fn plan_transfer(&self, target: &ServerObservation) -> Result<MemberCall, Obstacle> {
         let id = target.id.clone();
-        let (true, Some(member)) = (target.is_voter(), &target.member) else {
-            return Err(Obstacle::NotAVoter(id));
+        let member = match &target.member {
+            Some(member) if target.is_voter() => member,
+            _ => return Err(Obstacle::NotAVoter(id)),
         };
         if target.identity != Identity::Confirmed || target.has_wrong_url {
             return Err(Obstacle::UncertainIdentity(id));
@@ -58,7 +59,7 @@ impl Situation<'_> {
         }
         // A problem of another server can keep even a sound one from starting.
         if !self.is_in_contact(target) || !(self.is_paused() || self.is_successor(target)) {
-            self.refuse(Obstacle::NotReady {
+            self.refuse_unless_allowed(Obstacle::NotReady {
                 id: id.clone(),
                 problem: self.describe_problem(target),
             })?;
@@ -78,7 +79,7 @@ impl Situation<'_> {
             // The target's proxy shows the blocks of its client, but not its L1. That is enough if the
             // transfer can be undone, which requires a leader that is seen to produce blocks.
             if target.client_sync != ClientSync::Current || self.produced_block().is_none() {
-                self.refuse(Obstacle::OpNodeNotVisible(id.clone()))?;
+                self.refuse_unless_allowed(Obstacle::OpNodeNotVisible(id.clone()))?;
             }
         }
         Ok(MemberCall::Transfer {

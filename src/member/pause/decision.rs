@@ -68,6 +68,7 @@ impl<'a> PausePlan<'a> {
             .collect()
     }
 
+    /// Returns whether no selected server is deferred or skipped.
     fn is_complete(&self) -> bool {
         let mut treatments = self.treatments.iter();
         treatments.all(|(_, treatment)| matches!(treatment, Treatment::Keep | Treatment::Send))
@@ -83,6 +84,7 @@ pub(crate) fn find_selection(
 ) -> Option<Selection> {
     let ids = servers.iter().map(|key| key.as_str().to_owned());
     let mut selections = [Selection::Ids(ids.collect()), Selection::All];
+    // If both selections work, `--all` is the shorter way to name every server.
     if servers.len() == observations.all_servers().count() {
         selections.reverse();
     }
@@ -178,6 +180,7 @@ fn check_raft_has_control(view: &ClusterView<'_>, status: &ClusterStatus) -> Res
     if let Some(problem) = conflict {
         return Err(Obstacle::Unsafe(problem.to_string()));
     }
+    // Without any server, the final check tests only the conditions on the whole cluster.
     let servers = Vec::new();
     if is_safe(view, status, &Action::ResumeConductors { servers }) {
         return Ok(());

@@ -99,7 +99,9 @@ impl PauseRun<'_> {
         if task.is_dry_run {
             self.report.calls.clear();
             self.report.confirmation.clone_from(&plan.confirmation);
-        } else if let (Some(confirmation), false) = (&plan.confirmation, task.is_confirmed) {
+        } else if let Some(confirmation) = &plan.confirmation
+            && !task.is_confirmed
+        {
             return Err(Obstacle::NotConfirmed(confirmation.clone()));
         }
 

@@ -15,6 +15,7 @@ use crate::cli::render::prompt::{confirm, report_cancellation};
 use crate::member::Obstacle;
 use crate::member::pause::{self, Outcome, PauseReport, PauseTask, Selection};
 use crate::rpc::PauseCall;
+use crate::status::observe::Connection;
 
 #[derive(Debug, Args)]
 pub(super) struct PauseOptions {
@@ -90,14 +91,7 @@ impl PauseOptions {
         let (mut connection, _) = self.cluster.connect()?;
         let call = task.call;
         let mut last_progress = String::new();
-        let mut on_wait = |report: &PauseReport| {
-            let progress = pause_text::summary(call, report);
-            if progress != last_progress {
-                notice(format_args!("checking again: {progress}"));
-                last_progress = progress;
-            }
-        };
-        let mut report = pause::run(&mut connection, &task, &mut on_wait).map_err(to_failure)?;
+        let mut report = run_with_progress(&mut connection, &task, &mut last_progress)?;
         // The answer can take long, so all checks are repeated afterwards.
         if let Some(Obstacle::NotConfirmed(confirmation)) = &report.refusal
             && report.calls.is_empty()
@@ -108,7 +102,7 @@ impl PauseOptions {
                 return Ok(report_cancellation());
             }
             task.is_confirmed = true;
-            report = pause::run(&mut connection, &task, &mut on_wait).map_err(to_failure)?;
+            report = run_with_progress(&mut connection, &task, &mut last_progress)?;
         }
 
         let summary = pause_text::summary(call, &report);
@@ -122,4 +116,20 @@ impl PauseOptions {
             Outcome::Unknown => Verdict::Inconclusive,
         })
     }
+}
+
+/// Runs `task`, and prints its progress whenever that differs from `last_progress`.
+fn run_with_progress(
+    connection: &mut Connection,
+    task: &PauseTask,
+    last_progress: &mut String,
+) -> Result<PauseReport, Failure> {
+    pause::run(connection, task, &mut |report| {
+        let progress = pause_text::summary(task.call, report);
+        if progress != *last_progress {
+            notice(format_args!("checking again: {progress}"));
+            *last_progress = progress;
+        }
+    })
+    .map_err(to_failure)
 }
