@@ -89,18 +89,17 @@ pub(super) fn decide(situation: &Situation) -> Result<Plan, Obstacle> {
 /// the block to op-conductor.
 fn is_head_published(situation: &Situation) -> bool {
     let cluster = &situation.cluster;
+    let hash = situation.raft_head.hash;
+    if let Some(producer) = &cluster.producer
+        && producer.head_hash == Some(hash)
+    {
+        return true;
+    }
     let heads = cluster.servers.iter().filter_map(|server| server.head);
     heads
         .chain(situation.op_node_head())
         .chain([situation.client_head])
-        .map(|head| head.hash)
-        .chain(
-            cluster
-                .producer
-                .as_ref()
-                .and_then(|leader| leader.head_hash),
-        )
-        .any(|hash| hash == situation.raft_head.hash)
+        .any(|head| head.hash == hash)
 }
 
 /// Returns whether op-node must be reset before it accepts the child of its client's head.

@@ -17,6 +17,8 @@ const MAX_FILE_LEN: u64 = 64 << 10;
 /// The most replays without lasting progress, until the client gets a block in another way.
 const MAX_ATTEMPTS: usize = 5;
 
+/// The stand-down and the attempts that limit further replays.
+///
 /// Progress is measured by the times of blocks, because their numbers begin again if a chain is
 /// reset.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +86,8 @@ impl History {
         self.attempts.extend(&earlier.attempts);
     }
 
-    /// Forgets all that a client with this head has left behind.
+    /// Ends the stand-down if `client_head` is newer than its limit, and forgets the attempts if
+    /// `client_head` is newer than all of their blocks.
     pub(super) fn forget_before(&mut self, client_head: &BlockInfo) {
         let time = client_head.timestamp;
         self.stand_down

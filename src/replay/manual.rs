@@ -99,7 +99,10 @@ pub(crate) fn run(
     }
 }
 
-/// Examines the client until it stands still, or until that does not matter for the result.
+/// Returns the report of a dry run, and the blocks to post if there are any.
+///
+/// If the decision rests on a difference between op-node and its client, the examination is
+/// repeated until the client's head stays the same.
 fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
     let mut report = Report::default();
     let Some(chain) = replay.read_chain()? else {
@@ -119,8 +122,8 @@ fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
             }
             Examination::Behind(situation, trace) => {
                 let plan = decide(&situation);
-                let stands_still = earlier_client_head == Some(situation.client_head);
-                if stands_still || !requires_standstill(&plan) {
+                let is_head_unchanged = earlier_client_head == Some(situation.client_head);
+                if is_head_unchanged || !requires_standstill(&plan) {
                     break (*situation, trace, plan);
                 }
                 earlier_client_head = Some(situation.client_head);

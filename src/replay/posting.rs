@@ -118,6 +118,7 @@ impl Posting<'_> {
         }
     }
 
+    /// Posts the blocks of `trace` in a sliding window, until the client has imported the last one.
     fn post_all(&self, trace: Trace, outcome: &mut Outcome) -> Result<(), Stop> {
         let mut reader = BlockReader::new(self.chain, trace);
         let mut in_flight = VecDeque::new();
@@ -161,6 +162,7 @@ impl Posting<'_> {
         }
     }
 
+    /// Surveys the cluster again, and fails if the replay is no longer safe.
     fn check_cluster(&self, client_head: BlockInfo) -> Result<(), Stop> {
         match assess_cluster(&self.replay.gather(self.chain, client_head)?)? {
             Assurance::Doubt(doubt) if !self.accepts_doubt => Err(doubt.into()),

@@ -69,35 +69,37 @@ pub(super) enum Examination {
 impl Replay {
     /// Compares the execution client with `chain`, and surveys the cluster if blocks can be replayed.
     pub(super) fn examine(&self, chain: &RaftChain) -> Result<Examination, Error> {
-        let blocked = |obstacle| Ok(Examination::Blocked(obstacle));
         let client_head = match self.node.client_head() {
             Ok(head) => head,
-            Err(obstacle) => return blocked(obstacle),
+            Err(obstacle) => return Ok(Examination::Blocked(obstacle)),
         };
         if let Some(last) = chain.superseding_block {
-            return blocked(Obstacle::RolledBack {
+            return Ok(Examination::Blocked(Obstacle::RolledBack {
                 head: chain.head.number,
                 last: last.number,
-            });
+            }));
         }
         let number = client_head.number.min(chain.head.number);
+        // The trace lists the blocks to post, and is `None` if none is needed.
         let trace = match chain.locate(client_head)? {
             Position::AtHead => match self.awaits_first_block(number) {
                 Ok(true) => Some(chain.trace(number, Amount::UNLIMITED)?),
                 Ok(false) => None,
-                Err(obstacle) => return blocked(obstacle),
+                Err(obstacle) => return Ok(Examination::Blocked(obstacle)),
             },
             Position::Above => match self.node.client_hash_at(number, &client_head) {
                 Ok(hash) if hash == chain.head.hash => None,
-                Ok(_) => return blocked(Obstacle::OtherBranch { number }),
-                Err(obstacle) => return blocked(obstacle),
+                Ok(_) => return Ok(Examination::Blocked(Obstacle::OtherBranch { number })),
+                Err(obstacle) => return Ok(Examination::Blocked(obstacle)),
             },
-            Position::OtherBranch => return blocked(Obstacle::OtherBranch { number }),
+            Position::OtherBranch => {
+                return Ok(Examination::Blocked(Obstacle::OtherBranch { number }));
+            }
             Position::BelowGap { last_missing } => {
-                return blocked(Obstacle::BlocksMissing(BlockRange {
+                return Ok(Examination::Blocked(Obstacle::BlocksMissing(BlockRange {
                     first: number + 1,
                     last: last_missing,
-                }));
+                })));
             }
             Position::Below(trace) => Some(trace),
         };
@@ -108,7 +110,7 @@ impl Replay {
             return Ok(Examination::UpToDate);
         };
         if let Some(obstacle) = find_newer_format(chain) {
-            return blocked(obstacle);
+            return Ok(Examination::Blocked(obstacle));
         }
 
         let situation = self.gather(chain, client_head)?;
@@ -160,13 +162,9 @@ impl Replay {
     /// In an L1 reorg, op-node goes back, and the client keeps its head until a new block replaces it.
     /// A client that gets blocks from its peers is ahead of op-node too, but that is no reorg.
     fn find_op_node_lag(&self, number: u64, client_head: &BlockInfo) -> Option<Examination> {
-        let lower_head = || {
-            let head = self.node.op_node_state().ok()?.head?;
-            (head.number < number).then_some(head.number)
-        };
-        let earlier = lower_head()?;
+        let earlier = self.op_node_head_below(number)?;
         sleep(STANDSTILL);
-        let op_node = lower_head()?;
+        let op_node = self.op_node_head_below(number)?;
         // A sync that ends between these two requests shows in the head.
         let is_client_syncing = self.node.is_client_syncing() == Some(true);
         let has_client_advanced = self
@@ -183,6 +181,12 @@ impl Replay {
                 op_node,
             })
         })
+    }
+
+    /// Returns the number of op-node's head, if op-node reports one that is below `number`.
+    fn op_node_head_below(&self, number: u64) -> Option<u64> {
+        let head = self.node.op_node_state().ok()?.head?;
+        (head.number < number).then_some(head.number)
     }
 
     /// Surveys the cluster, and then queries the op-node.

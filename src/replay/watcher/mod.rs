@@ -115,6 +115,7 @@ impl Watcher<'_> {
         reason.map_or(Protection::Protected, Protection::SavesOnly)
     }
 
+    /// Queries the client's head, and makes a pass if the client is stalled and one is due.
     fn poll(&mut self) {
         if let Err(message) = self.replay.cluster.refresh() {
             self.log.add(&Event::InvalidMembersFile(message));
@@ -137,8 +138,9 @@ impl Watcher<'_> {
         if let Some(stalled_for) = self.stall.stalled_for(self.started.elapsed())
             && Instant::now() >= self.next_pass
         {
+            // The passes become less frequent as the stall goes on.
             self.next_pass = Instant::now() + (stalled_for / 20).min(MAX_PASS_INTERVAL);
-            self.pass(client_head);
+            self.run_pass(client_head);
             self.log.end_pass();
         }
         self.store_history();
@@ -162,6 +164,7 @@ impl Watcher<'_> {
         }
     }
 
+    /// Ends the current stall, if there is one, because the client has the new head `head`.
     fn note_motion(&mut self, head: &BlockInfo) {
         self.history.forget_before(head);
         if self.stall.block_time.is_none() {
@@ -171,14 +174,15 @@ impl Watcher<'_> {
         if std::mem::take(&mut self.has_read_log) {
             self.reset_at = None;
             self.log.end_stall();
-            if let Err(error) = saving::make_room(self.saved_dir, Some(*head)) {
+            if let Err(error) = saving::read_and_trim(self.saved_dir, Some(*head)) {
                 self.log.add_error(Task::Save, &error);
             }
         }
     }
 
-    /// Does the work of a stall once.
-    fn pass(&mut self, client_head: Option<BlockInfo>) {
+    /// Makes one pass of a stall: saves the blocks, examines the client, and replays if that is
+    /// safe.
+    fn run_pass(&mut self, client_head: Option<BlockInfo>) {
         let chain = self.read_and_save(client_head);
         let examination = match &chain {
             Some(chain) => self.replay.examine(chain).map(Some),
@@ -196,35 +200,43 @@ impl Watcher<'_> {
             (Some(chain), Some(Examination::Behind(situation, trace))) => {
                 self.note_intervention(&situation.cluster, until);
                 if let Err(obstacle) = self.replay_if_certain(&chain, &situation, trace) {
-                    // The cluster is surveyed again while blocks are posted.
-                    if let Obstacle::ConductorPaused { .. } | Obstacle::LeaderOverride { .. } =
-                        obstacle
-                        && let Some(until) = until
-                    {
-                        self.stand_down(StandDownReason::Operator, until, obstacle.clone());
-                    }
-                    self.log.add(&Event::Waiting(obstacle));
+                    self.note_failed_replay(obstacle, until);
                 }
             }
             (_, examination) => {
                 self.note_intervention(&survey_cluster(&self.replay.cluster.access(), None), until);
-                match (examination, until) {
-                    // The client may lose the orphaned blocks later, and must not get them back then.
-                    (
-                        Some(Examination::Blocked(reorg @ Obstacle::ClientAhead { .. })),
-                        Some(until),
-                    ) => {
-                        self.stand_down(StandDownReason::DroppedBlocks, until, reorg);
-                    }
-                    (Some(Examination::Blocked(obstacle)), _) => {
-                        self.log.add(&Event::Waiting(obstacle));
-                    }
-                    _ => {}
+                if let Some(Examination::Blocked(obstacle)) = examination {
+                    self.note_blocked_client(obstacle, until);
                 }
             }
         }
     }
 
+    /// Logs why a replay was refused or ended early, and stands down if an operator is the cause.
+    fn note_failed_replay(&mut self, obstacle: Obstacle, until: Option<i64>) {
+        // The cluster is surveyed again while blocks are posted, so this sign can be new.
+        if let Obstacle::ConductorPaused { .. } | Obstacle::LeaderOverride { .. } = obstacle
+            && let Some(until) = until
+        {
+            self.stand_down(StandDownReason::Operator, until, obstacle.clone());
+        }
+        self.log.add(&Event::Waiting(obstacle));
+    }
+
+    /// Logs why the client cannot get any blocks, or stands down if `obstacle` shows a reorg.
+    fn note_blocked_client(&mut self, obstacle: Obstacle, until: Option<i64>) {
+        if let Obstacle::ClientAhead { .. } = obstacle
+            && let Some(until) = until
+        {
+            // The client may lose the orphaned blocks later, and must not get them back then.
+            self.stand_down(StandDownReason::DroppedBlocks, until, obstacle);
+        } else {
+            self.log.add(&Event::Waiting(obstacle));
+        }
+    }
+
+    /// Stands down until the block time `until`, if `cluster` shows that an operator has taken
+    /// over.
     fn note_intervention(&mut self, cluster: &Survey, until: Option<i64>) {
         if let (Some(sign), Some(until)) = (find_intervention(cluster), until) {
             self.stand_down(StandDownReason::Operator, until, sign);
@@ -332,9 +344,11 @@ impl Watcher<'_> {
             }
             Some(blocks) => self.log.add(&Event::Replayed {
                 blocks,
-                left_to_conductor: plan
-                    .left_to_conductor
-                    .filter(|_| outcome.obstacle.is_none()),
+                left_to_conductor: if outcome.obstacle.is_none() {
+                    plan.left_to_conductor
+                } else {
+                    None
+                },
             }),
             None => {}
         }
@@ -365,6 +379,8 @@ impl Watcher<'_> {
         }
     }
 
+    /// Resets op-node, at most once in a stall. Fails if an earlier reset has had no effect in
+    /// time.
     fn reset_once(&mut self, situation: &Situation) -> Result<(), Obstacle> {
         match self.reset_at {
             Some(reset_at) if reset_at.elapsed() > self.replay.timeout => {

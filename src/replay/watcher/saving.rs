@@ -15,7 +15,7 @@ pub(super) fn save(
     chain: &RaftChain,
     client_head: Option<BlockInfo>,
 ) -> Result<Option<BlockRange>, Error> {
-    let mut saved = make_room(dir, client_head)?;
+    let mut saved = read_and_trim(dir, client_head)?;
     let chain = chain.deletable_blocks();
     let lowest = client_head.map_or(0, |head| head.number.saturating_sub(UNFLUSHED_BLOCKS));
     let mut reader = BlockReader::new(&chain, chain.trace(lowest, COPY_LIMIT)?);
@@ -37,13 +37,13 @@ pub(super) fn save(
     }
     if written.is_some() {
         // The client may be down when the next copy needs the room.
-        make_room(dir, client_head)?;
+        read_and_trim(dir, client_head)?;
     }
     Ok(written)
 }
 
-/// Lists the saved blocks, and makes room for more if the client says which it has.
-pub(super) fn make_room(
+/// Returns the saved blocks. If the client's head is known, they are trimmed to free space first.
+pub(super) fn read_and_trim(
     dir: &Path,
     client_head: Option<BlockInfo>,
 ) -> Result<SavedBlocks, IoError> {

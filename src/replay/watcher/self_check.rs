@@ -109,7 +109,7 @@ impl<'a> SelfCheck<'a> {
                 "check that op-conductor uses this directory, and has contact with the leader",
             ));
         }
-        check_room(self.saved_dir, end.block_len)?;
+        check_capacity(self.saved_dir, end.block_len)?;
         Ok(end.chain)
     }
 
@@ -165,7 +165,7 @@ impl<'a> SelfCheck<'a> {
 
 /// Checks that `dir` and its volume have room for the blocks that a client can lose, if they are
 /// as long as the latest one.
-fn check_room(dir: &Path, block_len: u64) -> Result<(), Reason> {
+fn check_capacity(dir: &Path, block_len: u64) -> Result<(), Reason> {
     let saved = SavedBlocks::read(dir).map_err(|error| unwritable(&error))?;
     if !saved.has_room_for(block_len) {
         return Err(Reason::new(
@@ -229,8 +229,8 @@ mod tests {
     #[test]
     fn block_that_exceeds_the_capacity_of_the_directory_cannot_be_saved() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(check_room(&dir.path().join("new"), 1000), Ok(()));
-        let reason = check_room(dir.path(), 3 * COPY_LIMIT.len).unwrap_err();
+        assert_eq!(check_capacity(&dir.path().join("new"), 1000), Ok(()));
+        let reason = check_capacity(dir.path(), 3 * COPY_LIMIT.len).unwrap_err();
         assert_eq!(reason.id(), "directory_full");
     }
 }
