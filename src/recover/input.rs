@@ -560,10 +560,7 @@ pub(super) fn read_head(directory: &Path, index: Index) -> Result<Option<Vec<u8>
     if let Some(head) = snapshot_head {
         return Ok(Some(head?));
     }
-
-    let mut log = Entries::open(directory, index)?.with_single_entry_first_chunk();
-    let data = log.next_log()?.and_then(|entry| entry.data);
-    Ok(data.map(Into::into))
+    Ok(Entries::read_data(directory, index)?)
 }
 
 /// Returns the value of [`Input::hidden_tip`].

@@ -50,10 +50,10 @@ pub(crate) fn find_replaced_blocks(dir: &Path) -> Result<Option<ReplacedBlocks>,
         return Ok(None);
     };
     let start = Index(last.0.saturating_sub(SEARCH_LEN));
-    // Usually each entry has raised the block number by one, which two entries show. Only a jump
-    // by exactly the number of the replaced blocks would look the same.
-    let lead = read_number_lead(dir, start)?;
-    if lead.is_some() && lead == read_number_lead(dir, last)? {
+    // If the block number has risen as much as the index, no block was replaced, and the search is
+    // skipped. Only a jump by exactly the number of the replaced blocks would look the same.
+    let offset = read_number_offset(dir, start)?;
+    if offset.is_some() && offset == read_number_offset(dir, last)? {
         return Ok(None);
     }
 
@@ -85,7 +85,7 @@ pub(crate) fn find_replaced_blocks(dir: &Path) -> Result<Option<ReplacedBlocks>,
 }
 
 /// Returns the block number minus the index of the first entry from `start` on, if it has a block.
-fn read_number_lead(dir: &Path, start: Index) -> Result<Option<u64>, Error> {
+fn read_number_offset(dir: &Path, start: Index) -> Result<Option<u64>, Error> {
     let mut entries = Entries::open(dir, start)?.with_single_entry_first_chunk();
     let Some(entry) = entries.next_log()? else {
         return Ok(None);

@@ -144,6 +144,13 @@ impl Entries {
         self
     }
 
+    /// Reads the data of the first entry at or after `index`, in the log in `directory`.
+    pub(crate) fn read_data(directory: &Path, index: Index) -> Result<Option<Vec<u8>>, Error> {
+        let mut entries = Entries::open(directory, index)?.with_single_entry_first_chunk();
+        let data = entries.next_log()?.and_then(|entry| entry.data);
+        Ok(data.map(Into::into))
+    }
+
     /// Returns the path of the log store.
     pub fn path(&self) -> &Path {
         &self.path

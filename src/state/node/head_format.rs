@@ -104,10 +104,6 @@ impl Node {
                 .join(&self.newest_snapshot()?.id);
             return read_file(&snapshot_dir.join(STATE_FILE), MAX_STATE_LEN).ok();
         }
-        let mut entries = Entries::open(&self.path, Index(stored.index))
-            .ok()?
-            .with_single_entry_first_chunk();
-        let entry = entries.next_log().ok()??;
-        Some(entry.data?.into_owned())
+        Entries::read_data(&self.path, Index(stored.index)).ok()?
     }
 }

@@ -1,4 +1,4 @@
-//! Judges the block in a snapshot by its content and by the log that follows it.
+//! Checks the block in a snapshot by its content and by the log that follows it.
 //!
 //! The checksum of the snapshot says nothing about the block, because op-conductor computes it over
 //! whatever block it holds.
@@ -33,32 +33,52 @@ pub(in crate::state) fn find_block_defect(
     directory: &Path,
     meta: &SnapshotMeta,
 ) -> io::Result<Option<BlockDefect>> {
+    let bytes = read_block(directory, meta)?;
+    Ok(check_block(&bytes, directory, meta))
+}
+
+/// Checks the block of a snapshot like [`find_block_defect`], but only if its layout is longer than
+/// the known ones. A block in a known layout is not hashed.
+pub(super) fn find_layout_defect(
+    directory: &Path,
+    meta: &SnapshotMeta,
+) -> io::Result<Option<BlockDefect>> {
+    let bytes = read_block(directory, meta)?;
+    if !has_longer_layout(&bytes) {
+        return Ok(None);
+    }
+    Ok(check_block(&bytes, directory, meta))
+}
+
+/// Reads the state.bin of a snapshot, or only its start if the file does not hold a block.
+fn read_block(directory: &Path, meta: &SnapshotMeta) -> io::Result<Vec<u8>> {
     let file = open_file(&directory.join(&meta.directory).join(STATE_FILE))?;
     let mut bytes = Vec::new();
     (&file).take(PEEK_LEN).read_to_end(&mut bytes)?;
-    let Ok(head) = Head::peek(&bytes) else {
-        return Ok(None);
-    };
-    file.take(MAX_STATE_LEN).read_to_end(&mut bytes)?;
-    let Err(error) = Block::decode(&bytes).and_then(Block::check_hash) else {
-        return Ok(None);
-    };
+    if Head::peek(&bytes).is_ok() {
+        file.take(MAX_STATE_LEN).read_to_end(&mut bytes)?;
+    }
+    Ok(bytes)
+}
 
+fn check_block(bytes: &[u8], directory: &Path, meta: &SnapshotMeta) -> Option<BlockDefect> {
+    let head = Head::peek(bytes).ok()?;
+    let error = Block::decode(bytes).and_then(Block::check_hash).err()?;
     let block = InvalidBlock {
         id: meta.index,
         head,
         error,
     };
     let may_be_newer = !is_disproved_by_log(&block, parent(directory));
-    Ok(Some(match block.error {
+    Some(match block.error {
         EnvelopeError::NewerLayout { .. } if may_be_newer => BlockDefect::NewerLayout,
         EnvelopeError::Hash { .. } if may_be_newer => BlockDefect::OtherHash(block.error),
         EnvelopeError::Hash { .. } => BlockDefect::CorruptContent(block.error),
-        _ if has_longer_layout(&bytes) => BlockDefect::CorruptLayout(block.into_corrupt().error),
-        // op-conductor encodes the block anew for a snapshot, so only later damage makes a known
+        _ if has_longer_layout(bytes) => BlockDefect::CorruptLayout(block.into_corrupt().error),
+        // op-conductor encodes the block again for a snapshot, so only later damage makes a known
         // layout undecodable, and the checksum shows that. (consensus/raft_fsm.go Persist)
-        _ => return Ok(None),
-    }))
+        _ => return None,
+    })
 }
 
 /// Returns whether the log in `server_dir`, from the index of `block` on, proves that the block does

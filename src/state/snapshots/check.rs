@@ -4,7 +4,8 @@ use std::fmt::Display;
 use std::io::{self, Read};
 use std::path::Path;
 
-use super::{BlockDefect, PEEK_LEN, find_block_defect};
+use super::PEEK_LEN;
+use super::block::{BlockDefect, find_layout_defect};
 use crate::durable::{Presence, open_file, presence};
 use crate::payload::{Head, NotAPayload, newer_format_warning};
 use crate::raft::codec::decode_peers;
@@ -177,7 +178,7 @@ impl SnapshotChecker<'_> {
     fn check_state_file(&mut self, directory: &Path) {
         let meta = self.meta;
         let content = StateFile::read(&directory.join(&meta.directory))
-            .and_then(|state| Ok((state, find_block_defect(directory, meta)?)));
+            .and_then(|state| Ok((state, find_layout_defect(directory, meta)?)));
         let (state, defect) = match content {
             Ok(content) => content,
             Err(error) => {
