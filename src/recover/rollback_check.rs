@@ -117,30 +117,35 @@ fn voters_contradicting_proofs(inputs: &[&Input]) -> Vec<Suspect> {
 
     let mut suspects = Vec::new();
     for violation in find_violations(proofs, &witnesses) {
-        let evidence = match violation.claim {
-            Claim::Term(term) => format!("term {term}, which a majority had (CLUSTER-014)"),
-            Claim::Snapshot((term, index))
-            | Claim::Configuration {
-                entry: (term, index),
-                ..
-            } => format!("entry {index} of term {term}, which a majority had (CLUSTER-014)"),
-            Claim::Replicated((_, index)) => {
-                format!("entry {index}, which a voter had (CLUSTER-014)")
-            }
-            Claim::Parent { child, .. } => format!(
-                "block {}, which a majority had (CLUSTER-014)",
-                child.number.saturating_sub(1)
-            ),
-            Claim::Lease((_, index)) => {
-                format!("entry {index}, which a majority may have had (CLUSTER-015)")
-            }
-        };
+        let missing = describe_claim(violation.claim);
         suspects.extend(violation.lagging.iter().map(|id| Suspect {
             id: (*id).to_owned(),
-            evidence: format!("this server lacks {evidence}"),
+            evidence: format!("this server lacks {missing}"),
         }));
     }
     suspects
+}
+
+/// Describes the state that `claim` is about, with the id of the finding that reports its absence.
+fn describe_claim(claim: Claim) -> String {
+    match claim {
+        Claim::Term(term) => format!("term {term}, which a majority had (CLUSTER-014)"),
+        Claim::Snapshot((term, index))
+        | Claim::Configuration {
+            entry: (term, index),
+            ..
+        } => format!("entry {index} of term {term}, which a majority had (CLUSTER-014)"),
+        Claim::Replicated((_, index)) => {
+            format!("entry {index}, which a voter had (CLUSTER-014)")
+        }
+        Claim::Parent { child, .. } => format!(
+            "block {}, which a majority had (CLUSTER-014)",
+            child.number.saturating_sub(1)
+        ),
+        Claim::Lease((_, index)) => {
+            format!("entry {index}, which a majority may have had (CLUSTER-015)")
+        }
+    }
 }
 
 /// Finds servers whose block at some index and term is not the one that most servers have there.

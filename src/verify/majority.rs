@@ -267,12 +267,17 @@ fn term_proof(log: ServerLog<'_>) -> Option<MajorityProof> {
     })
 }
 
-/// The snapshot of this tool's recovery proves nothing, because it was never on a majority. That of
-/// Raft's own recovery need not have been either, but it counts: each server builds it from its own
-/// log, so the servers with shorter logs could elect a leader without the others.
-/// (hashicorp/raft api.go RecoverCluster)
+/// Returns the proof that a majority has stored the last entry of the server's newest snapshot.
+///
+/// A snapshot from Raft's own recovery counts too, although no majority need have stored its entry.
+/// Each server builds that snapshot from its own log, so the servers with shorter logs could elect
+/// a leader without the others. (hashicorp/raft api.go RecoverCluster)
 fn snapshot_proof(log: ServerLog<'_>) -> Option<MajorityProof> {
-    let snapshot = newest_snapshot(log.node).filter(|_| !log.node.is_recovered())?;
+    let snapshot = newest_snapshot(log.node)?;
+    // The snapshot of this tool's recovery was never on a majority.
+    if log.node.is_recovered() {
+        return None;
+    }
     // The entry was committed either by the snapshot's members or by the next configuration.
     let mut configurations = vec![snapshot.configuration.clone()];
     configurations.extend(later_configurations(log, snapshot.index).take(1));

@@ -48,10 +48,12 @@ impl SavedBlocksPath {
 
     /// Returns the directory of the local server `id`, or `None` if the path is another server's.
     pub(crate) fn local_dir(&self, id: &str) -> Option<PathBuf> {
-        match self.find_dir(id) {
-            None if self.owner.is_none() => Some(self.path.clone()),
-            dir => dir,
+        let dir = self.find_dir(id);
+        // A directory without a record is taken to be that of the local watcher.
+        if dir.is_none() && self.owner.is_none() {
+            return Some(self.path.clone());
         }
+        dir
     }
 }
 

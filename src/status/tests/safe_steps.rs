@@ -1,4 +1,4 @@
-//! A step is judged by the state that it leads to.
+//! A step is safe only if the state that it leads to is safe.
 
 use super::builder::{ALL, Cluster, HEAD, NOW, check, ids, key, transfer_from_a_to};
 use crate::raft::Suffrage;

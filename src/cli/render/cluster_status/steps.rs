@@ -40,15 +40,18 @@ pub(super) fn render(
 ) -> RenderedStep {
     let member_command =
         member_flags.and_then(|flags| commands::member(step, status, observations, flags));
-    let mut rendered = render_action(&step.action, status, observations, member_command);
+    let rendered = render_action(&step.action, status, observations, member_command);
     if !step.needs_confirmation {
         return rendered;
     }
-    rendered.text = format!(
-        "Confirm that {NO_OTHER_SEQUENCER}. Then {}",
-        lowercase_initial(&rendered.text)
-    );
-    rendered.with_condition(ConditionId::NoOtherSequencer, NO_OTHER_SEQUENCER)
+    require_confirmation(rendered, ConditionId::NoOtherSequencer, NO_OTHER_SEQUENCER)
+}
+
+/// Returns `step` with a `condition` that the operator must confirm first, in both text and JSON.
+fn require_confirmation(mut step: RenderedStep, id: ConditionId, condition: &str) -> RenderedStep {
+    let instruction = lowercase_initial(&step.text);
+    step.text = format!("Confirm that {condition}. Then {instruction}");
+    step.with_condition(id, condition)
 }
 
 /// Renders `action`. `member_command` takes the place of its RPC call.
@@ -80,14 +83,10 @@ fn render_action(
             server,
             suffrage,
             address,
-        } => update_raft_address(
-            leader,
-            server,
-            *suffrage,
-            address,
-            observations,
-            member_command,
-        ),
+        } => {
+            let call = add_server_call(leader, server, *suffrage, address);
+            update_raft_address(server, address, &call, observations, member_command)
+        }
         Action::StartSequencer { server, hash } => start_sequencer(server, *hash, observations),
         Action::StopSequencers { servers } => stop_sequencers(servers, observations),
         Action::ClearOverride { servers } => clear_override(servers, observations),
@@ -279,17 +278,14 @@ fn break_transfer_loop(
     }
 }
 
-fn update_raft_address(
-    leader: &ServerKey,
+/// Returns the call that adds `server` to the membership, or changes its address if it is a member.
+fn add_server_call<'a>(
+    leader: &'a ServerKey,
     server: &ServerKey,
     suffrage: Suffrage,
     address: &AnnouncedAddress,
-    observations: &Observations,
-    member_command: Option<String>,
-) -> RenderedStep {
-    let id = one_line(server.as_str());
-    let new_address = one_line(address.as_str());
-    let call = ServerCall {
+) -> ServerCall<'a> {
+    ServerCall {
         receiver: Receiver::Conductor,
         servers: slice::from_ref(leader),
         method: if suffrage == Suffrage::Voter {
@@ -298,19 +294,28 @@ fn update_raft_address(
             "conductor_addServerAsNonvoter"
         },
         params: vec![server.as_str().into(), address.as_str().into(), 0.into()],
-    };
+    }
+}
+
+/// Returns the step that changes the Raft address of `server`, with `member_command` or else with
+/// `call`. The operator must confirm an address that is known only from the members file.
+fn update_raft_address(
+    server: &ServerKey,
+    address: &AnnouncedAddress,
+    call: &ServerCall<'_>,
+    observations: &Observations,
+    member_command: Option<String>,
+) -> RenderedStep {
+    let id = one_line(server.as_str());
+    let new_address = one_line(address.as_str());
     let text = format!("Tell the leader that {id} has the Raft address {new_address}");
-    let mut step = match member_command {
+    let step = match member_command {
         Some(_) => step(ActionId::ChangeAddress, &text, member_command),
-        None => call_step(ActionId::ChangeAddress, &text, &call, observations),
+        None => call_step(ActionId::ChangeAddress, &text, call, observations),
     };
     if let AnnouncedAddress::Listed(_) = address {
         let condition = format!("{id} advertises {new_address}, as the members file says");
-        step.text = format!(
-            "Confirm that {condition}. Then {}",
-            lowercase_initial(&step.text)
-        );
-        step = step.with_condition(ConditionId::AddressChanged, &condition);
+        return require_confirmation(step, ConditionId::AddressChanged, &condition);
     }
     step
 }

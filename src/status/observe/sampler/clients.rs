@@ -229,8 +229,8 @@ pub(super) fn sync_without_block(server: &ServerObservation) -> ClientSync {
     }
 }
 
-/// Returns whether `server` is a follower that would otherwise pass for a standby. The diagnosis
-/// examines the others, whose op-nodes may hang.
+/// Returns whether `server` is an identified follower without a known fault. The diagnosis examines
+/// the other servers, whose op-nodes may hang.
 fn needs_probe(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
     let may_sequence = view.is_leader(server)
         || server.responds_as_leader()

@@ -1,4 +1,4 @@
-//! Finds out what a server could be asked, without making a call that fails. The RPC servers of the
+//! Detects the APIs that a server offers, without making a call that fails. The RPC servers of the
 //! OP Stack log a warning for each error that they return. (go-ethereum rpc/handler.go
 //! handleCallMsg)
 
