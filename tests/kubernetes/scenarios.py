@@ -38,6 +38,7 @@ def existing_stateful_set() -> None:
     blocks = chain.latest_blocks()
 
     guide.run("Add the init container to an existing StatefulSet")
+    roll_out()
     for pod in PODS:
         expect("already has Raft state" in kubectl("logs", pod, "-c", "state"), f"{pod} keeps its state")
     chain.expect_blocks_kept(blocks)

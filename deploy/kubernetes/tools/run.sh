@@ -59,7 +59,7 @@ substitute() {
 render() {
     text=$(grep -v '^ *#' "$tools_dir/$1")
     substitute IMAGE "$image"
-    substitute SHELL_IMAGE "${shell_image:-busybox:1.37.0}"
+    substitute SHELL_IMAGE "${shell_image:-busybox:1.37.0-musl}"
     substitute SECURITY_CONTEXT "$security_context"
     substitute POD_SECURITY_CONTEXT "$pod_security_context"
     substitute IMAGE_PULL_SECRETS "$image_pull_secrets"
