@@ -113,13 +113,20 @@ pub enum Error {
     EmptyKey,
     #[error("the key is too long ({len} bytes, maximum {MAX_KEY_LEN})")]
     KeyTooLong { len: usize },
-    #[error("key {:?} is out of order, because it is not greater than the previous key", String::from_utf8_lossy(.key))]
+    #[error(
+        "key {:?} is out of order, because it is not greater than the previous key",
+        String::from_utf8_lossy(.key)
+    )]
     KeyOrder { key: Vec<u8> },
     #[error("the value is too long ({len} bytes, maximum {MAX_VALUE_LEN})")]
     ValueTooLong { len: usize },
     #[error("bucket {:?} does not exist", String::from_utf8_lossy(.name))]
     NoBucket { name: Vec<u8> },
-    #[error("key {:?} is {}", String::from_utf8_lossy(.key), if *.is_bucket { "a bucket" } else { "not a bucket" })]
+    #[error(
+        "key {:?} is {}",
+        String::from_utf8_lossy(.key),
+        if *.is_bucket { "a bucket" } else { "not a bucket" }
+    )]
     Incompatible { key: Vec<u8>, is_bucket: bool },
     #[error("cannot start a transaction because the transaction id has reached its maximum")]
     LastTxId,

@@ -138,8 +138,9 @@ impl Cause {
             Cause::NotEnabled { .. } => start_hint(StartRejection::NotEnabled),
             Cause::Fenced { .. } => {
                 return format!(
-                    "shut down the new op-node now, because it may still publish queued blocks, and \
-                     resumes sequencing if its op-conductor becomes the leader. Then {UNFENCE_HINT}"
+                    "shut down the new op-node now, because it may still publish queued blocks, \
+                     and resumes sequencing if its op-conductor becomes the leader. Then \
+                     {UNFENCE_HINT}"
                 );
             }
             Cause::MayBePublished { cause } => {
@@ -157,7 +158,8 @@ impl Cause {
             }
             Cause::StartPending { .. } => {
                 "shut down the new op-node now, because two active sequencers fork the chain. Fix \
-                 the connection to it, restart it with --sequencer.stopped, and run `handover` again"
+                 the connection to it, restart it with --sequencer.stopped, and run `handover` \
+                 again"
             }
             Cause::Rpc(error) if !error.had_no_effect() => {
                 "watch the chain for a minute, because the failed RPC call may still take effect. \
@@ -681,8 +683,8 @@ impl Error {
             }
             Error::NoQuorum { quorum, given } => {
                 format!(
-                    "the cluster needs {quorum} voters to commit a block, but the command lists only \
-                     {given} that can be identified as voters"
+                    "the cluster needs {quorum} voters to commit a block, but the command lists \
+                     only {given} that can be identified as voters"
                 )
             }
             Error::NotAll { all, given } => {
@@ -751,7 +753,8 @@ impl Error {
             }
             Error::SameMembers { first, second } => {
                 format!(
-                    "the op-conductors at {first} and {second} are both leaders, and report the same members"
+                    "the op-conductors at {first} and {second} are both leaders, and report the \
+                     same members"
                 )
             }
             Error::NoOldCluster { from } => {
@@ -761,7 +764,8 @@ impl Error {
                 leader,
                 beside: None,
             } => format!(
-                "op-conductor at {leader} reports an active sequencer that is neither --from nor --to"
+                "op-conductor at {leader} reports an active sequencer that is neither --from nor \
+                 --to"
             ),
             Error::ThirdSequencer {
                 leader,
@@ -789,8 +793,8 @@ impl Error {
                 block.number, block.hash
             ),
             Error::NoProxy { url } => format!(
-                "--to is not known to be op-node, and op-conductor at {url} does not report whether \
-                 its sequencer is active, so the handover could not be confirmed"
+                "--to is not known to be op-node, and op-conductor at {url} does not report \
+                 whether its sequencer is active, so the handover could not be confirmed"
             ),
             Error::TrialStartAccepted { url, is_stopped } => {
                 let state = if *is_stopped {
@@ -817,9 +821,9 @@ impl Error {
         let step = match self {
             Error::Node { .. } => "check the URL, and check that op-node is running",
             Error::Conductor { .. } => {
-                "check the URL, and check that op-conductor is running. If the server has failed, keep it \
-                 shut down and omit its URL. To leave a cluster with a failed server for another cluster, \
-                 first remove that server with `member remove`"
+                "check the URL, and check that op-conductor is running. If the server has failed, \
+                 keep it shut down and omit its URL. To leave a cluster with a failed server for \
+                 another cluster, first remove that server with `member remove`"
             }
             Error::NoMethod { hint, .. } => hint,
             Error::OtherProgram { .. } => "check the host and port of the URL",
@@ -878,8 +882,8 @@ impl Error {
             }
             Error::NoQuorum { .. } => {
                 "pass each of the other running op-conductors with --follower URL, including any \
-                 nonvoters, which do not count toward the quorum. Remove nonvoters that are down with \
-                 `member remove`"
+                 nonvoters, which do not count toward the quorum. Remove nonvoters that are down \
+                 with `member remove`"
             }
             Error::NotAll { .. } => OMITTED_MEMBER_HINT,
             Error::Unhealthy { .. } => {
@@ -938,8 +942,8 @@ impl Error {
                     return WayBack::without_conductors(url).lossless_hint(from, calls);
                 }
                 Cause::NoFallback { .. } => {
-                    "keep this sequencer, and do not start the old one, which would discard blocks. \
-                     Run `handover` again when the old op-node responds and has caught up"
+                    "keep this sequencer, and do not start the old one, which would discard \
+                     blocks. Run `handover` again when the old op-node responds and has caught up"
                 }
                 // `member transfer` can refuse a target that is already sequencing.
                 Cause::LeaderNotSequencing { .. } => {
@@ -959,9 +963,9 @@ impl Error {
             }
             Error::Paused { .. } => "run the command again to complete the handover",
             Error::SameMembers { .. } => {
-                "if two clusters use the same member names, pass every op-conductor of the old cluster \
-                 with --old-conductor instead of --follower. Otherwise, check that no op-conductor is \
-                 listed twice, and that conductor_overrideLeader is not set"
+                "if two clusters use the same member names, pass every op-conductor of the old \
+                 cluster with --old-conductor instead of --follower. Otherwise, check that no \
+                 op-conductor is listed twice, and that conductor_overrideLeader is not set"
             }
             Error::NoOldCluster { .. } => "check --from, or omit --old-conductor",
             Error::ThirdSequencer { beside: None, .. } | Error::WrongSequencerStopped { .. } => {
@@ -986,25 +990,26 @@ impl Error {
                 );
             }
             Error::LeaderHasOtherBlock { .. } => {
-                "pass the op-node of that leader as --from or --to, or wait until the new op-node has \
-                 received the block. Then run `handover` again"
+                "pass the op-node of that leader as --from or --to, or wait until the new op-node \
+                 has received the block. Then run `handover` again"
             }
             Error::WitnessHasOtherBlock { .. } => {
-                "wait until the new op-node has received the block, and run `handover` again. If the \
-                 witness is on a branch that you want to discard, omit that witness"
+                "wait until the new op-node has received the block, and run `handover` again. If \
+                 the witness is on a branch that you want to discard, omit that witness"
             }
             Error::NoProxy { .. } => {
-                "check that the leader runs with --rpc.enable-proxy, that it reaches its node, and that \
-                 no gateway blocks admin_sequencerActive"
+                "check that the leader runs with --rpc.enable-proxy, that it reaches its node, and \
+                 that no gateway blocks admin_sequencerActive"
             }
             Error::TrialStartAccepted { .. } => {
-                "shut down that node now, because any block that it publishes forks the chain. Replace \
-                 it with op-node, and run `handover` again"
+                "shut down that node now, because any block that it publishes forks the chain. \
+                 Replace it with op-node, and run `handover` again"
             }
             Error::LeftPaused { error, .. } => {
                 return format!(
                     "{}. Paused op-conductors do not fail over. If you abandon the handover, call \
-                     conductor_resume on those of the cluster that should produce blocks, and on no others",
+                     conductor_resume on those of the cluster that should produce blocks, and on \
+                     no others",
                     error.next_step(calls)
                 );
             }

@@ -71,7 +71,8 @@ pub enum Error {
     /// The bytes of a transaction cannot be derived from its JSON, and the execution client does
     /// not return them.
     #[error(
-        "cannot encode transaction {index} of the block, and cannot fetch the raw transaction: {error}"
+        "cannot encode transaction {index} of the block, and cannot fetch the raw transaction: \
+         {error}"
     )]
     RawTransactionUnavailable {
         /// The position of the transaction in the block.
@@ -81,7 +82,8 @@ pub enum Error {
     },
     /// The execution client returned bytes that are not those of the transaction.
     #[error(
-        "transaction {index} of the block has the hash {claimed}, but the raw transaction from the execution client hashes to {computed}"
+        "transaction {index} of the block has the hash {claimed}, but the raw transaction from the \
+         execution client hashes to {computed}"
     )]
     RawTransactionHash {
         /// The position of the transaction in the block.

@@ -200,8 +200,8 @@ impl Obstacle {
             }
             Obstacle::QuorumUnproven { .. } => {
                 "repair or remove a failed voter first, or give every server's URL in --members. \
-                 If the voters listen only on loopback, and `status` on their hosts shows that they \
-                 follow the leader, add --allow quorum_unproven"
+                 If the voters listen only on loopback, and `status` on their hosts shows that \
+                 they follow the leader, add --allow quorum_unproven"
             }
             Obstacle::LastPeer(_) => {
                 "repair the other servers first. If the leader's op-node has further peers, add \

@@ -62,7 +62,8 @@ impl Ancestry {
                 ),
             },
             Fate::OtherChain => format!(
-                "the chain that ends in block {last} of {}, for another chain whose block {} is of {}",
+                "the chain that ends in block {last} of {}, for another chain whose block {} is of \
+                 {}",
                 describe_time(tip),
                 head.number,
                 describe_time(head)

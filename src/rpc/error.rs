@@ -56,7 +56,8 @@ pub enum RpcError {
     /// The environment selects a proxy that cannot be used. Its URL is not quoted, because it may
     /// be secret.
     #[error(
-        "request to {url} failed: the proxy environment variable has an unsupported URL (expected http://host:port)"
+        "request to {url} failed: the proxy environment variable has an unsupported URL (expected \
+         http://host:port)"
     )]
     Proxy { url: String },
     /// The port is not valid. It is `...` if it may be part of a password.

@@ -19,9 +19,16 @@ pub enum Error {
     #[error(transparent)]
     Entries(#[from] entries::Error),
     /// A running server committed during every attempt to read the database.
-    #[error("cannot read {} because the file changed during each of {attempts} attempts", path.display())]
+    #[error(
+        "cannot read {} because the file changed during each of {attempts} attempts",
+        path.display()
+    )]
     Moving { path: PathBuf, attempts: u32 },
-    #[error("no Raft state found in {} (expected {LOG_FILE} and {STABLE_FILE}, or server directories that contain them)", path.display())]
+    #[error(
+        "no Raft state found in {} (expected {LOG_FILE} and {STABLE_FILE}, or server directories \
+         that contain them)",
+        path.display()
+    )]
     NoState { path: PathBuf },
 }
 

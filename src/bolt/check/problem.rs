@@ -28,7 +28,10 @@ pub struct Problem {
 pub enum ProblemKind {
     #[error("the file is empty")]
     Empty,
-    #[error("both meta pages are invalid (page 0: {first}; page 1: {second}){}", file_type_suffix(.format))]
+    #[error(
+        "both meta pages are invalid (page 0: {first}; page 1: {second}){}",
+        file_type_suffix(.format)
+    )]
     NoMeta {
         first: MetaError,
         second: MetaError,

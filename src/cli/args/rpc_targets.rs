@@ -86,7 +86,10 @@ pub(crate) fn as_urls(arguments: &[PathBuf]) -> Result<Option<Vec<&str>>, Failur
     }
     if urls.len() < arguments.len() {
         let error = anyhow!("URLs and state directories cannot be checked together");
-        return Err(Failure::new(error).hint("start every URL with http:// or https://, and check directories with a separate `verify`"));
+        return Err(Failure::new(error).hint(
+            "start every URL with http:// or https://, and check directories with a separate \
+             `verify`",
+        ));
     }
     Ok(Some(urls.into_iter().flat_map(split_urls).collect()))
 }

@@ -14,11 +14,17 @@ const MEMBERS_FORMATS: &str = "Supported formats are cluster.json, peers.json, a
 pub enum MembersError {
     #[error("invalid JSON ({0}). {MEMBERS_FORMATS}")]
     Json(serde_json::Error),
-    #[error("the file is neither JSON nor valid TOML ({}). {MEMBERS_FORMATS}", crate::text::describe_toml_error(.0))]
+    #[error(
+        "the file is neither JSON nor valid TOML ({}). {MEMBERS_FORMATS}",
+        crate::text::describe_toml_error(.0)
+    )]
     Toml(toml::de::Error),
     #[error("the file contains {found}. {MEMBERS_FORMATS}")]
     Form { found: &'static str },
-    #[error("line {line} contains the typographic quote {quote:?} (U+{:04X}) instead of an ASCII quote", u32::from(*.quote))]
+    #[error(
+        "line {line} contains the typographic quote {quote:?} (U+{:04X}) instead of an ASCII quote",
+        u32::from(*.quote)
+    )]
     Quote { line: usize, quote: char },
     #[error("the response is the RPC error {code}: {message}")]
     Answer { code: i64, message: String },

@@ -63,7 +63,10 @@ pub enum SpecError {
         item: String,
         reason: String,
     },
-    #[error("item {position} {item:?} is the same as item {first} {other:?}{}", describe_difference(.item, .other))]
+    #[error(
+        "item {position} {item:?} is the same as item {first} {other:?}{}",
+        describe_difference(.item, .other)
+    )]
     Duplicate {
         field: SpecField,
         position: usize,

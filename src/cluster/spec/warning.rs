@@ -9,7 +9,12 @@ use crate::raft::Configuration;
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages document the variants")]
 pub enum SpecWarning {
-    #[error("{voters} voters give a fault tolerance of {}, which is no more than with {}. Use an odd number of voters", .voters.saturating_sub(1) / 2, .voters.saturating_sub(1))]
+    #[error(
+        "{voters} voters give a fault tolerance of {}, which is no more than with {}. Use an odd \
+         number of voters",
+        .voters.saturating_sub(1) / 2,
+        .voters.saturating_sub(1)
+    )]
     EvenVoters { voters: usize },
     #[error(
         "the address {address:?} of {id:?} is a wildcard address, so other servers cannot connect \

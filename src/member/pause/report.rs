@@ -105,11 +105,12 @@ impl PauseReport {
             Obstacle::SeveralClusters
             | Obstacle::UncertainIdentity(_)
             | Obstacle::ServerRpcUnknown(_) => {
-                "give each server's own URLs in --members, or run this command on that server's host"
+                "give each server's own URLs in --members, or run this command on that server's \
+                 host"
             }
             Obstacle::NothingResponds | Obstacle::ServerUnreachable { .. } => {
-                "if op-conductor is running, repeat this command on its host, with its id. One that \
-                 is stopped will be active after its start, unless it has the flag `--paused`"
+                "if op-conductor is running, repeat this command on its host, with its id. One \
+                 that is stopped will be active after its start, unless it has the flag `--paused`"
             }
             Obstacle::CallFailed {
                 cause: MemberCallError::OpNodeUnreachable,

@@ -18,7 +18,8 @@ pub enum Error {
     #[error(transparent)]
     Io(#[from] IoError),
     #[error(
-        "{} is locked, probably by a running op-conductor (waited {lock_timeout:?}); stop the server first",
+        "{} is locked, probably by a running op-conductor (waited {lock_timeout:?}); stop the \
+         server first",
         .path.display()
     )]
     Locked {
@@ -49,7 +50,11 @@ pub enum Error {
     )]
     OtherStore { store: ForeignStore },
     /// The output `path` is inside the directory of an existing `server`.
-    #[error("cannot write to {}, because {} is the directory of an existing server", path.display(), server.display())]
+    #[error(
+        "cannot write to {}, because {} is the directory of an existing server",
+        path.display(),
+        server.display()
+    )]
     Inside { path: PathBuf, server: PathBuf },
     /// The directory to be modified belongs to a backup.
     #[error("{} is a backup, and backups cannot be modified", path.display())]
@@ -73,24 +78,40 @@ pub enum Error {
         problem: Box<bolt::Problem>,
     },
     /// The database has a bucket inside `bucket`, which Raft never creates.
-    #[error("{} is not a Raft store, because its bucket {bucket:?} contains another bucket", path.display())]
+    #[error(
+        "{} is not a Raft store, because its bucket {bucket:?} contains another bucket",
+        path.display()
+    )]
     Nested { path: PathBuf, bucket: String },
     /// The rewritten database failed the comparison with its original.
-    #[error("the rewritten copy of {} differs from the original, so nothing was replaced", path.display())]
+    #[error(
+        "the rewritten copy of {} differs from the original, so nothing was replaced",
+        path.display()
+    )]
     Differs { path: PathBuf },
-    #[error("not enough disk space in {} ({needed} bytes required, {free} bytes free)", path.display())]
+    #[error(
+        "not enough disk space in {} ({needed} bytes required, {free} bytes free)",
+        path.display()
+    )]
     NoSpace {
         path: PathBuf,
         needed: u64,
         free: u64,
     },
-    #[error("{}: entries {first} to {last} are missing, and no snapshot covers them", path.display())]
+    #[error(
+        "{}: entries {first} to {last} are missing, and no snapshot covers them",
+        path.display()
+    )]
     MissingEntries {
         path: PathBuf,
         first: Index,
         last: Index,
     },
-    #[error("a dry run cannot predict the result, because an interrupted replacement in {} must be finished first", path.display())]
+    #[error(
+        "a dry run cannot predict the result, because an interrupted replacement in {} must be \
+         finished first",
+        path.display()
+    )]
     DryRunAfterInterruption { path: PathBuf },
 }
 
@@ -119,9 +140,9 @@ impl Error {
                  outside them"
             }
             Error::Backup { .. } => {
-                "restore the backup to another directory, and run the command on that directory. If \
-                 this is a storage directory into which a backup was unpacked, remove manifest.json \
-                 and SHA256SUMS from it"
+                "restore the backup to another directory, and run the command on that directory. \
+                 If this is a storage directory into which a backup was unpacked, remove \
+                 manifest.json and SHA256SUMS from it"
             }
             Error::Existing { .. } => "pass an empty or new directory as --output-dir",
             Error::OtherStore { .. } => {

@@ -53,10 +53,17 @@ pub enum Error {
         source: raft::Error,
     },
     /// A new leader overwrote entries that had already been read.
-    #[error("{}: the server replaced the entries from index {index} onwards while they were being read; run the command again", path.display())]
+    #[error(
+        "{}: the server replaced the entries from index {index} onwards while they were being \
+         read; run the command again",
+        path.display()
+    )]
     Replaced { path: PathBuf, index: Index },
     /// A running server committed during every attempt to read a chunk.
-    #[error("cannot read entries from {} because the file changed during each of {attempts} attempts", path.display())]
+    #[error(
+        "cannot read entries from {} because the file changed during each of {attempts} attempts",
+        path.display()
+    )]
     Moving { path: PathBuf, attempts: u32 },
 }
 

@@ -43,7 +43,10 @@ pub enum Error {
     /// The directory for the scratch database cannot be created.
     #[error("cannot create the temporary database (set TMPDIR to use another directory)")]
     Directory(#[from] IoError),
-    #[error("cannot use the temporary database in {} (set TMPDIR to use another directory)", path.display())]
+    #[error(
+        "cannot use the temporary database in {} (set TMPDIR to use another directory)",
+        path.display()
+    )]
     Scratch {
         path: PathBuf,
         source: Box<dyn std::error::Error + Send + Sync>,

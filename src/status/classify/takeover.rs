@@ -29,7 +29,10 @@ pub(crate) enum Unready {
     Problem(Problem),
     #[error("op-conductor on {} is not seen to be active", one_line(.0))]
     Unconfirmed(String),
-    #[error("the execution client of {} does not return the leader's block {number}", one_line(.id))]
+    #[error(
+        "the execution client of {} does not return the leader's block {number}",
+        one_line(.id)
+    )]
     LacksLeaderHead { id: String, number: u64 },
 }
 

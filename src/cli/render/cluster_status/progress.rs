@@ -39,7 +39,8 @@ fn describe_period(period: HealthyPeriod) -> String {
     };
     format!(
         "{waiting}, because not every op-node is visible. That is {origin} sum of \
-         --healthcheck.interval and --healthcheck.unsafe-interval. To set the time, use --healthy-for"
+         --healthcheck.interval and --healthcheck.unsafe-interval. To set the time, use \
+         --healthy-for"
     )
 }
 

@@ -377,8 +377,8 @@ fn replay_blocks(
 ) -> RenderedStep {
     // op-node accepts the request for a block that its execution client then rejects.
     let text = format!(
-        "Replay blocks {first_block} to {last_block} to the op-node of {}, and then run `status` on \
-         each of the other hosts. If op-node has logged these blocks as invalid, follow \
+        "Replay blocks {first_block} to {last_block} to the op-node of {}, and then run `status` \
+         on each of the other hosts. If op-node has logged these blocks as invalid, follow \
          {DISCARD_BLOCKS} instead",
         one_line(server.as_str())
     );
@@ -410,8 +410,8 @@ fn post_client_head(server: &ServerKey, observations: &Observations) -> Rendered
 fn find_missing_blocks(server: &ServerKey, first: u64, last: u64) -> RenderedStep {
     let text = format!(
         "Find {}, which {} has neither in its Raft log nor among its saved blocks. Run `status` on \
-         each of the other hosts, which may still have them, or let the execution clients sync from \
-         a replica. If no copy exists, give them up, and follow {MANUAL_START}",
+         each of the other hosts, which may still have them, or let the execution clients sync \
+         from a replica. If no copy exists, give them up, and follow {MANUAL_START}",
         BlockRange { first, last },
         one_line(server.as_str())
     );
@@ -1035,7 +1035,8 @@ fn follow_runbook(runbook: Runbook) -> RenderedStep {
         }
         Runbook::LeaveOtherCluster => {
             "Check that every URL belongs to this cluster. If a server has left it, stop that \
-             op-conductor, remove its --raft.bootstrap, and follow `explain runbooks/replace-server`"
+             op-conductor, remove its --raft.bootstrap, and follow \
+             `explain runbooks/replace-server`"
         }
         Runbook::ServerWithoutState => {
             "Follow `explain \"Add a server\"` if the server is new. If it has \
