@@ -102,27 +102,9 @@ impl EventLog<'_> {
         }
     }
 
+    /// Reports `event`, unless it only repeats a topic of the current stall.
     pub(super) fn add(&mut self, event: &Event) {
-        match event {
-            // These attempts are repeated without a limit, so they are no sign of progress.
-            Event::Replaying(_)
-                if matches!(
-                    self.activity,
-                    Activity::Waiting(Obstacle::OpNodeStarting | Obstacle::BlockTooLarge { .. })
-                ) => {}
-            Event::Reset | Event::Replaying(_) => self.set_activity(Activity::Replaying),
-            Event::Replayed { .. } | Event::ReplayedClientHead(_) => {
-                self.replayed_at = Some(Instant::now());
-                self.set_activity(Activity::Replaying);
-            }
-            Event::Waiting(obstacle) | Event::NotImported(obstacle) => {
-                self.set_activity(Activity::Waiting(obstacle.clone()));
-            }
-            Event::Error {
-                task: Task::Read, ..
-            } => _ = self.updates.send(Update::ReadFailed),
-            _ => {}
-        }
+        self.update_recorder(event);
         let topic = match event {
             Event::Saved(_) => Topic::Saved,
             Event::Waiting(obstacle)
@@ -142,6 +124,30 @@ impl EventLog<'_> {
         let is_new = self.topics.insert(topic);
         if is_new || matches!(event, Event::StoodDown(_) | Event::NotImported(_)) {
             (self.report)(event);
+        }
+    }
+
+    /// Passes the new activity or the failed read that `event` shows to the recorder.
+    fn update_recorder(&mut self, event: &Event) {
+        match event {
+            // These attempts are repeated without a limit, so they are no sign of progress.
+            Event::Replaying(_)
+                if matches!(
+                    self.activity,
+                    Activity::Waiting(Obstacle::OpNodeStarting | Obstacle::BlockTooLarge { .. })
+                ) => {}
+            Event::Reset | Event::Replaying(_) => self.set_activity(Activity::Replaying),
+            Event::Replayed { .. } | Event::ReplayedClientHead(_) => {
+                self.replayed_at = Some(Instant::now());
+                self.set_activity(Activity::Replaying);
+            }
+            Event::Waiting(obstacle) | Event::NotImported(obstacle) => {
+                self.set_activity(Activity::Waiting(obstacle.clone()));
+            }
+            Event::Error {
+                task: Task::Read, ..
+            } => _ = self.updates.send(Update::ReadFailed),
+            _ => {}
         }
     }
 

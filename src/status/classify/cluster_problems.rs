@@ -244,13 +244,7 @@ fn check_l1(view: &ClusterView<'_>, problems: &mut ProblemList) {
         // As with its other failures, a nonvoter counts only on its own host.
         .filter(|server| server.member.is_none() || server.may_be_voter() || server.local.is_some())
         .filter_map(|server| Some((server, l1_age_seconds(view, server)?)))
-        .filter(|(server, age)| {
-            // op-node reports no time for an L1 origin. The limit in blocks excuses missed slots, and
-            // the one in seconds excuses an L1 that is faster than Ethereum.
-            let is_trailing =
-                *age > MAX_L1_LAG_SECONDS && l1_lag_blocks(view, server) > Some(MAX_L1_LAG_BLOCKS);
-            is_trailing || *age > MAX_L1_AGE_SECONDS
-        })
+        .filter(|(server, age)| is_l1_stalled(view, server, *age))
         .collect();
     let Some(age_seconds) = stalled.iter().map(|(_, age)| *age).min() else {
         return;
@@ -258,6 +252,15 @@ fn check_l1(view: &ClusterView<'_>, problems: &mut ProblemList) {
     for (server, _) in stalled {
         problems.add(ProblemCause::L1Stalled { age_seconds }, server);
     }
+}
+
+/// Returns whether a server's L1 head, which is `age_seconds` old, is too old or trails the chain.
+fn is_l1_stalled(view: &ClusterView<'_>, server: &ServerObservation, age_seconds: u64) -> bool {
+    // op-node reports no time for an L1 origin. The limit in blocks allows for missed slots, and
+    // the one in seconds allows for an L1 that is faster than Ethereum.
+    let is_trailing = age_seconds > MAX_L1_LAG_SECONDS
+        && l1_lag_blocks(view, server).is_some_and(|lag| lag > MAX_L1_LAG_BLOCKS);
+    is_trailing || age_seconds > MAX_L1_AGE_SECONDS
 }
 
 /// Returns by how many blocks a server's L1 head trails the origin of the chain's head. That origin

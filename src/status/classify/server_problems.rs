@@ -290,7 +290,7 @@ fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<P
     }
 }
 
-/// Returns whether op-node leaves it to its execution client to fetch the blocks that it lacks.
+/// Returns whether the execution client of `server` is fetching missing blocks from its own peers.
 ///
 /// Only with `--syncmode=execution-layer` does op-node keep up with the chain without its client.
 /// (op-node/rollup/engine/engine_controller.go insertUnsafePayload) In a halt, a client that has
@@ -302,10 +302,11 @@ fn is_client_syncing(view: &ClusterView<'_>, server: &ServerObservation) -> bool
     if op_node.is_sequencing == Some(true) {
         return false;
     }
-    let keeps_up = matches!(
+    let may_chain_advance = matches!(
         view.observations.chain.progress,
         ChainProgress::Advancing | ChainProgress::Undecided
-    ) && view.excessive_lag_seconds(server).is_none();
+    );
+    let keeps_up = may_chain_advance && view.excessive_lag_seconds(server).is_none();
     match server.client_sync {
         ClientSync::BehindOpNode => op_node.is_before_derivation || keeps_up,
         ClientSync::Current | ClientSync::Unknown => {

@@ -126,7 +126,8 @@ fn repair_remote_servers(
     Some(Action::RunStatusOn { servers })
 }
 
-/// Returns the replacement for an `action` that would send the operator to the present host.
+/// Returns a check of the state files, if `action` is about a server that belongs on this host but
+/// is not running. `action` itself would send the operator to the host that they are on.
 pub(super) fn inspect_absent_server(view: &ClusterView<'_>, action: &Action) -> Option<Action> {
     let (Action::RunStatusOn { servers }
     | Action::CheckReachability { servers, .. }

@@ -87,8 +87,9 @@ pub(super) fn system_network(timeouts: StatusTimeouts) -> NetworkView {
 }
 
 /// Returns whether the local `process` is seen to belong to another cluster than that of `targets`.
-/// A server whose members are not known is not, and neither is one with a listed Raft address
-/// among its members.
+///
+/// The result is `false` if the members of `process` are unknown, or if one of them has a Raft
+/// address that `targets` list.
 pub(crate) fn is_of_other_cluster(
     process: &ConductorProcess,
     targets: &[RpcTarget],
