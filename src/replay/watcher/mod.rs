@@ -138,7 +138,7 @@ impl Watcher<'_> {
         if let Some(stalled_for) = self.stall.stalled_for(self.started.elapsed())
             && Instant::now() >= self.next_pass
         {
-            // The passes become less frequent as the stall goes on.
+            // The interval between two passes grows with the duration of the stall.
             self.next_pass = Instant::now() + (stalled_for / 20).min(MAX_PASS_INTERVAL);
             self.run_pass(client_head);
             self.log.end_pass();
