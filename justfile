@@ -70,10 +70,6 @@ bless *ARGS:
 review *ARGS:
     cargo insta test --review --test it {{ARGS}}
 
-# Regenerate the command reference in docs/reference/cli.md from the help text.
-cli-reference:
-    UPDATE_CLI_REFERENCE=1 cargo test --features gate --lib cli::reference
-
 # Format the code.
 fmt:
     cargo fmt

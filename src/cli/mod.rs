@@ -19,8 +19,6 @@ mod commands;
 mod failure;
 mod failure_report;
 mod failure_report_files;
-#[cfg(test)]
-mod reference;
 mod render;
 mod repair;
 mod resource_limits;
@@ -34,7 +32,7 @@ use std::process::ExitCode;
 use args::argv::Argv;
 use args::default_directory::{self, DefaultDirectory};
 use args::env::{self, Environment};
-use args::{aliases, help, help_definition, normalize, op_cdtr, redact, standard_streams};
+use args::{aliases, help_definition, normalize, op_cdtr, redact, standard_streams};
 use clap::{CommandFactory, FromArgMatches, Parser};
 #[cfg(feature = "gate")]
 use commands::gate;
@@ -52,10 +50,10 @@ use crate::status::observe::run_state_probe;
 const AFTER_HELP: &str = "\
 Environment variables:
   Most flags can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. The man
-  pages and `explain reference/cli` list all names. OP_CONDUCTOR_INIT_CONFIG
-  names TOML files with default values. A flag overrides a variable, which
-  overrides a file. OP_CONDUCTOR_INIT_CLUSTER names the config.toml of
-  op-conductor-ops for `status`, `member` and `replay`.
+  pages list all names, and `explain reference/cli` has the rules.
+  OP_CONDUCTOR_INIT_CONFIG names TOML files with default values. A flag
+  overrides a variable, which overrides a file. OP_CONDUCTOR_INIT_CLUSTER names
+  the config.toml of op-conductor-ops for `status`, `member` and `replay`.
 
 Exit status:
   0  success
@@ -136,7 +134,7 @@ impl Subcommand {
             Subcommand::Info(options) => options.run(),
             Subcommand::Verify(options) => options.run(argv),
             Subcommand::Status(options) => options.run(argv),
-            Subcommand::Explain(options) => options.run(),
+            Subcommand::Explain(options) => options.run(reference_definition),
             Subcommand::Log(options) => options.run(),
             Subcommand::Pages(options) => options.run(),
             Subcommand::Snapshot(options) => options.run(),
@@ -213,7 +211,7 @@ fn command() -> clap::Command {
     let command = command.mut_subcommand("gate", |subcommand| {
         subcommand.mut_args(gate::restrict_head_flag)
     });
-    help::with_command_list(env::allow_switch_values(command))
+    env::allow_switch_values(command)
 }
 
 /// Returns the definition for the man pages and the reference, which name every variable.
@@ -341,16 +339,5 @@ mod tests {
         command().debug_assert();
         reference_definition().debug_assert();
         aliases::declare(command()).debug_assert();
-    }
-
-    #[test]
-    fn help_lists_every_subcommand() {
-        let mut command = command();
-        let help = command.render_long_help().to_string();
-        for name in command.get_subcommands().map(clap::Command::get_name) {
-            if name != "help" {
-                assert!(help.contains(&format!("\n  {name} ")), "{name}");
-            }
-        }
     }
 }

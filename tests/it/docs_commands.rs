@@ -1,7 +1,5 @@
 //! The commands in the documentation are accepted by the program, and behave the same in bash and
 //! zsh.
-//!
-//! `src/cli/reference.rs` checks the generated part of docs/reference/cli.md.
 
 use std::fs;
 use std::fs::Permissions;
@@ -27,12 +25,7 @@ fn user_documents() -> Vec<PathBuf> {
 }
 
 fn invocations(document: &str) -> Vec<Vec<String>> {
-    // The generated reference repeats the help, whose usage lines are not commands.
-    let handwritten = document
-        .split("<!-- The rest of this file is generated.")
-        .next()
-        .unwrap();
-    let text = handwritten
+    let text = document
         .replace("\\\n", " ")
         .replace("\"$server\"", "sequencer-1");
     let code_lines = text.split("```").skip(1).step_by(2).flat_map(str::lines);

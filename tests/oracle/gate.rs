@@ -171,12 +171,6 @@ fn create_backup(state_dir: &Path, backups: &Path, flags: &[&str]) -> PathBuf {
 }
 
 #[test]
-fn help_describes_the_checks() {
-    let output = program().args(["gate", "--help"]).capture().expect_exit(0);
-    insta::assert_snapshot!(output.stdout);
-}
-
-#[test]
 fn sample_cluster_is_accepted_in_json_and_junit() {
     let dir = tempfile::tempdir().unwrap();
     let junit_path = dir.path().join("gate.xml");

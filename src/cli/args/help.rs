@@ -1,13 +1,15 @@
 //! Renders the help. `-h` fits on one screen and has the most common flags, and `--help` has all.
+//!
+//! clap's own layout takes about twice as many lines, so it is used only for the reference of a
+//! command, which has the same details as its man page.
 
 use clap::builder::StyledStr;
 use clap::{Arg, Command};
 
 use super::argv::Argv;
-use super::env::example_env_var;
 use super::help_definition;
 use crate::cli::render::output;
-use crate::cli::render::text::wrap;
+use crate::cli::render::text::{MAX_COLUMNS, paragraph, wrap};
 
 /// The subcommands that most operators need, grouped by task. [`main_commands`] fills in `{gate}`.
 const MAIN_COMMANDS: &str = "\
@@ -39,9 +41,6 @@ Other commands:
   pages        Show the pages of a bbolt database file
   completions  Print a shell completion script
   man          Write the man pages";
-/// clap's template for the top-level help. The grouped list replaces clap's list of subcommands.
-const ROOT_TEMPLATE: &str =
-    "{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}Options:\n{options}{after-help}";
 /// The flags that the short help shows as far as they fit, in order of importance.
 const COMMON_FLAGS: &[&str] = &[
     "nodes",
@@ -99,12 +98,6 @@ const MAX_SHORT_HELP_LINES: usize = 23;
 /// The short help cuts a description at the first of these.
 const CLAUSE_SEPARATORS: [&str; 5] = [". ", ": ", "; ", " (", " ["];
 
-/// Adds the grouped list of subcommands to the help of the root command.
-pub(crate) fn with_command_list(root: Command) -> Command {
-    root.help_template(ROOT_TEMPLATE)
-        .before_help(main_commands() + OTHER_COMMANDS)
-}
-
 /// Returns the list of the main subcommands, which says if this build lacks `gate`.
 fn main_commands() -> String {
     let gate = if cfg!(feature = "gate") {
@@ -117,12 +110,13 @@ fn main_commands() -> String {
 
 /// Prints the short or the long help to stdout, whichever the command line requests.
 pub(crate) fn print_requested(argv: &Argv<'_>) {
-    if argv.to_clap_args().iter().any(|arg| arg == "-h") {
-        // There is no way to report that the terminal is gone.
-        _ = output::print(&short_help(argv));
+    let help = if argv.to_clap_args().iter().any(|arg| arg == "-h") {
+        short_help(argv)
     } else {
-        print_long_help(argv);
-    }
+        long_help(argv)
+    };
+    // There is no way to report that the terminal is gone.
+    _ = output::print(&help);
 }
 
 /// Prints the short help to stderr, for a command line that lacks a subcommand or its arguments.
@@ -132,7 +126,7 @@ pub(crate) fn print_for_missing_arguments(argv: &Argv<'_>) {
 
 /// Returns an argument as the help lists it, such as `-o, --output <FILE>`. The optional value of a
 /// switch is omitted.
-pub(crate) fn synopsis(arg: &Arg) -> String {
+fn synopsis(arg: &Arg) -> String {
     let long_form = match arg.get_long() {
         Some(long) if arg.is_require_equals_set() => format!("--{long}"),
         _ => arg.to_string(),
@@ -143,25 +137,122 @@ pub(crate) fn synopsis(arg: &Arg) -> String {
     }
 }
 
-/// Prints the long help of the invoked command, which ends with the rule for environment variables.
-fn print_long_help(argv: &Argv<'_>) {
+/// Returns the long help of the invoked command.
+fn long_help(argv: &Argv<'_>) -> String {
     let mut command = help_definition::invoked_command(argv);
-    if let Some((flag, env_var)) = example_env_var(argv.commands()) {
-        let rule = format!(
-            "A flag can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. For example, {env_var} \
-             sets --{flag}. Aliases and flags that override a safety check have no variable. The \
-             man pages and `explain reference/cli` list all names."
-        );
-        let notes = unstyled(command.get_after_help());
-        let text = format!(
-            "{notes}\n\nEnvironment variables:\n{}",
-            wrap("  ", 2, &rule)
-        );
-        command = command.after_long_help(text.trim().to_owned());
+    let is_root = argv.subcommand_name().is_none();
+
+    let about = unstyled(command.get_long_about().or(command.get_about()));
+    let mut sections: Vec<String> = about.split("\n\n").map(paragraph).collect();
+    sections.push(format!("{}\n", command.render_usage()));
+    if is_root {
+        sections.push(format!("{}{OTHER_COMMANDS}\n", main_commands()));
+    } else if command.has_subcommands() {
+        sections.push(subcommand_section(&command));
     }
-    if let Err(help) = command.try_get_matches_from(["op-conductor-init", "--help"]) {
-        output::print_clap_help(&help);
+    sections.extend(argument_sections(&command));
+    if let Some(notes) = command.get_after_help() {
+        sections.push(notes.to_string().lines().map(note_line).collect());
     }
+    if !is_root {
+        sections.push(reference_section(argv));
+    }
+    sections.join("\n")
+}
+
+/// Renders a line of the examples and notes, which keeps its layout unless it is too long.
+fn note_line(line: &str) -> String {
+    if line.chars().count() > MAX_COLUMNS {
+        paragraph(line)
+    } else {
+        format!("{line}\n")
+    }
+}
+
+fn subcommand_section(command: &Command) -> String {
+    let mut text = String::from("Commands:\n");
+    for subcommand in command.get_subcommands() {
+        if !subcommand.is_hide_set() && subcommand.get_name() != "help" {
+            text += &help_row(subcommand.get_name(), &unstyled(subcommand.get_about()));
+        }
+    }
+    text
+}
+
+/// Returns a section for the positionals, one for the general flags, and one for each heading that
+/// the command declares.
+fn argument_sections(command: &Command) -> Vec<String> {
+    let mut args: Vec<&Arg> = command
+        .get_arguments()
+        .filter(|arg| !arg.is_hide_set())
+        .collect();
+    args.sort_by_key(|arg| (arg.get_index(), arg.get_display_order()));
+
+    let mut headings = vec!["Arguments", "Options"];
+    for heading in command.get_arguments().map(heading_of) {
+        if !headings.contains(&heading) {
+            headings.push(heading);
+        }
+    }
+
+    let mut sections = Vec::new();
+    for heading in headings {
+        let rows: String = args
+            .iter()
+            .filter(|arg| heading_of(arg) == heading)
+            .map(|arg| help_row(&synopsis(arg), &long_description(arg)))
+            .collect();
+        if !rows.is_empty() {
+            sections.push(format!("{heading}:\n{rows}"));
+        }
+    }
+    sections
+}
+
+fn heading_of(arg: &Arg) -> &str {
+    if arg.is_positional() {
+        "Arguments"
+    } else {
+        arg.get_help_heading().unwrap_or("Options")
+    }
+}
+
+/// Returns the first paragraph of an argument's help, with its values, default and aliases.
+fn long_description(arg: &Arg) -> String {
+    // The long text of a directory names its flag, and clap's short text for `--help` refers to
+    // this very page.
+    let help = if arg.is_positional() || arg.get_id() == "help" {
+        arg.get_long_help().or(arg.get_help())
+    } else {
+        arg.get_help()
+    };
+    let mut text = unstyled(help).replace("\n\n", " ");
+
+    let values = visible_values(arg);
+    if !values.is_empty() {
+        text += &format!(" [values: {}]", values.join(", "));
+    }
+    if let Some(default) = visible_default(arg) {
+        text += &format!(" [default: {default}]");
+    }
+    for alias in arg.get_visible_aliases().unwrap_or_default() {
+        text += &format!(" [alias: --{alias}]");
+    }
+    text
+}
+
+/// Returns the end of a subcommand's long help, which says where the remaining details are.
+fn reference_section(argv: &Argv<'_>) -> String {
+    let names: Vec<&str> = argv.commands()[1..]
+        .iter()
+        .map(|command| command.get_name())
+        .collect();
+    let introduction = paragraph(
+        "Most flags can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. For these variables \
+         and further details, read the man page, or run:",
+    );
+    let anchor = names.join("-");
+    format!("{introduction}  op-conductor-init explain reference/cli#{anchor}\n")
 }
 
 /// Returns the short help of the invoked command.
@@ -214,7 +305,7 @@ fn short_help_rows(command: &Command) -> Vec<String> {
     let mut rows = Vec::new();
     for subcommand in command.get_subcommands() {
         if subcommand.get_name() != "help" {
-            rows.push(short_help_row(
+            rows.push(help_row(
                 subcommand.get_name(),
                 &first_clause(subcommand.get_about()),
             ));
@@ -231,37 +322,29 @@ fn short_help_rows(command: &Command) -> Vec<String> {
     });
     for arg in command.get_positionals().chain(common_flags) {
         if !arg.is_hide_set() {
-            rows.push(short_help_row(&synopsis(arg), &short_description(arg)));
+            rows.push(help_row(&synopsis(arg), &short_description(arg)));
         }
     }
     rows
 }
 
 /// Renders a name and its description in two columns.
-fn short_help_row(name: &str, description: &str) -> String {
+fn help_row(name: &str, description: &str) -> String {
     wrap(&format!("  {name:<22}  "), 26, description)
 }
 
 /// Returns the first clause of an argument's help and its default. `--format` lists its values.
 fn short_description(arg: &Arg) -> String {
-    let default = match arg.get_default_values() {
-        [value] if !arg.is_require_equals_set() && arg.get_action().takes_values() => {
-            value.to_str()
-        }
-        _ => None,
-    };
-    let values = arg.get_possible_values();
+    let default = visible_default(arg);
+    let values = visible_values(arg);
     if arg.get_long() == Some("format") && !values.is_empty() {
-        let names = values
-            .iter()
-            .filter(|value| !value.is_hide_set())
-            .map(|value| {
-                if Some(value.get_name()) == default {
-                    format!("{} (default)", value.get_name())
-                } else {
-                    value.get_name().to_owned()
-                }
-            });
+        let names = values.into_iter().map(|value| {
+            if Some(value.as_str()) == default {
+                format!("{value} (default)")
+            } else {
+                value
+            }
+        });
         return format!("Output as {}", names.collect::<Vec<_>>().join(", "));
     }
     let clause = first_clause(arg.get_help());
@@ -269,6 +352,31 @@ fn short_description(arg: &Arg) -> String {
         Some(default) => format!("{clause} [default: {default}]"),
         None => clause,
     }
+}
+
+/// Returns the default of an argument. A switch shows none.
+fn visible_default(arg: &Arg) -> Option<&str> {
+    match arg.get_default_values() {
+        [value] if !is_switch(arg) && !arg.is_hide_default_value_set() => value.to_str(),
+        _ => None,
+    }
+}
+
+/// Returns the values from which the user chooses. A switch shows none.
+fn visible_values(arg: &Arg) -> Vec<String> {
+    if is_switch(arg) || arg.is_hide_possible_values_set() {
+        return Vec::new();
+    }
+    arg.get_possible_values()
+        .iter()
+        .filter(|value| !value.is_hide_set())
+        .map(|value| value.get_name().to_owned())
+        .collect()
+}
+
+/// Returns whether `arg` takes no value, or only an optional one, as in `--force=false`.
+fn is_switch(arg: &Arg) -> bool {
+    arg.is_require_equals_set() || !arg.get_action().takes_values()
 }
 
 fn first_clause(description: Option<&StyledStr>) -> String {
@@ -284,4 +392,18 @@ fn first_clause(description: Option<&StyledStr>) -> String {
 
 fn unstyled(text: Option<&StyledStr>) -> String {
     text.map(ToString::to_string).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn help_lists_every_subcommand() {
+        let list = main_commands() + OTHER_COMMANDS;
+        for subcommand in crate::cli::command().get_subcommands() {
+            let name = subcommand.get_name();
+            assert!(list.contains(&format!("\n  {name} ")), "{name}");
+        }
+    }
 }

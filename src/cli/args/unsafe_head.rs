@@ -30,17 +30,19 @@ const MAX_BLOCK_SECONDS: u64 = 12;
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Unsafe head")]
 pub(crate) struct HeadOptions {
-    /// File to read the unsafe head from, or - for standard input. It must contain an SSZ
-    /// envelope, or the JSON response of engine_getPayloadV3, engine_getPayloadV4 or
-    /// eth_getBlockByNumber (with full transactions)
+    /// File to read the unsafe head from, or - for standard input
+    ///
+    /// The file must contain an SSZ envelope, or the JSON response of engine_getPayloadV3,
+    /// engine_getPayloadV4 or eth_getBlockByNumber (with full transactions).
     #[arg(long, value_name = "FILE", conflicts_with = "execution_rpc")]
     unsafe_head: Option<PathBuf>,
 
-    /// Execution client to read the unsafe head from. Sequencing must be stopped, so a recent
-    /// block is requested twice to check that no new block follows it. Requests time out after
-    /// 10 s. Credentials in the URL are sent as basic authentication, and @FILE reads the URL
+    /// Execution client to read the unsafe head from. Sequencing must be stopped
+    ///
+    /// A recent block is requested twice to check that no new block follows it. Requests time out
+    /// after 10 s. Credentials in the URL are sent as basic authentication, and @FILE reads the URL
     /// from a file. http_proxy, https_proxy, all_proxy and no_proxy apply, except to loopback
-    /// addresses
+    /// addresses.
     // Only `recover plan` makes this flag repeatable.
     #[arg(long, value_name = "URL", action = clap::ArgAction::Set)]
     execution_rpc: Vec<Secret>,

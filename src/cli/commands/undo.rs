@@ -23,7 +23,7 @@ Examples:
     op-conductor-init undo ./raft-state 20260131-235959
 
 The list shows when each state was replaced, by which command, and the unsafe
-head that an undo brings back. Releases up to 0.5.0 did not record the command.
+head that an undo brings back.
 
 An undo has the safety checks and the output of `restore`. If a server has run
 since the replacement, its old state is checked like a backup. An undo keeps

@@ -31,6 +31,75 @@ fn help_of_generate_explains_each_flag() {
     assert_snapshot!(run_line(temp_dir().path(), "generate --help").transcript());
 }
 
+#[cfg(feature = "gate")]
+#[test]
+fn help_of_gate_explains_each_flag() {
+    assert_snapshot!(run_line(temp_dir().path(), "gate --help").stdout);
+}
+
+#[cfg(feature = "gate")]
+#[test]
+fn reference_of_gate_lists_the_checks() {
+    run_line(temp_dir().path(), "explain reference/cli#gate")
+        .expect_in_stdout("\n  first-leader  ")
+        .expect_in_stdout("\n  state-left  ");
+}
+
+/// Returns the long flags that have a row in a help page. Descriptions are indented further.
+fn listed_flags(help: &str) -> Vec<&str> {
+    let (_, options) = help.split_once("\nOptions:\n").unwrap();
+    let rows = options.split("\nExamples:\n").next().unwrap().lines();
+    rows.filter(|row| row.starts_with("  -") || row.starts_with("      --"))
+        .filter_map(|row| row.split([' ', '[']).find(|word| word.starts_with("--")))
+        .collect()
+}
+
+#[test]
+fn every_command_has_a_short_page_and_a_complete_reference() {
+    let dir = temp_dir();
+    run_line(dir.path(), "man --output-dir .").expect_exit(0);
+    let mut anchors = Vec::new();
+    for page in fs::read_dir(dir.path()).unwrap() {
+        let name = page.unwrap().file_name().into_string().unwrap();
+        if let Some(anchor) = name.strip_prefix("op-conductor-init-") {
+            anchors.push(anchor.trim_end_matches(".1").to_owned());
+        }
+    }
+    assert!(anchors.len() > 40, "{anchors:?}");
+
+    for anchor in anchors {
+        let command = anchor.replacen('-', " ", 1);
+        let help = run_line(dir.path(), &format!("{command} --help")).stdout;
+        assert!(help.lines().count() <= 120, "{help}");
+        for line in help.lines().filter(|line| !line.starts_with("Usage:")) {
+            assert!(line.chars().count() <= 80, "{command}: {line}");
+        }
+
+        let query = format!("explain reference/cli#{anchor}");
+        assert!(help.ends_with(&format!("{query}\n")), "{help}");
+        let reference = run_line(dir.path(), &query).expect_exit(0).stdout;
+        let mut flags = listed_flags(&help);
+        let mut reference_flags = listed_flags(&reference);
+        flags.sort_unstable();
+        reference_flags.sort_unstable();
+        assert!(flags.contains(&"--quiet"), "{help}");
+        assert_eq!(flags, reference_flags, "{command}");
+    }
+}
+
+#[test]
+fn reference_of_a_command_names_its_variables_in_text_and_json() {
+    let dir = temp_dir();
+    let variable = "OP_CONDUCTOR_INIT_LOG_IMPORT_PAGE_SIZE";
+    run_line(dir.path(), "explain docs/reference/cli.md#log-import").expect_in_stdout(variable);
+
+    let report = run_line(dir.path(), "explain reference/cli#log-import --json").json();
+    let document = &report["document"];
+    assert_eq!(document["name"], "reference/cli");
+    assert_eq!(document["title"], "log import");
+    assert!(document["markdown"].as_str().unwrap().contains(variable));
+}
+
 #[test]
 fn short_help_fits_on_one_screen() {
     let dir = temp_dir();
@@ -136,7 +205,7 @@ fn help_states_the_rule_for_variables_once_and_the_man_page_names_them() {
         help.matches("OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>").count(),
         1
     );
-    assert_eq!(help.matches("OP_CONDUCTOR_INIT_GENERATE_").count(), 1);
+    assert!(!help.contains("OP_CONDUCTOR_INIT_GENERATE_"), "{help}");
 
     run_line(dir.path(), "man --output-dir .").expect_exit(0);
     let page = fs::read_to_string(dir.path().join("op-conductor-init-generate.1")).unwrap();
@@ -146,7 +215,6 @@ fn help_states_the_rule_for_variables_once_and_the_man_page_names_them() {
 #[test]
 fn help_usage_errors_and_the_reference_show_the_same_usage() {
     let dir = temp_dir();
-    let reference = fs::read_to_string("docs/reference/cli.md").unwrap();
     for subcommand in [
         "info",
         "verify",
@@ -168,6 +236,8 @@ fn help_usage_errors_and_the_reference_show_the_same_usage() {
         });
         assert_eq!([&short_help, &error], [&long_help; 2]);
         assert!(!long_help.contains("--state-dir"), "{long_help}");
+        let query = format!("explain reference/cli#{}", subcommand.replace(' ', "-"));
+        let reference = run_line(dir.path(), &query).stdout;
         assert!(reference.contains(&format!("{long_help}\n")), "{long_help}");
     }
 }

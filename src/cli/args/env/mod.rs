@@ -25,7 +25,6 @@ use anyhow::anyhow;
 use clap::{Arg, ArgGroup, Command};
 pub(crate) use clap_adapter::{add_env_vars_to_help, allow_switch_values};
 use default_cluster::{CLUSTER_ENV_VAR, CLUSTER_KEYS};
-pub(crate) use names::example_env_var;
 use names::{ENV_PREFIX, FlagNames, all_flag_names, env_var_for_key, flag_names, to_env_case};
 
 use super::argv::{Argv, is_repeatable};

@@ -116,22 +116,6 @@ pub(super) fn flag_names<'a>(commands: &[&'a Command]) -> Vec<FlagNames<'a>> {
     flags
 }
 
-/// Returns the long name and the variable of the first flag of the last of `commands`, or `None` if
-/// it has only the flags of the root command.
-pub(crate) fn example_env_var<'a>(commands: &[&'a Command]) -> Option<(&'a str, String)> {
-    let root = commands.first()?;
-    for FlagNames { arg, env_vars, .. } in flag_names(commands) {
-        let is_from_root = root.get_arguments().any(|own| own.get_id() == arg.get_id());
-        if let Some(long) = arg.get_long()
-            && !is_from_root
-            && !arg.is_hide_set()
-        {
-            return Some((long, env_vars.into_iter().next()?));
-        }
-    }
-    None
-}
-
 /// Returns the environment variable that corresponds to a config key such as `gate.target`.
 pub(super) fn env_var_for_key(key: &str) -> String {
     format!("{ENV_PREFIX}{}", to_env_case(key))

@@ -1,13 +1,15 @@
 //! The `explain` subcommand, which looks up an error code, a `gate` check, a log message, a
 //! symptom or a document of the manual.
 
+mod command_reference;
 mod lookup;
 mod markdown_to_text;
 mod text;
 
 use anyhow::anyhow;
 
-use self::lookup::{find_error_code, look_up, look_up_log};
+use self::command_reference::CommandReference;
+use self::lookup::{Lookup, find_error_code, look_up, look_up_log};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::Format;
 use crate::cli::failure::{Failure, Verdict};
@@ -55,8 +57,20 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    pub(crate) fn run(&self) -> Result<Verdict, Failure> {
+    /// Prints the entry for the query. `definition` returns the documented command line.
+    pub(crate) fn run(&self, definition: fn() -> clap::Command) -> Result<Verdict, Failure> {
         let query = self.words.join(" ");
+        if let Some(reference) = CommandReference::find(query.trim(), definition) {
+            match self.format.get() {
+                Format::Text => print_paged(&reference.text)?,
+                Format::Json => print_json(&Lookup::Document {
+                    document: reference.into_section(),
+                    symptoms: Vec::new(),
+                })?,
+            }
+            return Ok(Verdict::Passed);
+        }
+
         let lookup = if query == "-" {
             let input = read_input("-".as_ref(), MAX_LOG_LEN).map_err(Failure::new)?;
             // No line is quoted, because a log can contain secrets.

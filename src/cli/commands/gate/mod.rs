@@ -62,22 +62,9 @@ Examples:
     op-conductor-init gate /backups --soak 60s \\
       --target example.org/op-conductor:v1.20.0
 
-  Test two releases and Raft alone in parallel, with an HTML report:
-    op-conductor-init gate ./raft-state --parallel 2 \\
-      --target v0.7.3,v0.9.4,raft:1.8.0 --html gate.html
-
   Test a rolling upgrade and its rollback with your own configuration:
     op-conductor-init gate ./raft-state --upgrade v0.9.3..v0.9.4 \\
       --rollup-config rollup.json --conductor-settings op-conductor.env
-
-  Test block production and failover with a real op-node and op-geth:
-    op-conductor-init gate ./raft-state --stack real
-
-Each target gets a copy of the state, its own network, and a stub in place of
-op-node and the execution client. The checks are:
-{checks}
-Run `explain gate CHECK` for details. Known releases are built on first
-use, with Go or Docker. --clean removes them.
 
 Exit status:
   0    every target passed; the result names any check that was skipped
@@ -87,14 +74,20 @@ Exit status:
   130  interrupted by Ctrl-C; a second signal skips the clean-up
   143  interrupted by SIGTERM; a second signal skips the clean-up";
 
-/// Returns the help text, with the titles of the checks from docs/reference/gate-checks.md.
-fn help() -> String {
+/// The notes that only the man page and the reference have.
+const DETAILS: &str = "\
+Known releases are built on first use, with Go or Docker. --clean removes them.
+Each target gets a copy of the state, its own network, and a stub in place of
+op-node and the execution client. `explain gate CHECK` describes each check:";
+
+/// Returns the end of the man page, with the titles of the checks from their reference.
+fn detailed_help() -> String {
     let checks: String = include_str!("../../../../docs/reference/gate-checks.md")
         .lines()
         .filter_map(|line| line.strip_prefix("## ")?.split_once(": "))
         .map(|(name, title)| format!("  {name:<14}{title}\n"))
         .collect();
-    HELP.replace("{checks}", &checks)
+    format!("{HELP}\n\n{DETAILS}\n{checks}")
 }
 
 /// Test op-conductor releases on a copy of a cluster's state, in containers
@@ -103,10 +96,11 @@ fn help() -> String {
 /// over, and survives restarts and crashes. The original state is never modified. Without DIR or
 /// --nodes, gate uses ./raft-state if it exists, and otherwise a sample cluster. Requires Docker.
 #[derive(Debug, Args)]
-#[command(after_help = help())]
+#[command(after_help = HELP, after_long_help = detailed_help())]
 pub(crate) struct Options {
-    /// Directory with one subdirectory per server, a backup, or a directory of backups (the latest
-    /// is used) [default: ./raft-state]
+    /// Directory with one subdirectory per server, a backup of all servers or of one, a directory
+    /// of backups (the latest is used), or a directory with a backup from each host [default:
+    /// ./raft-state]
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
 
@@ -140,7 +134,9 @@ pub(crate) struct Options {
     rollup_config: Option<PathBuf>,
 
     /// File with your op-conductor's flags or environment: a command line, an env file, a systemd
-    /// unit or YAML. Every setting without an address, a path or an identity is applied
+    /// unit or YAML
+    ///
+    /// Every setting without an address, a path or an identity is applied.
     #[arg(long, value_name = "FILE")]
     conductor_settings: Option<PathBuf>,
 
@@ -160,8 +156,10 @@ pub(crate) struct Options {
     #[arg(long, value_name = "TIME", value_parser = values::parse_duration)]
     soak: Option<Duration>,
 
-    /// Optional checks to run: all, none, or a list such as failover,crash. The checks up to
-    /// next-block, the steps of an upgrade and state-left always run
+    /// Optional checks to run: all, none, or a list such as failover,crash. Run
+    /// `explain reference/gate-checks` for their names
+    ///
+    /// The checks up to next-block, the steps of an upgrade and state-left always run.
     #[arg(long, value_name = "CHECKS", default_value = "all")]
     checks: CheckSelection,
 
@@ -177,8 +175,9 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FORMAT", value_enum, default_value = "text")]
     format: Format,
 
-    /// With warning, also exit with status 1 if a target has a warning or a skipped check. For
-    /// warnings about the state, use the same flag of verify
+    /// With warning, also exit with status 1 if a target has a warning or a skipped check
+    ///
+    /// For warnings about the state, use the same flag of verify.
     #[arg(long, value_name = "SEVERITY", value_enum, default_value = "error")]
     fail_on: FailOn,
 

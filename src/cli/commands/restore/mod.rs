@@ -64,7 +64,7 @@ Exit status:
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
-    /// Backup to restore, a directory of backups, `latest`, or a .replaced-<time> directory
+    /// Backup to restore, a directory of backups, `latest`, or a .replaced-<time> directory.
     ///
     /// From a directory of backups, the command selects the latest intact backup. `latest` does
     /// the same for the directory in OP_CONDUCTOR_INIT_BACKUP_DIR. By default, a

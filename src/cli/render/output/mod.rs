@@ -236,11 +236,6 @@ pub(crate) fn print_quiet_verdict() {
     }
 }
 
-/// Prints the help that clap has returned as an error.
-pub(crate) fn print_clap_help(help: &clap::Error) {
-    print_clap_error(help, &help.render().to_string());
-}
-
 /// Prints `redacted`, the text of a clap error without secrets. clap's colors are kept if the text
 /// did not have to be changed.
 pub(crate) fn print_clap_error(original: &clap::Error, redacted: &str) {

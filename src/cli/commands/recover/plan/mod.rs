@@ -77,11 +77,12 @@ Exit status:
 
 const EXECUTION_RPC_HELP: &str = "\
 Execution client of a server, as ID=URL. Repeat it for every server, or separate the servers with \
-commas. A client that does not \
-respond is listed as not checked. One URL without an id makes that client's block the unsafe head, \
-and that client must respond. Requests time out after 10 s. Credentials in the URL are sent as \
-basic authentication, and @FILE reads the URL from a file. http_proxy, https_proxy, all_proxy and \
-no_proxy apply, except to loopback addresses";
+commas. A client that does not respond is listed as not checked. One URL without an id makes that \
+client's block the unsafe head, and that client must respond";
+const EXECUTION_RPC_DETAILS: &str = "\
+Requests time out after 10 s. Credentials in the URL are sent as basic authentication, and @FILE \
+reads the URL from a file. http_proxy, https_proxy, all_proxy and no_proxy apply, except to \
+loopback addresses.";
 
 /// Create a recovery plan from the surviving state, and report possible data loss
 ///
@@ -91,7 +92,11 @@ no_proxy apply, except to loopback addresses";
 #[command(
     after_help = HELP,
     group = ArgGroup::new("network_file").multiple(true).args(["members", "op_nodes"]),
-    mut_arg("execution_rpc", |arg| arg.action(ArgAction::Append).help(EXECUTION_RPC_HELP)),
+    mut_arg("execution_rpc", |arg| {
+        arg.action(ArgAction::Append)
+            .help(EXECUTION_RPC_HELP)
+            .long_help(format!("{EXECUTION_RPC_HELP}\n\n{EXECUTION_RPC_DETAILS}"))
+    }),
 )]
 pub(crate) struct Options {
     /// Server directories, storage directories, backups, or files written by `recover collect`
