@@ -55,6 +55,7 @@ pub(crate) static DOCUMENTS: &[Document] = documents![
     "reference/handover",
     "reference/member",
     "reference/migrating-from-go",
+    "reference/problems",
     "reference/recovery",
     "reference/replay",
     "reference/status",
@@ -62,6 +63,9 @@ pub(crate) static DOCUMENTS: &[Document] = documents![
     "reference/versions",
     "reference/watcher-checks",
 ];
+
+/// Pairs of a document and the one to which some of its released sections have moved.
+const MOVED_SECTIONS: [(&str, &str); 1] = [("runbooks/chain-halted", "reference/problems")];
 
 /// A whole document, or one of its sections with its subsections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
@@ -112,6 +116,17 @@ impl Document {
         }
         sections
     }
+
+    /// Returns the section with this anchor, even if it has moved to another document.
+    fn find_section(&self, anchor: &str) -> Option<Section> {
+        for section in self.sections() {
+            if anchor_for(section.title) == anchor {
+                return Some(section);
+            }
+        }
+        let (_, destination) = MOVED_SECTIONS.iter().find(|(name, _)| *name == self.name)?;
+        document(destination)?.find_section(anchor)
+    }
 }
 
 /// Returns the document with this name.
@@ -127,10 +142,7 @@ pub(crate) fn find(reference: &str) -> Option<Section> {
     if anchor.is_empty() {
         return Some(document.to_section());
     }
-    document
-        .sections()
-        .into_iter()
-        .find(|section| anchor_for(section.title) == anchor)
+    document.find_section(anchor)
 }
 
 /// Returns the short form of a path with an optional anchor, if the manual has that section.
@@ -173,7 +185,7 @@ pub(crate) fn parse_heading(line: &str) -> Option<(usize, &str)> {
 }
 
 /// Returns the anchor that GitHub gives to a heading.
-fn anchor_for(title: &str) -> String {
+pub(super) fn anchor_for(title: &str) -> String {
     let mut anchor = title.to_lowercase().replace(' ', "-");
     anchor.retain(|character| character.is_alphanumeric() || matches!(character, '-' | '_'));
     anchor

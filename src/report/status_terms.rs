@@ -7,13 +7,14 @@ use super::manual;
 use super::symptoms::Symptom;
 
 const RUNBOOK: &str = "runbooks/chain-halted";
+const PROBLEMS: &str = "reference/problems";
 const REFERENCE: &str = "reference/status";
 
 /// A table row: the term in the first cell, and the other cells.
 type Row = (&'static str, Vec<&'static str>);
 
 static TERMS: LazyLock<Vec<Symptom>> = LazyLock::new(|| {
-    let problems = rows(&format!("{RUNBOOK}#problems")).filter_map(parse_problem);
+    let problems = rows(PROBLEMS).filter_map(parse_problem);
     let states = rows(RUNBOOK).filter_map(parse_state);
     let alerts = rows(REFERENCE).filter_map(parse_alert);
     problems.chain(states).chain(alerts).collect()
@@ -35,13 +36,22 @@ fn rows(reference: &str) -> impl Iterator<Item = Row> + use<> {
     })
 }
 
+/// Converts links that are relative to docs/reference/ into those of a symptom, which are relative
+/// to docs/runbooks/.
+fn rebase_links(markdown: &str) -> String {
+    markdown
+        .replace("](", "](../reference/")
+        .replace("](../reference/../", "](../")
+        .replace("](../runbooks/", "](")
+}
+
 fn parse_problem((id, cells): Row) -> Option<Symptom> {
     let (meaning, fix) = cells.split_first()?;
     Some(Symptom {
         phrases: vec![id],
-        meaning: (*meaning).to_owned(),
+        meaning: rebase_links(meaning),
         look: "run `op-conductor-init status --verbose`.".to_owned(),
-        cure: fix.join(" | ").replace("](#", "](chain-halted.md#"),
+        cure: rebase_links(&fix.join(" | ")),
     })
 }
 
@@ -53,7 +63,7 @@ fn parse_state((state, cells): Row) -> Option<Symptom> {
         "no action is required."
     } else {
         "follow the next step that `status` prints, and run `status` again. The \
-         [runbook](chain-halted.md) explains each problem."
+         [runbook](chain-halted.md) has the procedures."
     };
     Some(Symptom {
         phrases: vec![state],
@@ -89,10 +99,7 @@ fn parse_alert((name, cells): Row) -> Option<Symptom> {
         }
         _ => "follow the next step that `status` prints, or the [runbook](chain-halted.md).",
     };
-    // The links of a symptom are relative to docs/runbooks/.
-    let condition = condition
-        .replace("](#", "](status.md#")
-        .replace("](", "](../reference/");
+    let condition = rebase_links(&condition.replace("](#", "](status.md#"));
     Some(Symptom {
         phrases: vec![name],
         meaning: format!("{condition} The severity of this alert is {severity}."),

@@ -27,8 +27,8 @@ fn printing_code() -> Vec<(PathBuf, String)> {
     let mut sources = Vec::new();
     for path in files_in(Path::new("src")) {
         let name = path.to_str().unwrap();
-        // reference.rs writes the generated reference, and manual.rs resolves the paths of links.
-        let is_exempt = ["/tests", "src/cli/reference.rs", "src/report/manual.rs"]
+        // manual.rs resolves the paths of links.
+        let is_exempt = ["/tests", "src/report/manual.rs"]
             .iter()
             .any(|part| name.contains(part));
         if is_exempt || path.extension().is_none_or(|extension| extension != "rs") {
@@ -119,6 +119,14 @@ fn section_is_printed_without_the_rest_of_its_document() {
         assert!(text.starts_with("Change addresses\n"), "{text}");
         assert!(!text.contains("\nAdd a server\n"), "{text}");
     }
+}
+
+#[test]
+fn moved_section_is_found_under_its_released_name() {
+    assert_eq!(
+        explain("runbooks/chain-halted#leadership-and-membership"),
+        explain("reference/problems#leadership-and-membership")
+    );
 }
 
 #[test]

@@ -244,7 +244,7 @@ pub(crate) enum Runbook {
     ReplayBlocks,
     /// "Add a server" and "Remove a server" in docs/guides/operations.md.
     ChangeMembership,
-    /// The row of `wrong_raft_address` in docs/runbooks/chain-halted.md.
+    /// The row of `wrong_raft_address` in docs/reference/problems.md.
     ChangeAddress,
     /// `recover plan --set`, for a cluster that cannot elect a leader at its old addresses.
     RecoverAddresses,
