@@ -14,6 +14,7 @@ pub(crate) mod manual;
 pub(crate) mod output_ids;
 #[doc(hidden)]
 pub mod progress;
+mod search_index;
 pub(crate) mod status_terms;
 #[doc(hidden)]
 pub mod symptoms;

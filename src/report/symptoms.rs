@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::explain::{MIN_FRAGMENT_LEN, collapse_whitespace, contains_at_word_start};
 use super::manual::{self, Section};
+use super::search_index::{SEARCH_INDEX, Topic, symptom_terms};
 
 const DOCUMENT: &str = include_str!("../../docs/runbooks/log-messages.md");
 /// The name of [`DOCUMENT`] in the manual. The links of every symptom are relative to it.
@@ -100,11 +101,10 @@ struct Pattern {
 /// The patterns of all symptoms, and the search that finds them in one pass over a line.
 static PATTERNS: LazyLock<(Vec<Pattern>, AhoCorasick)> = LazyLock::new(|| {
     let mut patterns = Vec::new();
-    let entries = sections().filter(|section| parse_symptom(section).is_some());
-    for (section, symptom) in entries.zip(all()) {
-        let general = labeled_phrases(section, "General:");
+    for symptom in all() {
+        let terms = symptom_terms(symptom.title());
         for &phrase in &symptom.phrases {
-            let evidence = if general.contains(&phrase) {
+            let evidence = if terms.general.iter().any(|general| general == phrase) {
                 Evidence::General
             } else {
                 Evidence::Specific
@@ -115,7 +115,7 @@ static PATTERNS: LazyLock<(Vec<Pattern>, AhoCorasick)> = LazyLock::new(|| {
                 symptom,
             });
         }
-        for phrase in labeled_phrases(section, "Normal:") {
+        for phrase in &terms.normal {
             patterns.push(Pattern {
                 phrase,
                 evidence: Evidence::Normal,
@@ -146,12 +146,40 @@ struct KeywordEntry {
     symptom: Symptom,
 }
 
+impl KeywordEntry {
+    /// Returns the entry for a symptom that has keywords. Its title counts as a keyword too.
+    fn from_symptom(symptom: &Symptom) -> Option<Self> {
+        let terms = symptom_terms(symptom.title());
+        if terms.keywords.is_empty() {
+            return None;
+        }
+        let mut keywords: Vec<_> = terms.keywords.iter().map(String::as_str).collect();
+        keywords.push(symptom.title());
+        Some(Self {
+            keywords,
+            symptom: symptom.clone(),
+        })
+    }
+
+    /// Returns the entry for a topic. A topic has nothing to check, so its `look` is empty.
+    fn from_topic(topic: &'static Topic) -> Self {
+        let keywords: Vec<_> = topic.keywords.iter().map(String::as_str).collect();
+        let symptom = Symptom {
+            phrases: keywords.clone(),
+            meaning: topic.task.clone(),
+            look: String::new(),
+            cure: topic.guide.clone(),
+        };
+        Self { keywords, symptom }
+    }
+}
+
 static ALL: LazyLock<Vec<Symptom>> =
     LazyLock::new(|| sections().filter_map(parse_symptom).collect());
 
 static KEYWORD_ENTRIES: LazyLock<Vec<KeywordEntry>> = LazyLock::new(|| {
-    let symptoms = sections().filter_map(parse_keyword_entry);
-    let topics = DOCUMENT.lines().filter_map(parse_topic_row);
+    let symptoms = all().iter().filter_map(KeywordEntry::from_symptom);
+    let topics = SEARCH_INDEX.topics.iter().map(KeywordEntry::from_topic);
     symptoms.chain(topics).collect()
 });
 
@@ -344,8 +372,9 @@ fn sections() -> impl Iterator<Item = &'static str> {
 /// Parses a section whose heading is the first phrase, and whose paragraphs have labels such as
 /// `Fix:`.
 fn parse_symptom(section: &'static str) -> Option<Symptom> {
-    let mut phrases = vec![section.lines().next()?];
-    phrases.extend(labeled_phrases(section, "Also:"));
+    let heading = section.lines().next()?;
+    let mut phrases = vec![heading];
+    phrases.extend(symptom_terms(heading).phrases.iter().map(String::as_str));
     Some(Symptom {
         phrases,
         meaning: unwrap_lines(labeled_paragraph(section, "Meaning:")?),
@@ -354,46 +383,10 @@ fn parse_symptom(section: &'static str) -> Option<Symptom> {
     })
 }
 
-/// Parses a section that has a `Keywords:` paragraph. Its title counts as a keyword too.
-fn parse_keyword_entry(section: &'static str) -> Option<KeywordEntry> {
-    let symptom = parse_symptom(section)?;
-    let mut keywords = code_spans(labeled_paragraph(section, "Keywords:")?);
-    keywords.extend(symptom.phrases.first());
-    Some(KeywordEntry { keywords, symptom })
-}
-
-/// Parses a row of the table "Other topics". A topic has nothing to check, so its `look` is empty.
-fn parse_topic_row(row: &'static str) -> Option<KeywordEntry> {
-    let cells: Vec<&str> = row.strip_prefix("| ")?.split(" | ").collect();
-    let [task, guide, keywords] = cells[..] else {
-        return None;
-    };
-    let keywords = code_spans(keywords);
-    if keywords.is_empty() {
-        return None;
-    }
-    let symptom = Symptom {
-        phrases: keywords.clone(),
-        meaning: task.to_owned(),
-        look: String::new(),
-        cure: guide.to_owned(),
-    };
-    Some(KeywordEntry { keywords, symptom })
-}
-
 fn labeled_paragraph(section: &'static str, label: &str) -> Option<&'static str> {
     section
         .split("\n\n")
         .find_map(|paragraph| paragraph.trim().strip_prefix(label))
-}
-
-/// Returns the code spans of the paragraph with this label.
-fn labeled_phrases(section: &'static str, label: &str) -> Vec<&'static str> {
-    code_spans(labeled_paragraph(section, label).unwrap_or_default())
-}
-
-fn code_spans(text: &'static str) -> Vec<&'static str> {
-    text.split('`').skip(1).step_by(2).collect()
 }
 
 /// Joins wrapped lines, but keeps each list item on its own line.
@@ -422,13 +415,23 @@ mod tests {
             .filter(|section| !section.starts_with("Other topics"))
             .count();
         assert_eq!(all().len(), entry_count, "an entry cannot be parsed");
-        for section in sections() {
-            for phrase in labeled_phrases(section, "General:") {
-                let symptom = parse_symptom(section).unwrap();
-                assert!(symptom.phrases.contains(&phrase), "{phrase}");
+        assert!(rpc_function().contains("curl"));
+    }
+
+    #[test]
+    fn search_index_names_only_existing_entries_phrases_and_guides() {
+        for (heading, terms) in &SEARCH_INDEX.symptoms {
+            let symptom = all().iter().find(|entry| entry.title() == heading.as_str());
+            let phrases = &symptom.expect(heading).phrases;
+            for phrase in &terms.general {
+                assert!(phrases.contains(&phrase.as_str()), "{phrase}");
             }
         }
-        assert!(rpc_function().contains("curl"));
+        for topic in &SEARCH_INDEX.topics {
+            let target = topic.guide.split(['(', ')']).nth(1).unwrap();
+            let path = manual::resolve_link(target, DOCUMENT_NAME);
+            assert!(manual::find(&path).is_some(), "{path}");
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@ const BOLT: &str = "github.com/boltdb/bolt";
 const BBOLT: &str = "go.etcd.io/bbolt";
 const RAFT: &str = "github.com/hashicorp/raft";
 
-/// Phrases of docs/runbooks/log-messages.md that are not in the source of this release:
+/// Phrases that `explain` knows and that are not in the source of this release:
 /// descriptions of symptoms, errors of Go and the operating system, a stack frame, and messages of
 /// other releases.
 const PHRASES_NOT_IN_SOURCE: &[&str] = &[
@@ -157,7 +157,7 @@ fn every_upstream_warning_and_error_is_explained_or_exempt() {
     messages.retain(|message| symptoms::in_line(message).is_empty() && !is_exempt(message));
     assert!(
         messages.is_empty(),
-        "docs/runbooks/log-messages.md lacks {messages:#?}"
+        "src/report/search_index.toml lacks {messages:#?}"
     );
 }
 
@@ -177,7 +177,7 @@ fn every_formatted_bolt_panic_is_explained() {
     });
     assert!(
         messages.is_empty(),
-        "docs/runbooks/log-messages.md lacks {messages:#?}"
+        "src/report/search_index.toml lacks {messages:#?}"
     );
 }
 
