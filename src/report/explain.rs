@@ -5,6 +5,8 @@ use std::sync::LazyLock;
 
 use serde::Serialize;
 
+use super::manual;
+
 const CATALOG_DOCUMENT: &str = include_str!("../../docs/reference/error-codes.md");
 const CHECKS_DOCUMENT: &str = include_str!("../../docs/reference/gate-checks.md");
 /// Shorter fragments occur in too many titles and phrases to be useful.
@@ -21,7 +23,7 @@ pub struct Explanation {
     pub severity: &'static str,
     /// Meaning of the finding.
     pub meaning: String,
-    /// An example of how the finding can occur.
+    /// An example of how the finding can occur. It is empty if the meaning needs no example.
     pub example: String,
     /// The impact if no action is taken, in Markdown.
     pub consequence: String,
@@ -115,17 +117,21 @@ pub(crate) fn find_check(name: &str) -> Option<&'static Explanation> {
 }
 
 /// Parses one section: a heading `ID: title`, followed by paragraphs for the severity, meaning,
-/// example, impact and fix.
+/// example, impact and fix. The example is optional.
 fn parse_entry(section: &'static str) -> Option<Explanation> {
     let (heading, body) = section.split_once('\n')?;
     let (id, title) = heading.split_once(": ")?;
     let mut paragraphs = body
         .split("\n\n")
         .map(str::trim)
-        .filter(|text| !text.is_empty());
+        .filter(|text| !text.is_empty())
+        .peekable();
     let severity = paragraphs.next()?.strip_prefix("Severity: ")?;
     let meaning = collapse_whitespace(paragraphs.next()?);
-    let example = collapse_whitespace(paragraphs.next()?.strip_prefix("Example:")?);
+    let example = match paragraphs.next_if(|text| text.starts_with("Example:")) {
+        Some(text) => collapse_whitespace(text.strip_prefix("Example:")?),
+        None => String::new(),
+    };
     let consequence = collapse_whitespace(paragraphs.next()?.strip_prefix("Impact:")?);
     let cure = collapse_whitespace(paragraphs.next()?.strip_prefix("Fix:")?);
     Some(Explanation {
@@ -135,8 +141,42 @@ fn parse_entry(section: &'static str) -> Option<Explanation> {
         meaning,
         example,
         consequence,
-        cure,
+        cure: expand_standard_repairs(cure),
     })
+}
+
+/// A repair that the catalog describes once, and that many fixes link to.
+struct StandardRepair {
+    /// The link as a fix spells it: the heading in lower case, at the end of a sentence.
+    link: String,
+    /// The steps. They start in lower case, because they continue the sentence of the link.
+    steps: String,
+}
+
+/// The standard repairs, which are the only `### ` sections of the catalog.
+static STANDARD_REPAIRS: LazyLock<Vec<StandardRepair>> = LazyLock::new(|| {
+    let sections = CATALOG_DOCUMENT.split("\n### ").skip(1);
+    sections.filter_map(parse_standard_repair).collect()
+});
+
+/// Parses a heading and the paragraph that follows it.
+fn parse_standard_repair(section: &str) -> Option<StandardRepair> {
+    let mut paragraphs = section.split("\n\n");
+    let name = paragraphs.next()?.to_lowercase();
+    let mut steps = collapse_whitespace(paragraphs.next()?);
+    steps.get_mut(..1)?.make_ascii_lowercase();
+    Some(StandardRepair {
+        link: format!("[{name}](#{}).", manual::anchor_for(&name)),
+        steps,
+    })
+}
+
+/// Replaces each link to a standard repair with its steps, so that the fix can be read on its own.
+fn expand_standard_repairs(mut fix: String) -> String {
+    for repair in STANDARD_REPAIRS.iter() {
+        fix = fix.replace(&repair.link, &repair.steps);
+    }
+    fix
 }
 
 /// Returns the ids of `findings`, and asserts that the catalog lists each with its severity.
@@ -159,7 +199,7 @@ mod tests {
     fn every_catalog_section_parses_and_has_a_unique_id() {
         let headings = CATALOG_DOCUMENT
             .lines()
-            .filter(|line| line.starts_with("## "))
+            .filter(|line| line.starts_with("## ") && *line != "## Standard repairs")
             .count();
         assert_eq!(all().len(), headings, "a section cannot be parsed");
         let mut ids: Vec<&str> = all().iter().map(|explanation| explanation.id).collect();

@@ -246,6 +246,32 @@ fn every_entry_is_plain_text_that_fits_the_terminal_and_names_existing_documents
     }
 }
 
+#[test]
+fn every_fix_has_the_steps_of_its_standard_repair() {
+    for finding in explain::all() {
+        assert!(!finding.cure.contains("](#"), "{finding:?}");
+    }
+    let text = explain_text("RAFT-003");
+    for runbook in ["runbooks/replace-server", "runbooks/disaster-recovery"] {
+        assert!(text.contains(runbook), "{text}");
+    }
+}
+
+#[test]
+fn entry_without_an_example_keeps_the_json_key_and_prints_no_label() {
+    let json = run(&["explain", "BOLT-009", "--format", "json"]).json();
+    assert_eq!(json["example"], "");
+    assert!(!explain_text("BOLT-009").contains("Example:"));
+}
+
+#[test]
+fn every_link_of_a_problem_leads_into_the_manual() {
+    for id in ids_in_source("src/status/problem/mod.rs") {
+        let text = explain_text(&id);
+        assert!(!text.contains("(docs/"), "{text}");
+    }
+}
+
 /// Returns the ids to which the arms of a `match` in this source file evaluate.
 fn ids_in_source(path: &str) -> Vec<String> {
     let source = std::fs::read_to_string(repository().join(path)).unwrap();

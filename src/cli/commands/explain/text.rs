@@ -113,16 +113,20 @@ fn occurrence_table(label: &str, occurrences: &[&Occurrence]) -> String {
 
 /// Renders the full catalog entry of an error code or a `gate` check.
 fn explanation_text(explanation: &Explanation) -> String {
-    let paragraphs = [
+    let mut paragraphs = vec![
         format!("{}: {}", explanation.id, explanation.title),
         format!("Severity: {}", explanation.severity),
         explanation.meaning.clone(),
-        format!("Example: {}", explanation.example),
-        format!("Impact: {}", explanation.consequence),
-        format!("Fix: {}", explanation.cure),
     ];
+    if !explanation.example.is_empty() {
+        paragraphs.push(format!("Example: {}", explanation.example));
+    }
+    paragraphs.push(format!("Impact: {}", explanation.consequence));
+    paragraphs.push(format!("Fix: {}", explanation.cure));
     paragraphs
-        .map(|text| markdown_to_text::render_paragraph(&text, ERROR_CODES))
+        .iter()
+        .map(|text| markdown_to_text::render_paragraph(text, ERROR_CODES))
+        .collect::<Vec<_>>()
         .join("\n")
 }
 
