@@ -57,7 +57,7 @@ impl DrainForecast {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::observation::ClientSync;
+    use crate::status::observation::{ClientSync, NoResponse};
     use crate::status::tests::builder::Cluster;
 
     fn forecast(cluster: &Cluster, id: &str) -> Option<DrainForecast> {
@@ -93,5 +93,23 @@ mod tests {
                 "{id}"
             );
         }
+    }
+
+    #[test]
+    fn server_without_the_state_of_this_cluster_needs_no_drain() {
+        for cluster in [
+            Cluster::healthy().server("c", |server| server.member = None),
+            Cluster::healthy().server("c", |server| server.conductor = Err(NoResponse::OwnCluster)),
+            Cluster::healthy().conductors(&["c"], |response| response.members.clear()),
+        ] {
+            assert_eq!(forecast(&cluster, "c"), None);
+        }
+    }
+
+    #[test]
+    fn members_file_does_not_help_a_cluster_without_a_leader() {
+        let refused = DrainForecast::Refused(Obstacle::NoLeader.to_string());
+        let cluster = Cluster::healthy().halted().leader(None);
+        assert_eq!(forecast(&cluster, "b"), Some(refused));
     }
 }

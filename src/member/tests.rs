@@ -1,12 +1,13 @@
 //! Tests of the decisions, on observations that are built in memory.
 
 use super::effect::{Baseline, Propagation};
+use super::situation::QuorumChange::{AddVoter, Disconnect, RemoveVoter};
 use super::situation::{Situation, Step};
 use super::*;
 use crate::raft::Suffrage;
 use crate::rpc::MemberCall;
 use crate::status::observation::{
-    ChainProgress, ClientSync, ConductorObservation, Identity, NoResponse,
+    Backend, ChainProgress, ClientSync, ConductorObservation, Identity, NoResponse,
 };
 use crate::status::observe::Candidate;
 use crate::status::tests::builder::{ALL, Cluster, HEAD, block, voter};
@@ -37,22 +38,22 @@ fn decide(cluster: &Cluster, request: &Request) -> String {
     decide_with(cluster, request, None, &[])
 }
 
-fn visible() -> Cluster {
+pub(super) fn visible() -> Cluster {
     Cluster::healthy().with_members_file()
 }
 
-fn remove(id: &str) -> Request {
+pub(super) fn remove(id: &str) -> Request {
     Request::Remove {
         id: id.to_owned(),
         may_be_absent: false,
     }
 }
 
-fn transfer(id: &str) -> Request {
+pub(super) fn transfer(id: &str) -> Request {
     Request::Transfer(Some(id.to_owned()))
 }
 
-fn drain(id: &str) -> Request {
+pub(super) fn drain(id: &str) -> Request {
     Request::Drain(id.to_owned())
 }
 
@@ -392,11 +393,11 @@ fn refusal_describes_the_problem_of_the_server() {
     );
 }
 
-fn evaluate<T>(cluster: &Cluster, question: impl FnOnce(&Situation<'_>) -> T) -> T {
+pub(super) fn evaluate<T>(cluster: &Cluster, question: impl FnOnce(&Situation<'_>) -> T) -> T {
     question(&Situation::new(&cluster.0, &cluster.status(), &[]).unwrap())
 }
 
-fn transfer_call(id: &str) -> MemberCall {
+pub(super) fn transfer_call(id: &str) -> MemberCall {
     MemberCall::Transfer {
         id: id.to_owned(),
         address: voter(id).address,
@@ -420,7 +421,7 @@ fn baseline() -> Baseline {
 }
 
 /// Returns `cluster` after a transfer to b, whose head has just risen to the block `number`.
-fn led_by_b(cluster: Cluster, number: u64) -> Cluster {
+pub(super) fn led_by_b(cluster: Cluster, number: u64) -> Cluster {
     let cluster = cluster.leader(Some("b")).sequencing("a", Some(false));
     cluster.op_node("b", |op_node| {
         op_node.is_sequencing = Some(true);
@@ -501,4 +502,217 @@ fn fault_tolerance_after_a_removal_counts_the_ready_voters() {
             Some(expected)
         );
     }
+}
+
+pub(super) fn standby_site() -> Cluster {
+    visible().paused(&ALL).sequencing("a", Some(false))
+}
+
+fn five_voters() -> Cluster {
+    Cluster::with_voters(&["a", "b", "c", "d", "e"]).with_members_file()
+}
+
+fn with_identity(cluster: Cluster, id: &str, identity: Identity) -> Cluster {
+    cluster.server(id, |server| server.identity = identity)
+}
+
+fn with_wrong_url(id: &str) -> Cluster {
+    visible().server(id, |server| server.has_wrong_url = true)
+}
+
+fn set_address(id: &str) -> Request {
+    Request::SetAddress(Server {
+        address: "new:50050".to_owned(),
+        ..voter(id)
+    })
+}
+
+#[test]
+fn voter_counts_for_the_quorum_only_if_it_is_seen_to_follow_the_leader() {
+    for lost in [
+        visible().conductors(&["c"], |response| response.leader_id = None),
+        visible().conductors(&["c"], |response| response.members.clear()),
+        visible().conductors(&["c"], |response| response.is_stopped = Some(true)),
+        visible().server("c", |server| server.conductor = Err(NoResponse::OwnCluster)),
+    ] {
+        assert_eq!(decide(&lost, &remove("b")), "quorum_lost");
+    }
+    for hidden in [
+        visible().overridden("c"),
+        with_wrong_url("c"),
+        with_identity(visible(), "c", Identity::Guessed),
+    ] {
+        assert_eq!(decide(&hidden, &remove("b")), "quorum_unproven");
+    }
+}
+
+#[test]
+fn assumed_id_costs_no_vote_unless_a_swap_could_hide_a_failure() {
+    let assumed_b = with_identity(visible(), "b", Identity::Assumed);
+    for cluster in [
+        assumed_b.clone().unreachable("c"),
+        with_identity(assumed_b, "c", Identity::Assumed),
+        with_identity(visible().unreachable("c"), "c", Identity::Assumed),
+    ] {
+        assert_eq!(decide(&cluster, &drain("c")), "done");
+    }
+}
+
+#[test]
+fn quorum_is_that_of_the_membership_after_the_change() {
+    let four = Cluster::with_voters(&["a", "b", "c", "d"]).down("b");
+    let weak = five_voters().down("b").down("c").unreachable("d");
+    let lost = Err(Obstacle::QuorumLost {
+        reachable: 2,
+        required: 3,
+    });
+    for (cluster, id, change, expected) in [
+        (visible().down("b"), "d", AddVoter, Ok(())),
+        (visible().down("b").down("c"), "d", AddVoter, lost.clone()),
+        (four.clone(), "d", RemoveVoter, Ok(())),
+        (four, "d", Disconnect, lost.clone()),
+        (weak, "e", Disconnect, lost),
+    ] {
+        let result = evaluate(&cluster, |situation| situation.check_quorum(id, change));
+        assert_eq!(result, expected, "{change:?}");
+    }
+}
+
+#[test]
+fn transfer_needs_the_identity_of_the_leader_and_of_the_target() {
+    for cluster in [
+        with_wrong_url("a"),
+        with_wrong_url("b"),
+        with_identity(visible(), "a", Identity::Guessed),
+        with_identity(visible(), "b", Identity::Assumed),
+    ] {
+        assert_eq!(decide(&cluster, &transfer("b")), "uncertain_identity");
+    }
+}
+
+#[test]
+fn paused_target_must_be_in_contact_with_the_leader() {
+    let cluster = standby_site().conductors(&["b"], |response| response.leader_id = None);
+    assert_eq!(decide(&cluster, &transfer("b")), "not_ready");
+}
+
+#[test]
+fn refusal_of_any_transfer_is_that_of_the_best_standby() {
+    let cluster = Cluster::healthy()
+        .paused(&["b"])
+        .server("c", |server| server.client_sync = ClientSync::Unknown);
+    assert_eq!(
+        decide(&cluster, &Request::Transfer(None)),
+        "op_node_not_visible"
+    );
+}
+
+#[test]
+fn drain_needs_a_leader_that_keeps_its_role_and_a_peer() {
+    let unhealthy = five_voters().unhealthy(&["a"]);
+    assert_eq!(decide(&unhealthy, &drain("b")), "unsafe");
+    assert_eq!(decide(&unhealthy.paused(&["a"]), &drain("b")), "done");
+    let syncing = visible().server("c", |server| server.client_sync = ClientSync::BehindOpNode);
+    assert_eq!(decide(&syncing, &drain("b")), "last_peer");
+    assert_eq!(decide(&standby_site().unhealthy(&ALL), &drain("b")), "done");
+}
+
+#[test]
+fn entry_of_a_member_changes_only_if_that_is_safe() {
+    let demote = Request::Add(Server {
+        suffrage: Suffrage::Nonvoter,
+        ..voter("b")
+    });
+    let keep_address = Request::SetAddress(Server {
+        address: "B:50050".to_owned(),
+        ..voter("b")
+    });
+    let cut_off = visible().conductors(&["b"], |response| response.leader_id = None);
+    let forked = with_nonvoter().forked("c");
+    let hidden = with_nonvoter().server("d", |server| server.op_node = Backend::NotVisible);
+    for (cluster, request, expected) in [
+        (visible(), demote, "already_a_voter"),
+        (visible(), keep_address.clone(), "done"),
+        (cut_off, keep_address, "wait: not_joined"),
+        (forked.clone(), set_address("b"), "unsafe"),
+        (forked, set_address("d"), "addServerAsNonvoter"),
+        (visible(), set_address("a"), "address_of_leader"),
+        (
+            hidden,
+            Request::Add(voter("d")),
+            "wait: op_node_not_visible",
+        ),
+    ] {
+        let itself = candidate(response_of(&cluster, request.id().unwrap()));
+        let decision = decide_with(&cluster, &request, Some(&itself), &[]);
+        assert_eq!(decision, expected, "{request:?}");
+    }
+}
+
+#[test]
+fn server_with_state_must_share_a_member_and_name_no_foreign_leader() {
+    let namesake = Server {
+        address: "elsewhere:50050".to_owned(),
+        ..voter("a")
+    };
+    for (known, leader_id, expected) in [
+        (voter("a"), None, "addServerAsNonvoter addServerAsVoter"),
+        (voter("a"), Some("x"), "other_cluster"),
+        (namesake, None, "other_cluster"),
+    ] {
+        let former = candidate(ConductorObservation {
+            members: vec![known, voter("d")],
+            leader_id: leader_id.map(str::to_owned),
+            ..ConductorObservation::default()
+        });
+        let decision = decide_with(&visible(), &Request::Add(voter("d")), Some(&former), &[]);
+        assert_eq!(decision, expected);
+    }
+}
+
+#[test]
+fn command_is_printed_only_if_it_would_find_the_server() {
+    let listed = with_nonvoter().server("d", |server| server.is_listed = true);
+    let misnamed = listed
+        .clone()
+        .server("d", |server| server.listed_as = Some("x".to_owned()));
+    for (cluster, expected) in [
+        (listed, true),
+        (with_nonvoter().on_host("d"), true),
+        (misnamed, false),
+        (with_nonvoter(), false),
+    ] {
+        let request = Request::Add(voter("d"));
+        assert_eq!(
+            is_accepted(&request, &cluster.0, &cluster.status()),
+            expected
+        );
+    }
+}
+
+#[test]
+fn first_new_block_is_the_child_of_the_head_on_which_the_leader_started() {
+    let mut baseline = baseline();
+    for (number, expected) in [(HEAD, None), (HEAD + 3, Some(HEAD + 1))] {
+        evaluate(&led_by_b(visible(), number), |situation| {
+            baseline.record(situation);
+            assert_eq!(baseline.find_new_block(situation), expected);
+        });
+    }
+}
+
+#[test]
+fn new_leader_is_not_blamed_for_a_halt_or_a_lag_from_before_the_transfer() {
+    let lagging = visible().behind("a", 20).behind("c", 20);
+    let after_lag = evaluate(&lagging, |situation| Baseline::new(situation, Some(HEAD)));
+    let after_halt = evaluate(&visible(), |situation| Baseline::new(situation, None));
+    evaluate(&led_by_b(visible(), HEAD + 5), |situation| {
+        for baseline in [&after_lag, &after_halt] {
+            let propagation = baseline.check_propagation(situation, HEAD + 1);
+            assert_eq!(propagation, Propagation::Unknown);
+        }
+    });
+    evaluate(&visible().halted().leader(Some("b")), |situation| {
+        assert_eq!(after_halt.plan_return(situation, "a"), None);
+    });
 }

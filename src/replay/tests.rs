@@ -1,15 +1,21 @@
 //! Tests of the decisions, starting from a cluster that has just had a power failure.
 
+use std::path::Path;
+
+use serde_json::json;
+
 use super::decision::{Assurance, Plan, decide};
 use super::history::{History, StandDownReason};
 use super::node::OpNodeState;
 use super::situation::Situation;
 use super::watcher::check_unattended;
 use super::*;
+use crate::http_server::{Response, serve};
 use crate::payload::Head;
+use crate::rpc::RpcAddress;
 use crate::rpc::responses::BlockInfo;
-use crate::state::raft_chain::tests::{block, fork};
-use crate::status::observe::{Producer, Survey, SurveyedServer};
+use crate::state::raft_chain::tests::{block, fork, write_log};
+use crate::status::observe::{ClusterAccess, Producer, Survey, SurveyedServer};
 
 /// A change, and the id of the obstacle that it causes.
 type Case<T> = (fn(&mut T), &'static str);
@@ -305,4 +311,75 @@ fn each_crash_back_to_the_same_block_costs_one_attempt() {
         assert_eq!(attempt(&mut history, raft - 1, raft + 2), Ok(()));
     }
     assert_eq!(attempt(&mut history, 4, 60), Err(Obstacle::TooManyAttempts));
+}
+
+#[test]
+fn leader_that_has_not_imported_the_head_must_have_its_parent() {
+    for (parent, expected) in [
+        (block(8), Ok(Assurance::CatchUp)),
+        (fork(8, 8), Err(Obstacle::ChainForked)),
+    ] {
+        let mut situation = with_producer(block(9));
+        let producer = situation.cluster.producer.as_mut().unwrap();
+        producer.head_hash = None;
+        producer.parent_hash = Some(parent.hash);
+        assert_eq!(decide(&situation).map(|plan| plan.assurance), expected);
+    }
+}
+
+#[test]
+fn attempts_without_progress_blame_a_client_that_is_syncing() {
+    let syncing = changed(|situation| situation.is_client_syncing = Some(true));
+    let mut history = History::default();
+    for _ in 0..5 {
+        history.begin_attempt(&syncing);
+    }
+    assert_eq!(unattended(&syncing, &history), Some("client_syncing"));
+}
+
+#[test]
+fn block_at_which_a_replay_got_stuck_is_not_posted_again() {
+    let mut history = History::default();
+    let mut start = with_op_node_head(None);
+    start.client_head = info(block(2));
+    history.begin_attempt(&start);
+    history.mark_stuck(&start, block(4).hash);
+    let result = history.check_attempt(&power_failure());
+    assert_eq!(result, Err(Obstacle::NotImported { number: 5 }));
+}
+
+/// Returns a replay of the blocks 1 to 9, whose log is written to `dir`. The client and its op-node
+/// stay at the given block numbers, and no member of the cluster is known.
+pub(super) fn replay_to(dir: &Path, client: u64, op_node: u64) -> Replay {
+    write_log(dir, (1..=9).map(block));
+    let server = serve(move |request| {
+        Response::json_rpc(request, |method, params| match method {
+            "optimism_syncStatus" => Ok(json!({"unsafe_l2": info(block(op_node))})),
+            "admin_sequencerActive" | "eth_syncing" => Ok(json!(false)),
+            "eth_getBlockByNumber" if params[0] == "latest" => Ok(json!({
+                "number": format!("{client:#x}"),
+                "hash": block(client).hash,
+                "timestamp": format!("{:#x}", block(client).timestamp),
+            })),
+            _ => Ok(json!(null)),
+        })
+    });
+    let address = RpcAddress::new("127.0.0.1", server.port());
+    Replay {
+        server_dir: dir.to_owned(),
+        saved_dir: None,
+        node: Node::new(address.clone(), address, None),
+        cluster: ClusterSource::new(ClusterAccess::Named(Vec::new())),
+        timeout: Duration::ZERO,
+    }
+}
+
+#[test]
+fn op_node_that_has_left_the_branch_of_the_log_is_a_fork() {
+    let dir = tempfile::tempdir().unwrap();
+    let replay = replay_to(dir.path(), 4, 6);
+    write_log(dir.path(), [block(4), block(5), fork(6, 6), fork(6, 7)]);
+    let chain = replay.read_chain().unwrap().unwrap();
+    let situation = replay.gather(&chain, info(block(4))).unwrap();
+    assert_eq!(refusal(&situation), "chain_forked");
 }

@@ -229,3 +229,76 @@ fn agreed_state(responses: &[ConductorObservation]) -> Option<bool> {
     let first = states.next()?;
     states.all(|state| state == first).then_some(first)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::observe::StatusTimeouts;
+    use crate::status::tests::builder::{ALL, Cluster};
+
+    fn resume(selection: Selection) -> PauseTask {
+        PauseTask {
+            call: PauseCall::Resume,
+            selection,
+            is_confirmed: true,
+            is_dry_run: false,
+            wait: Duration::ZERO,
+        }
+    }
+
+    /// Runs two rounds, and returns the number of calls and whether a resume would continue.
+    /// A [`Cluster`] has no routes, so calls are recorded but not sent.
+    fn run_twice(task: &PauseTask, cluster: &Cluster) -> (usize, bool) {
+        let mut run = PauseRun {
+            connection: &mut Connection::new(Vec::new(), StatusTimeouts::default()),
+            task,
+            report: PauseReport::default(),
+            duplicates: Vec::new(),
+        };
+        for _ in 0..2 {
+            run.run_round(&cluster.0).unwrap();
+        }
+        (run.report.calls.len(), run.may_resume_later())
+    }
+
+    #[test]
+    fn resume_is_sent_once_and_waits_only_for_a_server_that_may_become_ready() {
+        let behind = Cluster::healthy().paused(&ALL).halted().behind("b", 5);
+        let down = Cluster::healthy().down("b");
+        let only_b = Selection::Ids(vec!["b".to_owned()]);
+        for (cluster, selection, expected, planned_count) in [
+            (&behind, Selection::All, (2, true), 3),
+            (&behind, only_b.clone(), (0, false), 0),
+            (&down, Selection::All, (0, false), 0),
+            (&down, only_b, (0, true), 0),
+        ] {
+            let mut task = resume(selection);
+            assert_eq!(run_twice(&task, cluster), expected);
+            task.is_dry_run = true;
+            assert_eq!(run_twice(&task, cluster), (planned_count, false));
+        }
+    }
+
+    #[test]
+    fn failed_pause_is_repeated() {
+        let mut task = resume(Selection::All);
+        task.call = PauseCall::Pause;
+        let (call_count, _) = run_twice(&task, &Cluster::healthy());
+        assert_eq!(call_count, 6);
+    }
+
+    #[test]
+    fn load_balancer_is_told_from_an_election() {
+        let cluster = Cluster::healthy();
+        for (later, id, expected) in [
+            (cluster.clone(), "a", false),
+            (cluster.clone(), "b", true),
+            (cluster.clone().leader(Some("b")), "a", false),
+            (cluster.clone().paused(&["a"]), "a", true),
+        ] {
+            let servers = [cluster.0.server("a"), later.0.server(id)];
+            let responses = servers.map(|server| server.unwrap().conductor.clone().unwrap());
+            assert_eq!(are_from_several_servers(&responses), expected);
+        }
+    }
+}

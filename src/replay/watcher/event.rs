@@ -210,4 +210,31 @@ mod tests {
         log.end_pass();
         assert_eq!(log.activity, Activity::Idle);
     }
+
+    #[test]
+    fn replay_counts_as_activity_until_the_stall_ends_unless_it_repeats_a_refused_post() {
+        let blocks = BlockRange { first: 5, last: 8 };
+        let mut log = EventLog::new(&|_| {}, mpsc::channel().0);
+        log.add(&Event::Waiting(Obstacle::OpNodeStarting));
+        log.add(&Event::Replaying(blocks));
+        assert_eq!(log.activity, Activity::Waiting(Obstacle::OpNodeStarting));
+
+        for event in [
+            Event::Reset,
+            Event::Replaying(blocks),
+            Event::ReplayedClientHead(blocks),
+        ] {
+            log.end_stall();
+            assert_eq!(log.activity, Activity::Idle);
+            log.add(&event);
+            assert_eq!(log.activity, Activity::Replaying, "{event:?}");
+        }
+    }
+
+    #[test]
+    fn failed_read_is_passed_to_the_self_check() {
+        let (sender, updates) = mpsc::channel();
+        EventLog::new(&|_| {}, sender).add_error(Task::Read, &std::io::Error::other("corrupt"));
+        assert!(matches!(updates.try_recv(), Ok(Update::ReadFailed)));
+    }
 }

@@ -11,6 +11,8 @@ mod recorder;
 mod saving;
 mod self_check;
 mod stall;
+#[cfg(test)]
+mod tests;
 
 use std::path::Path;
 use std::sync::mpsc;
