@@ -34,7 +34,7 @@ mod report;
 mod scan;
 mod term_history;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod untrusted_servers;
 mod vote_records;
 

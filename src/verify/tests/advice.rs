@@ -488,15 +488,6 @@ fn recovery_reads_servers_with_both_stores_and_salvages_non_empty_logs() {
     }
 }
 
-fn recovered_node(id: &str) -> Node {
-    let mut node = used_node(id, 11, 1002);
-    node.snapshots.listed.push(recovery_snapshot());
-    node.log.first = Some((Index(10), Term(1002)));
-    node.log.dated = 0;
-    assert!(node.is_recovered());
-    node
-}
-
 /// The recovered servers a and c are a quorum, so their leader would send its state to b.
 #[test]
 fn unrelated_error_does_not_lead_to_finishing_a_recovery() {

@@ -28,12 +28,12 @@ fn server(id: &str, suffrage: Suffrage) -> Server {
     }
 }
 
-fn voters(ids: &[&str]) -> Configuration {
+pub(crate) fn voters(ids: &[&str]) -> Configuration {
     ids.iter().map(|id| server(id, Suffrage::Voter)).collect()
 }
 
 /// Returns the entry at index 1 that has these members.
-fn first_entry(members: Configuration) -> ConfigurationAt {
+pub(crate) fn first_entry(members: Configuration) -> ConfigurationAt {
     ConfigurationAt {
         index: Index(1),
         term: Term(1),
@@ -42,7 +42,7 @@ fn first_entry(members: Configuration) -> ConfigurationAt {
 }
 
 /// Returns a server whose databases exist but have no entry.
-fn empty_node(id: &str) -> Node {
+pub(crate) fn empty_node(id: &str) -> Node {
     let not_found = IoError::context("reading", Path::new(id))(io::ErrorKind::NotFound.into());
     let mut node = Node::from_io_error(&StateDir::new(Path::new("/nowhere").join(id)), &not_found);
     node.findings.clear();
@@ -54,7 +54,7 @@ fn empty_node(id: &str) -> Node {
 }
 
 /// Returns a server of the cluster of a, b and c that has replicated entries up to `last_index`.
-fn used_node(id: &str, last_index: u64, term: u64) -> Node {
+pub(crate) fn used_node(id: &str, last_index: u64, term: u64) -> Node {
     let mut node = empty_node(id);
     let entry = first_entry(voters(&["a", "b", "c"]));
     node.log = LogSummary {
@@ -71,19 +71,19 @@ fn used_node(id: &str, last_index: u64, term: u64) -> Node {
 }
 
 /// Returns used servers whose logs all end at index 9 in term 3.
-fn used_nodes(ids: &[&str]) -> Vec<Node> {
+pub(crate) fn used_nodes(ids: &[&str]) -> Vec<Node> {
     ids.iter().map(|id| used_node(id, 9, 3)).collect()
 }
 
 /// Returns a server with freshly generated state, which ends in term 4.
-fn generated_node(id: &str) -> Node {
+pub(crate) fn generated_node(id: &str) -> Node {
     let mut node = used_node(id, 2, 4);
     node.log.dated = 0;
     node
 }
 
 /// Returns a used server whose unsafe head has this number, and a hash that repeats `hash_byte`.
-fn node_with_head(id: &str, number: u64, hash_byte: u8, version: Version) -> Node {
+pub(crate) fn node_with_head(id: &str, number: u64, hash_byte: u8, version: Version) -> Node {
     let hash = Hash([hash_byte; 32]);
     let head = Head {
         version,
@@ -103,7 +103,7 @@ fn node_with_head(id: &str, number: u64, hash_byte: u8, version: Version) -> Nod
 }
 
 /// Returns a snapshot that ends at index 9 in term 2.
-fn snapshot(name: &str) -> SnapshotMeta {
+pub(crate) fn snapshot(name: &str) -> SnapshotMeta {
     SnapshotMeta {
         directory: name.to_owned(),
         id: name.to_owned(),
@@ -126,6 +126,16 @@ fn recovery_snapshot() -> SnapshotMeta {
     }
 }
 
+/// Returns a server that has not run since a recovery.
+pub(crate) fn recovered_node(id: &str) -> Node {
+    let mut node = used_node(id, 11, 1002);
+    node.snapshots.listed.push(recovery_snapshot());
+    node.log.first = Some((Index(10), Term(1002)));
+    node.log.dated = 0;
+    assert!(node.is_recovered());
+    node
+}
+
 fn error(id: &'static str, server: &str) -> Finding {
     Finding::new(id, Severity::Error, "made up").in_node(server)
 }
@@ -135,7 +145,7 @@ fn warning(id: &'static str, server: &str) -> Finding {
 }
 
 /// Returns a report with exactly these findings, and the forecast that follows from them.
-fn report_with(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
+pub(crate) fn report_with(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
     let histories = vec![LogHistory::default(); nodes.len()];
     let outlook = StartupForecast::new(
         &without_foreign(&nodes, &findings),
