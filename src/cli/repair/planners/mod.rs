@@ -11,6 +11,8 @@ mod mixed_clusters;
 mod recovery;
 mod recovery_dry_run;
 mod rejoin;
+#[cfg(test)]
+mod tests;
 mod unfinished_recovery;
 mod unsafe_head;
 
@@ -291,45 +293,5 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
             vec![step::discard_plan(&context.invocation.command)],
         ),
         Repair::Recover(loss) => recovery::plan_quorum_recovery(loss, context),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::cli::repair::step::{AddPurpose, LeaderRpc, MemberAddress};
-    use crate::raft::Suffrage;
-    use crate::verify::UnreachableMember;
-
-    #[test]
-    fn leader_that_has_responded_corrects_a_loopback_address_without_a_halt() {
-        let mut report = Report::from_findings(Vec::new());
-        report.outlook.reach.push(UnreachableMember {
-            id: "a".to_owned(),
-            address: "127.0.0.1:50050".to_owned(),
-            reason: String::new(),
-            meant: None,
-            is_own: true,
-            twin: None,
-            is_taken: false,
-        });
-        let invocation = Invocation {
-            leader_rpc: Some("a.example:8547".to_owned()),
-            ..Invocation::default()
-        };
-
-        let plan = plan_repair(&report, &Diagnosis::new(&report), &invocation);
-
-        let change = step::add_server(
-            "a",
-            &MemberAddress::NeedsReplacement,
-            Suffrage::Voter,
-            AddPurpose::ChangeAddress,
-            &LeaderRpc::Known("a.example:8547".to_owned()),
-        );
-        assert_eq!(
-            plan.steps,
-            [change, step::verify_again(&invocation.command)]
-        );
     }
 }
