@@ -1,12 +1,14 @@
 //! Servers whose op-node has the chain's head, and which still could not take over.
 
+use std::time::Duration;
+
 use super::builder::{ALL, Cluster, HEAD, NOW, block, check, ids, key, transfer_from_a_to};
 use crate::raft::Suffrage;
 use crate::status::cluster_status::State;
 use crate::status::cluster_view::ClusterView;
 use crate::status::next_step::{Action, Dependency};
 use crate::status::observation::{Backend, BlockRef, ChainProgress, ClientSync, NoResponse};
-use crate::status::takeover::{Takeover, check_takeover};
+use crate::status::takeover::{Takeover, check_takeover, standby_rank};
 
 /// The L1 origin of the chain's head.
 const ORIGIN: u64 = 50;
@@ -170,4 +172,47 @@ fn op_nodes_that_wait_for_their_first_block_get_the_head_of_their_client() {
     cluster
         .server("b", |server| server.client_head = Some(block(HEAD)))
         .assert_confirmed_step(Action::PostClientHead { server: key("b") });
+}
+
+#[test]
+fn halt_excuses_only_a_failed_health_check() {
+    let unhealthy = cluster().unhealthy(&["b"]);
+    assert!(!unhealthy.could_take_over("b", Takeover::Failover));
+    let halted = unhealthy.halted();
+    assert!(halted.could_take_over("b", Takeover::Failover));
+    assert!(!halted.syncing("b").could_take_over("b", Takeover::Failover));
+}
+
+#[test]
+fn standbys_are_ranked_by_what_was_seen_and_then_by_their_l1_head() {
+    let Cluster(mut observations) = Cluster::with_voters(&["a", "b", "c", "d", "e"])
+        .l1_head("a", ORIGIN, 0)
+        .client("b", ClientSync::Unknown)
+        .l1_head("d", ORIGIN + 2, 0)
+        .client("d", ClientSync::Unknown)
+        .l1_head("e", ORIGIN + 1, 0);
+    observations.servers.sort_by_key(standby_rank);
+    let ranked: Vec<_> = observations
+        .servers
+        .iter()
+        .map(|server| server.id.as_str())
+        .collect();
+    assert_eq!(ranked, ["e", "a", "d", "c", "b"]);
+}
+
+#[test]
+fn recent_block_allows_for_normal_lag_and_is_not_above_the_head_of_op_node() {
+    for (mut cluster, block_time_ms, margin) in [
+        (cluster(), 2_000, 2),
+        (cluster(), 1_000, 3),
+        (cluster(), 250, 3),
+        (cluster(), 12_000, 2),
+        (cluster().behind("b", 5), 2_000, 5),
+        (Cluster::healthy(), 2_000, 4),
+        (Cluster::healthy(), 1_000, 6),
+    ] {
+        cluster.0.chain.block_time = Some(Duration::from_millis(block_time_ms));
+        let number = ClusterView::new(&cluster.0).recent_block(cluster.0.server("b").unwrap());
+        assert_eq!(number, Some(HEAD - margin), "{block_time_ms} ms");
+    }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Awaited, Decision, Goal, PeriodSource, Sample, Timeline, Wait};
 use crate::status::classify::classify;
 use crate::status::cluster_status::State;
-use crate::status::observation::{Backend, NoResponse, PortState};
+use crate::status::observation::{Backend, ChainProgress, NoResponse, PortState};
 use crate::status::problem::Problem;
 use crate::status::tests::builder::{ALL, Cluster, HEAD, NOW};
 
@@ -291,4 +291,25 @@ fn standby_passes_only_if_it_is_allowed_and_keeps_getting_blocks() {
         })
     });
     assert_eq!(after_last_block.state, State::Halted);
+}
+
+#[test]
+fn wait_demands_a_new_block_only_of_followers_and_only_after_genesis() {
+    let wait = Wait {
+        time_left: Duration::ZERO,
+        healthy_for: Some(Duration::ZERO),
+    };
+    let cluster = Cluster::healthy().with_members_file();
+    let stuck_follower = cluster.clone().behind("c", 1);
+    let before_genesis = ChainProgress::BeforeGenesis {
+        starts_in_seconds: 60,
+    };
+    for (cluster, expected) in [
+        (stuck_follower.clone(), Some(Awaited::NewBlock)),
+        (stuck_follower.progress(before_genesis), None),
+        (cluster.behind("a", 1), None),
+    ] {
+        let awaited = wait.missing_proof(&cluster.0, Some(HEAD - 1), Duration::ZERO);
+        assert_eq!(awaited, expected);
+    }
 }

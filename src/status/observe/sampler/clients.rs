@@ -240,3 +240,243 @@ fn needs_probe(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
     let is_identified = server.response().is_some() && server.identity != Identity::Guessed;
     is_identified && !may_sequence && !has_failed
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::LazyLock;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::http_server::{Response, serve};
+    use crate::raft::Suffrage;
+    use crate::rpc::RpcAddress;
+    use crate::status::observation::Vantage;
+    use crate::status::observe::roster::{Contact, Roster};
+    use crate::status::observe::{NetworkView, StatusTimeouts};
+    use crate::status::tests::builder::{Cluster, HEAD, block};
+
+    /// A timeout that a busy machine does not reach.
+    const LONG_TIMEOUT: Duration = Duration::from_secs(600);
+    /// The timeout for a server that never responds.
+    const SHORT_TIMEOUT: Duration = Duration::from_millis(100);
+    const NOT_LEADER: &str = "refusing to proxy request to non-leader sequencer";
+    const MISSING: Reply = Reply::Error("failed to get L2 block ref with sync status: not found");
+    const FAILED: Reply = Reply::Error("connection refused");
+
+    static NETWORK: LazyLock<NetworkView> =
+        LazyLock::new(|| NetworkView::from_system(LONG_TIMEOUT));
+
+    /// The reaction of a mock server to one request.
+    #[derive(Debug, Clone, Copy)]
+    enum Reply {
+        Block,
+        Null,
+        Error(&'static str),
+        /// The reply of a follower's op-conductor that reaches only its execution client.
+        OpNodeDown,
+        Disconnect,
+        Hang,
+    }
+
+    /// Starts a server that gives the `replies` in order, and then repeats the last one.
+    fn serve_replies(replies: &[Reply]) -> RpcAddress {
+        let replies = replies.to_vec();
+        let request_count = AtomicUsize::new(0);
+        let address = serve(move |request| {
+            let position = request_count.fetch_add(1, Ordering::SeqCst);
+            match replies[position.min(replies.len() - 1)] {
+                Reply::Block => Response::json_rpc(request, |_, _| {
+                    Ok(json!({"blockRef": {"hash": block(HEAD).hash}}))
+                }),
+                Reply::Null => Response::json_rpc(request, |_, _| Ok(json!(null))),
+                Reply::Error(message) => Response::json_rpc(request, |_, _| Err(message.into())),
+                Reply::OpNodeDown => Response::json_rpc(request, |method, _| match method {
+                    "eth_getBlockByNumber" => Err(NOT_LEADER.into()),
+                    _ => Err("connection refused".into()),
+                }),
+                Reply::Disconnect => Response::Disconnect,
+                Reply::Hang => Response::Hang,
+            }
+        });
+        RpcAddress::new("127.0.0.1", address.port())
+    }
+
+    /// Returns a sampler that reaches only the op-conductor of b, which gives the `replies`.
+    fn sampler_with(replies: &[Reply]) -> Sampler<'static> {
+        let timeouts = StatusTimeouts {
+            failover: LONG_TIMEOUT,
+            ..StatusTimeouts::from_request_timeout(LONG_TIMEOUT)
+        };
+        let roster = Roster::new(Vec::new(), Vec::new());
+        let mut sampler = Sampler::new(&NETWORK, roster, Vec::new(), Vantage::Remote, timeouts);
+        sampler.contacts.push(Contact {
+            id: Some("b".to_owned()),
+            member: None,
+            identity: Identity::Confirmed,
+            conductor: Some(serve_replies(replies)),
+            op_node: None,
+            target_index: None,
+            url_number: None,
+            local: None,
+            is_listed: false,
+            listed_as: None,
+            announced_address: None,
+            has_wrong_url: false,
+            own_address: None,
+        });
+        sampler
+    }
+
+    fn server_b(cluster: &Cluster) -> ServerObservation {
+        cluster.0.server("b").unwrap().clone()
+    }
+
+    /// Returns b after a probe of the execution clients.
+    fn probe_b(sampler: &mut Sampler<'_>, cluster: Cluster) -> ServerObservation {
+        let mut cluster = cluster.server("b", |server| server.client_sync = ClientSync::Unknown);
+        sampler.probe_clients(&mut cluster.0);
+        server_b(&cluster)
+    }
+
+    #[test]
+    fn proxy_is_asked_unless_op_node_gives_a_definite_answer() {
+        let server = server_b(&Cluster::healthy());
+        for (direct, proxied, expected) in [
+            (Reply::Block, MISSING, BlockLookup::Found),
+            (MISSING, Reply::Block, BlockLookup::NotFound),
+            (Reply::Disconnect, MISSING, BlockLookup::NotFound),
+            (FAILED, Reply::Error(NOT_LEADER), BlockLookup::Found),
+            (FAILED, Reply::Disconnect, BlockLookup::Failed),
+            (Reply::Null, Reply::Null, BlockLookup::Unanswered),
+        ] {
+            let mut sampler = sampler_with(&[proxied]);
+            sampler.contacts[0].op_node = Some(serve_replies(&[direct]));
+            let lookup = sampler.look_up_block(&server, HEAD);
+            assert_eq!(lookup, expected, "{direct:?}, {proxied:?}");
+        }
+    }
+
+    #[test]
+    fn proxy_decides_if_the_url_of_op_node_is_wrong_or_has_failed() {
+        let mut sampler = sampler_with(&[MISSING]);
+        sampler.contacts[0].op_node = Some(serve_replies(&[Reply::Block]));
+        for cluster in [
+            Cluster::healthy().server("b", |server| server.has_wrong_url = true),
+            Cluster::healthy().server("b", |server| {
+                server.op_node_rpc_failure = Some(NoResponse::Timeout);
+            }),
+        ] {
+            let lookup = sampler.look_up_block(&server_b(&cluster), HEAD);
+            assert_eq!(lookup, BlockLookup::NotFound);
+        }
+    }
+
+    #[test]
+    fn late_block_is_found_only_within_the_patience() {
+        let server = server_b(&Cluster::healthy());
+        for (patience, expected) in [
+            (LONG_TIMEOUT, BlockLookup::Found),
+            (Duration::ZERO, BlockLookup::NotFound),
+        ] {
+            let sampler = sampler_with(&[MISSING, MISSING, Reply::Block]);
+            assert_eq!(sampler.wait_for_block(&server, HEAD, patience), expected);
+        }
+    }
+
+    #[test]
+    fn probe_is_reused_until_it_expires() {
+        let mut sampler = sampler_with(&[Reply::Block, MISSING]);
+        for _ in 0..2 {
+            let server = probe_b(&mut sampler, Cluster::healthy());
+            assert_eq!(server.client_sync, ClientSync::Current);
+        }
+        assert!(sampler.client_probes["b"].expires_at >= LONG_TIMEOUT);
+
+        sampler.client_probes.get_mut("b").unwrap().expires_at = Duration::ZERO;
+        let server = probe_b(&mut sampler, Cluster::healthy());
+        assert_eq!(server.client_sync, ClientSync::BehindChain);
+        assert!(sampler.client_probes["b"].expires_at <= sampler.elapsed() + FAULT_LIFETIME);
+    }
+
+    #[test]
+    fn probe_does_not_outlive_a_restart() {
+        let mut sampler = sampler_with(&[Reply::Block, MISSING]);
+        for (cluster, expected) in [
+            (Cluster::healthy(), ClientSync::Current),
+            (Cluster::healthy().down("b"), ClientSync::Unknown),
+            (Cluster::healthy(), ClientSync::BehindChain),
+        ] {
+            assert_eq!(probe_b(&mut sampler, cluster).client_sync, expected);
+        }
+    }
+
+    #[test]
+    fn proxy_shows_a_dead_op_node_unless_that_op_node_has_responded() {
+        let mut sampler = sampler_with(&[Reply::OpNodeDown]);
+        let hidden = probe_b(&mut sampler, Cluster::healthy());
+        assert_eq!(hidden.op_node, Backend::Failed(NoResponse::BackendError));
+        assert_eq!(hidden.execution_client, Backend::NotVisible);
+
+        let visible = probe_b(&mut sampler, Cluster::healthy().with_members_file());
+        assert!(!visible.has_failed_backend());
+    }
+
+    #[test]
+    fn possible_sequencer_and_failed_or_guessed_server_are_not_probed() {
+        let healthy = Cluster::healthy;
+        let clusters = [
+            healthy().leader(Some("b")),
+            healthy().conductors(&["b"], |response| response.is_leader = true),
+            healthy().overridden("b"),
+            healthy().sequencing("b", Some(true)),
+            healthy().unhealthy(&["b"]),
+            healthy().server("b", |server| {
+                server.op_node = Backend::Failed(NoResponse::Timeout)
+            }),
+            healthy().server("b", |server| server.identity = Identity::Guessed),
+            healthy().unreachable("b"),
+        ];
+        let mut sampler = sampler_with(&[Reply::Block]);
+        for (row, cluster) in clusters.into_iter().enumerate() {
+            let server = probe_b(&mut sampler, cluster);
+            assert_eq!(server.client_sync, ClientSync::Unknown, "row {row}");
+        }
+        assert_eq!(
+            probe_b(&mut sampler, healthy()).client_sync,
+            ClientSync::Current
+        );
+    }
+
+    #[test]
+    fn head_is_missed_only_by_a_standby_of_an_advancing_chain_that_times_out_twice() {
+        let healthy = Cluster::healthy;
+        let nonvoter = healthy().server("b", |server| {
+            server.member.as_mut().unwrap().suffrage = Suffrage::Nonvoter;
+        });
+        let cases = [
+            (healthy(), Outcome::TimedOut, Some(HEAD)),
+            (healthy(), Outcome::Sync(ClientSync::Current), None),
+            (nonvoter, Outcome::TimedOut, None),
+            (healthy().unhealthy(&["b"]), Outcome::TimedOut, None),
+            (healthy().behind("b", 20), Outcome::TimedOut, None),
+            (healthy().halted(), Outcome::TimedOut, None),
+        ];
+        let mut sampler = sampler_with(&[Reply::Hang]);
+        sampler.request_timeout = SHORT_TIMEOUT;
+        for (row, (mut cluster, outcome, expected)) in cases.into_iter().enumerate() {
+            let earlier = ClientProbe {
+                outcome,
+                expires_at: LONG_TIMEOUT,
+            };
+            sampler.client_probes.insert("b".to_owned(), earlier);
+            sampler.probe_leader_head(&mut cluster.0);
+            assert_eq!(
+                server_b(&cluster).missing_leader_head,
+                expected,
+                "row {row}"
+            );
+        }
+    }
+}
