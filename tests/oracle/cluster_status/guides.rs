@@ -29,9 +29,10 @@ const UPGRADE_GUIDE: &str = include_str!("../../../docs/guides/upgrade-testing.m
 const IN_CONTAINER: &str = "unshare --pid --fork --mount-proc op-conductor-init";
 
 /// Each text in the guides that depends on the deployment, and its replacement in this test.
-const REPLACEMENTS: [(&str, &str); 13] = [
+const REPLACEMENTS: [(&str, &str); 15] = [
     ("sudo ", ""),
     ("docker compose run --rm op-conductor-init", IN_CONTAINER),
+    ("docker/test.sh op-conductor-init", IN_CONTAINER),
     ("deploy/kubernetes/tools/run.sh", IN_CONTAINER),
     ("op-conductor-{0,1,2}.op-conductor", "seq-{1,2,3}.example"),
     (
@@ -42,6 +43,7 @@ const REPLACEMENTS: [(&str, &str); 13] = [
     ("/var/lib/prometheus/node-exporter", "metrics"),
     ("/var/lib/op-conductor", "raft-state"),
     (" /backups", " backups"),
+    ("/etc/op-conductor/config.toml", "config.toml"),
     (" /config.toml", " config.toml"),
     ("sequencer-1", "s0"),
     ("sequencer-2", "s1"),
@@ -179,7 +181,9 @@ impl MonitoredCluster {
         let config: Vec<&str> = code_lines(MONITORING_GUIDE, "toml").collect();
         let config = monitored.adapt(&config.join("\n"));
         fs::write(monitored.home_dir.join("config.toml"), config).unwrap();
-        fs::create_dir(monitored.home_dir.join("metrics")).unwrap();
+        for name in ["metrics", "raft-state-replay"] {
+            fs::create_dir(monitored.home_dir.join(name)).unwrap();
+        }
         monitored
     }
 
