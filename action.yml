@@ -20,7 +20,7 @@ inputs:
     description: Set to true to test the container image of the latest op-conductor release.
     default: ""
   deployed:
-    description: The release or image that you run. With newest, the action tests the rolling upgrade from it to the latest release.
+    description: The release or image that you run. The action tests the rolling upgrade from it to each of images, and with newest to the latest release.
     default: ""
   upgrades:
     description: Comma-separated rolling upgrades to test, such as v0.9.3..v0.9.4.
@@ -115,7 +115,8 @@ runs:
       shell: bash
       run: |
         "$GITHUB_ACTION_PATH/docs/ci/images.sh" load "$RUNNER_TEMP/op-conductor-images.tar" || true
-        "$GITHUB_ACTION_PATH/docs/ci/check.sh" gate
+        # To cancel a job, the runner signals only this process.
+        exec "$GITHUB_ACTION_PATH/docs/ci/check.sh" gate
       env:
         STATE_DIR: ${{ inputs.state-dir }}
         SAMPLE: ${{ inputs.sample }}

@@ -6,7 +6,8 @@
 #   TARGETS     releases, raft:<version>, or both, with commas; without it, the newest release that can be built
 #   UPGRADES    FROM..TO, with commas
 #   NEWEST      true: boots the image of op-conductor's newest release
-#   DEPLOYED    a release or an image: with NEWEST, tests the rolling upgrade from it to the newest release instead
+#   DEPLOYED    a release or an image: tests the rolling upgrade from it to each image in OP_CONDUCTOR_INIT_GATE_IMAGE, and
+#               with NEWEST to the newest release
 #   FAIL_ON     error (default) or warning: from which severity on verify and gate fail the job
 #   CONFIG      file with these and all other flags; default: gate.toml, when there is one
 #   FORMAT      text (default), json or github
@@ -36,6 +37,17 @@ if [ "$step" != gate ] && [ "${SAMPLE:-}" != true ]; then
         ${reports:+--junit "$reports/verify.xml" --html "$reports/verify.html"} || verified=$?
 fi
 
+if [ -n "${DEPLOYED:-}" ] && [ "$step" != verify ]; then
+    for image in $(echo "${OP_CONDUCTOR_INIT_GATE_IMAGE:-}" | tr , ' '); do
+        [ "$image" = "$DEPLOYED" ] || UPGRADES=${UPGRADES:+$UPGRADES,}$DEPLOYED..$image
+    done
+    if [ "${NEWEST:-}" != true ] && [ -z "${OP_CONDUCTOR_INIT_GATE_IMAGE:-}" ]; then
+        prefix='warning: '
+        [ "${FORMAT:-}" != github ] || prefix=::warning::
+        echo "${prefix}deployed has no effect without newest or images; to test another upgrade, set upgrades to FROM..TO" >&2
+    fi
+fi
+
 if [ "${NEWEST:-}" = true ] && [ "$step" != verify ]; then
     images=us-docker.pkg.dev/oplabs-tools-artifacts/images
     newest=$(git ls-remote --refs --tags https://github.com/ethereum-optimism/optimism 'op-conductor/v*' |
@@ -62,7 +74,15 @@ if [ "$step" != verify ]; then
     [ "${SAMPLE:-}" != true ] || sample=--sample
     op-conductor-init gate $sample ${state:+--state-dir "$state"} ${TARGETS:+--target "$TARGETS"} \
         ${UPGRADES:+--upgrade "$UPGRADES"} ${FAIL_ON:+--fail-on "$FAIL_ON"} \
-        ${reports:+--junit "$reports/gate.xml" --html "$reports/gate.html"} || accepted=$?
+        ${reports:+--junit "$reports/gate.xml" --html "$reports/gate.html"} &
+    # A cancelled job signals only this script, but gate needs the signal to write its reports. Each signal interrupts wait.
+    gate=$!
+    trap 'waiting=true; kill -TERM "$gate" 2>/dev/null' INT TERM
+    waiting=true
+    while [ "$waiting" = true ]; do
+        waiting=false
+        wait "$gate" || accepted=$?
+    done
 fi
 
 [ "$verified" -eq 0 ] || exit "$verified"

@@ -150,6 +150,34 @@ fn job_is_inconclusive_if_the_newest_release_cannot_be_listed() {
 }
 
 #[test]
+fn deployed_release_is_upgraded_to_each_image_or_causes_a_warning() {
+    let dir = temp_dir();
+    let run_with_images = |images| {
+        shell_with_stubs(dir.path(), &[("op-conductor-init", "echo \"$@\"")])
+            .env("DEPLOYED", "v0.9.4")
+            .env("OP_CONDUCTOR_INIT_GATE_IMAGE", images)
+            .args([&format!("{ROOT}/docs/ci/check.sh"), "gate"])
+            .capture()
+            .expect_exit(0)
+    };
+    let output = run_with_images("a:1,b:2").expect_in_stdout("--upgrade v0.9.4..a:1,v0.9.4..b:2 ");
+    assert_eq!(output.stderr, "");
+    run_with_images("").expect_in_stderr("deployed has no effect");
+}
+
+#[test]
+fn cancelled_job_passes_the_signal_to_gate_and_waits_for_its_report() {
+    let dir = temp_dir();
+    let gate = "trap 'sleep 1; echo report; exit 7' TERM; sleep 1; kill -TERM $PPID
+                for _ in $(seq 300); do sleep 0.1; done";
+    shell_with_stubs(dir.path(), &[("op-conductor-init", gate)])
+        .args([&format!("{ROOT}/docs/ci/check.sh"), "gate"])
+        .capture()
+        .expect_exit(7)
+        .expect_in_stdout("report");
+}
+
+#[test]
 fn image_cache_keeps_only_the_last_build_of_each_release() {
     let dir = temp_dir();
     let list = "3 x/op-conductor:v0.9.4-aa\n3 x/op-conductor:v0.9.4-ab\n2 x/stub:v0.9.4-cc\n1 \
