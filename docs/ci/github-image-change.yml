@@ -14,7 +14,7 @@ jobs:
       # The checkout merges the pull request, so its first parent has the deployed image.
       - id: images
         run: echo "upgrade=$(git show HEAD^:deploy/op-conductor.image)..$(cat deploy/op-conductor.image)" >>"$GITHUB_OUTPUT"
-      # Replace this with the command that copies your latest backup of all servers into the directory backup.
+      # Replace this with the command that copies the latest backup of one server, or of each, into the directory backup.
       - run: ./scripts/fetch-latest-backup backup
       - uses: OWNER/op-conductor-init@REF
         with:

@@ -29,6 +29,8 @@ pub(crate) use reachability::{
     suggest_address, unreachable_members,
 };
 #[doc(hidden)]
+#[cfg(feature = "gate")]
+pub(crate) use server_id::check_existing_id;
 pub use server_id::check_id;
 pub(crate) use server_id::{check_new_id, find_member_id, have_common_member};
 pub use spec::{ClusterSpec, Election, SpecError, SpecErrors, SpecField, SpecText, SpecWarning};

@@ -49,7 +49,7 @@ pub fn check_id(id: &str) -> Result<(), NameError> {
 
 /// Checks the id of an existing server. op-conductor runs with any id that is a single path
 /// component.
-pub(super) fn check_existing_id(id: &str) -> Result<(), NameError> {
+pub(crate) fn check_existing_id(id: &str) -> Result<(), NameError> {
     if let Some(found) = id.chars().find(|c| matches!(c, '/' | '\0')) {
         return Err(NameError::Separator { found });
     }

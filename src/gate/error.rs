@@ -159,8 +159,8 @@ impl Error {
         match self {
             Error::InUse { .. } => Some("stop the servers first, or pass a backup of the state"),
             Error::TooFew { .. } => Some(
-                "pass the directories of all servers, or recover the cluster first with `recover \
-                 plan`",
+                "pass the directories of all servers, or a backup of one server. If the other \
+                 servers are lost, recover the cluster first with `recover plan`",
             ),
             Error::NoMembers { .. } | Error::NoWinner => {
                 Some("run `verify` on the state for details")

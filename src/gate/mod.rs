@@ -21,6 +21,7 @@ mod docker;
 mod docker_endpoint;
 mod error;
 mod exit;
+mod host_backups;
 mod host_fault;
 mod image;
 mod labels;
@@ -35,6 +36,7 @@ mod reported_member;
 mod reseed;
 mod rpc;
 mod run;
+mod sample_block;
 mod sequencer_containers;
 mod settings;
 mod stack;
@@ -56,6 +58,7 @@ pub(crate) use cleanup::{list_own_networks, remove_abandoned_runs, remove_all};
 pub use compat::{CallError, Happened, Moment, NoImage, StateCopyError, docker_answers};
 pub use docker::check_docker;
 pub use error::{Cause, Error};
+pub(crate) use host_backups::{BackupUse, RestoredBackup};
 pub use image::Image;
 pub(crate) use image::{Deployment, TargetMeaning, find_meaning};
 pub use options::{GateOptions, Stack};
@@ -64,6 +67,9 @@ pub(crate) use report::Fault;
 pub use report::{BootedImage, Check, Status, TargetReport};
 pub use run::run;
 pub(crate) use run::{Observer, report_before_start, run_with_settings};
+#[doc(hidden)]
+pub use sample_block::SAMPLE_HEAD;
+pub(crate) use sample_block::SampleBlock;
 pub(crate) use settings::{Settings, VerbatimFlag};
 #[doc(hidden)]
 pub use stack::MAX_SERVERS;
@@ -91,12 +97,6 @@ pub mod testing {
 /// The label of every container and network that the gate creates. Its value is the network's name.
 #[doc(hidden)]
 pub const LABEL: &str = "op-conductor-init.cluster";
-
-/// An Ecotone block that every known release can decode, for use when no unsafe head is available.
-///
-/// It was encoded by op-service/eth; see tests/vectors/payload/README.md.
-#[doc(hidden)]
-pub const SAMPLE_HEAD: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ssz");
 
 /// The port, inside each container, of the program's JSON-RPC server or of the Raft-only node's
 /// REST API.

@@ -11,12 +11,13 @@ use serde::Serialize;
 use super::boot_or_upgrade::{Job, Upgrade};
 use super::checks::{CheckKind, Direction, SNAPSHOT_FLAGS, UntestedCheck};
 use super::conductor_help::FlagChanges;
+use super::host_backups::BackupUse;
 use super::image::Image;
 use super::settings::IgnoredSetting;
 use super::state_copy::{StateCopy, describe_finding};
 use super::target::Target;
 use super::timeline::TimelineEvent;
-use crate::payload::Head;
+use crate::payload::{Head, Version};
 use crate::report::junit;
 use crate::text::one_line;
 
@@ -60,6 +61,9 @@ pub struct Check {
     pub seconds: f64,
     #[serde(skip)]
     pub(crate) kind: CheckKind,
+    /// Whether the check was skipped for a reason that counts as a warning.
+    #[serde(skip)]
+    pub(super) is_warning: bool,
 }
 
 impl Check {
@@ -70,6 +74,7 @@ impl Check {
             detail,
             seconds,
             kind,
+            is_warning: false,
         }
     }
 
@@ -240,6 +245,12 @@ pub struct TargetReport {
     /// `verify`'s warnings about the state, one line each.
     #[serde(skip)]
     pub(super) state_warnings: Vec<String>,
+    /// The version of the unsafe head, and of the blocks that the checks build on it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) block_version: Option<Version>,
+    /// How the state was built, if the latest backup holds no quorum.
+    #[serde(skip)]
+    pub(super) backup_use: Option<BackupUse>,
 }
 
 impl TargetReport {
@@ -288,6 +299,8 @@ impl TargetReport {
             observed_seconds: None,
             timeline_end: None,
             state_warnings: state.warnings.iter().map(describe_finding).collect(),
+            block_version: state.block_version(job),
+            backup_use: state.backup_use.clone(),
         }
     }
 
@@ -330,12 +343,13 @@ impl TargetReport {
 
     /// Returns whether the job has a warning, or a check that could not run on this cluster.
     pub(crate) fn has_warnings(&self) -> bool {
-        !self.warnings.is_empty() || self.untested_checks().next().is_some()
+        !self.warnings.is_empty() || self.checks.iter().any(|check| check.is_warning)
     }
 
     /// Returns notes that help to interpret the checks.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
+        notes.extend(self.backup_use.iter().map(BackupUse::to_string));
         notes.extend(self.describe_not_tested());
         if let Some(Head { number, hash, .. }) = &self.chain {
             notes.push(format!(
@@ -354,6 +368,9 @@ impl TargetReport {
         notes.extend(self.known_limit.map(str::to_owned));
         notes.extend(self.flag_changes.iter().flat_map(FlagChanges::notes));
         notes.extend(self.settings_notes());
+        if let Some(version) = self.block_version {
+            notes.push(format!("block version: {version}"));
+        }
         let has_used_snapshot_flags = self.checks.iter().any(|check| {
             check.kind.overrides_snapshot_settings() && check.outcome != Status::Skipped
         });

@@ -336,7 +336,7 @@ impl Runner<'_> {
             .iter()
             .map(|_| network.next_name("stub"))
             .collect();
-        let head = self.state.head_payload();
+        let head = self.state.head_payload(self.job);
         try_join_all(
             hosts
                 .iter()
@@ -443,9 +443,12 @@ impl Runner<'_> {
 
     /// Records the result of the running check. An inconclusive result is returned as the error.
     fn record(&mut self, result: CheckResult) -> Result<(), Error> {
+        let is_warning = matches!(result, Err(CheckError::Skipped(_)));
         let (outcome, detail) = match result {
             Ok(detail) => (Status::Passed, detail),
-            Err(CheckError::Skipped(reason)) => (Status::Skipped, reason),
+            Err(CheckError::Skipped(reason) | CheckError::HostTooSlow(reason)) => {
+                (Status::Skipped, reason)
+            }
             Err(CheckError::Failed(reason)) => {
                 self.report.fault = Some(Fault::Release);
                 (Status::Failed, reason)
@@ -461,7 +464,10 @@ impl Runner<'_> {
             Err(CheckError::Inconclusive(error)) => return Err(error),
         };
         if let Some(kind) = self.pending.pop_front() {
-            let check = Check::new(kind, outcome, detail, seconds_since(self.check_start));
+            let check = Check {
+                is_warning,
+                ..Check::new(kind, outcome, detail, seconds_since(self.check_start))
+            };
             if outcome == Status::Skipped {
                 self.report.not_tested.push(UntestedCheck {
                     name: kind.to_string(),

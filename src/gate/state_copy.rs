@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use super::address_map::{MovedServer, plan_address_changes};
 use super::boot_or_upgrade::Job;
 use super::node_spec::RaftAddress;
-use super::{Error, POLL_INTERVAL, SAMPLE_HEAD};
+use super::{BackupUse, Error, POLL_INTERVAL, SampleBlock};
 use crate::durable::{TempDir, temp_dir};
-use crate::payload::Head;
+use crate::payload::{Head, Version};
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity};
 use crate::restore::rewrite_members::{NewNames as _, rewrite_members};
@@ -50,6 +50,8 @@ pub struct StateCopy {
     /// The reason why the unsafe head cannot be decoded. If it is set, `head` is `None` although
     /// the state may have one.
     pub(crate) head_error: Option<String>,
+    /// How the copy was built, if the latest backup holds no quorum.
+    pub(crate) backup_use: Option<BackupUse>,
 }
 
 impl StateCopy {
@@ -71,13 +73,23 @@ impl StateCopy {
 
         // The original is verified, because the copy contains only the files that Raft reads.
         let report = verify(path, None, &())?;
-        let members = report.members().ok_or_else(|| Error::NoMembers {
-            path: path.to_owned(),
-        })?;
-        let state = StateCopy::from_report(root, &report, members.configuration.as_ref());
+        let state = StateCopy::prepare(root, &report, path);
         drop(locks);
+        state
+    }
 
-        state.ensure_quorum_is_present(path)?;
+    /// Makes the copy in `root` ready to boot, given the report on its servers. The errors name
+    /// `original_path`.
+    pub(super) fn prepare(
+        root: TempDir,
+        report: &verify::Report,
+        original_path: &Path,
+    ) -> Result<StateCopy, Error> {
+        let members = report.members().ok_or_else(|| Error::NoMembers {
+            path: original_path.to_owned(),
+        })?;
+        let state = StateCopy::from_report(root, report, members.configuration.as_ref());
+        state.ensure_quorum_is_present(original_path)?;
         state.rewrite_addresses()?;
         Ok(state)
     }
@@ -122,6 +134,7 @@ impl StateCopy {
                 .cloned()
                 .collect(),
             head_error,
+            backup_use: None,
         }
     }
 
@@ -184,10 +197,20 @@ impl StateCopy {
 
     /// Returns the encoded envelope of the unsafe head. If the state has none, returns a sample
     /// block, because a stub always needs a chain.
-    pub(super) fn head_payload(&self) -> &[u8] {
-        self.head
-            .as_ref()
-            .map_or(SAMPLE_HEAD, |(_, payload)| payload)
+    pub(super) fn head_payload(&self, job: &Job) -> &[u8] {
+        match &self.head {
+            Some((_, payload)) => payload,
+            None => SampleBlock::for_job(job).envelope,
+        }
+    }
+
+    /// Returns the version of the blocks that `job` commits, unless the unsafe head is undecodable.
+    pub(super) fn block_version(&self, job: &Job) -> Option<Version> {
+        match (&self.head, &self.head_error) {
+            (Some((head, _)), _) => Some(head.version),
+            (None, Some(_)) => None,
+            (None, None) => Some(SampleBlock::for_job(job).version),
+        }
     }
 
     /// Returns the directory of a server in the copy.
@@ -336,6 +359,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::{ClusterSpec, SpecText};
+    use crate::gate::SAMPLE_HEAD;
     use crate::generate::{self, WriteOptions};
     use crate::plan::Plan;
     use crate::raft::{META_FILE, STATE_FILE};

@@ -67,11 +67,11 @@ impl GateProcess {
     }
 }
 
-fn run_gate(args: &[&str]) -> RunOutput {
+pub(crate) fn run_gate(args: &[&str]) -> RunOutput {
     GateProcess::spawn(args, &[]).wait()
 }
 
-fn run_gate_without_docker(args: &[&str]) -> RunOutput {
+pub(crate) fn run_gate_without_docker(args: &[&str]) -> RunOutput {
     GateProcess::spawn(args, &NO_DOCKER).wait()
 }
 
@@ -83,7 +83,7 @@ fn docker(args: &[&str]) -> String {
 }
 
 /// Parses the JSON output of `gate`, and asserts that it matches the schema.
-fn parse_report(output: &RunOutput) -> Value {
+pub(crate) fn parse_report(output: &RunOutput) -> Value {
     let report = output.json();
     let validator = jsonschema::validator_for(&strict_schema("gate")).unwrap();
     let errors: Vec<String> = validator
@@ -330,23 +330,23 @@ fn state_dir_can_be_a_backup_or_a_directory_of_backups() {
 }
 
 #[test]
-fn refusal_of_a_single_server_backup_names_the_backup() {
+fn blocks_are_older_only_for_a_release_that_cannot_decode_current_ones() {
     let dir = tempfile::tempdir().unwrap();
-    let state = dir.path().join("state");
-    let backups = dir.path().join("backups");
-    generate_state_with_head(&state);
-    create_backup(&state.join("a"), &backups, &["--archive"]);
-
-    let output = run_gate_without_docker(&["--state-dir", backups.to_str().unwrap()]);
-
-    let backup_prefix = format!("--state-dir: {}/raft-backup-", backups.display());
-    assert!(output.stderr.contains(&backup_prefix), "{output}");
-    assert!(
-        output
-            .stderr
-            .contains("-a.tar.zst: found state for 1 of 3 voters"),
-        "{output}"
-    );
+    generate_state(&dir.path().join("no-head"), "a:1000,b:1000,c:1000", &[]);
+    let targets = "--target=v0.1.0-rc.1,v0.9.4,registry.example/op-conductor:v1";
+    for state in ["--sample", "no-head"] {
+        let args = [state, targets, "--upgrade=v0.1.0-rc.1..v0.9.4"];
+        let report = report_in_directory(dir.path(), &args);
+        for (index, version) in ["V3", "V4", "V4", "V3"].into_iter().enumerate() {
+            let target = &report["targets"][index];
+            assert_eq!(target["block_version"], version, "{report:#}");
+            assert_eq!(target["checks"][0]["outcome"], "passed", "{report:#}");
+        }
+    }
+    for (target, version) in [("v0.9.4", "V4"), ("v0.1.0-rc.1", "V3")] {
+        let report = report_in_directory(dir.path(), &["--sample", "--target", target]);
+        assert_eq!(report["unsafe_head"]["version"], version);
+    }
 }
 
 #[test]

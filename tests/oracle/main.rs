@@ -33,6 +33,7 @@ mod differential;
 mod explain_log_messages;
 mod fsync_order;
 mod gate;
+mod gate_backups;
 mod gate_coverage;
 mod gate_defects;
 mod gate_environment;

@@ -180,7 +180,7 @@ impl CheckContext<'_> {
         let parent = self
             .last_committed_envelope
             .as_deref()
-            .unwrap_or(self.state.head_payload());
+            .unwrap_or(self.state.head_payload(self.job));
         let transaction_count = match size {
             BlockSize::Small => 1,
             BlockSize::Large => (1 << 20) / TRANSACTION_LEN,

@@ -205,7 +205,7 @@ impl CheckContext<'_> {
             .start_stub(
                 &image,
                 SHARED_STUB_OWNER,
-                self.state.head_payload(),
+                self.state.head_payload(self.job),
                 ChainHead::Seeded,
             )
             .await?;

@@ -8,7 +8,7 @@ use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::commands::generate;
 use crate::cli::failure::Failure;
 use crate::cluster::{ClusterSpec, Election, SpecText};
-use crate::gate::{SAMPLE_HEAD, StateCopy};
+use crate::gate::{SampleBlock, StateCopy};
 use crate::plan::Plan;
 
 /// The ids of the flags of `generate` that describe a cluster.
@@ -87,6 +87,7 @@ impl ClusterOptions {
     pub(super) fn generate_state(
         &self,
         head_options: &HeadOptions,
+        sample_block: SampleBlock,
     ) -> Result<(TestedState, StateCopy), Failure> {
         let (origin, text) = if self.is_given() {
             (TestedState::Generated, self.spec_text())
@@ -101,7 +102,7 @@ impl ClusterOptions {
         if let Some(head) = &head {
             plan = plan.with_payload(&head.bytes);
         } else if origin == TestedState::Sample {
-            plan = plan.with_payload(SAMPLE_HEAD);
+            plan = plan.with_payload(sample_block.envelope);
         }
 
         let copy = StateCopy::from_plan(&plan).map_err(Failure::new)?;

@@ -16,6 +16,7 @@ mod timeline_svg;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::slice::from_ref;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -41,8 +42,8 @@ use crate::cli::render::output::{error_if_quiet, print, print_json, print_workfl
 use crate::cli::render::output_file::{check_distinct_reports, try_write_report, warn_not_written};
 use crate::cli::render::text::{pluralize, shell_quote_path};
 use crate::gate::{
-    self, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer, Settings, Stack,
-    StateCopy, Status, Target, TargetReport, Upgrade, VerbatimFlag,
+    self, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer, SampleBlock,
+    Settings, Stack, StateCopy, Status, Target, TargetReport, Upgrade, VerbatimFlag,
 };
 use crate::payload::Release;
 use crate::report::junit;
@@ -229,12 +230,23 @@ pub(crate) fn restrict_head_flag(arg: clap::Arg) -> clap::Arg {
 struct TestRun {
     tested_state: TestedState,
     copy: StateCopy,
+    /// The sample cluster with older blocks, if the sample is tested.
+    older_sample: Option<StateCopy>,
     settings: Settings,
     /// One report per job. Until a job has finished, its report says that it was interrupted.
     reports: Mutex<Vec<TargetReport>>,
 }
 
 impl TestRun {
+    /// Returns the older sample if all of `jobs` need it, and otherwise the run's state.
+    fn copy_for(&self, jobs: &[Job]) -> &StateCopy {
+        let needs_older_blocks = |job| SampleBlock::for_job(job) == SampleBlock::OLDER;
+        match &self.older_sample {
+            Some(older) if jobs.iter().all(needs_older_blocks) => older,
+            _ => &self.copy,
+        }
+    }
+
     fn reports(&self) -> Vec<TargetReport> {
         self.reports
             .lock()
@@ -278,23 +290,34 @@ impl Options {
     /// Reads the settings and copies the state. Fails if no release could run on that state.
     fn prepare_run(&self) -> Result<TestRun, Failure> {
         let settings = self.read_settings()?;
+        let generate = |block| self.cluster.generate_state(&self.head, block);
         let (tested_state, copy) = match self.state_dir() {
             Some(path) => state_source::copy_state(path)?,
-            None => self.cluster.generate_state(&self.head)?,
+            None => generate(SampleBlock::CURRENT)?,
         };
-        let mut reports = Vec::new();
-        for job in self.jobs() {
-            copy.check_for(&job)
-                .map_err(|error| state_source::state_failure(&error, str::to_owned))?;
-            reports.push(gate::report_before_start(&copy, &job, self.gate_options()));
-        }
-        self.check_stack(&copy)?;
-        Ok(TestRun {
+        let older_sample = if tested_state == TestedState::Sample && !self.head.is_given() {
+            Some(generate(SampleBlock::OLDER)?.1)
+        } else {
+            None
+        };
+        let mut run = TestRun {
             tested_state,
             copy,
+            older_sample,
             settings,
-            reports: Mutex::new(reports),
-        })
+            reports: Mutex::default(),
+        };
+
+        let mut reports = Vec::new();
+        for job in self.jobs() {
+            let copy = run.copy_for(from_ref(&job));
+            copy.check_for(&job)
+                .map_err(|error| state_source::state_failure(&error, str::to_owned))?;
+            reports.push(gate::report_before_start(copy, &job, self.gate_options()));
+        }
+        run.reports = Mutex::new(reports);
+        self.check_stack(&run.copy)?;
+        Ok(run)
     }
 
     /// Runs the jobs until they finish or a signal arrives, and reports their results.
@@ -311,7 +334,7 @@ impl Options {
         progress.print_interactive(&format!(
             "Testing {}\n{}\n",
             one_line(&run.tested_state.to_string()),
-            text::describe_state(&run.copy)
+            text::describe_state(run.copy_for(&self.jobs()))
         ));
         let (result_sender, result_receiver) = oneshot::channel();
         let mut interrupt = None;
@@ -357,7 +380,7 @@ impl Options {
         let suggested_commands = self.suggest_commands(&run.tested_state, &reports);
         let outcome = GateOutcome {
             tested_state: &run.tested_state,
-            copy: &run.copy,
+            copy: run.copy_for(&self.jobs()),
             reports: &reports,
             suggested_commands: &suggested_commands,
             interrupt,
@@ -505,7 +528,7 @@ impl Options {
                     on_interim_report: &|report| run.set_report(index, report),
                 };
                 let report = gate::run_with_settings(
-                    &run.copy,
+                    run.copy_for(from_ref(&job)),
                     &job,
                     self.gate_options(),
                     &run.settings,
@@ -528,7 +551,9 @@ impl Options {
         reports: &[TargetReport],
     ) -> Vec<String> {
         let state_argument = match tested_state {
-            TestedState::Directory(path) | TestedState::Backup(path) => {
+            TestedState::Directory(path)
+            | TestedState::Backup(path)
+            | TestedState::Backups(path) => {
                 format!(" {}", shell_quote_path(path))
             }
             TestedState::Sample => String::new(),

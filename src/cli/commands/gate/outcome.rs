@@ -221,6 +221,7 @@ impl GateOutcome<'_> {
             outcome: self.status(),
             state_dir: state_dir.map(Path::to_string_lossy),
             state: self.tested_state.to_string(),
+            built_from: self.copy.backup_use.as_ref(),
             servers: &self.copy.members.servers,
             started: &self.copy.nodes,
             first_leaders: &self.copy.candidates,

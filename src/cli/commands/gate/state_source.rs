@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 
+use crate::backup::{self, Backup, SkipCause, is_later_in_series};
 use crate::cli::args::state_source::{self, unusable_backup};
+use crate::cli::commands::backups::report_skipped;
 use crate::cli::failure::Failure;
 use crate::cli::render::progress::ProgressBar;
 use crate::durable::{TempDir, temp_dir};
-use crate::gate::{Error, StateCopy};
+use crate::gate::{Error, RestoredBackup, StateCopy};
 use crate::report::FindingId;
 use crate::report::with_sources;
 use crate::restore::{self, RestoreOptions};
@@ -28,6 +30,8 @@ pub(super) enum TestedState {
     Directory(PathBuf),
     /// A backup, which was either named or is the latest one in a directory of backups.
     Backup(PathBuf),
+    /// A directory of backups, whose latest backup holds no quorum.
+    Backups(PathBuf),
     /// The state that `generate` would write with the given flags.
     Generated,
     /// The built-in sample cluster.
@@ -39,6 +43,7 @@ impl fmt::Display for TestedState {
         match self {
             TestedState::Directory(path) => path.display().fmt(f),
             TestedState::Backup(path) => write!(f, "the backup {}", path.display()),
+            TestedState::Backups(path) => write!(f, "the backup directory {}", path.display()),
             TestedState::Generated => f.write_str("the generated state"),
             TestedState::Sample => f.write_str("the sample cluster"),
         }
@@ -48,14 +53,69 @@ impl fmt::Display for TestedState {
 /// Copies the state directory or the backup at `path` to a temporary directory.
 pub(super) fn copy_state(path: &Path) -> Result<(TestedState, StateCopy), Failure> {
     let source = state_source::StateSource::open(path, restore_to_temp_dir)?;
-    let copy = StateCopy::copy(source.path())
-        .map_err(|error| state_failure(&error, |message| source.replace_temp_path(message)))?;
+    let copy = match StateCopy::copy(source.path()) {
+        Ok(copy) => copy,
+        Err(Error::TooFew { .. } | Error::NoNode { .. })
+            if Backup::open(&source.display_path).is_ok() =>
+        {
+            drop(source);
+            return copy_host_backups(path);
+        }
+        Err(error) => return Err(state_failure(&error, |text| source.replace_temp_path(text))),
+    };
     let origin = if source.is_unpacked() {
         TestedState::Backup(source.display_path)
     } else {
         TestedState::Directory(source.display_path)
     };
     Ok((origin, copy))
+}
+
+/// Builds a cluster from a backup without a quorum, or from a directory of such backups.
+fn copy_host_backups(path: &Path) -> Result<(TestedState, StateCopy), Failure> {
+    let (origin, backup_paths) = if Backup::open(path).is_ok() {
+        (TestedState::Backup(path.to_owned()), vec![path.to_owned()])
+    } else {
+        (TestedState::Backups(path.to_owned()), latest_backups(path)?)
+    };
+    let mut backups = Vec::new();
+    for path in backup_paths {
+        let directory = restore_to_temp_dir(&path)?;
+        backups.push(RestoredBackup { path, directory });
+    }
+    let copy = StateCopy::from_backups(path, &backups).map_err(|error| match error.downcast() {
+        Ok(error) => state_failure(&error, str::to_owned),
+        Err(error) => Failure::new(error).context("--state-dir"),
+    })?;
+    Ok((origin, copy))
+}
+
+/// Returns the latest backup of each voter in `directory`, newest first.
+///
+/// # Errors
+/// Fails if one of them is corrupt. Another backup is not used in its place, because that would hide
+/// the problem.
+fn latest_backups(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let selection = backup::select(directory, None, None)
+        .map_err(|error| Failure::from(error).context("--state-dir"))?;
+    let corrupt = selection.skipped.iter().find(|skipped| {
+        let mut chosen = selection.backups.iter();
+        matches!(skipped.cause, SkipCause::Corrupt | SkipCause::Unreadable)
+            && !chosen.any(|path| is_later_in_series(path, &skipped.backup))
+    });
+    if let Some(corrupt) = corrupt {
+        let error = anyhow!(
+            "--state-dir: the backup {} cannot be restored: {}",
+            corrupt.backup.display(),
+            corrupt.reason
+        );
+        return Err(
+            Failure::refused_if(corrupt.cause == SkipCause::Corrupt, error)
+                .hint("make a new backup on that host, or pass the path of an intact backup"),
+        );
+    }
+    report_skipped(&selection.skipped);
+    Ok(selection.backups)
 }
 
 /// Returns the failure for state that cannot be tested. `rewrite_paths` replaces temporary paths in

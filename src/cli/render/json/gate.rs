@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use crate::cli::failure::ErrorJson;
-use crate::gate::{MovedServer, Status, TargetReport};
+use crate::gate::{BackupUse, MovedServer, Status, TargetReport};
 use crate::payload::Head;
 use crate::raft::Server;
 use crate::report::Finding;
@@ -20,6 +20,9 @@ pub(crate) struct GateOutput<'a> {
     pub(crate) state_dir: Option<Cow<'a, str>>,
     /// A description of the tested state, such as "the sample cluster".
     pub(crate) state: String,
+    /// How the state was built, if the latest backup holds no quorum.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) built_from: Option<&'a BackupUse>,
     /// All members of the cluster.
     pub(crate) servers: &'a [Arc<Server>],
     /// The ids of the servers that have state and were started.

@@ -1,0 +1,40 @@
+//! The blocks on which a job runs if the user's state provides none.
+//!
+//! They were encoded by op-service/eth; see tests/vectors/payload/README.md.
+
+use super::{Job, Target};
+use crate::payload::Version;
+
+/// An Ecotone block that every known release can decode.
+#[doc(hidden)]
+pub const SAMPLE_HEAD: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ssz");
+
+/// A sample block, as an encoded envelope.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SampleBlock {
+    pub(crate) version: Version,
+    pub(crate) envelope: &'static [u8],
+}
+
+impl SampleBlock {
+    /// A block in the format that chains use today.
+    pub(crate) const CURRENT: SampleBlock = SampleBlock {
+        version: Version::V4,
+        envelope: include_bytes!("../../tests/vectors/payload/v4.ssz"),
+    };
+    /// A block for the releases from before Isthmus.
+    pub(crate) const OLDER: SampleBlock = SampleBlock {
+        version: Version::V3,
+        envelope: SAMPLE_HEAD,
+    };
+
+    /// Returns the current block, unless the job has a known release that cannot decode it.
+    pub(crate) fn for_job(job: &Job) -> SampleBlock {
+        let mut releases = job.targets().into_iter().filter_map(Target::release);
+        if releases.all(|release| release.can_read(SampleBlock::CURRENT.version)) {
+            SampleBlock::CURRENT
+        } else {
+            SampleBlock::OLDER
+        }
+    }
+}
