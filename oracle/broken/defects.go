@@ -62,12 +62,17 @@ var defects = map[string]func(*release){
 			r.setFlag("paused", "true")
 		}
 	},
-	"commits-large-blocks-slowly": func(r *release) {
+	"runs-on-slow-host": func(r *release) {
 		r.interceptAPI(commitMethod, func(c call) reply {
 			if len(c.Params) > 1<<20 {
 				time.Sleep(3 * time.Second)
 			}
-			return c.forward()
+			response := c.forward()
+			if response.Error != nil {
+				// A leader without a quorum has stepped down before the block arrives.
+				return failure("node is not the leader")
+			}
+			return response
 		})
 	},
 
@@ -158,7 +163,9 @@ var defects = map[string]func(*release){
 	},
 
 	// Control of the sequencer.
-	"starts-paused": func(r *release) { r.setFlag("paused", "true") },
+	"starts-paused":           func(r *release) { r.setFlag("paused", "true") },
+	"ignores-paused-flag":     func(r *release) { r.setFlag("paused", "false") },
+	"ignores-paused-variable": func(*release) { exitOnError(os.Unsetenv("OP_CONDUCTOR_PAUSED")) },
 	"never-stops-sequencer": func(r *release) {
 		r.interceptOpNode("admin_stopSequencer", func(call) reply { return success("0x" + strings.Repeat("0", 64)) })
 	},

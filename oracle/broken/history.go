@@ -14,14 +14,24 @@ import (
 	"time"
 )
 
-// haltedAge is the age from which a head is unhealthy with the gate's default settings.
-const haltedAge = 10 * time.Second
-
 var historicalDefects = map[string]func(*release){
 	// #9248: an unhealthy leader passed leadership on instead of starting its sequencer.
-	"never-restarts-halted-chain": func(r *release) { r.refuseOnHaltedChain("admin_startSequencer") },
+	"never-restarts-halted-chain": func(r *release) { r.refuseWhileUnhealthy("admin_startSequencer") },
 	// #10707: it did the same if op-node lacked the last block.
-	"never-restarts-one-block-behind": func(r *release) { r.refuseOnHaltedChain("admin_postUnsafePayload") },
+	"never-restarts-one-block-behind": func(r *release) { r.refuseWhileUnhealthy("admin_postUnsafePayload") },
+	// #9197: a server that was resumed did not ask op-node again whether its sequencer was active.
+	"ignores-stop-during-pause": func(r *release) {
+		var hasStarted atomic.Bool
+		r.interceptOpNode("", func(c call) reply {
+			if c.Method == "admin_sequencerActive" && hasStarted.Load() {
+				return success(true)
+			}
+			if c.Method == "admin_startSequencer" || c.Method == "admin_stopSequencer" {
+				hasStarted.Store(c.Method == "admin_startSequencer")
+			}
+			return c.forward()
+		})
+	},
 	// #12869
 	"lacks-batcher-proxy": func(r *release) { r.removeMethod("miner_setMaxDASize") },
 	// #10393
@@ -68,10 +78,12 @@ var historicalDefects = map[string]func(*release){
 	},
 }
 
-// refuseOnHaltedChain makes the calls of one of op-node's methods fail while the head is too old.
-func (r *release) refuseOnHaltedChain(method string) {
+// refuseWhileUnhealthy makes the calls of one of op-node's methods fail while op-conductor reports unhealthy. Like the
+// real bugs, it has no effect before the first health check.
+func (r *release) refuseWhileUnhealthy(method string) {
+	conductor := call{Version: "2.0", ID: json.RawMessage("1"), upstream: "http://127.0.0.1:" + r.flag("rpc.port")}
 	r.interceptOpNode(method, func(c call) reply {
-		if _, age := unsafeHead(c.send("optimism_syncStatus")); age > haltedAge {
+		if conductor.send("conductor_sequencerHealthy").Result == false {
 			return failure("the sequencer is unhealthy")
 		}
 		return c.forward()

@@ -199,6 +199,12 @@ impl Sequencer {
         }
     }
 
+    /// Stops a stub's active sequencer, as an operator would.
+    pub(super) async fn stop_stub_sequencer(&self) -> Result<(), Error> {
+        self.op_node.control(STOP_SEQUENCER, &json!([])).await?;
+        Ok(())
+    }
+
     /// Makes a stub simulate `fault` instead of its current one.
     pub(super) async fn set_fault(&self, fault: StubFault) -> Result<(), Error> {
         self.op_node

@@ -106,14 +106,44 @@ pub(crate) fn verdict(report: &Value) -> &str {
 }
 
 #[test]
-fn a_slow_commit_is_only_a_warning() {
-    let release = BrokenRelease::build("commits-large-blocks-slowly");
-    let args = ["--target", &release.image, "--checks", "large-block"];
-    let output = Workspace::new(&["a"]).run_gate(&args).expect_exit(0);
-    assert!(
-        output.stdout.starts_with("WARNING: ") && output.stdout.contains("1 MiB took"),
-        "{output}"
-    );
+fn a_slow_host_causes_no_warning() {
+    let release = BrokenRelease::build("runs-on-slow-host");
+    let args = [
+        "--target",
+        &release.image,
+        "--checks=large-block,quorum",
+        "--fail-on=warning",
+    ];
+    let report = Workspace::new(&["a", "b"]).run_gate_json(&args, 0);
+    assert_eq!(checks_with_outcome(&report, "skipped"), ["quorum"]);
+    assert!(verdict(&report).contains("quorum"), "{report:#}");
+}
+
+#[test]
+fn a_check_that_the_state_cannot_support_is_a_warning() {
+    let args = [
+        "--target=raft:1.7.3",
+        "--checks=quorum",
+        "--fail-on=warning",
+    ];
+    let report = Workspace::new(&["a"]).run_gate_json(&args, 1);
+    assert_eq!(checks_with_outcome(&report, "skipped"), ["quorum"]);
+}
+
+#[test]
+fn a_release_that_ignores_the_paused_variable_fails_at_its_first_start() {
+    let release = BrokenRelease::build("ignores-paused-variable");
+    let workspace = Workspace::new(&["a"]);
+    fs::write(workspace.path("settings"), "OP_CONDUCTOR_PAUSED=true").unwrap();
+    for (job, check) in [
+        (format!("--target={}", release.image), "boot"),
+        (format!("--upgrade=v0.9.4..{}", release.image), "upgrade-1"),
+    ] {
+        let args = [&job, "--conductor-settings=settings", "--checks=none"];
+        let report = workspace.run_gate_json(&args, 1);
+        assert_eq!(checks_with_outcome(&report, "failed"), [check]);
+        assert!(verdict(&report).contains("--paused"), "{report:#}");
+    }
 }
 
 #[test]

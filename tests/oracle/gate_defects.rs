@@ -84,6 +84,7 @@ const DEFECTS: &[Defect] = &[
     defect("acknowledges-without-quorum", Target, "quorum", "acknowledged block"),
     defect("hangs-without-quorum", Target, "quorum", "no response"),
     defect("crashes-at-shutdown", Target, "restart", "panic: close of closed channel"),
+    defect("ignores-paused-flag", Target, "restart", "ignores the setting --paused"),
     defect("loses-entry-in-crash", Target, "crash", "drops the committed block"),
     defect("forgets-vote", Target, "vote", "was lost"),
     defect("never-stores-vote", Target, "vote", "stored their vote"),
@@ -114,6 +115,7 @@ const DEFECTS: &[Defect] = &[
     defect("lacks-isthmus", Target, "sequencing", "no sequencer started").on_head("v4"),
     defect("lacks-batcher-proxy", Target, "proxy", "miner_setMaxDASize"),
     defect("lacks-proposer-proxy", Target, "proxy", "optimism_outputAtBlock"),
+    defect("ignores-stop-during-pause", Target, "pause", "after its sequencer had been stopped"),
     defect("leads-without-builder", Target, "unhealthy", "did not hand over").with(&["--conductor-flag=--rollup-boost.enabled=true"]),
     defect("ignores-active-sequencer-at-start", Target, "failover", "has not stopped its sequencer"),
     defect("never-restarts-halted-chain", Target, "restart", "on a halted chain"),
@@ -123,9 +125,10 @@ const DEFECTS: &[Defect] = &[
 
 /// The defects that every extended run tests, each with only its own check. None of them has to
 /// wait for a timeout.
-const SAMPLE: [(&str, &str); 5] = [
+const SAMPLE: [(&str, &str); 6] = [
     ("acknowledges-as-follower", "follower"),
     ("drops-unpublished-block", "failover"),
+    ("ignores-paused-flag", "restart"),
     ("loses-entry-in-crash", "crash"),
     ("forgets-vote", "vote"),
     ("wipes-term-once", "own-log"),

@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 
 use super::block::BlockSize;
 use super::refusal::refusal_message;
-use super::{CheckContext, CheckResult, fail, repeat, skip};
+use super::{CheckContext, CheckResult, ensure_running, fail, repeat, skip};
+use crate::gate::conductor_cluster::ConductorCluster;
+use crate::gate::poll_until;
 
 impl CheckContext<'_> {
     /// Checks that every follower refuses to commit a block. This refusal keeps a deposed sequencer
@@ -34,7 +36,7 @@ impl CheckContext<'_> {
     }
 
     /// Checks that a paused op-conductor leads without starting its sequencer, and starts it when
-    /// it is resumed.
+    /// it is resumed, also if the sequencer was stopped during the pause.
     pub(super) async fn check_pause(&mut self) -> CheckResult {
         self.require_sequencer()?;
         let leader = self.wait_for_leader().await?;
@@ -44,9 +46,7 @@ impl CheckContext<'_> {
         let mut has_led = false;
         if !self.cluster.sequencer(&id)?.is_active().await? {
             has_led = self.lead_until_settled(&id).await?;
-            if self.cluster.sequencer(&id)?.is_active().await? {
-                return fail(format!("{id} started its sequencer while it was paused"));
-            }
+            self.expect_no_start_during_pause(&id).await?;
         }
         self.call_server(&id, "conductor_resume").await?;
         let detail = self
@@ -55,11 +55,82 @@ impl CheckContext<'_> {
         if !has_led {
             return repeat(format!("{id} did not lead while it was paused"));
         }
-        Ok(detail)
+        let leader = self.stop_sequencer_during_pause().await?;
+        Ok(format!("{detail}; {leader} restarted a stopped sequencer"))
+    }
+
+    /// Pauses the leader, stops its sequencer and resumes it. Returns the leader once it has started
+    /// the sequencer again. (optimism #9197)
+    async fn stop_sequencer_during_pause(&self) -> CheckResult {
+        let election_count = self.cluster.won_elections().await?.len();
+        let leader = self.wait_for_leader().await?;
+        self.call_server(&leader, "conductor_pause").await?;
+        // If the server has lost leadership before the pause, it has stopped the sequencer itself.
+        let stub = self.cluster.sequencer(&leader)?;
+        if stub.is_active().await? {
+            stub.stop_stub_sequencer().await?;
+        }
+        self.call_server(&leader, "conductor_resume").await?;
+
+        let event = format!("{leader} was resumed after its sequencer had been stopped");
+        self.wait_for_leader()
+            .await
+            .map_err(|error| error.after(&event))?;
+        if self.cluster.won_elections().await?.len() > election_count {
+            return repeat(format!("{event}, but there was an election"));
+        }
+        Ok(leader)
+    }
+
+    /// Fails unless every server reports that it is paused, and no sequencer is active.
+    pub(super) async fn expect_all_started_paused(&self) -> CheckResult<()> {
+        for id in &self.state.nodes {
+            self.expect_started_paused(&self.cluster, id).await?;
+            self.expect_no_start_during_pause(id).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails unless server `id`, which was started with `--paused`, reports that it is paused.
+    pub(super) async fn expect_started_paused(
+        &self,
+        cluster: &ConductorCluster,
+        id: &str,
+    ) -> CheckResult<()> {
+        match self.poll_is_paused(cluster, id).await? {
+            Some(true) => Ok(()),
+            Some(false) => fail(format!("{id} ignores the setting --paused")),
+            None => fail(format!(
+                "{id} did not respond to conductor_paused within {} s",
+                self.timeout_secs()
+            )),
+        }
+    }
+
+    /// Returns whether server `id` is paused, or `None` if it does not respond before the timeout.
+    pub(super) async fn poll_is_paused(
+        &self,
+        cluster: &ConductorCluster,
+        id: &str,
+    ) -> CheckResult<Option<bool>> {
+        poll_until(self.options.timeout, || async {
+            ensure_running(cluster).await?;
+            let response = cluster.call(id, "conductor_paused", &json!([])).await;
+            Ok(response.ok().and_then(|paused| paused.as_bool()))
+        })
+        .await
+    }
+
+    /// Fails if the sequencer of the paused server `id` is active.
+    async fn expect_no_start_during_pause(&self, id: &str) -> CheckResult<()> {
+        if self.cluster.sequencer(id)?.is_active().await? {
+            return fail(format!("{id} started its sequencer while it was paused"));
+        }
+        Ok(())
     }
 
     /// Calls a method without parameters that server `id` must serve.
-    async fn call_server(&self, id: &str, method: &str) -> CheckResult<Value> {
+    pub(super) async fn call_server(&self, id: &str, method: &str) -> CheckResult<Value> {
         let timeout = self.options.timeout;
         match self
             .cluster

@@ -9,8 +9,6 @@ use crate::payload::{Envelope, Head};
 
 /// The length of each transaction in a block that the gate builds.
 const TRANSACTION_LEN: usize = 1024;
-/// The block time of most OP Stack chains. A slower commit delays every block.
-const BLOCK_TIME: Duration = Duration::from_secs(2);
 
 /// The content of a block that the gate builds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,8 +41,8 @@ impl CheckContext<'_> {
         }
     }
 
-    /// Commits a block of a busy chain. A slow commit is only a warning, because the host may be
-    /// the cause.
+    /// Commits a block of a busy chain. The time of the commit is reported but not judged, because
+    /// it depends on the host.
     pub(super) async fn check_large_block(&mut self) -> CheckResult {
         let event = "a block of 1 MiB was submitted";
         let commit = self.commit_block(BlockSize::Large).await;
@@ -53,13 +51,6 @@ impl CheckContext<'_> {
         replication.map_err(|error| error.after(event))?;
 
         let seconds = duration.as_secs_f64();
-        if duration > BLOCK_TIME {
-            self.warnings.push(format!(
-                "the commit of a block of 1 MiB took {seconds:.2} s, which is longer than a block \
-                 time of {} s",
-                BLOCK_TIME.as_secs()
-            ));
-        }
         Ok(format!("1 MiB committed in {seconds:.2} s"))
     }
 

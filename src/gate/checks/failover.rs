@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::block::BlockSize;
 use super::refusal::{NOT_LEADER_ERROR, refusal_message};
-use super::{CheckContext, CheckResult, MAX_ATTEMPTS, SETTLE_TIME, fail, repeat, skip};
+use super::{CheckContext, CheckError, CheckResult, MAX_ATTEMPTS, SETTLE_TIME, fail, repeat, skip};
 use crate::gate::sequencer_containers::StubFault;
 use crate::gate::timeline::TimelineEventKind;
 use crate::payload::Feature;
@@ -187,11 +187,7 @@ impl CheckContext<'_> {
             }
             Failure::Stub(fault) => stub.set_fault(fault).await?,
         }
-        self.require(&format!("{leader} did not report unhealthy"), || async {
-            let is_healthy = self.cluster.is_healthy(leader).await.unwrap_or(true);
-            Ok((!is_healthy).then_some(()))
-        })
-        .await?;
+        self.wait_until_unhealthy(leader).await?;
 
         let successor = self
             .poll(|| async { Ok(self.working_leader().await?.filter(|id| id != leader)) })
@@ -296,7 +292,8 @@ impl CheckContext<'_> {
             }
         }
         // A slow or remote daemon does this in every run, so it must not prevent a verdict.
-        skip("the leader's lease always expired before Docker had paused the followers")
+        let reason = "the leader's lease always expired before Docker had paused the followers";
+        Err(CheckError::HostTooSlow(reason.to_owned()))
     }
 
     /// Freezes every voter but the leader, which must then refuse a block and stop its sequencer.

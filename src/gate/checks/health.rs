@@ -81,6 +81,15 @@ impl CheckContext<'_> {
         !self.cluster.has_real_stack() || self.state.nodes.len() > 1
     }
 
+    /// Waits until server `id` reports an unhealthy sequencer.
+    pub(super) async fn wait_until_unhealthy(&self, id: &str) -> CheckResult<()> {
+        self.require(&format!("{id} did not report unhealthy"), || async {
+            let is_healthy = self.cluster.is_healthy(id).await.unwrap_or(true);
+            Ok((!is_healthy).then_some(()))
+        })
+        .await
+    }
+
     /// Waits until every server reports a healthy sequencer. Each server gets the full timeout.
     pub(super) async fn wait_until_healthy(&self) -> CheckResult<()> {
         for id in &self.state.nodes {

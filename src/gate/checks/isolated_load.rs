@@ -8,6 +8,7 @@
 use std::path::Path;
 
 use super::convergence::read_state;
+use super::launch::{PAUSED_FLAG, Profile};
 use super::start::describe_difference;
 use super::{CheckContext, CheckResult, Direction, SavedState, ensure_running, fail};
 use crate::durable::temp_dir;
@@ -97,7 +98,7 @@ impl CheckContext<'_> {
             self.cluster.copy_out(id, &server.state_dir()).await?;
             servers.push(server);
         }
-        self.cluster.start_all().await?;
+        self.start_cluster(Profile::Checks).await?;
 
         // The leader that wrote the last entry was elected by a quorum, in that entry's term.
         let mut vote_terms = Vec::new();
@@ -155,8 +156,8 @@ impl CheckContext<'_> {
         Ok(removal?)
     }
 
-    /// Starts the servers without peers, and fails if one reports other members or discards part of
-    /// its state.
+    /// Starts the servers without peers, and fails if one reports other members, is not paused, or
+    /// discards part of its state.
     async fn load_in_isolation(
         &self,
         isolated: &mut ConductorCluster,
@@ -182,6 +183,10 @@ impl CheckContext<'_> {
             };
             if let Some(difference) = describe_difference(&members, &self.expected_members()) {
                 return fail(format!("{id} {difference}"));
+            }
+
+            if program.supports(PAUSED_FLAG) {
+                self.expect_started_paused(isolated, id).await?;
             }
 
             let copy = copies.path().join(id);
@@ -230,6 +235,12 @@ impl CheckContext<'_> {
             .map(|number| format!("isolated-{number}.gate.test"))
             .collect();
         let directories: Vec<_> = servers.iter().map(SavedState::state_dir).collect();
+        // The flag would hide that the release ignores the user's variable.
+        let flags: &[&str] = if program.settings.starts_paused() {
+            &[]
+        } else {
+            &[PAUSED_FLAG]
+        };
         let mut commands = Vec::new();
         for (index, server) in servers.iter().enumerate() {
             let port = self.state.address(&server.id)?.port;
@@ -243,7 +254,7 @@ impl CheckContext<'_> {
             };
             commands.push(NodeCommand {
                 node,
-                arguments: program.arguments(&node, &urls, &["--paused"]),
+                arguments: program.arguments(&node, &urls, flags),
             });
         }
         isolated

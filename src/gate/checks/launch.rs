@@ -20,6 +20,9 @@ pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] = [
     "--raft.trailing-logs=4",
 ];
 
+/// The flag that keeps op-conductor from controlling its sequencer until it is resumed.
+pub(super) const PAUSED_FLAG: &str = "--paused";
+
 /// The settings with which servers run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Profile {
@@ -31,6 +34,8 @@ pub(super) enum Profile {
     Bootstrap,
     /// Like `Checks`, with [`SNAPSHOT_FLAGS`].
     FrequentSnapshots,
+    /// Like `Checks`, with [`PAUSED_FLAG`]. The servers must be resumed after every start.
+    StartsPaused,
 }
 
 impl Profile {
@@ -47,7 +52,7 @@ impl Profile {
     fn phase(self) -> Phase {
         match self {
             Profile::Boot => Phase::Boot,
-            Profile::Checks | Profile::FrequentSnapshots => Phase::Checks,
+            Profile::Checks | Profile::FrequentSnapshots | Profile::StartsPaused => Phase::Checks,
             Profile::Bootstrap => Phase::Bootstrap,
         }
     }
@@ -82,8 +87,10 @@ impl<'a> CheckContext<'a> {
     /// Starts each server at its address, with its release, on a copy of its directory in `root`.
     pub(super) async fn start_servers(&mut self, ids: &[String], root: &Path) -> Result<(), Error> {
         let mut flags = self.state.required_flags().to_vec();
-        if self.profile == Profile::FrequentSnapshots {
-            flags.extend(SNAPSHOT_FLAGS);
+        match self.profile {
+            Profile::FrequentSnapshots => flags.extend(SNAPSHOT_FLAGS),
+            Profile::StartsPaused => flags.push(PAUSED_FLAG),
+            Profile::Boot | Profile::Checks | Profile::Bootstrap => {}
         }
         // A real op-node needs its op-conductor at the same IP address, which requires the order
         // of `Cluster::start_all`.
@@ -136,6 +143,15 @@ impl<'a> CheckContext<'a> {
         self.stop_cluster().await?;
         // The next start of a sequencer shows which unsafe head its op-conductor has loaded.
         self.cluster.restart_stubs().await?;
+        self.start_cluster(profile).await
+    }
+
+    /// Starts the stopped servers with `profile`. Another profile requires new containers, because a
+    /// container's arguments cannot change.
+    pub(super) async fn start_cluster(&mut self, profile: Profile) -> CheckResult<()> {
+        if self.profile == profile {
+            return Ok(self.cluster.start_all().await?);
+        }
         self.profile = profile;
         let root = temp_dir("gate")?;
         let ids = self.cluster.restart_order();

@@ -62,6 +62,9 @@ pub(super) enum CheckError {
     InvalidState(String),
     /// The check cannot run on this cluster. Later checks still run.
     Skipped(String),
+    /// The host is too slow to cause the situation that the check must observe. The check counts as
+    /// skipped, but not as a warning.
+    HostTooSlow(String),
     /// An election ended the situation that the check must observe. The cluster has recovered, so
     /// the check can run again.
     Disturbed(String),
@@ -82,6 +85,7 @@ impl CheckError {
             CheckError::Failed(reason) => CheckError::Failed(format!("{step}, but {reason}")),
             CheckError::InvalidState(_)
             | CheckError::Skipped(_)
+            | CheckError::HostTooSlow(_)
             | CheckError::Disturbed(_)
             | CheckError::Inconclusive(_) => self,
         }
@@ -250,7 +254,11 @@ impl<'a> CheckContext<'a> {
         if !is_only_reading {
             self.compact_large_state().await?;
         }
-        if !check.overrides_snapshot_settings() && !is_only_reading {
+        // These checks begin by restarting all servers with the profile that they need.
+        let chooses_profile = check.overrides_snapshot_settings()
+            || (self.profile == Profile::StartsPaused
+                && matches!(check, CheckKind::Crash | CheckKind::Vote));
+        if !chooses_profile && !is_only_reading {
             self.use_profile(Profile::Checks).await?;
         }
 

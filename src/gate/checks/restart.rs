@@ -3,11 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::json;
 use tokio::time::sleep;
 
-use super::launch::Profile;
-use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, ensure_running, fail};
+use super::launch::{PAUSED_FLAG, Profile};
+use super::{CheckContext, CheckError, CheckResult, Direction, SETTLE_TIME, ensure_running, fail};
 use crate::backup::{self, BackupFormat};
 use crate::durable::temp_dir;
 use crate::gate::exit::Shutdown;
@@ -43,20 +42,46 @@ impl CheckContext<'_> {
         let can_halt = self.expects_sequencer()
             && !self.cluster.has_real_stack()
             && self.state.present_voter_count() > 1;
-        if !can_halt {
+        if !can_halt || !self.new_program.supports(PAUSED_FLAG) {
             self.cluster.start_all().await?;
-            return self.expect_recovery(event).await;
+            let detail = self.expect_recovery(event).await?;
+            if can_halt {
+                self.require_flag(Direction::Upgrade, PAUSED_FLAG)?;
+            }
+            return Ok(detail);
         }
 
         let event = format!("{event} on a halted chain");
         let head_age = self.new_program.settings.unhealthy_head_age();
         self.cluster.set_head_age(head_age).await?;
-        self.cluster.start_all().await?;
+        self.start_unhealthy_servers()
+            .await
+            .map_err(|error| error.after(&event))?;
         self.wait_for_lasting_sequencer()
             .await
             .map_err(|error| error.after(&event))?;
         self.cluster.set_head_age(0).await?;
         self.expect_recovery(&event).await
+    }
+
+    /// Starts the stopped servers, and keeps them paused until all of them report unhealthy.
+    ///
+    /// op-conductor counts as healthy until its first health check, so an early leader would act as
+    /// on a running chain. (op-conductor/conductor/service.go `NewOpConductor`)
+    async fn start_unhealthy_servers(&mut self) -> CheckResult<()> {
+        self.start_cluster(Profile::StartsPaused).await?;
+        for id in &self.state.nodes {
+            self.wait_until_unhealthy(id).await?;
+        }
+        // Only a leader can show that the pause keeps it from sequencing.
+        if self.poll(|| self.raft_leader()).await?.is_none() {
+            return self.fail_with_leadership().await;
+        }
+        self.expect_all_started_paused().await?;
+        for id in &self.state.nodes {
+            self.call_server(id, "conductor_resume").await?;
+        }
+        Ok(())
     }
 
     /// Waits until a leader keeps its sequencer active for longer than a health check takes.
@@ -114,11 +139,7 @@ impl CheckContext<'_> {
     /// Returns a warning unless op-conductor reports that it is not paused.
     async fn pause_warning(&self) -> CheckResult<Option<String>> {
         let id = self.state.nodes.first().map_or("", String::as_str);
-        let is_paused = self.poll(|| async {
-            let response = self.cluster.call(id, "conductor_paused", &json!([])).await;
-            Ok(response.ok().and_then(|paused| paused.as_bool()))
-        });
-        let effect = match is_paused.await? {
+        let effect = match self.poll_is_paused(&self.cluster, id).await? {
             Some(false) => return Ok(None),
             Some(true) => "starts paused and does not sequence until it is resumed",
             None => "does not report whether it has started paused",

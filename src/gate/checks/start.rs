@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use tokio::time::{Instant, sleep_until};
 
+use super::launch::Profile;
 use super::state::membership_warning;
 use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail, skip};
 use crate::gate::reported_member::Member;
@@ -11,12 +12,15 @@ use crate::raft::Configuration;
 
 impl CheckContext<'_> {
     /// Waits for the first leader, because a server that cannot use its state exits before there is
-    /// one.
+    /// one. If the user's settings pause op-conductor, every server must be paused.
     pub(super) async fn check_boot(&mut self) -> CheckResult {
         self.first_leader = self
             .poll(|| async { Ok(self.cluster.won_elections().await?.into_iter().next()) })
             .await?;
         self.elected_at = Instant::now();
+        if self.profile == Profile::Boot && self.old_program.settings.starts_paused() {
+            self.expect_all_started_paused().await?;
+        }
         Ok(format!(
             "{} of {} servers started",
             self.state.nodes.len(),

@@ -90,6 +90,10 @@ impl ReleaseSettings {
         self.is_enabled(BOOTSTRAP)
     }
 
+    pub(in crate::gate) fn starts_paused(&self) -> bool {
+        self.is_enabled("paused")
+    }
+
     /// Returns an age in seconds at which the stub's head is clearly too old to be healthy.
     pub(in crate::gate) fn unhealthy_head_age(&self) -> i64 {
         const DEFAULT_AGE: i64 = 30;
