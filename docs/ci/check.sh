@@ -38,13 +38,16 @@ if [ "$step" != gate ] && [ "${SAMPLE:-}" != true ]; then
 fi
 
 if [ -n "${DEPLOYED:-}" ] && [ "$step" != verify ]; then
-    for image in $(echo "${OP_CONDUCTOR_INIT_GATE_IMAGE:-}" | tr , ' '); do
-        [ "$image" = "$DEPLOYED" ] || UPGRADES=${UPGRADES:+$UPGRADES,}$DEPLOYED..$image
-    done
-    if [ "${NEWEST:-}" != true ] && [ -z "${OP_CONDUCTOR_INIT_GATE_IMAGE:-}" ]; then
+    # --upgrade would replace the upgrades of a configuration file.
+    configured=$(echo "$config" | tr : '\n' | xargs -r grep -s '^[^#]*upgrade *=')
+    if [ -n "${OP_CONDUCTOR_INIT_GATE_IMAGE:-}" ] && [ -z "$configured" ]; then
+        for image in $(echo "$OP_CONDUCTOR_INIT_GATE_IMAGE" | tr , ' '); do
+            [ "$image" = "$DEPLOYED" ] || UPGRADES=${UPGRADES:+$UPGRADES,}$DEPLOYED..$image
+        done
+    elif [ "${NEWEST:-}" != true ]; then
         prefix='warning: '
         [ "${FORMAT:-}" != github ] || prefix=::warning::
-        echo "${prefix}deployed has no effect without newest or images; to test another upgrade, set upgrades to FROM..TO" >&2
+        echo "${prefix}deployed has no effect. It needs newest, or images and no upgrade in a configuration file" >&2
     fi
 fi
 

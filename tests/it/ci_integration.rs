@@ -163,6 +163,11 @@ fn deployed_release_is_upgraded_to_each_image_or_causes_a_warning() {
     let output = run_with_images("a:1,b:2").expect_in_stdout("--upgrade v0.9.4..a:1,v0.9.4..b:2 ");
     assert_eq!(output.stderr, "");
     run_with_images("").expect_in_stderr("deployed has no effect");
+
+    let config = "[gate]\nupgrade = ['v0.9.3..v0.9.4']\n";
+    fs::write(dir.path().join("gate.toml"), config).unwrap();
+    let output = run_with_images("a:1").expect_in_stderr("deployed has no effect");
+    assert!(!output.stdout.contains("--upgrade"), "{output}");
 }
 
 #[test]
