@@ -60,8 +60,8 @@ impl fmt::Display for BackupUse {
             ),
             Method::Copied { server } => write!(
                 f,
-                "no backup holds a quorum, so every server starts on a copy of the state of \
-                 {server} from {backup}"
+                "no current backup holds a quorum, so every server starts on a copy of the state \
+                 of {server} from {backup}"
             ),
             Method::Generated { server } => write!(
                 f,
@@ -99,7 +99,7 @@ impl StateCopy {
 
         let with_quorum = backups
             .iter()
-            .find(|backup| holds_quorum(backup, &servers, &members));
+            .find(|backup| holds_current_quorum(backup, &servers, &source.node));
         let mut state = if let Some(backup) = with_quorum {
             // These servers are verified together instead.
             servers.retain(|server| server.backup.path != backup.path);
@@ -165,25 +165,35 @@ fn verify_servers(backups: &[RestoredBackup]) -> Result<Vec<VerifiedServer<'_>>,
     Ok(servers)
 }
 
-/// Orders servers as an election does. Those without a block come first, because a server that has
-/// bootstrapped a cluster of its own can have any term.
-fn advancement(node: &Node) -> (bool, Term, Index) {
+/// Orders servers by the time and number of their unsafe head, and then as an election does. Terms
+/// alone would prefer a stale backup from before the state was generated again.
+fn advancement(node: &Node) -> (Option<(u64, u64)>, Term, Index) {
+    let head = node
+        .head
+        .map(|stored| (stored.head.timestamp, stored.head.number));
     let (index, term) = node.last();
-    (node.head.is_some(), term, index)
+    (head, term, index)
 }
 
-/// Returns whether `backup` holds a quorum of the voters in `members`.
-fn holds_quorum(
+/// Returns whether `backup` holds a quorum of the voters that are like the `newest` server. A backup
+/// from before a change of the members or a hard fork says nothing about today's cluster.
+fn holds_current_quorum(
     backup: &RestoredBackup,
     servers: &[VerifiedServer<'_>],
-    members: &Configuration,
+    newest: &Node,
 ) -> bool {
-    let held_voters = members.voters().filter(|voter| {
-        servers
-            .iter()
-            .any(|server| server.backup.path == backup.path && server.node.id == voter.id)
+    let members_of = |node: &Node| node.members().map(|entry| entry.configuration);
+    let block_version = |node: &Node| node.head.map(|stored| stored.head.version);
+    let Some(members) = members_of(newest) else {
+        return false;
+    };
+    let current_voters = servers.iter().filter(|server| {
+        server.backup.path == backup.path
+            && members.voters().any(|voter| voter.id == server.node.id)
+            && members_of(&server.node).as_ref() == Some(&members)
+            && block_version(&server.node) == block_version(newest)
     });
-    held_voters.count() >= members.quorum()
+    current_voters.count() >= members.quorum()
 }
 
 /// Returns whether the server's log still ends with the temporary configuration that a plan gives

@@ -10,7 +10,10 @@ use tempfile::TempDir;
 
 use crate::common::command::run_in;
 use crate::common::output::RunOutput;
-use crate::common::state::{V3_PAYLOAD, add_snapshot, append_log_entry, create_test_cluster};
+use crate::common::state::{
+    V3_PAYLOAD, add_snapshot, append_log_entry, create_test_cluster, generate_file_tree,
+    write_file_tree,
+};
 use crate::common::temp_dir;
 use crate::gate::{parse_report, run_gate, run_gate_without_docker};
 
@@ -104,7 +107,7 @@ fn release_runs_on_the_most_advanced_of_backups_from_different_times() {
     );
     run_gate(&[backups.to_str().unwrap(), "--checks=none"])
         .expect_exit(0)
-        .expect_in_stdout("no backup holds a quorum");
+        .expect_in_stdout("no current backup holds a quorum");
 }
 
 /// No server of a real cluster can have received a snapshot that no other server took.
@@ -141,7 +144,7 @@ fn unused_state_of_a_follower_is_generated_again() {
 }
 
 #[test]
-fn older_backup_with_a_quorum_is_tested_unchanged() {
+fn older_backup_with_a_quorum_is_tested_unchanged_until_a_hard_fork() {
     let hosts = Hosts::after_first_election();
     let complete = hosts.back_up("state", &[]);
     hosts.back_up("state/a", &[]);
@@ -149,6 +152,25 @@ fn older_backup_with_a_quorum_is_tested_unchanged() {
         expect_bootable(&hosts.path("backups"))["built_from"],
         json!({"backup": complete, "method": "unchanged"})
     );
+
+    let block = include_bytes!("../vectors/payload/v4.ssz");
+    append_log_entry(&hosts.log("a"), 5, TERM, LogType::Command, Some(block));
+    hosts.back_up("state/a", &[]);
+    let report = expect_bootable(&hosts.path("backups"));
+    assert_eq!(report["unsafe_head"]["version"], "V4");
+}
+
+#[test]
+fn later_block_counts_more_than_the_term_of_an_earlier_generation() {
+    let hosts = Hosts::after_first_election();
+    hosts.back_up("state/c", &[]);
+    let head = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v4.ssz");
+    let generated_again = generate_file_tree(&["--unsafe-head", head]);
+    write_file_tree(&hosts.path("new"), &generated_again);
+    hosts.back_up("new/a", &[]);
+
+    let report = expect_bootable(&hosts.path("backups"));
+    assert_eq!(report["built_from"]["server"], "a");
 }
 
 #[test]

@@ -111,7 +111,7 @@ fn latest_backups(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
         );
         return Err(
             Failure::refused_if(corrupt.cause == SkipCause::Corrupt, error)
-                .hint("make a new backup on that host, or pass the path of an intact backup"),
+                .hint("move that backup out of the directory, or pass the path of an intact one"),
         );
     }
     report_skipped(&selection.skipped);
