@@ -76,7 +76,13 @@ pub(crate) fn run(
                 report.obstacle = Some(prepared.situation.failed_reset());
                 return Ok(report);
             }
-            if let Err(obstacle) = reset_and_wait(replay, &prepared.situation) {
+            if let Err(obstacle) = replay.node.reset_op_node() {
+                report.obstacle = Some(obstacle);
+                return Ok(report);
+            }
+            if let Err(obstacle) = wait_for_reset(replay, &prepared.situation) {
+                report.resets_op_node = true;
+                report.has_begun = true;
                 report.obstacle = Some(obstacle);
                 return Ok(report);
             }
@@ -174,9 +180,8 @@ fn requires_standstill(plan: &Result<Plan, Obstacle>) -> bool {
     )
 }
 
-/// Resets op-node, and waits until it has the head of its client or the timeout has passed.
-fn reset_and_wait(replay: &Replay, situation: &Situation) -> Result<(), Obstacle> {
-    replay.node.reset_op_node()?;
+/// Waits until op-node has the head of its client or the timeout has passed.
+fn wait_for_reset(replay: &Replay, situation: &Situation) -> Result<(), Obstacle> {
     let started = Instant::now();
     while started.elapsed() < replay.timeout {
         let head = replay.node.op_node_state()?.head;

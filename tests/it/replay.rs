@@ -301,6 +301,17 @@ fn watcher_reports_a_reset_without_effect_and_does_not_repeat_it() {
 }
 
 #[test]
+fn reset_is_reported_although_op_node_fails_afterwards() {
+    let outage = Outage::new(kill_clients);
+    outage.cluster.state().intercept(|_, _, earlier_calls| {
+        let mut calls = earlier_calls.iter();
+        let has_reset = calls.any(|call| call.method == "admin_resetDerivationPipeline");
+        has_reset.then(|| Failure::Status("502 Bad Gateway").into())
+    });
+    assert_eq!(outage.replay(&["--yes"], 2)["resets_op_node"], true);
+}
+
+#[test]
 fn slow_reset_is_awaited() {
     let outage = Outage::new(|world| {
         world.servers[1].node.reset_delay_ms = Some(8_000);
