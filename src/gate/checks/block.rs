@@ -41,7 +41,7 @@ impl CheckContext<'_> {
         }
     }
 
-    /// Commits a block of a busy chain. The time of the commit is reported but not judged, because
+    /// Commits a block of a busy chain. The time of the commit is only reported, because
     /// it depends on the host.
     pub(super) async fn check_large_block(&mut self) -> CheckResult {
         let event = "a block of 1 MiB was submitted";
