@@ -178,7 +178,8 @@ pub(crate) struct Options {
 
     /// With warning, also exit with status 1 if a target has a warning or a skipped check
     ///
-    /// For warnings about the state, use the same flag of verify.
+    /// A check that a slow host prevents does not count. For warnings about the state, use the same
+    /// flag of verify.
     #[arg(long, value_name = "SEVERITY", value_enum, default_value = "error")]
     fail_on: FailOn,
 
