@@ -151,7 +151,12 @@ impl Sampler<'_> {
                 let probe = self.client_probes.get(&server.id);
                 probe.is_some_and(|probe| probe.outcome == Outcome::TimedOut)
             }
-            BlockLookup::Found | BlockLookup::Failed | BlockLookup::Unanswered => false,
+            // A backend may have died since the last probe.
+            BlockLookup::Failed => matches!(
+                self.find_failed_backend(server),
+                Outcome::ClientDown | Outcome::OpNodeDown
+            ),
+            BlockLookup::Found | BlockLookup::Unanswered => false,
         }
     }
 
@@ -433,7 +438,7 @@ mod tests {
             healthy().sequencing("b", Some(true)),
             healthy().unhealthy(&["b"]),
             healthy().server("b", |server| {
-                server.op_node = Backend::Failed(NoResponse::Timeout)
+                server.op_node = Backend::Failed(NoResponse::Timeout);
             }),
             healthy().server("b", |server| server.identity = Identity::Guessed),
             healthy().unreachable("b"),
@@ -447,6 +452,14 @@ mod tests {
             probe_b(&mut sampler, healthy()).client_sync,
             ClientSync::Current
         );
+    }
+
+    #[test]
+    fn head_is_missed_if_a_backend_has_died_since_the_last_probe() {
+        let mut sampler = sampler_with(&[Reply::Block, Reply::OpNodeDown]);
+        let server = probe_b(&mut sampler, Cluster::healthy());
+        assert_eq!(server.client_sync, ClientSync::Current);
+        assert!(sampler.misses_leader_head(&server, HEAD));
     }
 
     #[test]
