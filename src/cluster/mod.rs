@@ -28,9 +28,9 @@ pub(crate) use reachability::{
     Unreachable, describe_mixed_zones, describe_rpc_ports, is_local_address, is_same_endpoint,
     suggest_address, unreachable_members,
 };
-#[doc(hidden)]
 #[cfg(feature = "gate")]
 pub(crate) use server_id::check_existing_id;
+#[doc(hidden)]
 pub use server_id::check_id;
 pub(crate) use server_id::{check_new_id, find_member_id, have_common_member};
 pub use spec::{ClusterSpec, Election, SpecError, SpecErrors, SpecField, SpecText, SpecWarning};
