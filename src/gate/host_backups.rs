@@ -6,6 +6,7 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde::Serialize;
 
@@ -13,6 +14,7 @@ use super::Error;
 use super::state_copy::{StateCopy, describe_finding};
 use crate::cluster::{ClusterSpec, check_existing_id};
 use crate::durable::{TempDir, temp_dir};
+use crate::payload::Version;
 use crate::plan::Plan;
 use crate::raft::{Configuration, Index, Term};
 use crate::report::{Finding, Severity, lossy_path};
@@ -91,7 +93,7 @@ impl StateCopy {
         let (source, members) = servers
             .iter()
             .rev()
-            .filter_map(|server| Some((server, server.node.members()?.configuration)))
+            .filter_map(|server| Some((server, members_of(&server.node)?)))
             .max_by_key(|(server, _)| advancement(&server.node))
             .ok_or_else(|| Error::NoMembers {
                 path: path.to_owned(),
@@ -175,15 +177,13 @@ fn advancement(node: &Node) -> (Option<(u64, u64)>, Term, Index) {
     (head, term, index)
 }
 
-/// Returns whether `backup` holds a quorum of the voters that are like the `newest` server. A backup
-/// from before a change of the members or a hard fork says nothing about today's cluster.
+/// Returns whether `backup` holds a quorum with the members and the block version of `newest`. A
+/// backup from before a change of the members or a hard fork says nothing about today's cluster.
 fn holds_current_quorum(
     backup: &RestoredBackup,
     servers: &[VerifiedServer<'_>],
     newest: &Node,
 ) -> bool {
-    let members_of = |node: &Node| node.members().map(|entry| entry.configuration);
-    let block_version = |node: &Node| node.head.map(|stored| stored.head.version);
     let Some(members) = members_of(newest) else {
         return false;
     };
@@ -194,6 +194,14 @@ fn holds_current_quorum(
             && block_version(&server.node) == block_version(newest)
     });
     current_voters.count() >= members.quorum()
+}
+
+fn members_of(node: &Node) -> Option<Arc<Configuration>> {
+    node.members().map(|entry| entry.configuration)
+}
+
+fn block_version(node: &Node) -> Option<Version> {
+    node.head.map(|stored| stored.head.version)
 }
 
 /// Returns whether the server's log still ends with the temporary configuration that a plan gives
