@@ -17,7 +17,7 @@ use crate::durable::{TempDir, temp_dir};
 use crate::payload::Version;
 use crate::plan::Plan;
 use crate::raft::{Configuration, Index, Term};
-use crate::report::{Finding, Severity, lossy_path};
+use crate::report::{Finding, FindingId, Severity, lossy_path};
 use crate::state::copy::copy_state;
 use crate::state::{Node, ServerDirs, StateDir};
 use crate::verify::verify;
@@ -99,9 +99,13 @@ impl StateCopy {
                 path: path.to_owned(),
             })?;
 
-        let with_quorum = backups
-            .iter()
-            .find(|backup| holds_current_quorum(backup, &servers, &source.node));
+        // Blocks of a future hard fork have no version that could be compared.
+        let has_unknown_blocks = source.findings.iter().any(|finding| {
+            finding.is_any(&[FindingId::CommandNotAPayload, FindingId::NewerPayloadFormat])
+        });
+        let with_quorum = backups.iter().find(|backup| {
+            !has_unknown_blocks && holds_current_quorum(backup, &servers, &source.node)
+        });
         let mut state = if let Some(backup) = with_quorum {
             // These servers are verified together instead.
             servers.retain(|server| server.backup.path != backup.path);
@@ -215,10 +219,13 @@ fn waits_for_initial_leader(node: &Node, members: &Configuration) -> bool {
 fn generate_like(node: &Node, members: &Configuration) -> anyhow::Result<StateCopy> {
     let leader = members.voters().next().map_or("", |voter| &voter.id);
     let spec = ClusterSpec::from_members(members, leader, Term(1))?;
-    match node.read_head_envelope() {
-        Some(head) => StateCopy::from_plan(&Plan::new(&spec).with_payload(&head)),
-        None => StateCopy::from_plan(&Plan::new(&spec)),
+    if node.head.is_none() {
+        return StateCopy::from_plan(&Plan::new(&spec));
     }
+    let Some(head) = node.read_head_envelope() else {
+        anyhow::bail!("the unsafe head of {} cannot be read", node.id);
+    };
+    StateCopy::from_plan(&Plan::new(&spec).with_payload(&head))
 }
 
 /// Copies the state of `node` for each member whose id can be the name of a directory.

@@ -161,6 +161,17 @@ fn older_backup_with_a_quorum_is_tested_unchanged_until_a_hard_fork() {
 }
 
 #[test]
+fn older_backup_with_a_quorum_does_not_hide_an_undecodable_block() {
+    let hosts = Hosts::after_first_election();
+    hosts.back_up("state", &[]);
+    append_log_entry(&hosts.log("a"), 5, TERM, LogType::Command, Some(b"unknown"));
+    hosts.back_up("state/a", &[]);
+
+    let report = parse_report(&check_state(&hosts.path("backups")));
+    assert_eq!(report["targets"][0]["checks"][0]["outcome"], "unknown");
+}
+
+#[test]
 fn later_block_counts_more_than_the_term_of_an_earlier_generation() {
     let hosts = Hosts::after_first_election();
     hosts.back_up("state/c", &[]);
