@@ -356,3 +356,16 @@ fn is_abandoned(world: &World, server: usize) -> bool {
             .are_on_one_branch(world.servers[producer].node.head, head)
     })
 }
+
+/// Returns the blocks that stay in a server's log until a program that starts now must have read it.
+///
+/// A server that returns after a long absence catches up and compacts its log within one tick.
+pub(super) fn readable_blocks(world: &World, server: usize) -> Vec<Block> {
+    let mut later_world = world.clone();
+    later_world.advance(SAVED_AFTER_START_MS);
+    let remaining_blocks = later_world.logged_blocks(server);
+
+    let mut blocks = world.logged_blocks(server);
+    blocks.retain(|block| remaining_blocks.contains(block));
+    blocks
+}

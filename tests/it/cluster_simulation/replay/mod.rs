@@ -5,7 +5,7 @@ mod checker;
 mod incidents;
 mod watchers;
 
-use checker::is_paused_voter;
+use checker::{is_paused_voter, readable_blocks};
 use incidents::{INCIDENTS, Incident};
 use watchers::WatchedCluster;
 
@@ -235,10 +235,10 @@ impl WatchedCluster<'_> {
         Some(excuse)
     }
 
-    /// Returns whether each block from a server's client up to `head` is in its log or must have been
-    /// saved. The snapshot has `head` itself.
+    /// Returns whether each block from a server's client up to `head` can be read from its log or
+    /// must have been saved. The snapshot has `head` itself.
     fn has_blocks(&self, world: &World, server: usize, head: Block) -> bool {
-        let mut blocks = world.logged_blocks(server);
+        let mut blocks = readable_blocks(world, server);
         blocks.extend(&self.checker().servers[server].saved_blocks);
         let client_head = world.servers[server].node.execution_head();
         (client_head.number + 1..head.number)
