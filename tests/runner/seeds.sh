@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Reports the seeds that the cluster simulation could not check because the host was too slow.
 
-# The simulation appends a line "RESULT TEST SEED" for each seed. RESULT is judged, repeated or skipped.
+# The simulation appends a line "RESULT TEST SEED" for each seed. RESULT is checked, repeated or skipped.
 export SIMULATION_REPORT=${SIMULATION_REPORT:-$SCRATCH/seeds}
 touch "$SIMULATION_REPORT"
 

@@ -26,12 +26,12 @@ pub(super) struct SeedResult {
 }
 
 impl SeedResult {
-    /// Returns the word that tells the test runner whether and when the seed was judged.
+    /// Returns the word that tells the test runner whether and when the seed was checked.
     pub(super) fn coverage(self) -> &'static str {
         match self.verdict {
             Verdict::Discarded => "skipped",
             Verdict::Passed | Verdict::Failed if self.was_repeated => "repeated",
-            Verdict::Passed | Verdict::Failed => "judged",
+            Verdict::Passed | Verdict::Failed => "checked",
         }
     }
 }
@@ -132,8 +132,8 @@ mod tests {
             ("repeated", Passed),
             ("repeated", Failed),
             ("skipped", Discarded),
-            ("judged", Passed),
-            ("judged", Failed),
+            ("checked", Passed),
+            ("checked", Failed),
         ];
         assert_eq!(Vec::from_iter(outcomes), expected);
     }
@@ -143,6 +143,9 @@ mod tests {
         let (results, attempts) = run_seeds(Duration::ZERO);
         assert_eq!(attempts.len(), VERDICTS.len());
         let words = Vec::from_iter(results.into_iter().map(SeedResult::coverage));
-        assert_eq!(words, ["skipped", "skipped", "skipped", "judged", "judged"]);
+        assert_eq!(
+            words,
+            ["skipped", "skipped", "skipped", "checked", "checked"]
+        );
     }
 }
