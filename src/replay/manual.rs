@@ -122,6 +122,8 @@ fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
     let (situation, trace, plan) = loop {
         match replay.examine(&chain)? {
             Examination::UpToDate => return Ok((report, None)),
+            Examination::Blocked(Obstacle::ClientAhead { client, .. })
+                if wait_for_op_node(replay, client) => {}
             Examination::Blocked(obstacle) => {
                 report.obstacle = Some(obstacle);
                 return Ok((report, None));
@@ -178,6 +180,19 @@ fn requires_standstill(plan: &Result<Plan, Obstacle>) -> bool {
             ..
         }) | Err(Obstacle::ClientAhead { .. } | Obstacle::OpNodeAhead { .. })
     )
+}
+
+/// Gives op-node the time to reach block `number`, which its client has. Returns whether it did.
+///
+/// If the client has filled a gap from its peers, op-node notices only at its next check of the gap,
+/// which runs every two block times. (op-node/rollup/driver/driver.go eventLoop)
+fn wait_for_op_node(replay: &Replay, number: u64) -> bool {
+    let op_node = || replay.node.op_node_state().ok();
+    if let Some(block_time) = op_node().and_then(|state| state.block_time) {
+        sleep(block_time.saturating_mul(2).min(replay.timeout));
+    }
+    let head = op_node().and_then(|state| state.head);
+    head.is_some_and(|head| head.number >= number)
 }
 
 /// Waits until op-node has the head of its client or the timeout has passed.

@@ -528,6 +528,23 @@ fn watcher_does_not_stand_down_for_a_client_that_syncs_from_its_peers() {
 }
 
 #[test]
+fn op_node_that_notices_its_clients_sync_late_is_not_reported_as_a_reorg() {
+    let outage = Outage::new(put_op_node_behind_its_client);
+    // The program asks about a sync only after it has seen op-node stand still.
+    outage.cluster.state().intercept(|world, call, _| {
+        let node = &mut world.servers[1].node;
+        if call.method == "eth_syncing"
+            && let Some(head) = node.client_head.take()
+        {
+            node.head = head;
+        }
+        None
+    });
+    assert_eq!(outage.replay(&["--yes"], 0)["reason"], Value::Null);
+    outage.assert_nothing_posted();
+}
+
+#[test]
 fn op_node_that_has_gone_back_is_reported_as_a_reorg() {
     let outage = Outage::new(put_op_node_behind_its_client);
     assert_eq!(outage.replay(&["--yes"], 1)["reason"], "client_ahead");
