@@ -1,0 +1,238 @@
+//! Tests of a run, on observations that are built in memory.
+
+use super::*;
+use crate::member::tests::{
+    drain, evaluate, led_by_b, remove, standby_site, transfer, transfer_call, visible,
+};
+use crate::rpc::MemberCallError::{AddressUnreachable, NotLeader, Unknown};
+use crate::status::observation::NoResponse;
+use crate::status::observe::StatusTimeouts;
+use crate::status::tests::builder::{Cluster, HEAD, voter};
+
+const WAIT: Duration = Duration::from_secs(3600);
+
+fn task(request: Request) -> Task {
+    Task {
+        request,
+        urls: ServerUrls::default(),
+        voting: ListedVoting::default(),
+        allowed: Vec::new(),
+        is_confirmed: false,
+        is_dry_run: false,
+        wait: WAIT,
+    }
+}
+
+/// Passes a new run to `test`. A [`Cluster`] has no routes, so calls are recorded but not sent.
+fn with_run(task: &Task, test: impl FnOnce(&mut Run<'_>)) {
+    test(&mut Run {
+        connection: &mut Connection::new(Vec::new(), StatusTimeouts::default()),
+        task,
+        on_event: &mut |_| {},
+        request: task.request.clone(),
+        report: Report::default(),
+        is_attached: false,
+        known_members: Vec::new(),
+        pending: None,
+        takeover_deadline: None,
+        step_started: Instant::now(),
+    });
+}
+
+fn advance(run: &mut Run<'_>, cluster: &Cluster) -> &'static str {
+    match run.advance(&cluster.0) {
+        Ok(Progress::Done) => "done",
+        Ok(Progress::Continue) => "continue",
+        Ok(Progress::Wait(_)) => "wait",
+        Err(obstacle) => obstacle.id(),
+    }
+}
+
+fn record(result: Result<(), MemberCallError>) -> CallRecord {
+    CallRecord {
+        leader: "a".to_owned(),
+        call: transfer_call("b"),
+        version: 0,
+        result: Some(result),
+    }
+}
+
+/// Returns a cluster whose leader `id` has produced two blocks, which a has received.
+fn taken_over_by(id: &str) -> Cluster {
+    let mut cluster = visible().leader(Some(id));
+    for server in ["a", id] {
+        cluster = cluster.op_node(server, |op_node| {
+            op_node.is_sequencing = Some(server == id);
+            op_node.has_advanced = true;
+            op_node.unsafe_head.number = HEAD + 2;
+        });
+    }
+    cluster
+}
+
+#[test]
+fn accepted_transfer_succeeds_only_if_the_right_leader_produces_blocks() {
+    let halted_on_c = visible().halted().leader(Some("c"));
+    for (request, after, expected) in [
+        (Request::Transfer(None), taken_over_by("b"), "done"),
+        (transfer("b"), led_by_b(visible(), HEAD), "wait"),
+        (transfer("b"), visible(), "wait"),
+        (transfer("b"), taken_over_by("c"), "transfer_failed"),
+        (drain("a"), taken_over_by("c"), "done"),
+        (drain("a"), taken_over_by("a"), "transfer_failed"),
+        (drain("a"), halted_on_c, "not_producing"),
+        (
+            drain("a"),
+            Cluster::with_voters(&["x"]),
+            "uncertain_identity",
+        ),
+    ] {
+        with_run(&task(request), |run| {
+            assert_eq!(advance(run, &visible()), "continue");
+            run.pending.as_mut().unwrap().record.result = Some(Ok(()));
+            assert_eq!(advance(run, &after), expected, "{:?}", run.request);
+            assert_eq!(run.report.calls, [record(Err(Unknown))]);
+        });
+    }
+}
+
+#[test]
+fn failed_transfer_may_be_repeated_but_its_return_may_not() {
+    with_run(&task(drain("a")), |run| {
+        advance(run, &visible());
+        assert!(run.takeover_deadline.take().is_some());
+        let awaited = evaluate(&visible(), |situation| run.follow_pending(situation));
+        assert_eq!(awaited, Ok(None));
+
+        let halted_on_b = visible().halted().leader(Some("b"));
+        assert_eq!(advance(run, &halted_on_b), "continue");
+        assert_eq!(run.report.calls[1].call, transfer_call("a"));
+        assert_eq!(run.takeover_deadline, None);
+        assert_eq!(advance(run, &halted_on_b), "transfer_failed");
+        assert_eq!(advance(run, &taken_over_by("c")), "transfer_failed");
+        assert_eq!(advance(run, &taken_over_by("a")), "moved_back");
+    });
+}
+
+#[test]
+fn leadership_does_not_return_once_the_target_has_produced_a_block() {
+    with_run(&task(transfer("b")), |run| {
+        advance(run, &visible());
+        run.pending.as_mut().unwrap().new_block = Some(HEAD + 1);
+        assert_eq!(
+            advance(run, &visible().halted().leader(Some("b"))),
+            "not_producing"
+        );
+    });
+}
+
+#[test]
+fn transfer_on_a_standby_site_awaits_no_block() {
+    with_run(&task(transfer("b")), |run| {
+        advance(run, &standby_site());
+        assert_eq!(run.takeover_deadline, None);
+        assert_eq!(advance(run, &standby_site().leader(Some("b"))), "done");
+    });
+}
+
+#[test]
+fn dry_run_addresses_the_removal_of_a_leader_to_its_successor() {
+    let mut task = task(remove("a"));
+    task.is_dry_run = true;
+    with_run(&task, |run| {
+        assert_eq!(advance(run, &visible()), "done");
+        let leaders = Vec::from_iter(run.report.calls.iter().map(|call| &call.leader));
+        assert_eq!(leaders, ["a", "b"]);
+    });
+}
+
+#[test]
+fn call_is_tried_three_times_unless_the_leader_may_still_learn_the_address() {
+    for (cause, count, wait, may_retry) in [
+        (NotLeader, 2, Duration::ZERO, true),
+        (NotLeader, 3, WAIT, false),
+        (AddressUnreachable, 3, WAIT, true),
+        (AddressUnreachable, 1, Duration::ZERO, false),
+    ] {
+        let mut task = task(transfer("b"));
+        task.wait = wait;
+        with_run(&task, |run| {
+            run.report.calls = vec![record(Err(cause)); count];
+            let result = run.pause_before_retry(&transfer_call("b"));
+            assert_eq!(result.is_ok(), may_retry, "{count} times {cause:?}");
+        });
+    }
+}
+
+#[test]
+fn only_an_obstacle_that_can_pass_is_awaited() {
+    let add = task(Request::Add(voter("d")));
+    let mut dry_run = add.clone();
+    dry_run.is_dry_run = true;
+    let down = Obstacle::ServerUnreachable {
+        id: "d".to_owned(),
+        reason: NoResponse::Refused,
+    };
+    let importing = Obstacle::LacksLeaderHead {
+        id: "d".to_owned(),
+        number: HEAD,
+    };
+    for (task, call_count, obstacle, is_awaited) in [
+        (&add, 0, Obstacle::NoLeader, false),
+        (&add, 1, Obstacle::NoLeader, true),
+        (&add, 0, Obstacle::OtherFollower("d".into()), true),
+        (&add, 0, down.clone(), true),
+        (&dry_run, 0, down.clone(), false),
+        (&dry_run, 0, Obstacle::ServerRpcUnknown("d".into()), false),
+        (&task(transfer("d")), 0, down, false),
+        (&task(transfer("d")), 0, importing, true),
+    ] {
+        with_run(task, |run| {
+            run.report.calls = vec![record(Ok(())); call_count];
+            let max_wait = run.max_wait_for(&obstacle);
+            assert_eq!(!max_wait.is_zero(), is_awaited, "{obstacle:?}");
+        });
+    }
+}
+
+#[test]
+fn result_is_unknown_if_a_call_may_have_an_unseen_effect() {
+    let failed = Obstacle::CallFailed {
+        method: transfer_call("b").method(),
+        cause: NotLeader,
+    };
+    for (obstacle, results, expected) in [
+        (Obstacle::NoLeader, vec![], false),
+        (Obstacle::NoLeader, vec![Ok(())], true),
+        (failed.clone(), vec![Err(NotLeader)], false),
+        (failed, vec![Err(Unknown), Err(NotLeader)], true),
+        (Obstacle::NotProducing, vec![Err(Unknown)], true),
+        (Obstacle::NotProducing, vec![Err(Unknown), Ok(())], false),
+    ] {
+        let report = Report {
+            obstacle: Some(obstacle),
+            calls: results.into_iter().map(record).collect(),
+            ..Report::default()
+        };
+        assert_eq!(report.is_unknown(), expected, "{report:?}");
+    }
+}
+
+#[test]
+fn halt_after_a_call_leads_to_status_unless_the_obstacle_can_be_overruled() {
+    for (is_halted, call_count, obstacle, expected) in [
+        (true, 1, Obstacle::SeveralClusters, true),
+        (true, 0, Obstacle::SeveralClusters, false),
+        (false, 1, Obstacle::SeveralClusters, false),
+        (true, 1, Obstacle::LastPeer("a".into()), false),
+    ] {
+        let report = Report {
+            is_halted,
+            obstacle: Some(obstacle),
+            calls: vec![record(Ok(())); call_count],
+            ..Report::default()
+        };
+        let hint = report.hint(&drain("a")).unwrap();
+        assert_eq!(hint == RUN_STATUS, expected, "{report:?}");
+    }
+}
