@@ -97,3 +97,41 @@ impl ClusterSource {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::RpcAddress;
+
+    /// Reads a file that holds a number of servers. Any other text is the error message.
+    fn read_members(path: &Path) -> Result<Vec<RpcTarget>, String> {
+        let text = fs::read_to_string(path).unwrap();
+        let count: usize = text.parse().map_err(|_| text)?;
+        let target = RpcTarget::from_address(RpcAddress::new("127.0.0.1", 0));
+        Ok(vec![target; count])
+    }
+
+    #[test]
+    fn last_valid_members_stay_in_use_and_a_lasting_error_is_returned_once() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let source = ClusterSource::new(ClusterAccess::Named(Vec::new()));
+        source.follow_file(file.path().to_owned(), Box::new(read_members));
+
+        // The lengths differ, because two writes can get the same file time.
+        for (text, error, count) in [
+            ("3", None, 3),
+            ("invalid", Some("invalid"), 3),
+            ("truncated", Some("truncated"), 3),
+            ("10", None, 10),
+            ("truncated", Some("truncated"), 10),
+        ] {
+            fs::write(file.path(), text).unwrap();
+            assert_eq!(source.refresh().err().as_deref(), error);
+            assert_eq!(source.refresh(), Ok(()), "{text}");
+            let ClusterAccess::Named(targets) = source.access() else {
+                panic!("the members file is not used");
+            };
+            assert_eq!(targets.len(), count, "{text}");
+        }
+    }
+}

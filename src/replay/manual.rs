@@ -211,3 +211,65 @@ fn wait_for_reset(replay: &Replay, situation: &Situation) -> Result<(), Obstacle
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replay::node::tests::{MockReplay, NO_HEAD, RESET};
+
+    #[test]
+    fn refusal_reports_neither_the_planned_blocks_nor_the_planned_reset() {
+        let mock = MockReplay::new(&[4], &[6]);
+        let report = run(&mock.replay, false, &()).unwrap();
+        assert_eq!(report.obstacle, Some(Obstacle::NotConfirmed));
+        assert_eq!(report.blocks, None);
+        assert!(!report.resets_op_node && !report.has_begun);
+        assert_eq!(mock.node().reset_count, 0);
+    }
+
+    #[test]
+    fn reset_is_awaited_and_reported_although_peers_deliver_the_blocks() {
+        let mock = MockReplay::with_hook(&[4], &[6], |node, method| {
+            if method == RESET {
+                node.client_heads = vec![4, 4, 4, 4, 9];
+                node.op_node_heads = vec![6, NO_HEAD, 6, 6, 6, 9];
+            }
+        });
+        let expected = Report {
+            raft_head: Some(9),
+            resets_op_node: true,
+            has_begun: true,
+            ..Report::default()
+        };
+        assert_eq!(run(&mock.replay, true, &()).unwrap(), expected);
+        assert!(mock.node().posted.is_empty());
+    }
+
+    #[test]
+    fn block_that_is_left_to_op_conductor_needs_no_confirmation() {
+        let report = dry_run(&MockReplay::new(&[8], &[8]).replay).unwrap();
+        assert_eq!(report.left_to_conductor, Some(9));
+        assert!(!report.needs_confirmation);
+    }
+
+    #[test]
+    fn examination_is_repeated_only_if_op_node_and_its_client_differ() {
+        for (op_node, first) in [(4, 5), (6, 7)] {
+            // The client reaches block 6 after the first examination, which queries it twice.
+            let report = dry_run(&MockReplay::new(&[4, 4, 6], &[op_node]).replay).unwrap();
+            assert_eq!(report.blocks, Some(BlockRange { first, last: 8 }));
+            assert!(!report.resets_op_node);
+        }
+    }
+
+    #[test]
+    fn client_that_keeps_moving_is_syncing() {
+        let mut mock = MockReplay::new(&Vec::from_iter(1..20), &[NO_HEAD]);
+        mock.replace_log(1..=20);
+        mock.replay.timeout = Duration::ZERO;
+        assert_eq!(
+            dry_run(&mock.replay).unwrap().obstacle,
+            Some(Obstacle::ClientSyncing)
+        );
+    }
+}

@@ -243,3 +243,91 @@ pub(super) fn find_newer_format(chain: &RaftChain) -> Option<Obstacle> {
         _ => None,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+    use std::time::Instant;
+
+    use super::*;
+    use crate::replay::node::tests::{MockReplay, NO_HEAD};
+
+    /// Returns the name of the examination's result, or the id of its obstacle.
+    fn examine(mock: &MockReplay) -> &'static str {
+        match mock.replay.examine(&mock.chain()).unwrap() {
+            Examination::UpToDate => "up_to_date",
+            Examination::Behind(..) => "behind",
+            Examination::Moving => "moving",
+            Examination::Blocked(obstacle) => obstacle.id(),
+        }
+    }
+
+    /// Checks the result for the successive heads of a client and of its op-node. The cases run
+    /// concurrently, because most of them wait for a standstill.
+    fn assert_examinations(cases: &[(&[u64], &[u64], &str)]) {
+        thread::scope(|scope| {
+            for &(client, op_node, expected) in cases {
+                scope.spawn(move || {
+                    let mock = MockReplay::new(client, op_node);
+                    assert_eq!(examine(&mock), expected, "{client:?} {op_node:?}");
+                });
+            }
+        });
+    }
+
+    #[test]
+    fn blocks_are_needed_only_if_a_head_stays_below_that_of_raft() {
+        assert_examinations(&[
+            (&[10], &[10], "up_to_date"),
+            (&[9], &[9], "up_to_date"),
+            (&[4], &[4], "behind"),
+            (&[4, 5], &[4], "moving"),
+            (&[9], &[NO_HEAD], "behind"),
+            (&[9], &[NO_HEAD, 9], "up_to_date"),
+            (&[9], &[NO_HEAD, NO_HEAD, 9], "moving"),
+        ]);
+    }
+
+    #[test]
+    fn op_node_below_its_client_is_a_reorg_only_if_neither_advances() {
+        assert_examinations(&[
+            (&[7], &[6], "client_ahead"),
+            (&[7], &[5, 4], "client_ahead"),
+            (&[7, 6], &[5], "client_ahead"),
+            (&[7], &[5, 6], "moving"),
+            (&[7, 8], &[5], "moving"),
+            (&[7], &[5, 7], "behind"),
+        ]);
+    }
+
+    #[test]
+    fn import_in_progress_is_awaited() {
+        let mut imported_at = None;
+        let mock = MockReplay::with_hook(&[4], &[5], move |node, _| {
+            let now = Instant::now();
+            if now >= *imported_at.get_or_insert(now + STANDSTILL) {
+                node.move_to(5);
+            }
+        });
+        assert_eq!(examine(&mock), "moving");
+    }
+
+    #[test]
+    fn missing_blocks_begin_with_the_child_of_the_client_head() {
+        let mock = MockReplay::new(&[2], &[2]);
+        mock.replace_log(6..=9);
+        assert!(matches!(
+            mock.replay.examine(&mock.chain()).unwrap(),
+            Examination::Blocked(Obstacle::BlocksMissing(BlockRange { first: 3, last: 5 }))
+        ));
+    }
+
+    #[test]
+    fn genesis_block_cannot_end_the_wait_of_op_node() {
+        let mock = MockReplay::new(&[1], &[NO_HEAD]);
+        assert_eq!(
+            mock.replay.awaits_first_block(0),
+            Err(Obstacle::OpNodeWithoutHead)
+        );
+    }
+}

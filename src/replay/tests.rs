@@ -30,7 +30,7 @@ pub(super) fn info(head: Head) -> BlockInfo {
 }
 
 /// Returns three idle voters whose clients are at block 4, while Raft is at block 9.
-fn power_failure() -> Situation {
+pub(super) fn power_failure() -> Situation {
     let voter = |name: &str| SurveyedServer {
         name: name.to_owned(),
         is_member: true,

@@ -1,5 +1,8 @@
 //! The op-node that receives the blocks, and its execution client.
 
+#[cfg(test)]
+pub(super) mod tests;
+
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -237,4 +237,29 @@ mod tests {
         EventLog::new(&|_| {}, sender).add_error(Task::Read, &std::io::Error::other("corrupt"));
         assert!(matches!(updates.try_recv(), Ok(Update::ReadFailed)));
     }
+
+    #[test]
+    fn quiet_pass_ends_a_replay_only_once_the_leader_has_had_time_to_start() {
+        // A time in the future stays recent, however long the test takes.
+        for (replayed_at, expected) in [
+            (Instant::now() + 100 * START_DELAY, Activity::Replaying),
+            (Instant::now() - START_DELAY, Activity::Idle),
+        ] {
+            let mut log = EventLog::new(&|_| {}, mpsc::channel().0);
+            log.activity = Activity::Replaying;
+            log.replayed_at = Some(replayed_at);
+            log.end_pass();
+            assert_eq!(log.activity, expected);
+        }
+    }
+
+    #[test]
+    fn message_of_an_error_includes_its_cause() {
+        #[derive(Debug, thiserror::Error)]
+        #[error("saving")]
+        struct SaveError(#[source] std::io::Error);
+
+        let error = SaveError(std::io::Error::other("disk full"));
+        assert_eq!(error_chain(&error), "saving: disk full");
+    }
 }

@@ -214,6 +214,11 @@ pub(super) fn unwritable(error: &IoError) -> Reason {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::replay::Node;
+    use crate::replay::node::tests::MockReplay;
+    use crate::replay::tests::power_failure;
+    use crate::rpc::RpcAddress;
+    use crate::status::observation::NoResponse;
 
     #[test]
     fn volume_is_full_without_room_for_the_blocks_that_a_client_can_lose() {
@@ -232,5 +237,54 @@ mod tests {
         assert_eq!(check_capacity(&dir.path().join("new"), 1000), Ok(()));
         let reason = check_capacity(dir.path(), 3 * COPY_LIMIT.len).unwrap_err();
         assert_eq!(reason.id(), "directory_full");
+    }
+
+    #[test]
+    fn log_of_an_active_cluster_may_lag_by_the_blocks_that_a_client_can_lose() {
+        let mock = MockReplay::new(&[9], &[9]);
+        let dir = tempfile::tempdir().unwrap();
+        let mut check = SelfCheck::new(&mock.replay, dir.path());
+        let active = power_failure().cluster;
+        let mut paused = active.clone();
+        paused.servers[0].is_paused = true;
+        for (cluster, lag, expected) in [
+            (active.clone(), UNFLUSHED_BLOCKS, None),
+            (active, UNFLUSHED_BLOCKS + 1, Some("log_behind")),
+            (paused, UNFLUSHED_BLOCKS + 1, None),
+            (Survey::default(), UNFLUSHED_BLOCKS + 1, None),
+        ] {
+            check.cluster = cluster;
+            let reason = check.check_saving(9 + lag).err();
+            assert_eq!(reason.as_ref().map(Reason::id), expected);
+        }
+    }
+
+    #[test]
+    fn reason_names_the_addresses_that_were_tried_and_the_flag_that_helps() {
+        let mut mock = MockReplay::new(&[9], &[9]);
+        // Nothing is sent to these addresses.
+        mock.replay.node = Node::new(RpcAddress::new("node", 1), RpcAddress::new("geth", 2), None);
+        let mut check = SelfCheck::new(&mock.replay, Path::new("saved"));
+        check.cluster = power_failure().cluster;
+        for server in &mut check.cluster.servers {
+            server.address = format!("{}:3", server.name);
+            server.op_node_address = Some(format!("{}:4", server.name));
+        }
+        let client_down = Obstacle::ClientDown(NoResponse::Timeout);
+        let op_node_down = Obstacle::OpNodeDown(NoResponse::Timeout);
+        let unreachable = Obstacle::MemberUnreachable { server: "b".into() };
+        let unknown = Obstacle::OpNodeUnknown { server: "b".into() };
+        for (obstacle, addresses, flag) in [
+            (client_down, "geth:2", "--execution-rpc"),
+            (op_node_down, "node:1", "--node-rpc"),
+            (Obstacle::AdminApiMissing, "node:1", "--rpc.enable-admin"),
+            (Obstacle::MembersUnknown, "a:3 b:3 c:3", "--conductor-rpc"),
+            (unreachable, "b:3", "--members"),
+            (unknown, "b:4 b:3", "--members"),
+            (Obstacle::OperatorTookOver, "", "--watch"),
+        ] {
+            assert_eq!(check.tried_addresses(&obstacle).join(" "), addresses);
+            assert!(check.describe(&obstacle).hint.contains(flag), "{obstacle}");
+        }
     }
 }

@@ -1,19 +1,31 @@
-//! Tests of the reasons for which the watcher stands down.
+//! Tests of what the watcher remembers and reports, and of the reasons for which it stands down.
 
 use std::fs;
+use std::sync::Mutex;
 
 use super::*;
-use crate::replay::tests::{info, replay_to};
+use crate::replay::BlockRange;
+use crate::replay::node::tests::{MockReplay, NO_HEAD};
+use crate::replay::tests::{info, power_failure, replay_to};
 use crate::state::raft_chain::tests::block;
+use crate::state::saved_blocks::Amount;
+use crate::state::watcher_record::{RECORD_FILE, WatcherRecord};
 
 /// Passes a watcher to `test` whose polls make no pass, however long the test takes.
 fn with_watcher(client: u64, op_node: u64, test: impl FnOnce(&mut Watcher<'_>)) {
     let server_dir = tempfile::tempdir().unwrap();
+    collect_events(&replay_to(server_dir.path(), client, op_node), test);
+}
+
+/// Runs `test` like [`with_watcher`], and returns the events that the watcher has logged.
+fn collect_events(replay: &Replay, test: impl FnOnce(&mut Watcher<'_>)) -> Vec<Event> {
+    let events = Mutex::new(Vec::new());
+    let report: Reporter<'_> = &|event| events.lock().unwrap().push(event.clone());
     let saved_dir = tempfile::tempdir().unwrap();
     test(&mut Watcher {
-        replay: &replay_to(server_dir.path(), client, op_node),
+        replay,
         saved_dir: saved_dir.path(),
-        log: EventLog::new(&|_| {}, mpsc::channel().0),
+        log: EventLog::new(report, mpsc::channel().0),
         started: Instant::now(),
         stall: StallDetector::default(),
         history: History::default(),
@@ -22,6 +34,7 @@ fn with_watcher(client: u64, op_node: u64, test: impl FnOnce(&mut Watcher<'_>)) 
         has_read_log: false,
         reset_at: None,
     });
+    events.into_inner().unwrap()
 }
 
 /// Returns the reason for which the watcher would stand down after a restart.
@@ -75,5 +88,102 @@ fn unreadable_history_is_not_taken_for_an_empty_one() {
         fs::create_dir(watcher.saved_dir.join("watcher.json")).unwrap();
         watcher.save_at_start();
         assert!(!watcher.store_history());
+    });
+}
+
+#[test]
+fn stand_down_and_attempts_of_an_earlier_run_still_count() {
+    let mut earlier = History::default();
+    earlier.stand_down(StandDownReason::Operator, info(block(9)).timestamp);
+    earlier.begin_attempt(&power_failure());
+    with_watcher(4, 4, |watcher| {
+        earlier.write(watcher.saved_dir).unwrap();
+        watcher.save_at_start();
+        assert_eq!(watcher.history, earlier);
+    });
+}
+
+#[test]
+fn pause_is_remembered_as_a_takeover_even_without_a_replay() {
+    for (is_paused, expected) in [(false, None), (true, Some(Obstacle::OperatorTookOver))] {
+        let mut cluster = power_failure().cluster;
+        cluster.servers[2].is_paused = is_paused;
+        with_watcher(9, 9, |watcher| {
+            watcher.save_at_start();
+            watcher.note_intervention(&cluster, Some(info(block(9)).timestamp));
+            assert_eq!(stored_stand_down(watcher), expected);
+        });
+    }
+}
+
+#[test]
+fn reset_is_not_repeated_and_fails_only_after_the_timeout() {
+    let mock = MockReplay::new(&[4], &[6]);
+    let situation = mock.replay.gather(&mock.chain(), info(block(4))).unwrap();
+    let events = collect_events(&mock.replay, |watcher| {
+        assert_eq!(watcher.reset_once(&situation), Ok(()));
+        assert_eq!(watcher.reset_once(&situation), Ok(()));
+        watcher.reset_at = Some(Instant::now() - 2 * mock.replay.timeout);
+        assert_eq!(
+            watcher.reset_once(&situation),
+            Err(Obstacle::OpNodeAhead {
+                client: 4,
+                op_node: 6
+            })
+        );
+    });
+    assert_eq!(events, [Event::Reset]);
+    assert_eq!(mock.node().reset_count, 1);
+}
+
+#[test]
+fn replay_of_the_client_head_is_logged_apart_from_one_of_lost_blocks() {
+    let lost_blocks = Event::Replayed {
+        blocks: BlockRange { first: 8, last: 8 },
+        left_to_conductor: Some(9),
+    };
+    let client_head = Event::ReplayedClientHead(BlockRange { first: 9, last: 9 });
+    for (client, first, expected) in [(7, 8, lost_blocks), (9, 9, client_head)] {
+        let mock = MockReplay::new(&[first], &[NO_HEAD, first]);
+        let chain = mock.chain();
+        let mut situation = power_failure();
+        situation.client_head = info(block(client));
+        situation.op_node.as_mut().unwrap().head = None;
+        let plan = decide(&situation).unwrap();
+        let posting = Posting {
+            replay: &mock.replay,
+            chain: &chain,
+            blocks: plan.blocks.unwrap(),
+            accepts_doubt: true,
+            progress: &(),
+        };
+        let trace = chain.trace(first, Amount::UNLIMITED).unwrap();
+        let outcome = posting.run(trace, situation.client_head).unwrap();
+
+        let events = collect_events(&mock.replay, |watcher| {
+            watcher.note_outcome(&situation, &plan, outcome).unwrap();
+        });
+        assert_eq!(events, [expected]);
+    }
+}
+
+#[test]
+fn record_shows_the_latest_activity() {
+    with_watcher(4, 4, |watcher| {
+        let (sender, updates) = mpsc::channel();
+        EventLog::new(&|_| {}, sender).add(&Event::Reset);
+        let recorder = Recorder {
+            check: SelfCheck::new(watcher.replay, watcher.saved_dir),
+            server: "a".to_owned(),
+            saved_dir: watcher.saved_dir,
+            report: &|_| {},
+            logged: Protection::Protected,
+            activity: Activity::Idle,
+        };
+        recorder.run(&updates);
+
+        let bytes = fs::read(watcher.saved_dir.join(RECORD_FILE)).unwrap();
+        let record: WatcherRecord = serde_json::from_slice(&bytes).unwrap();
+        assert_eq!(record.activity, Activity::Replaying);
     });
 }
