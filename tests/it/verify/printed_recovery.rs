@@ -4,13 +4,15 @@ use std::fs;
 use std::path::Path;
 
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::common::command::run_in;
 use crate::common::temp_dir;
-use crate::fixtures::cluster::{ABC, Cluster, block_chain, identical_servers, zero_log_metas};
+use crate::fixtures::cluster::{
+    ABC, Cluster, block_chain, identical_servers, members, zero_log_metas,
+};
 use crate::fixtures::verify_report::{
-    all_steps, commands, findings_with_id, run_accepting_risks, start_groups, verify_json,
+    actions, all_steps, commands, findings_with_id, run_accepting_risks, start_groups, verify_json,
 };
 use crate::verify::finding_ids::RECOVERY_PLANS_DIFFER;
 
@@ -134,4 +136,74 @@ fn mix_of_two_plans_is_reported_and_replaced_by_one_plan() {
         let highest = 100 + descendant_count.max(2) as u64;
         assert_eq!(follow_recovery(cluster.path()), highest, "{leaders:?}");
     }
+}
+
+/// Returns the `recover plan` command that a report advises.
+#[track_caller]
+fn plan_command(report: &Value) -> &str {
+    let command = commands(report)
+        .into_iter()
+        .find(|command| command.contains("recover plan"));
+    command.unwrap_or_else(|| panic!("{report:#}"))
+}
+
+#[test]
+fn head_of_a_rolled_back_chain_is_taken_from_a_client() {
+    let mut entries = block_chain(2);
+    entries.push(entries[1].clone());
+    let cluster = identical_servers(&entries);
+    for id in ["b", "c"] {
+        fs::remove_file(cluster.path().join(id).join(STABLE_FILE)).unwrap();
+    }
+    let report = verify_json(cluster.path(), ".", &[]).json();
+    let plan = plan_command(&report);
+    assert!(plan.contains(" --execution-rpc URL"), "{plan}");
+    assert!(!plan.contains("--head"), "{plan}");
+}
+
+#[test]
+fn member_that_was_never_reached_is_added_at_a_new_address_after_the_recovery() {
+    let entries = [vec![(2, members(&["a", "b"]))], block_chain(0)].concat();
+    let cluster = Cluster::new();
+    cluster.server("a", 2, &["a"], &entries);
+
+    let report = verify_json(cluster.path(), ".", &[]).json();
+
+    let plan = plan_command(&report);
+    assert!(plan.contains(" --remove b"), "{plan}");
+    assert!(!plan.contains("--set"), "{plan}");
+    let starts = start_groups(&report);
+    assert!(
+        starts
+            .as_array()
+            .unwrap()
+            .ends_with(&[json!(["a"]), json!(["b"])]),
+        "{report:#}"
+    );
+    let addition = actions(&report)
+        .filter_map(|action| action.get("rpc"))
+        .last()
+        .unwrap();
+    assert_eq!(addition["method"], "conductor_addServerAsVoter");
+    assert_eq!(addition["params"][0], "b");
+    assert_eq!(addition["params"][1], "HOST:PORT");
+}
+
+#[test]
+fn log_of_another_cluster_does_not_stand_in_for_the_clients_of_the_kept_one() {
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 2, ABC, &block_chain(2))
+        .server("b", 2, &["b"], &block_chain(0))
+        .server("c", 2, &["c"], &block_chain(0));
+
+    let report = verify_json(cluster.path(), ".", &[]).json();
+
+    assert_eq!(
+        plan_command(&report),
+        "op-conductor-init recover plan ./a --output plan.json --execution-rpc a=URL \
+         --execution-rpc b=URL --execution-rpc c=URL"
+    );
+    // The recovery starts b and c, so they are not started again with empty directories.
+    assert_eq!(start_groups(&report), json!([ABC]));
 }

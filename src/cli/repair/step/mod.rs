@@ -18,6 +18,8 @@ mod plan_flags;
 mod process;
 mod recovery;
 mod sequencing;
+#[cfg(test)]
+mod tests;
 
 use std::path::PathBuf;
 

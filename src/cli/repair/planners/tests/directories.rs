@@ -6,7 +6,10 @@ use super::{Fixture, dir, ids};
 use crate::cli::repair::condition;
 use crate::cli::repair::planners::{directories, healthy_state, mixed_clusters, recovery};
 use crate::cli::repair::situation::{self, KeptCluster};
-use crate::cli::repair::step::{self, BeforeApply, MoveReason, RenamedFields, StopReason, only_if};
+use crate::cli::repair::step::{
+    self, AddPurpose, BeforeApply, LeaderRpc, MemberAddress, MoveReason, RenamedFields, StopReason,
+    only_if,
+};
 use crate::payload::Version;
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::report::{Finding, FindingId};
@@ -78,6 +81,18 @@ fn single_server_is_generated_alone_and_in_place_whichever_directory_was_named()
         assert_eq!(target.output_dir.as_ref(), Some(&storage_dir));
         assert_eq!(target.only_server.as_deref(), Some("a"));
     }
+}
+
+#[test]
+fn single_server_of_an_archive_is_not_generated_where_it_was_unpacked() {
+    let archive = tempfile::NamedTempFile::new().unwrap();
+    let state_dirs = [archive.path().to_owned()];
+    let mut fixture = Fixture::new(used_nodes(&["a"]));
+    fixture.invocation.command.state_dirs = &state_dirs;
+    assert_eq!(
+        recovery::generate_target(&fixture.context()).output_dir,
+        None
+    );
 }
 
 #[test]
@@ -254,12 +269,38 @@ fn cluster_whose_block_has_the_latest_time_is_kept_and_a_tie_goes_to_the_main_on
 
         let clusters = [ids(&["x"]), ids(&["a"])];
         assert_eq!(plan.situation, situation::mixed_clusters(&clusters, &kept));
+        let text = plan.situation.clone().into_text();
+        assert!(
+            text.contains('7') && text.contains(&number.to_string()),
+            "{text}"
+        );
         for id in ["a", "x"] {
             let discard = step::move_aside(&dir(id), MoveReason::JoinsKeptCluster)
                 .only_if(condition::single_chain());
             assert_eq!(plan.steps.contains(&discard), id == discarded, "{plan:#?}");
         }
     }
+}
+
+#[test]
+fn discarded_servers_are_added_by_the_members_of_the_kept_cluster() {
+    let mut fixture = Fixture::new(vec![
+        at_block("a", 7),
+        with_members(at_block("x", 9), voters(&["x"])),
+    ]);
+    fixture.members = voters(&["a", "b", "c"]).into();
+
+    let plan = mixed_clusters::plan_separate_clusters(&ids(&["x"]), &fixture.context());
+
+    let address = MemberAddress::Known("a.example:50050".to_owned());
+    let leader = LeaderRpc::Candidates(ids(&["x.example:8547"]));
+    let merge = vec![
+        step::move_aside(&dir("a"), MoveReason::JoinsKeptCluster),
+        step::ensure_running(&ids(&["x"])),
+        step::start_empty(&dir("a")),
+        step::add_server("a", &address, Suffrage::Voter, AddPurpose::Rejoin, &leader),
+    ];
+    assert_eq!(plan.steps[1..], only_if(&condition::single_chain(), merge));
 }
 
 #[test]
@@ -286,6 +327,8 @@ fn each_fault_of_a_file_gets_its_own_fix() {
     let fixture = Fixture::healthy();
     for (finding, fix) in [
         (FindingId::FileTooLong, step::compact(&dir("b"))),
+        (FindingId::DatabasesSwapped, step::swap_databases(&dir("b"))),
+        (FindingId::NestedDirectory, step::move_state_up(&dir("b"))),
         (
             FindingId::SnapshotsOfEarlierCluster,
             step::move_snapshots_aside(&dir("b")),

@@ -1,6 +1,9 @@
 //! Tests of the steps that are planned for a given repair, on servers that are built in memory.
 
 mod directories;
+mod healthy_state;
+mod host_problems;
+mod recovery;
 mod running_cluster;
 
 use std::sync::Arc;
