@@ -10,7 +10,8 @@ use crate::status::observation::{
     Backend, ChainProgress, ClientSync, ConductorObservation, Identity, NoResponse,
 };
 use crate::status::observe::Candidate;
-use crate::status::tests::builder::{ALL, Cluster, HEAD, block, voter};
+use crate::status::problem::{Problem, ProblemCause};
+use crate::status::tests::builder::{ALL, Cluster, HEAD, block, ids, voter};
 
 /// Returns the methods of the remaining calls, or else the id of the obstacle.
 fn decide_with(
@@ -715,4 +716,102 @@ fn new_leader_is_not_blamed_for_a_halt_or_a_lag_from_before_the_transfer() {
     evaluate(&visible().halted().leader(Some("b")), |situation| {
         assert_eq!(after_halt.plan_return(situation, "a"), None);
     });
+}
+
+#[test]
+fn follower_is_awaited_only_if_it_is_seen_to_lack_the_new_block() {
+    use ClientSync::{Current, Unknown};
+    use Suffrage::{Nonvoter, Voter};
+
+    for (is_visible, suffrage, client_sync, missing_head, expected) in [
+        (true, Nonvoter, Unknown, None, Propagation::Pending),
+        (false, Voter, Current, Some(HEAD + 1), Propagation::Pending),
+        (false, Voter, Current, None, Propagation::Unknown),
+        (false, Voter, Unknown, Some(HEAD + 1), Propagation::Unknown),
+        (
+            false,
+            Nonvoter,
+            Current,
+            Some(HEAD + 1),
+            Propagation::Unknown,
+        ),
+    ] {
+        let cluster = led_by_b(Cluster::with_voters(&["a", "b"]), HEAD + 1).server("a", |server| {
+            if !is_visible {
+                server.op_node = Backend::NotVisible;
+            }
+            server.member.as_mut().unwrap().suffrage = suffrage;
+            server.client_sync = client_sync;
+            server.missing_leader_head = missing_head;
+        });
+        let propagation = evaluate(&cluster, |situation| {
+            baseline().check_propagation(situation, HEAD + 1)
+        });
+        assert_eq!(
+            propagation, expected,
+            "{suffrage:?} {client_sync:?} {missing_head:?}"
+        );
+    }
+}
+
+#[test]
+fn sound_target_is_not_ready_if_another_server_blocks_every_failover() {
+    let cluster = with_wrong_url("c");
+    assert_eq!(decide(&cluster, &transfer("b")), "not_ready");
+    assert_eq!(
+        decide_with(&cluster, &transfer("b"), None, &[Risk::NotReady]),
+        "transferLeaderToServer"
+    );
+}
+
+#[test]
+fn refusal_prefers_the_servers_own_problem_and_then_one_that_blocks_a_failover() {
+    let cluster = visible();
+    let mut status = cluster.status();
+    for (cause, id) in [
+        (ProblemCause::ServerDown, "c"),
+        (ProblemCause::NoUnsafeHead, "a"),
+        (ProblemCause::ConductorPaused, "b"),
+    ] {
+        let problem = Problem {
+            cause,
+            servers: ids(&[id]),
+        };
+        let expected = problem.to_string();
+        status.problems.push(problem);
+        let situation = Situation::new(&cluster.0, &status, &[]).unwrap();
+        assert_eq!(
+            situation.describe_problem(situation.member("b").unwrap()),
+            expected
+        );
+    }
+}
+
+#[test]
+fn hint_names_only_the_flags_and_commands_that_apply_to_the_request() {
+    let add = Request::Add(voter("d"));
+    let absent = Obstacle::NotAMember("d".to_owned());
+    let without_url = Obstacle::ServerRpcUnknown("d".to_owned());
+    let unusable = Obstacle::UnusableAddress {
+        id: "d".to_owned(),
+        reason: String::new(),
+    };
+    for (obstacle, request, name, expected) in [
+        (&absent, remove("d"), "--if-present", true),
+        (&absent, drain("d"), "--if-present", false),
+        (&without_url, add.clone(), "--server-rpc", true),
+        (&without_url, set_address("d"), "--server-rpc", true),
+        (&without_url, transfer("d"), "--server-rpc", false),
+        (&without_url, transfer("d"), "--members", true),
+        (&unusable, add, "member set-address", false),
+        (
+            &unusable,
+            Request::Add(voter("e")),
+            "member set-address",
+            true,
+        ),
+    ] {
+        let hint = obstacle.hint(&request);
+        assert_eq!(hint.contains(name), expected, "{request:?}: {hint}");
+    }
 }

@@ -60,3 +60,59 @@ impl ListedVoting {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::tests::builder::{Cluster, voter};
+
+    fn nonvoter(id: &str) -> Server {
+        Server {
+            suffrage: Suffrage::Nonvoter,
+            ..voter(id)
+        }
+    }
+
+    fn listed() -> ListedVoting {
+        ListedVoting {
+            entries: vec![voter("a"), nonvoter("b")],
+        }
+    }
+
+    #[test]
+    fn entry_is_found_by_its_id_or_else_by_its_address() {
+        for (id, host, expected) in [
+            ("a", "b", false),
+            ("b", "a", true),
+            ("x", "a", false),
+            ("x", "B", true),
+            ("x", "x", false),
+        ] {
+            let server = Server {
+                id: id.to_owned(),
+                ..voter(host)
+            };
+            assert_eq!(listed().contradicts(&server), expected, "{server:?}");
+        }
+    }
+
+    #[test]
+    fn mismatch_needs_the_membership_of_the_leader() {
+        let cluster = Cluster::healthy();
+        assert_eq!(listed().find_mismatches(&cluster.0), [voter("b")]);
+        assert_eq!(listed().find_mismatches(&cluster.down("a").0), []);
+    }
+
+    #[test]
+    fn only_a_new_voter_is_refused_because_of_the_file() {
+        for (entry, member, is_refused) in [
+            (voter("b"), voter("d"), true),
+            (voter("b"), nonvoter("b"), false),
+            (voter("a"), voter("d"), false),
+            (nonvoter("a"), voter("d"), false),
+        ] {
+            let result = listed().check_addition(&entry, &[voter("c"), member]);
+            assert_eq!(result.is_err(), is_refused, "{entry:?}");
+        }
+    }
+}

@@ -267,6 +267,21 @@ fn server_that_never_gets_the_log_is_not_promoted() {
     let report = site.member(&format!("add d={address} --wait 1s"), 1);
     assert_eq!(methods(&report), ["conductor_addServerAsNonvoter"]);
     assert_eq!(site.cluster.state().world.clusters[0].voters(), [0, 1, 2]);
+
+    let line = format!("member add d={address} --members config.toml --timeout 10s --dry-run");
+    let dry_run = site.run(&line, 1);
+    assert!(!dry_run.stderr.contains("waiting, because"), "{dry_run}");
+}
+
+#[test]
+fn host_without_a_cluster_is_an_error_that_names_the_flags() {
+    let dir = tempfile::tempdir().unwrap();
+    for command in ["drain", "pause", "resume"] {
+        run_in(dir.path(), &["member", command, "a"])
+            .expect_exit(2)
+            .expect_in_stderr("no op-conductor was found")
+            .expect_in_stderr("--conductor-rpc");
+    }
 }
 
 /// Returns a site whose only member is a, with an outdated Raft address. The other servers are empty.

@@ -712,4 +712,4 @@ impl Run<'_> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

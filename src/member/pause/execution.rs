@@ -233,6 +233,7 @@ fn agreed_state(responses: &[ConductorObservation]) -> Option<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::member::execution::tests::mock_cluster::{LONG_TIMEOUT, MockCluster, repeat_until};
     use crate::status::observe::StatusTimeouts;
     use crate::status::tests::builder::{ALL, Cluster};
 
@@ -277,6 +278,38 @@ mod tests {
             task.is_dry_run = true;
             assert_eq!(run_twice(&task, cluster), (planned_count, false));
         }
+    }
+
+    #[test]
+    fn resume_waits_for_a_named_server_to_respond() {
+        let mock = MockCluster::start();
+        mock.state().is_paused[1] = true;
+        let mut task = resume(Selection::Ids(vec!["b".to_owned()]));
+        task.wait = LONG_TIMEOUT;
+        repeat_until(|| {
+            mock.state().is_unavailable[1] = true;
+            let mut on_wait = |_: &PauseReport| mock.state().is_unavailable[1] = false;
+            let report = run(&mut mock.connect(), &task, &mut on_wait).unwrap();
+            report.obstacle().is_none()
+        });
+        assert!(!mock.state().is_paused[1]);
+    }
+
+    #[test]
+    fn only_a_call_leads_to_another_round_once_the_wait_is_over() {
+        let mock = MockCluster::start();
+        mock.state().is_unavailable[1] = true;
+        let task = resume(Selection::Ids(vec!["b".to_owned(), "c".to_owned()]));
+        repeat_until(|| {
+            mock.state().is_paused[2] = true;
+            let mut wait_count = 0;
+            let mut on_wait = |report: &PauseReport| {
+                wait_count += 1;
+                assert_eq!(wait_count, report.calls.len());
+            };
+            run(&mut mock.connect(), &task, &mut on_wait).unwrap();
+            wait_count == 1
+        });
     }
 
     #[test]

@@ -134,3 +134,97 @@ fn known_outcome(obstacle: Option<&Obstacle>, last_call: Option<&PauseRecord>) -
         Some(_) => Outcome::Refused,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::MemberCallError::{OpNodeUnreachable, Unknown, Unsupported};
+    use crate::status::tests::builder::key;
+
+    fn conductor(server: ServerKey, obstacle: Option<Obstacle>) -> ConductorResult {
+        ConductorResult {
+            server,
+            is_paused: None,
+            obstacle,
+        }
+    }
+
+    fn call_failed(cause: MemberCallError) -> Obstacle {
+        let method = "conductor_resume";
+        Obstacle::CallFailed { method, cause }
+    }
+
+    #[test]
+    fn outcome_of_a_server_follows_from_its_own_calls() {
+        let failed = Some(call_failed(Unsupported));
+        for (obstacle, results, expected) in [
+            (None, vec![], Outcome::Unchanged),
+            (None, vec![None], Outcome::WouldChange),
+            (None, vec![Some(Err(Unknown))], Outcome::Changed),
+            (failed.clone(), vec![], Outcome::Refused),
+            (failed.clone(), vec![None], Outcome::Refused),
+            (
+                failed.clone(),
+                vec![Some(Err(Unsupported))],
+                Outcome::Failed,
+            ),
+            (failed.clone(), vec![Some(Ok(()))], Outcome::Unknown),
+            (
+                failed,
+                vec![Some(Err(Unknown)), Some(Err(Unsupported))],
+                Outcome::Unknown,
+            ),
+        ] {
+            let calls = results.into_iter().map(|result| PauseRecord {
+                server: key("b"),
+                result,
+            });
+            let report = PauseReport {
+                calls: calls.collect(),
+                conductors: vec![conductor(key("a"), None), conductor(key("b"), obstacle)],
+                ..PauseReport::default()
+            };
+            assert_eq!(report.outcome_of(&report.conductors[0]), Outcome::Unchanged);
+            assert_eq!(report.outcome_of(&report.conductors[1]), expected);
+            assert_eq!(report.outcome(), expected);
+        }
+    }
+
+    #[test]
+    fn server_that_is_known_only_by_its_url_is_unidentified() {
+        for (server, expected) in [(key("b"), false), (ServerKey::Url("b:8547".into()), true)] {
+            let report = PauseReport {
+                conductors: vec![conductor(key("a"), None), conductor(server, None)],
+                ..PauseReport::default()
+            };
+            assert_eq!(report.has_unidentified_server(), expected);
+        }
+    }
+
+    #[test]
+    fn hint_names_the_remedy_for_the_first_obstacle() {
+        assert_eq!(PauseReport::default().hint(), None);
+        for (obstacle, remedy) in [
+            (
+                Obstacle::NotConfirmed(Confirmation::NoOtherSequencer),
+                "--yes",
+            ),
+            (Obstacle::NotAMember("x".into()), "member list"),
+            (Obstacle::SeveralClusters, "--members"),
+            (Obstacle::UncertainIdentity("a".into()), "--members"),
+            (Obstacle::ServerRpcUnknown("a".into()), "--members"),
+            (Obstacle::NothingResponds, "--paused"),
+            (call_failed(OpNodeUnreachable), "admin API"),
+            (call_failed(Unknown), "repeat"),
+            (Obstacle::Unsafe(String::new()), RUN_STATUS),
+        ] {
+            let report = PauseReport {
+                refusal: Some(obstacle),
+                conductors: vec![conductor(key("b"), Some(call_failed(Unsupported)))],
+                ..PauseReport::default()
+            };
+            let hint = report.hint().unwrap();
+            assert!(hint.contains(remedy), "{hint}");
+        }
+    }
+}

@@ -3,7 +3,7 @@
 use super::decision::{PausePlan, Treatment};
 use super::{Selection, find_selection};
 use crate::rpc::PauseCall::{self, Pause, Resume};
-use crate::status::observation::{ChainProgress, Identity, LogRelation};
+use crate::status::observation::{ChainProgress, Identity, LogRelation, NoResponse};
 use crate::status::tests::builder::{ALL, Cluster, HEAD, ids};
 
 /// Returns the treatment of each selected server, or else the id of the refusal.
@@ -119,8 +119,50 @@ fn printed_selection_changes_exactly_the_servers_of_the_step() {
         (all_paused(), &ALL[..], Some(Selection::All)),
         (all_paused().down("c"), &ALL[..2], Some(only(&ALL[..2]))),
         (all_paused().overridden("c"), &ALL[..2], None),
+        (all_paused().down("c"), &ALL[..], None),
+        (Cluster::healthy().paused(&["b"]), &ALL[..2], None),
     ] {
         let selection = find_selection(Resume, &ids(servers), &cluster.0, &cluster.status());
         assert_eq!(selection, expected);
+    }
+}
+
+#[test]
+fn server_without_a_usable_response_is_skipped_with_the_reason() {
+    for (reason, expected) in [
+        (NoResponse::OwnCluster, "other_cluster"),
+        (NoResponse::NotQueried, "server_rpc_unknown"),
+        (NoResponse::Timeout, "server_unreachable"),
+    ] {
+        let cluster = Cluster::healthy().server("b", |server| server.conductor = Err(reason));
+        assert_eq!(decide(&cluster, Pause, &only(&["b"])), expected);
+    }
+}
+
+#[test]
+fn unsafe_resume_names_its_cause() {
+    let halted = all_paused().halted();
+    for (cluster, id, cause) in [
+        (all_paused().unhealthy(&["a"]), "a", "a would stop"),
+        (halted.clone().behind("b", 5), "b", "b lacks"),
+        (halted.clone().behind("a", 5), "a", "leader a lacks"),
+        (
+            all_paused().sequencing("a", Some(false)),
+            "a",
+            "does not control",
+        ),
+        (
+            halted.clone().sequencing("b", Some(true)),
+            "a",
+            "b is sequencing",
+        ),
+        (halted.progress(ChainProgress::Syncing), "a", "importing"),
+    ] {
+        let plan = PausePlan::new(Resume, &only(&[id]), &cluster.0, &cluster.status());
+        let treatment = plan.map(|plan| plan.treatments[0].1.clone());
+        let (Ok(Treatment::Defer(obstacle)) | Err(obstacle)) = treatment else {
+            panic!("expected an obstacle with {cause:?}");
+        };
+        assert!(obstacle.to_string().contains(cause), "{obstacle}");
     }
 }

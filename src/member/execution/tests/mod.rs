@@ -1,11 +1,14 @@
 //! Tests of a run, on observations that are built in memory.
 
+pub(crate) mod mock_cluster;
+mod requests;
+
 use super::*;
 use crate::member::tests::{
     drain, evaluate, led_by_b, remove, standby_site, transfer, transfer_call, visible,
 };
 use crate::rpc::MemberCallError::{AddressUnreachable, NotLeader, Unknown};
-use crate::status::observation::NoResponse;
+use crate::status::observation::{ChainProgress, NoResponse};
 use crate::status::observe::StatusTimeouts;
 use crate::status::tests::builder::{Cluster, HEAD, voter};
 
@@ -46,6 +49,16 @@ fn advance(run: &mut Run<'_>, cluster: &Cluster) -> &'static str {
         Ok(Progress::Wait(_)) => "wait",
         Err(obstacle) => obstacle.id(),
     }
+}
+
+fn send(run: &mut Run<'_>, cluster: &Cluster, call: MemberCall) {
+    evaluate(cluster, |situation| {
+        run.send(situation, call, Purpose::Request);
+    });
+}
+
+fn add_nonvoter_call(Server { id, address, .. }: Server) -> MemberCall {
+    MemberCall::AddNonvoter { id, address }
 }
 
 fn record(result: Result<(), MemberCallError>) -> CallRecord {
@@ -234,5 +247,67 @@ fn halt_after_a_call_leads_to_status_unless_the_obstacle_can_be_overruled() {
         };
         let hint = report.hint(&drain("a")).unwrap();
         assert_eq!(hint == RUN_STATUS, expected, "{report:?}");
+    }
+}
+
+#[test]
+fn running_server_is_removed_only_after_a_confirmation() {
+    for (is_confirmed, expected, call_count) in [(false, "not_confirmed", 0), (true, "continue", 1)]
+    {
+        let mut task = task(remove("c"));
+        task.is_confirmed = is_confirmed;
+        with_run(&task, |run| {
+            assert_eq!(advance(run, &visible()), expected);
+            assert_eq!(run.report.calls.len(), call_count);
+        });
+    }
+}
+
+#[test]
+fn unknown_production_is_listed_unless_the_call_undoes_a_transfer() {
+    for (progress, purpose, expected) in [
+        (ChainProgress::Unknown, Purpose::Request, true),
+        (ChainProgress::Unknown, Purpose::Return, false),
+        (ChainProgress::Advancing, Purpose::Request, false),
+        (ChainProgress::Stalled, Purpose::Request, false),
+    ] {
+        with_run(&task(transfer("b")), |run| {
+            evaluate(&visible().progress(progress), |situation| {
+                run.send(situation, transfer_call("b"), purpose);
+            });
+            let is_listed = run.report.unchecked.contains(&Unchecked::Production);
+            assert_eq!(is_listed, expected, "{progress:?}");
+        });
+    }
+}
+
+#[test]
+fn target_gets_three_block_times_within_limits() {
+    for (block_seconds, takeover_seconds) in [(1, 5), (2, 6), (12, 36), (60, 36)] {
+        let mut cluster = visible();
+        cluster.0.chain.block_time = Some(Duration::from_secs(block_seconds));
+        with_run(&task(transfer("b")), |run| {
+            let takeover_time = Duration::from_secs(takeover_seconds);
+            // These bounds hold however long the call takes.
+            let earliest = Instant::now() + takeover_time;
+            send(run, &cluster, transfer_call("b"));
+            let latest = Instant::now() + takeover_time;
+            assert!((earliest..=latest).contains(&run.takeover_deadline.unwrap()));
+        });
+    }
+}
+
+#[test]
+fn new_address_identifies_the_cluster_only_if_it_is_that_of_the_leader() {
+    let at_new_address = Cluster::with_voters(&["new"]);
+    for (id, expected) in [("a", true), ("b", false)] {
+        let entry = Server {
+            id: id.to_owned(),
+            ..voter("new")
+        };
+        with_run(&task(Request::SetAddress(entry.clone())), |run| {
+            send(run, &visible(), add_nonvoter_call(entry));
+            assert_eq!(run.is_same_cluster(&at_new_address.0), expected);
+        });
     }
 }
