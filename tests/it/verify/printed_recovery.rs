@@ -159,6 +159,9 @@ fn head_of_a_rolled_back_chain_is_taken_from_a_client() {
     let plan = plan_command(&report);
     assert!(plan.contains(" --execution-rpc URL"), "{plan}");
     assert!(!plan.contains("--head"), "{plan}");
+    // The initial leader depends on which clients are ready.
+    let steps = json!(all_steps(&report)).to_string();
+    assert!(!steps.contains("first election"), "{steps}");
 }
 
 #[test]

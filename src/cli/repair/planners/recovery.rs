@@ -123,8 +123,7 @@ pub(super) fn recovery_steps(
     ));
 
     // Salvaged state and execution clients are unknown to the dry run, and can change the leader.
-    let is_plan_known =
-        corrupt.is_empty() && !matches!(dry_run.flags.clients, PlanClients::OfServers(_));
+    let is_plan_known = corrupt.is_empty() && dry_run.flags.clients == PlanClients::Optional;
     let initial_leader = match &dry_run.result {
         PlannerResult::Planned { initial_leader, .. } if is_plan_known => {
             Some(initial_leader.as_str())
