@@ -156,7 +156,10 @@ impl fmt::Display for Unreachable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Unreachable::InvalidAddress(reason) => {
-                write!(f, "no server can connect to this address (it {reason})")
+                write!(
+                    f,
+                    "no server can connect to this address, because it {reason}"
+                )
             }
             Unreachable::LocalOnly => f.write_str(
                 "this address leads every other server back to itself, so any leader receives its \

@@ -173,7 +173,7 @@ pub(super) enum Exclusion {
     CorruptAndGenerated,
     #[error("the state is empty")]
     Empty,
-    #[error("the server has lost its state, and started anew without a block")]
+    #[error("the server has lost its state, and has started again without a block")]
     StartedAnew,
     #[error("the state is freshly generated")]
     Generated,

@@ -199,8 +199,8 @@ impl Problem {
             consequence.map_or_else(String::new, |consequence| format!(", so {consequence}"));
         let path = format_path(&self.path);
         let location = match (self.path.len() > 1, self.offset) {
-            (true, Some(offset)) => format!(" (path {path}, offset {offset:#x})"),
-            (true, None) => format!(" (path {path})"),
+            (true, Some(offset)) => format!(" (page path {path}, offset {offset:#x})"),
+            (true, None) => format!(" (page path {path})"),
             (false, Some(offset)) => format!(" (offset {offset:#x})"),
             (false, None) => String::new(),
         };

@@ -274,7 +274,7 @@ fn empty_directory_with_nearly_a_members_name_suggests_a_mistyped_id() {
         assert_eq!(finding_labels(&report, "error").len(), 1, "{report:#}");
         let steps = steps_text(&report);
         assert!(steps.contains("--raft.server.id=a,"), "{steps}");
-        assert!(!steps.contains("On its host, add"), "{steps}");
+        assert!(!steps.contains("from its own host"), "{steps}");
         fs::remove_dir_all(cluster.path().join(other)).unwrap();
     }
 }

@@ -122,9 +122,9 @@ pub(crate) fn add_server(
 
     let id = one_line(id);
     let mut text = match purpose {
-        AddPurpose::NewMember => format!("On its host, add {id} to the cluster."),
+        AddPurpose::NewMember => format!("Add server {id} to the cluster from its own host."),
         AddPurpose::Rejoin => {
-            format!("On its host, add server {id}, and wait until it has caught up.")
+            format!("Add server {id} from its own host, and wait until it has caught up.")
         }
         AddPurpose::ChangeAddress => format!("On the leader, change the address of {id}."),
     };

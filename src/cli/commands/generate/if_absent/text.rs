@@ -106,7 +106,7 @@ pub(super) fn joining_message(join: &Join, id: &str, requested: &Configuration) 
              `member remove`. Once op-conductor is running, run `member add {entry}`."
         ),
         None if join.is_member => format!(
-            "Server {id} is a member, so the leader will replicate its log as soon as \
+            "Server {id} is a member, so it will receive the log from the leader as soon as \
              op-conductor starts."
         ),
         None => format!(
