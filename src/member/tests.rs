@@ -433,6 +433,17 @@ pub(super) fn led_by_b(cluster: Cluster, number: u64) -> Cluster {
 }
 
 #[test]
+fn active_sequencer_has_produced_no_block_while_the_chain_stands_still() {
+    let stalled = visible().halted().sequencing("a", Some(true));
+    for (cluster, expected) in [(visible(), Some(HEAD)), (stalled, None)] {
+        assert_eq!(
+            evaluate(&cluster, |situation| situation.produced_block()),
+            expected
+        );
+    }
+}
+
+#[test]
 fn blocks_of_the_former_leader_do_not_count_for_the_new_one() {
     for (number, expected) in [(HEAD, None), (HEAD + 1, None), (HEAD + 2, Some(HEAD + 2))] {
         let cluster = led_by_b(visible(), number);

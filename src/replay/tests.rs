@@ -383,3 +383,10 @@ fn op_node_that_has_left_the_branch_of_the_log_is_a_fork() {
     let situation = replay.gather(&chain, info(block(4))).unwrap();
     assert_eq!(refusal(&situation), "chain_forked");
 }
+
+#[test]
+fn range_of_one_block_is_shown_as_that_block() {
+    for (last, expected) in [(5, "block 5"), (6, "blocks 5 to 6")] {
+        assert_eq!(BlockRange { first: 5, last }.to_string(), expected);
+    }
+}

@@ -1,7 +1,9 @@
 //! Tests of the arguments of suggested commands, and of the servers that a step starts.
 
 use super::arguments::quote_list;
-use super::{MemberAddress, PlanFlags, PlanMembers, ensure_running};
+use super::{
+    Means, MemberAddress, MoveReason, PlanFlags, PlanMembers, ServerDir, ensure_running, move_aside,
+};
 use crate::cli::repair::condition;
 
 #[test]
@@ -44,4 +46,22 @@ fn start_is_certain_only_for_the_servers_of_an_unconditional_step() {
     assert!(start.always_starts("a"));
     assert!(!start.always_starts("b"));
     assert!(!start.only_if(condition::single_chain()).always_starts("a"));
+}
+
+#[test]
+fn service_is_stopped_before_a_move_unless_it_uses_another_directory() {
+    let dir = ServerDir {
+        id: "a".to_owned(),
+        path: "state/a".into(),
+        service: Some("op-conductor.service".to_owned()),
+    };
+    for (reason, expected) in [
+        (MoveReason::Unusable, true),
+        (MoveReason::WrongServerId, false),
+    ] {
+        let Means::Command(command) = move_aside(&dir, reason).means else {
+            panic!("the step has no command");
+        };
+        assert_eq!(command.contains("systemctl stop"), expected, "{command}");
+    }
 }
