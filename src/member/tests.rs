@@ -436,10 +436,9 @@ pub(super) fn led_by_b(cluster: Cluster, number: u64) -> Cluster {
 fn active_sequencer_has_produced_no_block_while_the_chain_stands_still() {
     let stalled = visible().halted().sequencing("a", Some(true));
     for (cluster, expected) in [(visible(), Some(HEAD)), (stalled, None)] {
-        assert_eq!(
-            evaluate(&cluster, |situation| situation.produced_block()),
-            expected
-        );
+        evaluate(&cluster, |situation| {
+            assert_eq!(situation.produced_block(), expected);
+        });
     }
 }
 
