@@ -3,6 +3,7 @@
 
 use std::path::Path;
 use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 use op_conductor_init::raft::LogType;
 use rustix::process::{Pid, Signal, kill_process};
@@ -530,10 +531,15 @@ fn watcher_does_not_stand_down_for_a_client_that_syncs_from_its_peers() {
 #[test]
 fn op_node_that_notices_its_clients_sync_late_is_not_reported_as_a_reorg() {
     let outage = Outage::new(put_op_node_behind_its_client);
-    // The program asks about a sync only after it has seen op-node stand still.
-    outage.cluster.state().intercept(|world, call, _| {
+    let mut catches_up_at = None;
+    outage.cluster.state().intercept(move |world, call, _| {
+        // This request follows the second reading of op-node's unchanged head.
+        if call.method == "eth_syncing" {
+            catches_up_at
+                .get_or_insert(Instant::now() + Duration::from_millis(2 * world.block_time_ms));
+        }
         let node = &mut world.servers[1].node;
-        if call.method == "eth_syncing"
+        if catches_up_at.is_some_and(|time| Instant::now() >= time)
             && let Some(head) = node.client_head.take()
         {
             node.head = head;
