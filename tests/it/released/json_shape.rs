@@ -10,7 +10,8 @@ const ENUM_KEYS: [&str; 9] = [
 
 /// Returns an array of all JSON values in `text`. The array is empty if the text is not JSON.
 pub(super) fn parse_json_values(text: &str) -> Value {
-    if !text.starts_with(['{', '[']) {
+    let is_toml = text.starts_with("[networks.");
+    if is_toml || !text.starts_with(['{', '[']) {
         return Value::Array(Vec::new());
     }
     Deserializer::from_str(text)

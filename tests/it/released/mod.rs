@@ -17,12 +17,16 @@ use std::{env, fs, thread};
 
 use json_shape::{find_incompatibilities, parse_json_values, shape};
 use replay::{LineResult, replay_line};
+use serde_json::{Value, json};
 
 #[cfg(feature = "gate")]
 use crate::common::output::Capture;
 use crate::common::program::PROGRAM;
 use crate::common::state::read_file_tree;
+use crate::fixtures::command_line::run_line;
 use crate::fixtures::watcher::Watcher;
+
+const RELEASES_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/releases");
 
 #[test]
 fn library_programs_of_each_release_compile_and_run() {
@@ -47,8 +51,7 @@ fn library_programs_of_each_release_compile_and_run() {
 
 #[test]
 fn commands_of_each_release_still_work() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/releases");
-    let files = read_file_tree(&directory).into_keys();
+    let files = read_file_tree(Path::new(RELEASES_DIR)).into_keys();
     let versions: Vec<String> = files
         .filter_map(|name| Some(name.strip_suffix(".commands")?.to_owned()))
         .collect();
@@ -110,15 +113,51 @@ fn gate_accepts_the_flags_added_in_0_7_0() {
         .expect_exit(0);
 }
 
-/// A watcher that overlooked the saved block 101 would save it again, and one that overlooked block
-/// 100 would report it as missing. One that could not read watcher.json would begin by standing down.
+/// Returns the uncompressed archive of the files that a release stored.
+fn read_archive(version: &str) -> Vec<u8> {
+    zstd::decode_all(File::open(format!("{RELEASES_DIR}/{version}.tar.zst")).unwrap()).unwrap()
+}
+
+#[test]
+fn watcher_records_of_0_8_0_are_read() {
+    let dir = crate::common::temp_dir();
+    replay::unpack_named_directories(&read_archive("0.8.0"), dir.path(), "watched");
+    for (saved_dir, reason) in [
+        ("watched/raft-replay/a", "not_imported"),
+        ("watched/paused", "conductor_paused"),
+        ("watched/reorg", "blocks_dropped"),
+    ] {
+        // The content of a record is reported only while the record is recent.
+        let path = dir.path().join(saved_dir).join("check.json");
+        let mut record: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        record["checked_at"] = json!(jiff::Timestamp::now());
+        fs::write(path, record.to_string()).unwrap();
+
+        let line = format!("replay --check-watcher --saved-blocks {saved_dir} --json");
+        let report = run_line(dir.path(), &line).expect_exit(0).json();
+        assert_eq!(report["state"], "saves_only");
+        assert_eq!(report["reason"], reason);
+    }
+}
+
 #[test]
 fn watcher_continues_with_the_directories_of_0_7_0() {
-    let archive =
-        zstd::decode_all(&include_bytes!("../../vectors/releases/0.7.0.tar.zst")[..]).unwrap();
+    assert_watchers_continue("0.7.0");
+}
+
+#[test]
+fn watcher_continues_with_the_directories_of_0_8_0() {
+    assert_watchers_continue("0.8.0");
+}
+
+/// A watcher that overlooked the saved block 101 would save it again, and one that overlooked block
+/// 100 would report it as missing. One that could not read watcher.json would begin by standing down.
+fn assert_watchers_continue(version: &str) {
     let dir = crate::common::temp_dir();
-    replay::unpack_named_directories(&archive, dir.path(), "watched");
-    let stored = read_file_tree(dir.path());
+    replay::unpack_named_directories(&read_archive(version), dir.path(), "watched");
+    let mut stored = read_file_tree(dir.path());
+    // Every self-check replaces its record.
+    stored.retain(|path, _| !path.contains("check.json"));
 
     let url = conductor::start_behind();
     let watchers = [
@@ -151,12 +190,8 @@ fn watcher_continues_with_the_directories_of_0_7_0() {
 
 /// Replays the `.commands` file of a release with the current program, and returns the regressions.
 fn check_release(version: &str) -> Vec<String> {
-    let path = format!(
-        "{}/tests/vectors/releases/{version}",
-        env!("CARGO_MANIFEST_DIR")
-    );
-    let archive = zstd::decode_all(File::open(format!("{path}.tar.zst")).unwrap()).unwrap();
-    let commands_path = format!("{path}.commands");
+    let archive = read_archive(version);
+    let commands_path = format!("{RELEASES_DIR}/{version}.commands");
 
     // make.py sets `RELEASED=VERSION=PROGRAM` to record the expectations of a new release.
     let release_to_record = env::var("RELEASED").unwrap_or_default();

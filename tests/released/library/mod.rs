@@ -9,6 +9,8 @@ mod auto_traits_0_3_0;
 mod backup_0_1_0;
 #[path = "0.2.0/backup.rs"]
 mod backup_0_2_0;
+#[path = "0.8.0/block_layouts.rs"]
+mod block_layouts_0_8_0;
 #[path = "0.1.0/bolt.rs"]
 mod bolt_0_1_0;
 #[path = "0.2.0/bolt.rs"]
@@ -67,7 +69,7 @@ mod witnesses_0_7_0;
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 30] = [
+pub(crate) const PROGRAMS: [(&str, Main); 31] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -98,4 +100,5 @@ pub(crate) const PROGRAMS: [(&str, Main); 30] = [
     ("0.7.0/fixed_types.rs", fixed_types_0_7_0::main),
     ("0.7.0/refusals.rs", refusals_0_7_0::main),
     ("0.7.0/witnesses.rs", witnesses_0_7_0::main),
+    ("0.8.0/block_layouts.rs", block_layouts_0_8_0::main),
 ];
