@@ -8,11 +8,16 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
+use super::http_server::raise_open_file_limit;
+
 /// Creates a temporary directory. It is in memory if there is enough free space, because the tests
 /// would otherwise wait for thousands of fsyncs.
 pub(crate) fn temp_dir() -> TempDir {
     const MEMORY_DIR: &str = "/dev/shm";
     const MIN_FREE_BYTES: u64 = 1 << 30;
+
+    // Tests that run at the same time keep many files open.
+    raise_open_file_limit();
 
     let has_free_space = rustix::fs::statvfs(MEMORY_DIR)
         .is_ok_and(|stat| stat.f_bavail * stat.f_frsize > MIN_FREE_BYTES);

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimePrinter;
+use rustix::process::{Resource, getrlimit, setrlimit};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
@@ -238,6 +239,7 @@ impl HttpServer {
         address: SocketAddr,
         handler: impl Fn(&TcpStream) -> io::Result<()> + Send + Sync + 'static,
     ) -> HttpServer {
+        raise_open_file_limit();
         let mut server = HttpServer {
             address,
             handler: Arc::new(handler),
@@ -307,6 +309,19 @@ impl HttpServer {
 impl Drop for HttpServer {
     fn drop(&mut self) {
         self.stop_accepting();
+    }
+}
+
+/// Raises the soft limit on open files. A simulated cluster has a dozen servers and many run at
+/// once, whereas the usual limit is 1,024 on Linux and 256 on macOS.
+pub(crate) fn raise_open_file_limit() {
+    /// macOS has no hard limit, but may refuse a soft limit above this `OPEN_MAX`.
+    const WANTED: u64 = 10_240;
+
+    let mut limit = getrlimit(Resource::Nofile);
+    if limit.current.is_some_and(|current| current < WANTED) {
+        limit.current = Some(limit.maximum.unwrap_or(WANTED).min(WANTED));
+        setrlimit(Resource::Nofile, limit).unwrap();
     }
 }
 

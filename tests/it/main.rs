@@ -3,7 +3,8 @@
 //! (tests/README.md).
 //!
 //! All tests run as threads of one process, so no test may change the state of the process. Set the
-//! working directory, environment variables, umask and limits on the child process instead.
+//! working directory, environment variables, umask and limits on the child process instead. The
+//! only exception is the limit on open files, which the helpers raise.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
