@@ -12,11 +12,13 @@
 
 pub(crate) mod bolt_corruption;
 pub(crate) mod command;
+mod concurrent;
 #[cfg(feature = "gate")]
 mod docker;
 mod environment;
 mod go_oracle;
 pub(crate) mod http_server;
+pub(crate) mod journal;
 pub(crate) mod log_corruption;
 pub(crate) mod output;
 pub(crate) mod program;
@@ -30,6 +32,7 @@ pub(crate) mod simulated_cluster;
 pub(crate) mod state;
 
 pub(crate) use bolt_corruption::repair_meta_checksum;
+pub(crate) use concurrent::for_each_concurrently;
 #[cfg(feature = "gate")]
 pub(crate) use docker::{CLUSTER_SLOTS, assert_no_docker_leftovers, oracle_image_name};
 pub(crate) use environment::{create_unreadable_file, env_number, temp_dir, thread_cpu_time};

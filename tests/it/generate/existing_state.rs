@@ -6,11 +6,11 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use insta::assert_snapshot;
 
+use crate::common::journal::journal_identity;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::Cluster;
 use crate::fixtures::command_line::{file_names, transcript};
 use crate::fixtures::sample_state::run_generate;
-use crate::replace::journal_identity;
 
 #[test]
 fn identical_state_is_accepted_and_reported() {

@@ -1,15 +1,16 @@
 //! Tests the advice for a fixed list of faults in a cluster of three servers.
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
 use op_conductor_init::verify::{Advice, verify};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::operator::Operator;
 use super::{RAFT_VERSION, flip_page_header_bit, servers_with_directory, stored_head_number};
+use crate::common::journal::journal_identity;
 use crate::history_oracle::{HistoryOracle, write_chain_file};
 
 /// One way to break a cluster of three servers.
@@ -246,43 +247,4 @@ fn simulate_interrupted_replacement(state_dir: &Path) {
     fs::rename(new_dir.join("n1"), state_dir.join("n1")).unwrap();
     let journal = json!({"version": 1, "replaced": ".replaced-1", "entries": entries});
     fs::write(staging_dir.join("journal.json"), journal.to_string()).unwrap();
-}
-
-/// Returns the record by which the journal of a replacement recognizes a directory.
-fn journal_identity(dir: &Path) -> Value {
-    let mut totals = TreeTotals::default();
-    totals.add_tree(dir);
-    let inode = fs::metadata(dir).unwrap().ino();
-    json!({
-        "inode": inode,
-        "file_count": totals.file_count,
-        "total_len": totals.total_len,
-        "written_ns": totals.latest_mtime_ns,
-    })
-}
-
-/// Totals over a directory tree.
-#[derive(Default)]
-struct TreeTotals {
-    /// The number of files and directories, including the root.
-    file_count: u64,
-    total_len: u64,
-    latest_mtime_ns: i64,
-}
-
-impl TreeTotals {
-    /// Adds `path` and everything below it to the totals.
-    fn add_tree(&mut self, path: &Path) {
-        let metadata = fs::metadata(path).unwrap();
-        self.file_count += 1;
-        if metadata.is_dir() {
-            for entry in fs::read_dir(path).unwrap() {
-                self.add_tree(&entry.unwrap().path());
-            }
-        } else {
-            let mtime_ns = metadata.mtime() * 1_000_000_000 + metadata.mtime_nsec();
-            self.total_len += metadata.len();
-            self.latest_mtime_ns = self.latest_mtime_ns.max(mtime_ns);
-        }
-    }
 }
