@@ -13,7 +13,7 @@ use super::network::{BLOCK_TIME_MS, InjectedFault, NetworkState, Role, RpcCall};
 use super::{
     LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, Termination, Terminator,
     assert_handover_completes, cause_of_unwitnessed_rollback, commands_in, run_handover,
-    run_program,
+    run_until_timeout,
 };
 use crate::common::output::Capture;
 use crate::common::program::launcher;
@@ -158,7 +158,7 @@ fn interruption_before_the_confirmation_rolls_back() {
 #[test]
 fn error_shows_both_heads_and_the_commands_to_go_back() {
     let network = network_with_lagging_old_node(Role::Leader);
-    let output = run_program(&network.handover_args()).expect_exit(2);
+    let output = run_until_timeout(&network.handover_args()).expect_exit(2);
     let error_line = output
         .stderr
         .lines()
@@ -189,7 +189,7 @@ fn error_shows_both_heads_and_the_commands_to_go_back() {
 fn commands_to_go_back_work_as_pasted() {
     let network = network_with_lagging_old_node(Role::Leader);
     network.state().make_cluster_active();
-    let stderr = run_program(&network.handover_args()).stderr;
+    let stderr = run_until_timeout(&network.handover_args()).stderr;
 
     let script = commands_in(&stderr).concat();
     launcher("sh")
@@ -304,7 +304,7 @@ fn quiet_rollback_names_the_blocks_that_it_abandons() {
     let network = Network::with(|state| state.node(Role::Leader).flags.has_signing_key = false);
     let mut args = network.handover_args();
     args.push("--quiet".to_owned());
-    let stderr = run_program(&args).stderr;
+    let stderr = run_until_timeout(&args).stderr;
     let (_, parent) = *network.state().starts().last().unwrap();
     assert!(
         stderr.contains(&format!("blocks {} to", parent + 1)) && stderr.contains("still publish"),

@@ -9,7 +9,7 @@ use op_conductor_init::handover::{Cause, Error};
 use serde_json::Value;
 
 use super::network::{FROM_ARG, Role, TO_ARG};
-use super::{Network, run_program};
+use super::{Network, run_program, run_until_timeout};
 use crate::common::command::command;
 use crate::common::output::RunOutput;
 use crate::common::program::empty_dir;
@@ -63,7 +63,7 @@ fn error_reports_the_current_sequencing_status() {
         .state()
         .answer(Role::Conductor, "conductor_sequencerHealthy", true.into());
 
-    let stderr = run_program(&network.handover_args()).stderr;
+    let stderr = run_until_timeout(&network.handover_args()).stderr;
 
     // The error line has the operating system's message, and the width of the table depends on the
     // ports.
@@ -125,7 +125,6 @@ fn success_warns_of_a_halt_only_if_the_new_cluster_has_no_spare_voter() {
     for is_complete in [false, true] {
         let network = Network::new();
         let mut args = network.handover_args();
-        args.push("--timeout=60s".to_owned());
         if is_complete {
             args.push(network.flag("follower", Role::ThirdConductor));
         }
@@ -140,7 +139,7 @@ fn progress_names_each_server_on_stderr_unless_the_run_is_quiet() {
     let network = Network::new();
     for flag in ["--format=text", "--format=json", "--quiet"] {
         let mut args = network.handover_args();
-        args.extend(["--dry-run", "--timeout=60s", flag].map(str::to_owned));
+        args.extend(["--dry-run", flag].map(str::to_owned));
         let output = run_program(&args).expect_exit(0);
         if flag == "--quiet" {
             assert_eq!(output.stderr, "");

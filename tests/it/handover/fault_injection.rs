@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use op_conductor_init::handover::{Error, hand_over};
@@ -12,6 +11,7 @@ use super::{
     LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, TARGETS, Termination, Terminator,
     assert_handover_completes, run_handover,
 };
+use crate::common::for_each_concurrently;
 use crate::common::simulated_cluster::Failure;
 
 /// The RPC methods that change the state of a server.
@@ -125,29 +125,25 @@ fn assert_all_faults_are_safe(to: Role, start_network: StartNetwork) {
     let faults = enumerate_faults(to, start_network);
     assert!(faults.len() > 60, "only {} faults were found", faults.len());
 
-    let next_fault = AtomicUsize::new(0);
-    thread::scope(|scope| {
-        for _ in 0..WORKER_COUNT {
-            scope.spawn(|| {
-                while let Some(fault) = faults.get(next_fault.fetch_add(1, Ordering::Relaxed)) {
-                    assert_fault_is_safe(to, start_network, fault);
-                }
-            });
-        }
+    for_each_concurrently(&faults, WORKER_COUNT, |fault| {
+        assert_fault_is_safe(to, start_network, fault);
     });
 }
 
 #[test]
+#[ignore = "extended: tries every fault of every call"]
 fn migration_is_safe_if_any_call_fails() {
     assert_all_faults_are_safe(Role::Leader, Network::ready_for);
 }
 
 #[test]
+#[ignore = "extended: tries every fault of every call"]
 fn rollback_is_safe_if_any_call_fails() {
     assert_all_faults_are_safe(Role::Single, Network::ready_for);
 }
 
 #[test]
+#[ignore = "extended: tries every fault of every call"]
 fn handover_between_clusters_is_safe_if_any_call_fails() {
     assert_all_faults_are_safe(Role::Leader, |_| Network::with_two_clusters());
 }

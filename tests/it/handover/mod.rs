@@ -27,8 +27,8 @@ use op_conductor_init::handover::{
     Cause, Error, HandoverOutcome, Step, Timeouts, Watcher, hand_over,
 };
 
-use crate::common::command::run;
-use crate::common::output::RunOutput;
+use crate::common::output::{Capture, RunOutput};
+use crate::common::program::program;
 use crate::common::simulated_cluster::Failure;
 
 /// The name under which the programs in tests/released/library, which are never edited, import the
@@ -148,9 +148,17 @@ fn cause_of_unwitnessed_rollback(error: &Error) -> &Cause {
 }
 
 /// Runs the program with the given arguments.
+/// Runs the program with a timeout that is long enough for a heavily loaded host.
 fn run_program(args: &[String]) -> RunOutput {
-    let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    run(&args)
+    program()
+        .args(args)
+        .env("OP_CONDUCTOR_INIT_HANDOVER_TIMEOUT", "60s")
+        .capture()
+}
+
+/// Runs the program with its default timeout, for a case in which it waits for that timeout.
+fn run_until_timeout(args: &[String]) -> RunOutput {
+    program().args(args).capture()
 }
 
 /// Returns the `curl` commands in a message. Each has several lines, and ends with its filter.

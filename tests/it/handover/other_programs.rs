@@ -60,7 +60,7 @@ fn dry_run_warns_only_if_the_new_node_cannot_be_fenced() {
         (kona_network(MODULES_ERRORS[0]), true),
     ] {
         let mut args = network.handover_args();
-        args.extend(["--dry-run", "--format=json", "--timeout=60s"].map(str::to_owned));
+        args.extend(["--dry-run", "--format=json"].map(str::to_owned));
         let report = run_program(&args).json();
         let steps = report["steps"].as_array().unwrap();
         assert_eq!(steps.iter().any(|step| step["what"] == "warning"), expected);

@@ -15,7 +15,7 @@ use super::chain_progress::{SHORT_TIMEOUTS, run_failing_handover_with_witnesses}
 use super::network::{BLOCK_TIME_MS, NetworkState, Role};
 use super::{
     LONG_TIMEOUT, Network, Termination, Terminator, assert_handover_completes,
-    cause_of_unwitnessed_rollback, commands_in, run_program,
+    cause_of_unwitnessed_rollback, commands_in, run_until_timeout,
 };
 use crate::common::command::command;
 use crate::common::output::{Capture, RunOutput};
@@ -70,7 +70,7 @@ fn handover_is_not_rolled_back_if_a_witness_has_the_new_blocks() {
 
     // The second run finds the new sequencer active already.
     for _ in 0..2 {
-        let output = run_program(&args).expect_exit(2);
+        let output = run_until_timeout(&args).expect_exit(2);
         assert_eq!(network.active_sequencers(), [Role::Leader]);
         let report = output.json();
         assert_matches_schema("handover", &report);
@@ -107,7 +107,7 @@ fn commands_to_go_back_keep_the_blocks_of_the_witness() {
 #[test]
 fn rollback_without_a_witness_exits_2_and_refers_to_the_fork_runbook() {
     let network = network_with_late_old_node();
-    run_program(&network.handover_args())
+    run_until_timeout(&network.handover_args())
         .expect_exit(2)
         .expect_in_stderr("Resolve a fork");
     assert_eq!(network.active_sequencers(), [Role::Single]);

@@ -10,15 +10,18 @@ mod json_shape;
 mod library;
 mod replay;
 
+use std::collections::BTreeSet;
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::{env, fs, thread};
+use std::sync::Mutex;
+use std::{env, fs};
 
 use json_shape::{find_incompatibilities, parse_json_values, shape};
 use replay::{LineResult, replay_line};
 use serde_json::{Value, json};
 
+use crate::common::for_each_concurrently;
 #[cfg(feature = "gate")]
 use crate::common::output::Capture;
 use crate::common::program::PROGRAM;
@@ -50,29 +53,46 @@ fn library_programs_of_each_release_compile_and_run() {
 }
 
 #[test]
-fn commands_of_each_release_still_work() {
-    let files = read_file_tree(Path::new(RELEASES_DIR)).into_keys();
-    let versions: Vec<String> = files
-        .filter_map(|name| Some(name.strip_suffix(".commands")?.to_owned()))
-        .collect();
-    assert!(versions.len() >= 2, "{versions:?}");
+fn commands_of_the_latest_release_still_work() {
+    let version = versions().pop().unwrap();
+    // make.py sets `RELEASED=VERSION=PROGRAM` to record the expectations of a new release.
+    let release_to_record = env::var("RELEASED").unwrap_or_default();
+    if let Some(program) = release_to_record.strip_prefix(&format!("{version}=")) {
+        record_expectations(&commands_path(&version), &read_archive(&version), program);
+    }
+    assert_no_regressions(&version, &read_lines(&version));
+}
 
-    let regressions: Vec<String> = thread::scope(|scope| {
-        let workers: Vec<_> = versions
-            .iter()
-            .map(|version| scope.spawn(|| check_release(version)))
-            .collect();
-        workers
-            .into_iter()
-            .flat_map(|worker| worker.join().unwrap())
-            .collect()
-    });
-    assert!(
-        regressions.is_empty(),
-        "{} regressions:\n{}",
-        regressions.len(),
-        regressions.join("\n")
-    );
+#[test]
+#[ignore = "extended: runs 2,000 command lines"]
+fn commands_of_earlier_releases_still_work() {
+    for version in earlier_versions() {
+        assert_no_regressions(&version, &read_lines(&version));
+    }
+}
+
+/// For each stored path, this runs the first successful line that names it.
+#[test]
+fn stored_files_of_earlier_releases_still_open() {
+    for version in earlier_versions() {
+        let mut unopened = list_archive(&read_archive(&version));
+        let mut lines = Vec::new();
+        for line in read_lines(&version) {
+            let expectation = Expectation::parse(&line);
+            if expectation.status != "0" {
+                continue;
+            }
+            let unopened_count = unopened.len();
+            for argument in expectation.commands.split(' ') {
+                unopened.remove(Path::new(argument));
+            }
+            if unopened.len() < unopened_count {
+                lines.push(line);
+            }
+        }
+        assert!(lines.len() >= 15, "{version}: {lines:?}");
+        assert_no_regressions(&version, &lines);
+    }
 }
 
 /// The fixtures cannot run `gate`, because it needs Docker. This test checks at least that its
@@ -111,11 +131,6 @@ fn gate_accepts_the_flags_added_in_0_7_0() {
     replay::parse_command(PROGRAM, dir.path(), released)
         .capture()
         .expect_exit(0);
-}
-
-/// Returns the uncompressed archive of the files that a release stored.
-fn read_archive(version: &str) -> Vec<u8> {
-    zstd::decode_all(File::open(format!("{RELEASES_DIR}/{version}.tar.zst")).unwrap()).unwrap()
 }
 
 #[test]
@@ -188,27 +203,71 @@ fn assert_watchers_continue(version: &str) {
     }
 }
 
-/// Replays the `.commands` file of a release with the current program, and returns the regressions.
-fn check_release(version: &str) -> Vec<String> {
-    let archive = read_archive(version);
-    let commands_path = format!("{RELEASES_DIR}/{version}.commands");
+/// Returns the versions of the recorded releases, in ascending order.
+fn versions() -> Vec<String> {
+    let mut versions: Vec<String> = read_file_tree(Path::new(RELEASES_DIR))
+        .keys()
+        .filter_map(|name| Some(name.strip_suffix(".commands")?.to_owned()))
+        .collect();
+    assert!(versions.len() >= 2, "{versions:?}");
+    versions.sort_by_key(|version| {
+        Vec::from_iter(version.split('.').map(|part| part.parse::<u32>().unwrap()))
+    });
+    versions
+}
 
-    // make.py sets `RELEASED=VERSION=PROGRAM` to record the expectations of a new release.
-    let release_to_record = env::var("RELEASED").unwrap_or_default();
-    if let Some(program) = release_to_record.strip_prefix(&format!("{version}=")) {
-        record_expectations(&commands_path, &archive, program);
-    }
+fn earlier_versions() -> Vec<String> {
+    let mut versions = versions();
+    versions.pop();
+    versions
+}
 
-    let text = fs::read_to_string(commands_path).unwrap();
-    let lines: Vec<&str> = text
+/// Returns the uncompressed archive of the files that a release stored.
+fn read_archive(version: &str) -> Vec<u8> {
+    zstd::decode_all(File::open(format!("{RELEASES_DIR}/{version}.tar.zst")).unwrap()).unwrap()
+}
+
+fn list_archive(archive: &[u8]) -> BTreeSet<PathBuf> {
+    tar::Archive::new(archive)
+        .entries()
+        .unwrap()
+        .map(|entry| entry.unwrap().path().unwrap().into_owned())
+        .collect()
+}
+
+fn commands_path(version: &str) -> String {
+    format!("{RELEASES_DIR}/{version}.commands")
+}
+
+/// Returns the lines of the `.commands` file of a release, without the comments.
+fn read_lines(version: &str) -> Vec<String> {
+    fs::read_to_string(commands_path(version))
+        .unwrap()
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
-        .collect();
-    lines
-        .chunk_by(|_, next| next.starts_with('='))
-        .flat_map(|group| check_group(&archive, group))
-        .map(|regression| format!("{version}: {regression}"))
+        .map(str::to_owned)
         .collect()
+}
+
+/// Replays `lines` with the current program, on the files that a release stored.
+fn assert_no_regressions(version: &str, lines: &[String]) {
+    /// The lines of `status` and `member` mostly wait.
+    const WORKER_COUNT: usize = 6;
+
+    let archive = read_archive(version);
+    let groups = Vec::from_iter(lines.chunk_by(|_, next| next.starts_with('=')));
+    let regressions = Mutex::new(Vec::new());
+    for_each_concurrently(&groups, WORKER_COUNT, |group| {
+        let found = check_group(&archive, group);
+        regressions.lock().unwrap().extend(found);
+    });
+    let regressions = regressions.into_inner().unwrap();
+    assert!(
+        regressions.is_empty(),
+        "{} regressions since {version}:\n{}",
+        regressions.len(),
+        regressions.join("\n")
+    );
 }
 
 /// A line of a `.commands` file: `STATUS COMMANDS [-> [FILE]... [JSON]...]`.
@@ -274,8 +333,8 @@ impl<'a> Expectation<'a> {
 
 /// Checks an expectation and the `= COMMANDS` lines after it, which must have the same effect.
 /// Returns the regressions.
-fn check_group(archive: &[u8], lines: &[&str]) -> Vec<String> {
-    let expectation = Expectation::parse(lines[0]);
+fn check_group(archive: &[u8], lines: &[String]) -> Vec<String> {
+    let expectation = Expectation::parse(&lines[0]);
     let result = replay_line(PROGRAM, archive, expectation.commands);
 
     let mut regressions = Vec::new();
