@@ -152,8 +152,12 @@ salvage-attack N="1000":
 
 # Run `status`, `handover` or `replay` on N simulated clusters with random faults (see docs/development/cluster-simulation.md).
 cluster-simulation N="200" FIRST_SEED="0":
-    ulimit -n "$(ulimit -Hn)" && CLUSTER_COUNT={{N}} CLUSTER_SEED={{FIRST_SEED}} CLUSTER_WORLDS="${CLUSTER_WORLDS:-50}" \
+    CLUSTER_COUNT={{N}} CLUSTER_SEED={{FIRST_SEED}} CLUSTER_WORLDS="${CLUSTER_WORLDS:-50}" \
         cargo test --test it cluster_simulation::consecutive_seeds -- --ignored --nocapture
+
+# Run N newly drawn seeds of each family of the cluster simulation.
+cluster-simulation-new N="100":
+    tests/cluster-seeds.sh new {{N}}
 
 # Test reads, backups and restores on a busy cluster for HOURS hours (see docs/development/measurements.md).
 soak HOURS:

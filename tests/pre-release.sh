@@ -7,7 +7,7 @@ source tests/runner/steps.sh
 source tests/runner/prerequisites.sh
 source tests/runner/tiers.sh
 
-SUITES=(compose systemd kubernetes semver profiles)
+SUITES=(seeds compose systemd kubernetes semver profiles)
 RESULTS=()
 NOT_RUN_COUNT=0
 
@@ -104,7 +104,7 @@ run_profiles() {
 
 for suite in "$@"; do
     case $suite in
-    compose | systemd | kubernetes | semver | profiles) ;;
+    seeds | compose | systemd | kubernetes | semver | profiles) ;;
     -h | --help)
         usage
         exit
@@ -118,6 +118,7 @@ done
 
 for suite in "${@:-${SUITES[@]}}"; do
     case $suite in
+    seeds) run_suite seeds tests/cluster-seeds.sh fixed ;;
     compose | systemd) run_suite "$suite" "tests/$suite/run.sh" ;;
     kubernetes) run_suite kubernetes test_kubernetes ;;
     semver) run_suite semver check_semver ;;

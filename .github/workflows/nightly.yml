@@ -1,5 +1,6 @@
 # The deployment tests start real Compose, Kubernetes and systemd, tests/attack injects faults at every system call, and the
 # simulation of stored state runs enough seeds to reach every fault. They take too long for every pull request.
+# The cluster simulation draws new seeds, so its failure need not be caused by the latest change.
 name: nightly
 on:
   schedule:
@@ -12,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        recipe: [test-compose, test-kubernetes, test-systemd, attack, gate-defects, state-simulation]
+        recipe: [test-compose, test-kubernetes, test-systemd, attack, gate-defects, state-simulation, cluster-simulation-new]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:

@@ -30,6 +30,15 @@ impl RegressionSeeds {
         self.0.keys().copied().collect()
     }
 
+    /// Returns the same seeds with only those facts for which `is_selected` is true.
+    pub(crate) fn select_facts(&self, is_selected: impl Fn(&str) -> bool) -> RegressionSeeds {
+        let mut situations = self.0.clone();
+        for facts in situations.values_mut() {
+            facts.retain(|fact| is_selected(fact));
+        }
+        RegressionSeeds(situations)
+    }
+
     /// Describes the facts of the situation of `seed` that are not among the `reached` ones, if any.
     pub(crate) fn find_drift(&self, seed: u64, reached: &BTreeSet<String>) -> Option<String> {
         let missing = Vec::from_iter(self.0.get(&seed)?.difference(reached));

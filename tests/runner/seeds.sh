@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Reports the seeds that the cluster simulation could not check because the host was too slow.
 
-# The simulation appends a line "RESULT TEST SEED" for each seed. RESULT is checked, repeated or skipped.
+# The simulation appends a line "RESULT TEST SEED" for each seed. RESULT is checked, relaxed, repeated or skipped.
 export SIMULATION_REPORT=${SIMULATION_REPORT:-$SCRATCH/seeds}
 touch "$SIMULATION_REPORT"
 
@@ -13,7 +13,8 @@ count_seeds() {
 }
 
 report_seeds() {
-    echo "Cluster simulation: $(count_seeds) seeds, $(count_seeds repeated) repeated alone, $(count_seeds skipped) skipped."
+    echo "Cluster simulation: $(count_seeds) seeds, $(count_seeds relaxed) with the relaxed rule for a slow host," \
+        "$(count_seeds repeated) repeated alone, $(count_seeds skipped) skipped."
     awk '$1 == "skipped" { print "SKIPPED: seed " $3 " of " $2 ", because the host was too slow" }' "$SIMULATION_REPORT"
 }
 

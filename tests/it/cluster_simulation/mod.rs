@@ -53,6 +53,16 @@ const FIRST_PAUSE_SEED: u64 = 30_000_000;
 /// The distance from the first seed of a command to its first seed with the faults of [`standbys`].
 /// They have seeds of their own so that the other regression seeds keep their worlds.
 const STANDBY_SEED_OFFSET: u64 = 5_000_000;
+/// The first seed of each family, beginning with those that take longest.
+const FAMILIES: [u64; 7] = [
+    FIRST_MEMBER_SEED,
+    FIRST_MEMBER_SEED + STANDBY_SEED_OFFSET,
+    FIRST_REPLAY_SEED,
+    FIRST_REPLAY_SEED + STANDBY_SEED_OFFSET,
+    FIRST_PAUSE_SEED,
+    0,
+    STANDBY_SEED_OFFSET,
+];
 /// The time for which a test starts repeats of discarded seeds. It suffices for about ten.
 const MAX_REPEAT_TIME: Duration = Duration::from_secs(180);
 
@@ -71,17 +81,37 @@ fn simulate(seed: u64, run: &mut Run) -> Result<(), Violation> {
     }
 }
 
+/// Returns whether a listed fact says how a seed ends, and not what it generates.
+fn is_outcome(fact: &str) -> bool {
+    fact.starts_with("replay: ")
+}
+
+/// Checks that a regression seed has reached its situation, and has had its outcome.
+fn check_listed_facts(
+    seed: u64,
+    run: &Run,
+    regressions: &RegressionSeeds,
+) -> Result<(), Violation> {
+    let situations = regressions.select_facts(|fact| !is_outcome(fact));
+    if let Some(drift) = situations.find_drift(seed, &run.situation) {
+        return Err(Violation::safety("seed has left its situation", drift));
+    }
+    // Unlike the situation, the outcome depends on the speed of the watchers.
+    let outcomes = regressions.select_facts(is_outcome);
+    match outcomes.find_drift(seed, &run.labels.iter().cloned().collect()) {
+        Some(drift) => Err(Violation::usefulness("seed has another outcome", drift)),
+        None => Ok(()),
+    }
+}
+
 /// Runs a seed once, and prints its history unless it passes.
 fn attempt_seed(seed: u64, run: &mut Run, regressions: &RegressionSeeds) -> Verdict {
     let start = Instant::now();
-    let mut result = catch_unwind(AssertUnwindSafe(|| simulate(seed, run)))
-        .unwrap_or_else(|_| Err(Violation::safety("panic", "see the message above")));
-    // A failed check can end a run before the generator has made all its choices.
-    if result.is_ok()
-        && let Some(drift) = regressions.find_drift(seed, &run.situation)
-    {
-        result = Err(Violation::safety("seed has left its situation", drift));
-    }
+    // A failed check can end a run before the generator has made all its choices, so only a run
+    // that has passed is compared with its listed facts.
+    let result = catch_unwind(AssertUnwindSafe(|| simulate(seed, run)))
+        .unwrap_or_else(|_| Err(Violation::safety("panic", "see the message above")))
+        .and_then(|()| check_listed_facts(seed, run, regressions));
     run.count("host was slow", run.was_host_slow());
 
     let history = run.history();
@@ -96,7 +126,11 @@ fn attempt_seed(seed: u64, run: &mut Run, regressions: &RegressionSeeds) -> Verd
             let facts = &run.situation;
             println!("seed {seed} passes in {seconds} s, with {facts:?}\n{history}\n");
         }
-        return Verdict::Passed;
+        return if run.is_relaxed {
+            Verdict::PassedRelaxed
+        } else {
+            Verdict::Passed
+        };
     };
     if severity == Severity::UnlessSlow && run.was_host_slow() {
         println!("seed {seed} is discarded on a slow host: {check}: {detail}\n{history}\n");
@@ -115,6 +149,10 @@ fn assert_no_seed_fails(test_name: &str, seeds: &[u64], regressions: &Regression
         worker_count: usize::try_from(env_number("CLUSTER_WORLDS", 24)).unwrap(),
         max_repeat_time: MAX_REPEAT_TIME,
     };
+    // The worlds of two tests at once would make the host slow for both.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock();
+
     let labels = Mutex::new(Vec::new());
     let results = schedule.run(seeds, |seed| {
         let mut run = Run::new(seed);
@@ -191,6 +229,7 @@ fn report_coverage(test_name: &str, results: &[SeedResult]) {
 }
 
 #[test]
+#[ignore = "extended: takes a minute, and needs a host that is not busy"]
 fn ordinary_seeds_are_safe_and_useful() {
     let regressions = RegressionSeeds::read("it/cluster_simulation/regression_seeds.toml");
     // The seeds of `member` and `replay` take longest, so they begin first.
@@ -199,22 +238,19 @@ fn ordinary_seeds_are_safe_and_useful() {
     assert_no_seed_fails("ordinary_seeds_are_safe_and_useful", &seeds, &regressions);
 }
 
+/// Runs a fixed sample of each family, unless the environment selects other seeds.
 #[test]
-#[ignore = "extended: takes more than a minute"]
+#[ignore = "extended: takes a minute, and needs a host that is not busy"]
 fn consecutive_seeds_are_safe_and_useful() {
-    let count = env_number("CLUSTER_COUNT", 120);
-    let mut seeds = Vec::new();
-    if let Ok(first_seeds) = std::env::var("CLUSTER_SEED") {
-        for first in first_seeds.split(',') {
-            let first: u64 = first.trim().parse().expect("CLUSTER_SEED lists numbers");
-            seeds.extend(first..first + count);
-        }
-    } else {
-        // The seeds of `member` take longest, so there are fewer, and they begin first.
-        seeds.extend(FIRST_MEMBER_SEED..FIRST_MEMBER_SEED + count / 2);
-        seeds.extend(0..count);
-        seeds.extend(FIRST_REPLAY_SEED..FIRST_REPLAY_SEED + count);
-    }
+    let count = env_number("CLUSTER_COUNT", 4);
+    let first_seeds = match std::env::var("CLUSTER_SEED") {
+        Ok(list) => list
+            .split(',')
+            .map(|seed| seed.trim().parse().expect("CLUSTER_SEED lists numbers"))
+            .collect(),
+        Err(_) => FAMILIES.to_vec(),
+    };
+    let seeds = Vec::from_iter(first_seeds.iter().flat_map(|&first| first..first + count));
     assert_no_seed_fails(
         "consecutive_seeds_are_safe_and_useful",
         &seeds,

@@ -63,6 +63,8 @@ pub(super) struct Run {
     pub(super) labels: Vec<String>,
     /// Those labels that follow from the seed alone, whatever the program and the host do.
     pub(super) situation: BTreeSet<String>,
+    /// Whether a check has applied the rule of [`Run::relax_if_host_was_slow`].
+    pub(super) is_relaxed: bool,
     history: Vec<String>,
     /// The longest time for which the host has delayed a thread or a request.
     host_delay: Cell<Duration>,
@@ -80,6 +82,7 @@ impl Run {
             has_standby_faults: false,
             labels: Vec::new(),
             situation: BTreeSet::new(),
+            is_relaxed: false,
             history: Vec::new(),
             host_delay: Cell::default(),
         }
@@ -88,6 +91,13 @@ impl Run {
     /// Returns whether the host was slow at any time while the program ran.
     pub(super) fn was_host_slow(&self) -> bool {
         self.host_delay.get() > MAX_HOST_DELAY
+    }
+
+    /// Returns whether a result may describe any moment of its run because the host was slow, and
+    /// records that for the summary.
+    pub(super) fn relax_if_host_was_slow(&mut self) -> bool {
+        self.is_relaxed = self.was_host_slow();
+        self.is_relaxed
     }
 
     /// Sleeps briefly, lets the world catch up, and notes by how much the host has delayed that.

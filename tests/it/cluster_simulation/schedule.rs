@@ -11,6 +11,8 @@ const START_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Passed,
+    /// The seed has passed, but the host was so slow that a result could describe any moment.
+    PassedRelaxed,
     Failed,
     /// A check has failed, but the host was so slow that the program may be right.
     Discarded,
@@ -30,6 +32,7 @@ impl SeedResult {
     pub(super) fn coverage(self) -> &'static str {
         match self.verdict {
             Verdict::Discarded => "skipped",
+            Verdict::PassedRelaxed => "relaxed",
             Verdict::Passed | Verdict::Failed if self.was_repeated => "repeated",
             Verdict::Passed | Verdict::Failed => "checked",
         }
@@ -93,16 +96,17 @@ impl Schedule {
 }
 
 mod tests {
-    use super::Verdict::{Discarded, Failed, Passed};
+    use super::Verdict::{Discarded, Failed, Passed, PassedRelaxed};
     use super::*;
 
-    /// The verdicts of the attempts at the seeds 0 to 4.
-    const VERDICTS: [&[Verdict]; 5] = [
+    /// The verdicts of the attempts at the seeds 0 to 5.
+    const VERDICTS: [&[Verdict]; 6] = [
         &[Discarded, Passed],
         &[Discarded, Failed],
         &[Discarded, Discarded],
         &[Passed],
         &[Failed],
+        &[PassedRelaxed],
     ];
 
     /// Returns the results for [`VERDICTS`], and the seeds in the order of their attempts.
@@ -112,7 +116,7 @@ mod tests {
             max_repeat_time,
         };
         let attempts = Mutex::new(Vec::new());
-        let results = schedule.run(&[0, 1, 2, 3, 4], |seed| {
+        let results = schedule.run(&[0, 1, 2, 3, 4, 5], |seed| {
             let mut attempts = attempts.lock().unwrap();
             let earlier_count = attempts.iter().filter(|&&other| other == seed).count();
             attempts.push(seed);
@@ -134,6 +138,7 @@ mod tests {
             ("skipped", Discarded),
             ("checked", Passed),
             ("checked", Failed),
+            ("relaxed", PassedRelaxed),
         ];
         assert_eq!(Vec::from_iter(outcomes), expected);
     }
@@ -145,7 +150,9 @@ mod tests {
         let words = Vec::from_iter(results.into_iter().map(SeedResult::coverage));
         assert_eq!(
             words,
-            ["skipped", "skipped", "skipped", "checked", "checked"]
+            [
+                "skipped", "skipped", "skipped", "checked", "checked", "relaxed"
+            ]
         );
     }
 }

@@ -85,7 +85,7 @@ fn observe<'a>(
         access,
         options,
         history,
-        was_host_slow: run.was_host_slow(),
+        was_host_slow: run.relax_if_host_was_slow(),
         exit_status: output.exit_code(),
         report: output.json()["live"][0].clone(),
         member_changes: OnceCell::new(),

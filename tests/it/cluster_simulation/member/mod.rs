@@ -165,7 +165,7 @@ impl Operator<'_> {
             access: self.access,
             args,
             history,
-            was_host_slow: run.was_host_slow(),
+            was_host_slow: run.relax_if_host_was_slow(),
             execution: execution?,
         };
         attempt.check(run)?;
