@@ -66,7 +66,8 @@ cargo_test() {
 run_tests() {
     local status=0
     # The harness reports times only on nightly Rust. Setting RUSTC_BOOTSTRAP in the runner avoids a rebuild.
-    cargo_test --no-fail-fast --config "target.'cfg(all())'.runner = ['env', 'RUSTC_BOOTSTRAP=1']" \
+    cargo_test --no-fail-fast \
+        --config "target.'cfg(unix)'.runner = ['tests/runner/exec.sh', '--unstable']" \
         "$@" -Z unstable-options --report-time | tee "$SCRATCH/tests.log" || status=$?
     echo "    The slowest tests:"
     sed -n 's/^test \(.*\) \.\.\. [a-zA-Z]* <\(.*\)s>$/\2 s \1/p' "$SCRATCH/tests.log" |
@@ -109,11 +110,9 @@ build_tests() {
 }
 
 run_tier_1_tests() {
-    local targets core_count
+    local targets
     mapfile -t targets < <(tier_1_targets)
-    # Many of these tests wait for a mock server or a timeout, so even two cores can run four at a time.
-    core_count=$(nproc)
-    run_tests "${targets[@]}" -- --test-threads "${RUST_TEST_THREADS:-$((core_count > 4 ? core_count : 4))}"
+    run_tests "${targets[@]}" --
 }
 
 run_round_trip_oracle_tests() {
@@ -139,7 +138,8 @@ run_remaining_oracle_tests() {
 run_ignored_tests() {
     local targets
     mapfile -t targets < <(tier_1_targets)
-    run_tests "${targets[@]}" --test round_trip -- --ignored --exact "${MANUAL_TESTS[@]/#/--skip=}"
+    run_tests "${targets[@]}" --test round_trip -- --ignored --exact "${MANUAL_TESTS[@]/#/--skip=}" \
+        --test-threads "${RUST_TEST_THREADS:-$(($(nproc) + 1))}"
 }
 
 run_long_random_tests() {
