@@ -33,7 +33,7 @@ run_default_tiers() {
     cat <<'END'
 Running tiers 1 and 2: the tests of `cargo test`, then the round trip with real hashicorp/raft and op-conductor.
 This takes about 15 minutes from a fresh clone on two cores.
-It needs Go and Docker. As root on Debian, it installs and starts them.
+It needs Go and Docker. As root on Debian, it installs and starts them. Without them, run `cargo test`.
 END
     need_round_trip_prerequisites
     step "remove Docker objects of interrupted runs" remove_leftovers
@@ -44,13 +44,12 @@ END
     step "round trip: the first election" run_tests --test round_trip --
     step "round trip: Go's files, Raft and op-conductor" run_round_trip_oracle_tests
     step "nothing left in Docker" check_no_leftovers
-    report_seeds
     finish_tests tests
 }
 
 run_extended_tier() {
     cat <<'END'
-Running tier 3: the op-node and op-geth stack, older releases, pods, FUSE, crash injection, shells and long random runs.
+Running tier 3: the op-node and op-geth stack, older releases, pods, FUSE, crash injection, shells, matrices and random runs.
 This takes about 40 minutes on two cores, and longer if tests/run.sh has not built the tests yet.
 It needs root, Go, Docker, FUSE and the programs listed in tests/README.md. On Debian, it installs what is missing.
 END

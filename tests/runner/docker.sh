@@ -1,6 +1,8 @@
 # shellcheck shell=bash
 # Starts a Docker daemon if none responds, and finds the Docker objects that tests left behind.
 
+WITHOUT_DOCKER="Without Docker, run \`cargo test\`, which needs only Rust"
+
 # Succeeds if a client reaches a daemon. If only the client of the distribution does, it is put first on the PATH.
 docker_responds() {
     if docker version >/dev/null 2>&1; then
@@ -14,14 +16,14 @@ docker_responds() {
 }
 
 install_docker() {
-    can_install_packages || missing "a Docker daemon" "install Docker and start it, or set DOCKER_HOST"
+    can_install_packages || missing "a Docker daemon" "install Docker and start it, or set DOCKER_HOST. $WITHOUT_DOCKER"
     install_packages docker.io iptables
     # From Debian 13 on, the client is a separate package.
     need docker docker-cli
 }
 
 start_docker_daemon() {
-    is_root || missing "a Docker daemon" "start it, or set DOCKER_HOST"
+    is_root || missing "a Docker daemon" "start it, join the group docker, or set DOCKER_HOST. $WITHOUT_DOCKER"
     # dockerd executes itself three times for each container. Less garbage collection saves an eighth of its CPU time.
     GOGC=400 dockerd >"$SCRATCH/dockerd.log" 2>&1 &
     # shellcheck disable=SC2034 # clean_up in steps.sh stops the daemon.
@@ -33,7 +35,7 @@ start_docker_daemon() {
         sleep 0.5
     done
     tail -20 "$SCRATCH/dockerd.log" >&2
-    missing "a Docker daemon" "dockerd was started but does not respond; its last log lines are above"
+    missing "a Docker daemon" "dockerd was started but does not respond; its last log lines are above. $WITHOUT_DOCKER"
 }
 
 need_docker() {
