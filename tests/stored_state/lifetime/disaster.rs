@@ -97,6 +97,7 @@ impl Site<'_> {
         {
             return;
         }
+        // Exemption: a command that fails without a plan has no head to compare with the clients.
         if !has_quorum && (first.is_success() || planned_head(&first).is_some()) {
             // The runbook accepts the first two risks on the strength of the clients' answers.
             let mut refusals = first.refused_by().into_iter();

@@ -210,7 +210,8 @@ fn restore_latest(world: &mut World, mut backups: Vec<Backup>) {
     let command = "restore all restored --force --allow GUARD-005";
     let mut restore = world.run(command);
     if !has_unreadable_backup && is_refused_for_two_clusters(&restore, &backups) {
-        // The hint says to move the other cluster's backups away.
+        // Exemption: a refusal is accepted, because nothing in the backups of two clusters says
+        // which one is wanted. The hint says to move the other cluster's backups away.
         for foreign in backups.iter().filter(|backup| backup.is_foreign()) {
             let host = &world.host;
             fs::rename(host.path(&foreign.path()), host.path(&foreign.name)).unwrap();
