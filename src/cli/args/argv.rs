@@ -336,7 +336,7 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
                 self.is_after_double_dash = true;
                 self.argv.tokens.push(Token::verbatim(argument));
             } else if starts_with_dash(argument) && argument != "-" {
-                self.read_flag(argument);
+                self.read_flags(argument);
             } else if argument == IGNORED_SUBCOMMAND && self.argv.tokens.len() == 1 {
                 continue;
             } else if argument == "version" && self.argv.tokens.len() == 1 {
@@ -352,9 +352,48 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
         self.argv
     }
 
+    /// Reads an argument that is one flag or a group of short flags.
+    fn read_flags(&mut self, argument: &OsStr) {
+        let Some(flags) = self.split_short_flags(argument) else {
+            return self.read_flag(argument);
+        };
+        for flag in flags {
+            self.read_flag(flag.as_ref());
+        }
+    }
+
+    /// Splits a group such as `-vqn3` into `-v`, `-q` and `-n=3`. Returns `None` unless the command
+    /// has all these flags.
+    ///
+    /// Users of Go programs type long flags with one dash. An attached value must therefore be a
+    /// number, or `-only a` would name the output path `nly`.
+    fn split_short_flags(&self, argument: &OsStr) -> Option<Vec<String>> {
+        let mut letters = argument.to_str()?.strip_prefix('-')?.chars();
+        let mut flags = Vec::new();
+        while let Some(letter) = letters.next() {
+            let flag = format!("-{letter}");
+            let takes_value = match self.classify_flag(flag.as_ref()) {
+                FlagKind::Declared(arg) | FlagKind::Alias(arg, _) => takes_separate_value(arg),
+                FlagKind::IgnoredSwitch => false,
+                _ if HELP_FLAGS.contains(&flag.as_str()) => false,
+                _ => return None,
+            };
+            let rest = letters.as_str();
+            if takes_value && !rest.is_empty() {
+                if !rest.bytes().all(|byte| byte.is_ascii_digit()) {
+                    return None;
+                }
+                flags.push(format!("{flag}={rest}"));
+                break;
+            }
+            flags.push(flag);
+        }
+        (!flags.is_empty()).then_some(flags)
+    }
+
     /// Reads a flag, and also the next argument if that is its value. A flag of the Go tool yields
     /// no token.
-    fn read_flag(&mut self, argument: &'args OsStr) {
+    fn read_flag(&mut self, argument: &OsStr) {
         let (name, inline_value) = split_flag(argument);
         self.argv.requests_help |= is_one_of(argument, &HELP_FLAGS);
 
@@ -462,9 +501,7 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
     /// Consumes the next argument if it is the value of `flag`.
     fn take_value_for(&mut self, flag: &Arg) -> Option<&'args OsStr> {
         let next = self.peek()?;
-        let takes_separate_value =
-            flag.get_action().takes_values() && !flag.is_require_equals_set();
-        if !takes_separate_value || !self.can_be_value_of(flag, next) {
+        if !takes_separate_value(flag) || !self.can_be_value_of(flag, next) {
             return None;
         }
         self.remaining.next();
@@ -483,7 +520,8 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
             .is_some_and(|long| SERVER_ID_FLAGS.contains(&long));
         let is_flag = argument.as_bytes().starts_with(b"--")
             || is_one_of(name, &YES_FLAGS)
-            || self.argv.alias(name).is_some();
+            || self.argv.alias(name).is_some()
+            || self.split_short_flags(argument).is_some();
         takes_server_id || !is_flag
     }
 
@@ -512,6 +550,11 @@ fn is_one_of(argument: &OsStr, candidates: &[&str]) -> bool {
 
 fn starts_with_dash(argument: &OsStr) -> bool {
     argument.as_bytes().starts_with(b"-")
+}
+
+/// Returns whether the argument after `flag` is its value. A switch takes a value only after `=`.
+fn takes_separate_value(flag: &Arg) -> bool {
+    flag.get_action().takes_values() && !flag.is_require_equals_set()
 }
 
 /// Returns whether clap parses the values of `arg` as paths.
@@ -543,6 +586,34 @@ mod tests {
         });
         let argv = Argv::from_strs(&command, ["generate", "--only", "--n1"]);
         assert_eq!(argv.to_strings(), ["generate", "--only=--n1"]);
+    }
+
+    #[test]
+    fn group_of_short_flags_equals_the_separate_flags() {
+        for (grouped, separate) in [
+            ("verify -vq", "verify -v -q"),
+            ("info -n3", "info -n 3"),
+            ("log -qn3", "log -q -n 3"),
+            ("log -qn 3", "log -q -n 3"),
+            ("restore -qy a b", "restore -q -y a b"),
+            ("generate -qyo out", "generate -q -y -o out"),
+            ("verify --html -vq", "verify --html -v -q"),
+            ("verify -vh", "verify -v -h"),
+        ] {
+            assert_eq!(retokenize(grouped), retokenize(separate));
+        }
+    }
+
+    #[test]
+    fn long_flag_with_one_dash_is_no_group() {
+        for command_line in [
+            "generate -only a",
+            "restore -yes",
+            "info -node a",
+            "verify -vx",
+        ] {
+            assert_eq!(retokenize(command_line), command_line);
+        }
     }
 
     #[test]
