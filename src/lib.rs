@@ -47,7 +47,19 @@
 //! deprecated alias, which this documentation does not show. Other hidden items exist for the
 //! project's own tests, or for programs that were written for earlier releases.
 //!
+//! Some errors contain an error of another crate, such as `ureq` or `bollard`. That type follows the
+//! releases of its crate, so use it only as a [`std::error::Error`].
+//!
 //! # How the modules fit together
+//!
+//! | Group | Modules |
+//! | --- | --- |
+//! | Formats and storage | [`bolt`], [`raft`], [`payload`], [`state`], [`durable`], [`cluster`], [`report`] |
+//! | Commands on stored state | [`generate`], [`plan`], [`head`], [`verify`], [`backup`], [`restore`], [`recover`], [`salvage`] |
+//! | `gate` | `gate`, with the feature of that name |
+//! | Commands on a running cluster | [`handover`] |
+//!
+//! `status`, `member` and `replay` have no library API. Run those commands with `--format json`.
 //!
 //! [`bolt`] handles pages and buckets, and knows nothing about Raft. [`raft`] handles terms,
 //! indexes and their encodings, and knows nothing about pages. [`state`] combines both to access a
