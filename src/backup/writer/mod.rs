@@ -2,6 +2,7 @@
 //!
 //! A stopped server is locked and copied byte for byte. The `running` module copies the others.
 
+mod rewrite;
 mod running;
 
 use std::collections::HashSet;
@@ -13,9 +14,10 @@ use std::time::Duration;
 
 use super::NO_PROGRESS;
 use super::copy::{FileDigest, copy_and_hash, hash_content};
-use super::error::Error;
+use super::error::{ConcurrentChange, Error};
 use super::manifest::{DirectoryEntry, FileEntry, Manifest, NodeEntry, NodeInfo, permission_bits};
 use super::verification::ignore_log_ends_of_running_servers;
+use crate::bolt;
 use crate::durable::{
     AtomicCreate, IoError, Presence, open_file, open_file_no_follow, presence, try_reflink,
 };
@@ -329,5 +331,23 @@ impl<'a> BackupWriter<'a> {
     /// Returns the current location of `path`, which is in the stage.
     fn staged_path(&self, path: &str) -> PathBuf {
         self.output.path().join(STAGED_DIR).join(path)
+    }
+}
+
+/// Returns a function for `map_err` that adds the database's path to a bolt error.
+fn bolt_error(path: &Path) -> impl Fn(bolt::Error) -> Error {
+    move |source| Error::Bolt {
+        path: path.to_owned(),
+        source,
+    }
+}
+
+/// Returns the error that makes `retry_while_changing` retry. That method fills in the path and the
+/// number of attempts when it gives up.
+fn changed_during_copy(change: ConcurrentChange) -> Error {
+    Error::Moving {
+        path: PathBuf::new(),
+        attempts: 1,
+        last: change,
     }
 }
