@@ -33,19 +33,14 @@ pub struct RetryPolicy {
 }
 
 impl RetryPolicy {
-    /// The policy for reading all pages of a file.
-    pub(crate) const ALL_PAGES: RetryPolicy = RetryPolicy {
+    /// The policy for a read that normally fits between two commits.
+    pub(crate) const READ: RetryPolicy = RetryPolicy {
         attempts: 20,
-        attempts_of_long: 3,
+        attempts_of_long: 20,
         long_len: MAX_IN_MEMORY_LEN,
         copied_len: MAX_IN_MEMORY_LEN,
         pause: Duration::from_millis(5),
         next_commit: COMMIT_TIMEOUT,
-    };
-    /// The policy for reading a few pages, which takes the same time for any file size.
-    pub(crate) const FEW_PAGES: RetryPolicy = RetryPolicy {
-        attempts_of_long: 20,
-        ..RetryPolicy::ALL_PAGES
     };
     /// The policy for a caller that reads a smaller chunk at each retry.
     pub(crate) const SHRINKING_CHUNK: RetryPolicy = RetryPolicy {
@@ -347,11 +342,7 @@ mod tests {
 
     #[test]
     fn invalid_or_missing_file_fails_without_retry() {
-        let found = read_committed(
-            RetryPolicy::ALL_PAGES,
-            || Ok(vec![0; 10_000]),
-            |_, _| Ok(()),
-        );
+        let found = read_committed(RetryPolicy::READ, || Ok(vec![0; 10_000]), |_, _| Ok(()));
         assert!(matches!(found, Err(Error::NoMeta { .. })));
         let absent = read_committed(
             RetryPolicy::COPY,

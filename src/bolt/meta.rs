@@ -1,6 +1,8 @@
 //! The two meta pages, each of which points to one committed version of the database, and the
 //! choice between them.
 
+use std::io;
+
 use super::element::{BUCKET_HEADER_LEN, BucketHeader};
 use super::error::{Error, MetaError};
 use super::page::{
@@ -194,6 +196,18 @@ impl Metas {
     pub fn live(&self) -> Meta {
         self.slots[self.live].expect("the live slot was chosen because it is valid")
     }
+
+    /// Returns whether `source` has committed since these meta pages were read. Only the page that
+    /// the next commit overwrites is read. (bbolt db.go meta.write)
+    pub(super) fn is_superseded<R: ReadAt>(&self, source: &R) -> io::Result<bool> {
+        let slot = usize::from(self.live().txid.0.is_multiple_of(2));
+        let found = MetaSlot::read(source, (slot * self.page_size) as u64)?;
+        let valid = found
+            .meta
+            .ok()
+            .filter(|meta| meta.page_size as usize == self.page_size);
+        Ok(valid != self.slots[slot].ok() || found.raw_txid != self.raw_txids[slot])
+    }
 }
 
 /// The result of reading one meta page.
@@ -202,16 +216,20 @@ struct MetaSlot {
     raw_txid: Option<TxId>,
 }
 
-/// Reads the meta page at the byte offset `offset`.
+impl MetaSlot {
+    /// Reads the meta page at the byte offset `offset`.
+    fn read<R: ReadAt + ?Sized>(source: &R, offset: u64) -> io::Result<MetaSlot> {
+        let mut bytes = [0; PAGE_HEADER_LEN + META_LEN];
+        let len = source.read_full_at(&mut bytes, offset)?;
+        Ok(MetaSlot {
+            meta: Meta::decode(&bytes[..len]),
+            raw_txid: raw_txid(&bytes[..len]),
+        })
+    }
+}
+
 fn read_slot<R: ReadAt + ?Sized>(source: &R, offset: u64) -> Result<MetaSlot, Error> {
-    let mut bytes = [0; PAGE_HEADER_LEN + META_LEN];
-    let len = source
-        .read_full_at(&mut bytes, offset)
-        .map_err(Error::io("cannot read a meta page"))?;
-    Ok(MetaSlot {
-        meta: Meta::decode(&bytes[..len]),
-        raw_txid: raw_txid(&bytes[..len]),
-    })
+    MetaSlot::read(source, offset).map_err(Error::io("cannot read a meta page"))
 }
 
 /// Returns the page size at which a valid meta page 1 declares that same size. `first_error` is the

@@ -8,7 +8,7 @@ use super::element::{
 };
 use super::error::{Error, PageError};
 use super::geometry::Geometry;
-use super::page::{PageHeader, PageId, PageKind, to_usize};
+use super::page::{MAX_KEY_LEN, PageHeader, PageId, PageKind, to_usize};
 use super::read_ahead::{ReadAhead, SharedBytes};
 use super::storage::ReadAt;
 
@@ -34,6 +34,17 @@ pub(crate) struct PageInfo {
 pub(crate) struct Page {
     pub(crate) info: PageInfo,
     pub(crate) bytes: SharedBytes,
+    /// The number of bytes that the page has in the file, but that [`LeafContent::Keys`] left out.
+    skipped_len: usize,
+}
+
+/// How much of a leaf is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LeafContent {
+    /// The keys and all values.
+    Pairs,
+    /// The keys and the nested buckets. Any other value may appear empty.
+    Keys,
 }
 
 impl<R: ReadAt> PageReader<R> {
@@ -80,7 +91,66 @@ impl<R: ReadAt> PageReader<R> {
         if info.kind == PageKind::Branch && info.header.overflow == 0 {
             bytes = SharedBytes::from(&bytes[..]);
         }
-        Ok(Page { info, bytes })
+        Ok(Page {
+            info,
+            bytes,
+            skipped_len: 0,
+        })
+    }
+
+    /// Reads a page like [`PageReader::read_page`], but leaves out the values of a leaf if they are
+    /// large enough to be worth a separate read for each key.
+    pub(crate) fn read_keys(&self, info: PageInfo) -> Result<Page, Error> {
+        let PageHeader {
+            count, overflow, ..
+        } = info.header;
+        if info.kind != PageKind::Leaf || count == 0 || overflow < u32::from(count) {
+            return self.read_page(info);
+        }
+        let table = self.read_bytes(info.id, table_len(count))?;
+        let data_end = check_elements(&table, &info.header, info.kind, info.run_len)
+            .map_err(|error| self.geometry.error(info.id, error))?;
+        let first = ElementHeader::decode(&table, info.kind, 0);
+        let is_ordinary = to_usize(first.key_start) == table.len()
+            && ElementHeader::decode_all(&table, info.kind, count)
+                .all(|(_, element)| !element.is_bucket() && element.key_len() <= MAX_KEY_LEN);
+        if !is_ordinary {
+            return self.read_page(info);
+        }
+
+        // The result is the same leaf with empty values.
+        let mut bytes = self
+            .read_bytes(info.id, to_usize(first.value_start))?
+            .to_vec();
+        let mut key_start = table.len();
+        for (index, element) in ElementHeader::decode_all(&table, info.kind, count) {
+            let key_end = key_start + element.key_len();
+            // The first key was read together with the table.
+            if index > 0 {
+                bytes.resize(key_end, 0);
+                let offset = self.geometry.offset(info.id) + element.key_start;
+                self.source
+                    .inner()
+                    .read_full_at(&mut bytes[key_start..], offset)
+                    .map_err(Error::io("cannot read a page"))?;
+            }
+            let without_value = ElementHeader {
+                key_start: key_start as u64,
+                value_start: key_end as u64,
+                end: key_end as u64,
+                ..element
+            };
+            without_value.encode(&mut bytes, info.kind, index);
+            key_start = key_end;
+        }
+
+        // Reading ahead would fetch the values of the next leaf.
+        self.source.reset();
+        Ok(Page {
+            info,
+            bytes: bytes.as_slice().into(),
+            skipped_len: to_usize(data_end) - bytes.len(),
+        })
     }
 
     /// Reads exactly `len` bytes from the start of `page`.
@@ -148,6 +218,7 @@ impl Page {
         Ok(Page {
             info,
             bytes: bytes.into(),
+            skipped_len: 0,
         })
     }
 
@@ -160,7 +231,7 @@ impl Page {
         if self.len() == 0 {
             table_len(0)
         } else {
-            self.bytes.len()
+            self.bytes.len() + self.skipped_len
         }
     }
 

@@ -74,6 +74,13 @@ impl<R: ReadAt> ReadAhead<R> {
         &self.inner
     }
 
+    /// Empties the buffer, so that the next read does not count as sequential.
+    pub(crate) fn reset(&self) {
+        let buffer = &mut *self.buffer.borrow_mut();
+        buffer.start = u64::MAX;
+        buffer.len = 0;
+    }
+
     /// Returns `len` bytes starting at `offset`, or fewer if the file ends earlier.
     pub(crate) fn bytes(&self, offset: u64, len: usize) -> io::Result<SharedBytes> {
         let buffer = &mut *self.buffer.borrow_mut();

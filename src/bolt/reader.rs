@@ -17,6 +17,9 @@ use super::page_reader::{Page, PageReader};
 use super::storage::ReadAt;
 use super::walk::CursorPath;
 
+/// How often the meta pages are read while waiting for a commit that does not come.
+const COMMIT_POLL_COUNT: u32 = 500;
+
 /// A reader for one committed version of a bolt file.
 #[derive(Debug)]
 pub struct Reader<R> {
@@ -70,6 +73,14 @@ impl<R: ReadAt> Reader<R> {
         })
     }
 
+    /// Returns a reader of the same version that reads the same file through `source`.
+    pub(crate) fn with_source<S: ReadAt>(&self, source: S) -> Reader<S> {
+        Reader {
+            pages: PageReader::new(source, *self.geometry()),
+            metas: self.metas,
+        }
+    }
+
     /// Returns both meta pages.
     pub fn metas(&self) -> &Metas {
         &self.metas
@@ -111,7 +122,7 @@ impl<R: ReadAt> Reader<R> {
     pub(crate) fn wait_for_commit(&self, timeout: Duration) -> Result<(), Error> {
         let deadline = Instant::now() + timeout;
         while self.is_current()? && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_micros(100));
+            std::thread::sleep(timeout / COMMIT_POLL_COUNT);
         }
         Ok(())
     }

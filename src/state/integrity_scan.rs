@@ -8,9 +8,10 @@ use std::path::Path;
 
 use super::corruption::describe_corruption;
 use super::dir::StateDir;
+use super::store::read_between_commits;
 use super::{Error, dir, snapshots};
-use crate::bolt::{self, Problem, ReadAt, Reader, RetryPolicy};
-use crate::durable::{IoError, open_file};
+use crate::bolt::{self, Check, LeafContent, Problem, ReadAt, Reader};
+use crate::durable::IoError;
 use crate::raft::{Index, LOGS_BUCKET};
 use crate::report::FindingId;
 
@@ -57,7 +58,8 @@ impl IntegrityScan {
         let mut previous: Option<Index> = None;
         let mut last_gap = None;
         let mut has_invalid_key = false;
-        let (check, _) = reader.check_and_visit(LOGS_BUCKET, &mut |key, _| {
+        let mut check = Check::default();
+        reader.check_into(&mut check, LeafContent::Keys, LOGS_BUCKET, &mut |key, _| {
             let Ok(index) = Index::from_key(key) else {
                 has_invalid_key = true;
                 return;
@@ -143,14 +145,10 @@ pub(crate) fn check_completeness(
     range: &RangeInclusive<Index>,
 ) -> Result<Completeness, Error> {
     let path = dir.log_path();
-    let scan = match bolt::read_committed(
-        RetryPolicy::ALL_PAGES,
-        || open_file(&path),
-        |reader, _| IntegrityScan::new(reader, range),
-    ) {
-        Ok(scan) => scan,
-        Err(bolt::Error::Moving { .. }) => return Ok(Completeness::Unchecked),
-        Err(error) => return Err(Error::from_live_read(&path, error)),
+    let scan = read_between_commits(&path, |reader| IntegrityScan::new(reader, range))
+        .map_err(|error| Error::from_live_read(&path, error))?;
+    let Some(scan) = scan else {
+        return Ok(Completeness::Unchecked);
     };
     Ok(scan
         .read_defect(&dir.snapshots_path())?

@@ -7,10 +7,11 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::Error;
 use super::corruption::{REJOIN_HINT, corruption_finding};
+use super::{Error, Validity};
 use crate::bolt::{
-    self, LiveSource, Metas, PageCounts, PageId, ReadAt, Reader, Retry, RetryPolicy, TxId,
+    self, LeafContent, LiveSource, Metas, PageCounts, PageId, ReadAt, Reader, Retry, RetryPolicy,
+    TxId,
 };
 use crate::durable::{IoError, open_file};
 use crate::raft::{CONF_BUCKET, LOGS_BUCKET};
@@ -144,7 +145,7 @@ impl Store {
         self.page_count.saturating_mul(self.page_size as u64)
     }
 
-    fn is_truncated(&self) -> bool {
+    pub(super) fn is_truncated(&self) -> bool {
         self.file_len.is_some_and(|len| len < self.allocated_len())
     }
 }
@@ -160,7 +161,7 @@ pub fn read_committed<T>(
     mut read: impl FnMut(&Database) -> Result<T, bolt::Error>,
 ) -> Result<T, Error> {
     bolt::read_committed(
-        RetryPolicy::FEW_PAGES,
+        RetryPolicy::READ,
         || open_file(path),
         |reader, _| read(reader),
     )
@@ -177,15 +178,44 @@ pub(super) enum ReadEvent<'a> {
 
 /// The facts and the findings about one database.
 #[derive(Debug, Default)]
-pub(super) struct CheckedStore {
+pub(crate) struct CheckedStore {
     pub(super) store: Store,
-    pub(super) findings: Vec<Finding>,
+    pub(crate) findings: Vec<Finding>,
+}
+
+impl CheckedStore {
+    pub(super) fn new(mut store: Store, defects: StoreDefects) -> CheckedStore {
+        store.pages = defects.check.pages;
+        let mut findings = defects.shadowed_buckets;
+        findings.extend(page_findings(&defects.check));
+        // An error from the other checks is more specific than a missing or unreadable bucket.
+        if Validity::new(&findings).passes() {
+            findings.extend(defects.bucket_failure);
+        }
+        CheckedStore { store, findings }
+    }
+}
+
+/// What a read of one database has found so far.
+#[derive(Debug, Default)]
+pub(super) struct StoreDefects {
+    shadowed_buckets: Vec<Finding>,
+    pub(super) check: bolt::Check,
+    /// The finding for a bucket that is missing, or cannot be read to its end.
+    bucket_failure: Option<Finding>,
+}
+
+/// The result of opening a database.
+pub(super) enum OpenedStore {
+    Readable(Database),
+    /// The file is missing or is no database, so its check is already complete.
+    Unreadable(CheckedStore),
 }
 
 /// A callback that receives a key and its value.
 type PairVisitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
 
-/// Passes all pairs of `bucket` to `on_event`, and checks the database at `path` to the given
+/// Passes all pairs of `bucket` to `on_event`, and checks the small database at `path` to the given
 /// `level`. A missing file is treated as empty.
 pub(super) fn read_store(
     path: &Path,
@@ -193,30 +223,85 @@ pub(super) fn read_store(
     bucket: &[u8],
     mut on_event: impl FnMut(ReadEvent<'_>),
 ) -> Result<CheckedStore, Error> {
-    let mut attempts = Retry::new(RetryPolicy::ALL_PAGES);
+    let mut attempts = Retry::new(RetryPolicy::READ);
     loop {
-        let reader = match attempts.next(|| open_file(path)) {
-            Ok(reader) => reader,
-            Err(bolt::Error::Open(error)) if error.kind() == io::ErrorKind::NotFound => {
-                return Ok(CheckedStore::default());
-            }
-            // A retry cannot help, because a commit of bbolt never invalidates both meta pages.
-            Err(bolt::Error::Empty | bolt::Error::NoMeta { .. }) => {
-                return check_without_meta(path);
-            }
-            Err(error) => return Err(Error::from_live_read(path, error)),
+        let reader = match open_store(path, &mut attempts)? {
+            OpenedStore::Readable(reader) => reader,
+            OpenedStore::Unreadable(checked) => return Ok(checked),
         };
         if attempts.retry_count() > 0 {
             on_event(ReadEvent::Restart);
         }
 
-        let result = read_bucket(&reader, level, bucket, &mut |key, value| {
+        let store = Store::from_reader(&reader);
+        let mut defects = StoreDefects::default();
+        read_bucket(&reader, level, bucket, &mut defects, &mut |key, value| {
             on_event(ReadEvent::Pair { key, value });
         })
         .map_err(Error::bolt(path))?;
         if reader.is_current().map_err(Error::bolt(path))? {
-            return Ok(result);
+            return Ok(CheckedStore::new(store, defects));
         }
+    }
+}
+
+/// Opens the database at `path` for the next of the `attempts`.
+pub(super) fn open_store(path: &Path, attempts: &mut Retry) -> Result<OpenedStore, Error> {
+    match attempts.next(|| open_file(path)) {
+        Ok(reader) => Ok(OpenedStore::Readable(reader)),
+        Err(bolt::Error::Open(error)) if error.kind() == io::ErrorKind::NotFound => {
+            Ok(OpenedStore::Unreadable(CheckedStore::default()))
+        }
+        // A retry cannot help, because a commit of bbolt never invalidates both meta pages.
+        Err(bolt::Error::Empty | bolt::Error::NoMeta { .. }) => {
+            check_without_meta(path).map(OpenedStore::Unreadable)
+        }
+        Err(error) => Err(Error::from_live_read(path, error)),
+    }
+}
+
+/// Checks the pages of the log store at `path` within one version, without reading the data of
+/// large entries. Returns `None` if a running server commits during every attempt.
+pub(crate) fn check_log_pages(
+    path: &Path,
+    level: CheckLevel,
+) -> Result<Option<CheckedStore>, bolt::Error> {
+    read_between_commits(path, |reader| {
+        let mut defects = StoreDefects::default();
+        check_pages(
+            reader,
+            level,
+            LeafContent::Keys,
+            LOGS_BUCKET,
+            &mut defects,
+            &mut |_, _| {},
+        )?;
+        Ok(CheckedStore::new(Store::from_reader(reader), defects))
+    })
+}
+
+/// Repeats `walk`, which visits every page of the database at `path`, until it fits between two
+/// commits. Returns `None` if it never does.
+pub(super) fn read_between_commits<T>(
+    path: &Path,
+    mut walk: impl FnMut(&Reader<&dyn ReadAt>) -> Result<T, bolt::Error>,
+) -> Result<Option<T>, bolt::Error> {
+    let result = bolt::read_committed(
+        RetryPolicy::READ,
+        || open_file(path),
+        |reader, retry_count| {
+            // The first attempt continues after a commit, because it brings the pages into the
+            // page cache for the others.
+            if retry_count == 0 {
+                walk(&reader.with_source(reader.source()))
+            } else {
+                walk(&reader.with_source(reader.until_commit().source()))
+            }
+        },
+    );
+    match result {
+        Err(bolt::Error::Moving { .. }) => Ok(None),
+        result => result.map(Some),
     }
 }
 
@@ -238,69 +323,66 @@ fn check_without_meta(path: &Path) -> Result<CheckedStore, Error> {
 }
 
 /// Makes one attempt to visit all pairs of `bucket` and to check the database.
-fn read_bucket(
-    reader: &Database,
+pub(super) fn read_bucket<R: ReadAt>(
+    reader: &Reader<R>,
     level: CheckLevel,
     bucket: &[u8],
+    defects: &mut StoreDefects,
     visit: PairVisitor<'_>,
-) -> Result<CheckedStore, bolt::Error> {
-    let mut store = Store::from_reader(reader);
-    let mut findings = Vec::new();
-    if level == CheckLevel::Structure {
-        findings.extend(check_bucket_names(reader));
+) -> Result<(), bolt::Error> {
+    if level != CheckLevel::Content {
+        return check_pages(reader, level, LeafContent::Pairs, bucket, defects, visit);
     }
-
-    let bucket_finding = if level == CheckLevel::Content {
-        let failure = visit_readable_pairs(reader, bucket, visit)?;
-        // Truncation is reported at every level, because the meta page alone reveals it.
-        if store.is_truncated() {
-            findings.extend(page_findings(&reader.check()?));
-        }
-        failure
-    } else {
-        let (check, has_bucket) = reader.check_and_visit(bucket, visit)?;
-        store.pages = check.pages;
-        findings.extend(page_findings(&check));
-        if has_bucket {
-            None
-        } else {
-            Some(missing_bucket(bucket))
-        }
-    };
-
-    // An error from the other checks is more specific than a missing or unreadable bucket.
-    if !findings
-        .iter()
-        .any(|finding| finding.severity == Severity::Error)
-    {
-        findings.extend(bucket_finding);
+    if let Err(error) = visit_pairs(reader, bucket, visit) {
+        defects.bucket_failure = Some(bucket_failure(error)?);
     }
-    Ok(CheckedStore { store, findings })
+    // Truncation is reported at every level, because the meta page alone reveals it.
+    if Store::from_reader(reader).is_truncated() {
+        defects.check = bolt::Check {
+            pages: PageCounts::default(),
+            ..reader.check()?
+        };
+    }
+    Ok(())
 }
 
-/// Visits the pairs of `bucket`. Returns a finding if the bucket is missing or corruption ends the
-/// iteration early.
-fn visit_readable_pairs(
-    reader: &Database,
+/// Checks all pages, and visits the given `content` of `bucket` on the way.
+fn check_pages<R: ReadAt>(
+    reader: &Reader<R>,
+    level: CheckLevel,
+    content: LeafContent,
     bucket: &[u8],
+    defects: &mut StoreDefects,
     visit: PairVisitor<'_>,
-) -> Result<Option<Finding>, bolt::Error> {
-    match visit_pairs(reader, bucket, visit) {
-        Ok(()) => Ok(None),
-        Err(bolt::Error::NoBucket { name }) => Ok(Some(missing_bucket(&name))),
-        Err(error @ bolt::Error::Io { .. }) => Err(error),
-        Err(error) => {
+) -> Result<(), bolt::Error> {
+    if level == CheckLevel::Structure {
+        defects.shadowed_buckets = check_bucket_names(reader);
+    }
+    let has_bucket = reader.check_into(&mut defects.check, content, bucket, visit)?;
+    if !has_bucket {
+        defects.bucket_failure = Some(missing_bucket(bucket));
+    }
+    Ok(())
+}
+
+/// Converts the `error` that ended the read of a bucket to a finding. An I/O error says nothing
+/// about the database, and is returned as it is.
+pub(crate) fn bucket_failure(error: bolt::Error) -> Result<Finding, bolt::Error> {
+    match error {
+        bolt::Error::NoBucket { name } => Ok(missing_bucket(&name)),
+        bolt::Error::Io { .. } => Err(error),
+        error => {
             let message = format!(
                 "the bucket cannot be read completely ({error}), so Raft panics when it needs the \
                  unreadable part"
             );
-            Ok(Some(Finding::error(FindingId::BucketUnreadable, message)))
+            Ok(Finding::error(FindingId::BucketUnreadable, message))
         }
     }
 }
 
-fn visit_pairs(
-    reader: &Database,
+fn visit_pairs<R: ReadAt>(
+    reader: &Reader<R>,
     bucket: &[u8],
     visit: PairVisitor<'_>,
 ) -> Result<(), bolt::Error> {
@@ -314,7 +396,7 @@ fn visit_pairs(
 
 /// Reports plain values that have the name of one of raft-boltdb's two buckets. raft-boltdb creates
 /// both buckets in either file. (raft-boltdb bolt_store.go initialize)
-fn check_bucket_names(reader: &Database) -> Vec<Finding> {
+fn check_bucket_names<R: ReadAt>(reader: &Reader<R>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for name in [LOGS_BUCKET, CONF_BUCKET] {
         if matches!(reader.bucket(name), Err(bolt::Error::Incompatible { .. })) {

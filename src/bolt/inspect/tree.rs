@@ -3,7 +3,7 @@
 use crate::bolt::element::BucketHeader;
 use crate::bolt::error::{Error, PageError};
 use crate::bolt::page::{MAX_KEY_LEN, PageId, PageKind};
-use crate::bolt::page_reader::Page;
+use crate::bolt::page_reader::{LeafContent, Page};
 use crate::bolt::page_set::PageSet;
 use crate::bolt::reader::Reader;
 use crate::bolt::storage::ReadAt;
@@ -98,7 +98,12 @@ impl<R: ReadAt> Reader<R> {
     /// Fails only if the file cannot be read.
     pub fn walk_tree(&self, visit: &mut dyn FnMut(TreeItem<'_>) -> bool) -> Result<(), Error> {
         let root = self.meta().root;
-        let mut walk = TreeWalk::new(&self.pages, root.root, PageSet::new(self.geometry()));
+        let mut walk = TreeWalk::new(
+            &self.pages,
+            root.root,
+            PageSet::new(self.geometry()),
+            LeafContent::Keys,
+        );
         while let Some(next) = walk.next_page()? {
             let depth = walk.path.len();
             let should_continue = match (next.skip_reason, walk.path.split_last()) {
@@ -125,7 +130,12 @@ impl<R: ReadAt> Reader<R> {
             Some(other) => other.reached.clone(),
             None => PageSet::new(self.geometry()),
         };
-        let mut walk = TreeWalk::new(&self.pages, self.meta().root.root, reached);
+        let mut walk = TreeWalk::new(
+            &self.pages,
+            self.meta().root.root,
+            reached,
+            LeafContent::Pairs,
+        );
         let mut leaves = PageSet::new(self.geometry());
         let mut damaged = 0;
         while let Some(visit) = walk.next_page()? {

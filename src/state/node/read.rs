@@ -1,7 +1,6 @@
 //! Reads a server directory into a [`Node`].
 //!
-//! Reading takes no lock and creates no file. A database that changes during the read is read
-//! again.
+//! Reading takes no lock and creates no file. The server may be running.
 
 use std::io;
 
@@ -26,8 +25,8 @@ impl Node {
     /// Reads the server directory `dir`, which is a [`StateDir`] or a path, and calls `visit` in
     /// order for every log entry that can be decoded.
     ///
-    /// If the log changes during the read, `visit` is called with [`None`] and then for all entries
-    /// again.
+    /// If a running server removes or replaces the entry that was read last, `visit` is called with
+    /// [`None`] and then for all entries again.
     pub fn read(
         dir: impl Into<StateDir>,
         level: CheckLevel,

@@ -65,7 +65,7 @@ impl BoltFile {
         &mut self.0[page_offset(page)..]
     }
 
-    pub(super) fn zero_page(&mut self, page: PageId) {
+    pub(crate) fn zero_page(&mut self, page: PageId) {
         self.page_mut(page)[..SAMPLE_PAGE_SIZE].fill(0);
     }
 
@@ -134,7 +134,7 @@ impl BoltFile {
         PageId(1 - self.newer_meta_page().0)
     }
 
-    pub(super) fn freelist_page(&self) -> PageId {
+    pub(crate) fn freelist_page(&self) -> PageId {
         self.meta().freelist.unwrap()
     }
 
@@ -160,7 +160,7 @@ impl BoltFile {
     }
 
     /// Returns the page that element `index` of the `logs` branch points to.
-    pub(super) fn child(&self, index: usize) -> PageId {
+    pub(crate) fn child(&self, index: usize) -> PageId {
         PageId(self.read_u64(self.logs_branch(), element_offset(index) + BRANCH_CHILD))
     }
 

@@ -30,12 +30,17 @@ pub(crate) fn create_raft_buckets(db: &mut Db<Vec<u8>>) {
 /// Returns a valid file with a branch page, leaves and overflow pages in `logs`, two keys in the
 /// inline bucket `conf`, and free pages.
 pub(crate) fn sample_store() -> Vec<u8> {
+    sample_store_with(|_, len| vec![7; len])
+}
+
+/// Returns a [`sample_store`] whose values `make_value` creates from their index and length.
+pub(crate) fn sample_store_with(make_value: fn(u64, usize) -> Vec<u8>) -> Vec<u8> {
     let mut db = new_store(SAMPLE_PAGE_SIZE);
     for batch in 0..4_u64 {
         let mut tx = db.begin().unwrap();
         for index in batch * 10..batch * 10 + 10 {
             let len = if index == 25 { LONG_VALUE_LEN } else { 900 };
-            tx.put(b"logs", &index.to_be_bytes(), &vec![7; len])
+            tx.put(b"logs", &index.to_be_bytes(), &make_value(index, len))
                 .unwrap();
         }
         tx.commit().unwrap();

@@ -18,6 +18,7 @@ mod printed_recovery;
 mod remediation;
 mod repair_choice;
 mod rollback;
+mod running_log;
 mod running_servers;
 mod salvage_first;
 mod separate_clusters;
