@@ -21,7 +21,8 @@ use crate::bolt;
 use crate::durable::{
     AtomicCreate, IoError, Presence, open_file, open_file_no_follow, presence, try_reflink,
 };
-use crate::report::Progress;
+use crate::raft::LOG_FILE;
+use crate::report::{Finding, FindingId, Progress};
 use crate::state::copy::{CopiedAs, visit_state_files};
 use crate::state::{self, CheckLevel, StateDir, Store, Validity, lock_shared};
 use crate::verify::{Report, verify_copies};
@@ -51,6 +52,8 @@ const MIN_REFLINK_LEN: u64 = 1 << 20;
 pub(super) struct BackupWriter<'a> {
     output: AtomicCreate,
     manifest: Manifest,
+    /// The findings that apply to the original of a server, but not to its copy.
+    source_findings: Vec<Finding>,
     progress: &'a dyn Progress,
 }
 
@@ -64,6 +67,7 @@ impl<'a> BackupWriter<'a> {
         BackupWriter {
             output,
             manifest,
+            source_findings: Vec::new(),
             progress,
         }
     }
@@ -121,6 +125,9 @@ impl<'a> BackupWriter<'a> {
         dirs: &'d [StateDir],
         report: &Report,
     ) -> Vec<&'d StateDir> {
+        if report.findings.iter().any(is_permanent_error) {
+            return Vec::new();
+        }
         let unusable = Validity::new(&report.findings).unusable_servers();
         let suspect_ids: HashSet<&str> = unusable.chain(report.rolled_back_servers()).collect();
         let running_ids: HashSet<&str> = self
@@ -138,6 +145,7 @@ impl<'a> BackupWriter<'a> {
     /// Records the state of each server from `report`, and sorts the manifest. Fails if Raft could
     /// not start from the copies.
     fn complete_manifest(&mut self, mut report: Report) -> Result<Report, Error> {
+        report.findings.append(&mut self.source_findings);
         if !Validity::new(&report.findings).is_usable() {
             return Err(Error::NotSound {
                 findings: report.findings,
@@ -220,6 +228,8 @@ impl<'a> BackupWriter<'a> {
     /// Discards the complete or partial copy of the server `id`.
     fn remove_server(&mut self, id: &str) -> Result<(), Error> {
         self.manifest.remove_server(id);
+        self.source_findings
+            .retain(|finding| finding.place.node.as_deref() != Some(id));
         if presence(&self.staged_path(id))? != Presence::Absent {
             self.output.remove(Path::new(STAGED_DIR).join(id))?;
         }
@@ -332,6 +342,14 @@ impl<'a> BackupWriter<'a> {
     fn staged_path(&self, path: &str) -> PathBuf {
         self.output.path().join(STAGED_DIR).join(path)
     }
+}
+
+/// Returns whether `finding` is corruption within one log, which every further copy would have too.
+/// Where a log starts or has a gap is judged by the snapshots, which are copied later.
+fn is_permanent_error(finding: &Finding) -> bool {
+    finding.is_corrupt_database()
+        && finding.place.file.as_deref() == Some(LOG_FILE)
+        && !finding.is_any(&[FindingId::LogStartUncovered, FindingId::LogGap])
 }
 
 /// Returns a function for `map_err` that adds the database's path to a bolt error.

@@ -7,17 +7,23 @@
 
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
+use std::time::Duration;
 
+use super::rewrite::RewrittenLog;
 use super::{BackupWriter, STAGED_DIR, bolt_error, changed_during_copy};
-use crate::backup::copy::copy_and_hash;
+use crate::backup::copy::{CopyError, copy_and_hash};
 use crate::backup::error::{ConcurrentChange, Error};
-use crate::bolt::{self, Retry, RetryPolicy};
+use crate::bolt::{self, ReadAt, Reader, Retry, RetryPolicy};
 use crate::durable::{IoError, Presence, open_file, presence};
 use crate::raft::{Index, META_FILE, STATE_FILE};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::entries::Entries;
 use crate::state::snapshots::{Ignored, Snapshots, parse_snapshot_name};
 use crate::state::{SALVAGE_FILE, StateDir, Store, snapshots};
+
+/// A log that has not changed for this long belongs to a halted chain. The usual block times are at
+/// most 2 s. On a slower chain, the next block may end a copy of the pages that has begun.
+const MIN_IDLE_TIME: Duration = Duration::from_secs(3);
 
 impl BackupWriter<'_> {
     /// Copies a running server. Returns the names of the databases that were rewritten entry by
@@ -32,19 +38,7 @@ impl BackupWriter<'_> {
 
         let earlier_snapshot_index = highest_snapshot_index(dir)?;
         let log_path = format!("{id}/{LOG_FILE}");
-        let mut rewritten = Vec::new();
-        match self.copy_pages(&dir.log_path(), &log_path, RetryPolicy::COPY) {
-            Ok(()) => {}
-            // The server commits too often for a copy of all pages to succeed.
-            Err(Error::Moving {
-                last: ConcurrentChange::Committed { .. },
-                ..
-            }) => {
-                self.rewrite_log(&dir.log_path(), &log_path)?;
-                rewritten.push(LOG_FILE.to_owned());
-            }
-            Err(error) => return Err(error),
-        }
+        let rewritten_log = self.copy_log(dir, &log_path)?;
         self.copy_pages(
             &dir.stable_path(),
             &format!("{id}/{STABLE_FILE}"),
@@ -61,19 +55,42 @@ impl BackupWriter<'_> {
         {
             return Err(changed_during_copy(ConcurrentChange::Snapshot { index }));
         }
-        Ok(rewritten)
+
+        // Hashing comes last, so that the server has less time to take such a snapshot.
+        let Some(log) = rewritten_log else {
+            return Ok(Vec::new());
+        };
+        self.record_rewritten_log(dir, log, &log_path)?;
+        Ok(vec![LOG_FILE.to_owned()])
     }
 
-    /// Copies the pages of a database, if it exists. The copy is repeated, within `limits`, if the
-    /// server may have overwritten pages while they were being read.
+    /// Copies the pages of the log if the server does not commit in the meantime. Otherwise
+    /// rewrites the log, and returns the new file, which is not in the manifest yet.
+    fn copy_log(&mut self, dir: &StateDir, path: &str) -> Result<Option<RewrittenLog>, Error> {
+        let source = dir.log_path();
+        // If the log cannot be opened, `copy_pages` reports the reason.
+        if !is_long_and_changing(&source).unwrap_or(false) {
+            match self.copy_pages(&source, path, RetryPolicy::COPY) {
+                Err(Error::Moving {
+                    last: ConcurrentChange::Committed { .. },
+                    ..
+                }) => {}
+                result => return result.map(|()| None),
+            }
+        }
+        self.rewrite_log(dir, path).map(Some)
+    }
+
+    /// Copies the pages of a database, if it exists. If the server commits, the copy is abandoned
+    /// at once, and repeated within `limits`.
     fn copy_pages(&mut self, source: &Path, path: &str, limits: RetryPolicy) -> Result<(), Error> {
         let mut attempts = Retry::new(limits);
         loop {
-            // The pages must be read from the same file as the reader's meta page.
-            let mut last_opened = None;
+            // The owner and the mode must be those of the file that is read.
+            let mut last_metadata = None;
             let attempt = attempts.next(|| {
                 let file = open_file(source)?;
-                last_opened = Some(file.try_clone()?);
+                last_metadata = Some(file.metadata()?);
                 Ok(file)
             });
             let reader = match attempt {
@@ -86,24 +103,27 @@ impl BackupWriter<'_> {
                 }
                 Err(error) => return Err(classify_open_error(source, error)),
             };
-            let Some(file) = last_opened else { continue };
+            let Some(metadata) = last_metadata else {
+                continue;
+            };
 
-            let metadata = file
-                .metadata()
-                .map_err(IoError::context("reading", source))?;
             let target = self.create_file(path, &metadata)?;
-            // Without a limit, the copy would never catch up with a server that appends faster.
-            let mut pages = file.take(Store::from_reader(&reader).copied_len());
-            let digest = copy_and_hash(
-                &mut pages,
+            let guarded = reader.until_commit();
+            let pages = SequentialReader {
+                source: guarded.source(),
+                offset: 0,
+            };
+            let result = copy_and_hash(
+                &mut pages.take(Store::from_reader(&reader).copied_len()),
                 source,
                 Some(&target),
                 &self.staged_path(path),
                 self.progress,
-            )?;
+            );
 
-            if reader.is_current().map_err(bolt_error(source))? {
-                self.record_file(path, &metadata, digest);
+            let is_write_error = matches!(result, Err(CopyError::Write(_)));
+            if is_write_error || reader.is_current().map_err(bolt_error(source))? {
+                self.record_file(path, &metadata, result?);
                 return Ok(());
             }
             self.output.remove(Path::new(STAGED_DIR).join(path))?;
@@ -169,6 +189,34 @@ impl BackupWriter<'_> {
         }
         Ok(())
     }
+}
+
+/// Reads a source from its start.
+struct SequentialReader<R> {
+    source: R,
+    offset: u64,
+}
+
+impl<R: ReadAt> Read for SequentialReader<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let len = self.source.read_at(buffer, self.offset)?;
+        self.offset += len as u64;
+        Ok(len)
+    }
+}
+
+/// Returns whether the database `log` is too long to be copied between two commits, and is
+/// receiving commits. This waits for one until the file has been unchanged for [`MIN_IDLE_TIME`].
+fn is_long_and_changing(log: &Path) -> Result<bool, bolt::Error> {
+    let file = open_file(log).map_err(bolt::Error::Open)?;
+    let reader = Reader::open(&file)?;
+    if reader.file_len() <= RetryPolicy::COPY.long_len {
+        return Ok(false);
+    }
+    let modified = file.metadata().and_then(|metadata| metadata.modified());
+    let idle_time = modified.ok().and_then(|time| time.elapsed().ok());
+    reader.wait_for_commit(MIN_IDLE_TIME.saturating_sub(idle_time.unwrap_or_default()))?;
+    Ok(!reader.is_current()?)
 }
 
 /// Returns the highest index that a finished snapshot of the server covers.

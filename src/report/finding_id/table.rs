@@ -58,6 +58,7 @@ finding_ids! {
     BackupSumsMismatch = "BACKUP-004", BackupMetadata, Other;
     BackupServerMismatch = "BACKUP-005", BackupMetadata, Other;
     BackupFromGoTool = "BACKUP-006", BackupMetadata, Other;
+    BackupSourceCorrupt = "BACKUP-007", BackupMetadata, Other;
 
     EmptyFile = "BOLT-001", BoltContent, Unreadable;
     NoValidMeta = "BOLT-002", BoltContent, UnreadableAndStartFails;

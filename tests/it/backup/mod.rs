@@ -7,6 +7,7 @@ mod list;
 mod prune;
 mod refusals;
 mod result_word;
+mod running_log;
 mod running_servers;
 mod selection;
 mod standard_output;

@@ -42,7 +42,7 @@ pub(super) fn render(backup: &NewBackup) -> String {
     };
     text += &format!("{action} {file_count} ({size}).\n");
     if !backup.findings.is_empty() {
-        text += "\nThese findings apply to both the original state and the backup:\n\n";
+        text += "\nThese findings apply to the state that was backed up:\n\n";
         text += findings_text(&backup.findings).trim_end();
         text += "\n";
     }
