@@ -73,20 +73,28 @@ pub(super) fn scan_with_retry(
     progress: &dyn Progress,
 ) -> Result<(ClusterScan, Vec<Finding>), Error> {
     let first_scan = ClusterScan::read(dirs, depth, location, progress)?;
-    let first_findings = first_scan.compare_servers()?;
+    let mut first_findings = first_scan.compare_servers()?;
     if first_findings.iter().all(is_note) || !first_scan.has_changed_on_disk() {
         return Ok((first_scan, first_findings));
     }
+
+    // In a running cluster, the leader's last entry is normally still being replicated.
+    first_findings.retain(|finding| !finding.is(FindingId::LogEndUnderReplicated));
+    if first_findings.iter().all(is_note) {
+        return Ok((first_scan, first_findings));
+    }
+
+    // Hashing the blocks takes most of the time, and is not repeated if it has found nothing.
+    let is_each_valid = first_scan.nodes.iter().all(|node| node.findings.is_empty());
+    let depth = match depth {
+        CheckLevel::Structure if is_each_valid => CheckLevel::Pages,
+        depth => depth,
+    };
     drop(first_scan);
 
     let scan = ClusterScan::read(dirs, depth, location, &())?;
     let mut findings = scan.compare_servers()?;
-    findings.retain(|finding| {
-        // In a running cluster, the leader's last entry is normally still being replicated.
-        let is_transient =
-            finding.is(FindingId::LogEndUnderReplicated) || !first_findings.contains(finding);
-        is_note(finding) || !is_transient
-    });
+    findings.retain(|finding| is_note(finding) || first_findings.contains(finding));
     Ok((scan, findings))
 }
 
