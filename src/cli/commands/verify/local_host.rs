@@ -16,6 +16,7 @@ use crate::cli::render::cluster_status::ClusterReport;
 use crate::cli::render::progress::ProgressBar;
 use crate::host::{ConductorProcess, Processes};
 use crate::raft::{LOG_FILE, META_FILE, SNAPSHOTS_DIR, STABLE_FILE, STATE_FILE};
+use crate::report::with_sources;
 use crate::state::ServerDirs;
 use crate::status::observation::StateCondition;
 use crate::verify::verify_all;
@@ -116,7 +117,7 @@ pub(super) fn check<'a>(
             }
             Err(error) => unchecked.extend(dirs.into_iter().map(|dir| UncheckedFiles {
                 dir: Some(dir.clone()),
-                reason: NotRead::Failed(error.to_string()),
+                reason: NotRead::Failed(with_sources(&error)),
             })),
         }
     }
@@ -166,7 +167,7 @@ fn check_access(conductor: &ConductorProcess, clusters: &[ClusterReport]) -> Res
     if state_paths(dir).iter().any(|path| is_forbidden(path)) {
         return Err(NotRead::PermissionDenied);
     }
-    ServerDirs::find(dir).map_err(|error| NotRead::Failed(error.to_string()))?;
+    ServerDirs::find(dir).map_err(|error| NotRead::Failed(with_sources(&error)))?;
     Ok(())
 }
 

@@ -18,7 +18,7 @@ use crate::cli::render::json;
 use crate::cli::render::output::{print, print_json};
 use crate::cli::render::text::{ResultWord, result_line, wrap};
 use crate::cli::render::verbosity::Verbosity;
-use crate::report::Severity;
+use crate::report::{FindingId, Severity};
 use crate::text::one_line;
 use crate::verify::Report;
 
@@ -75,11 +75,14 @@ fn render_text(outcome: &HostOutcome<'_>, verbosity: Verbosity) -> String {
     join_sections(sections)
 }
 
-/// Renders one line for files that have passed, followed by their warnings.
+/// Renders one line for files that have passed, followed by their warnings and by the note that
+/// their pages were not checked.
 fn passed_text(files: &StateCheckOutcome<'_>, verbosity: Verbosity) -> String {
     let mut findings = files.report.findings.clone();
     if verbosity == Verbosity::Normal {
-        findings.retain(|finding| finding.severity > Severity::Note);
+        findings.retain(|finding| {
+            finding.severity > Severity::Note || finding.is(FindingId::BusyLogNotChecked)
+        });
     }
     let mut text = format!(
         "State files: no errors in {}",
