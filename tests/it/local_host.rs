@@ -30,7 +30,7 @@ const START_CONDUCTOR_OF_OTHER_USER: &str = r#"
 
 /// Runs a shell script after [`SETUP`], and returns its output on one line. All processes that the
 /// script starts end with it.
-fn run_on_new_host(script: &str) -> String {
+pub(crate) fn run_on_new_host(script: &str) -> String {
     let dir = temp_dir();
     let output = launcher("unshare")
         .args([
@@ -53,7 +53,7 @@ fn run_on_new_host(script: &str) -> String {
 }
 
 #[track_caller]
-fn assert_contains(output: &str, expected: &[&str]) {
+pub(crate) fn assert_contains(output: &str, expected: &[&str]) {
     for text in expected {
         assert!(output.contains(text), "expected {text:?} in: {output}");
     }

@@ -69,6 +69,7 @@ mod salvage;
 mod schemas;
 mod script_compatibility;
 mod service_user;
+mod slow_volume;
 mod snapshot_command;
 mod stale_reports;
 mod state_simulation;

@@ -81,7 +81,7 @@ pub(crate) enum StateCondition {
     /// The directory is unknown or could not be read, for example for lack of permission.
     Unknown,
     /// The databases exist and the end of the log is readable. They were not verified, because
-    /// op-conductor is running on them.
+    /// op-conductor is running on them or the log is too long to be read in time.
     Present,
     /// `verify` found no error.
     Valid,

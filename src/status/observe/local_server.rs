@@ -104,9 +104,27 @@ impl LocalConductor {
             Some(Err(_)) | None => {}
         }
         if local.members.is_empty() {
-            local.members = local.probe(&ProbeRequest::Members, timeouts.files).members;
+            local.members = local.read_members(timeouts.files);
         }
         local
+    }
+
+    /// Returns the members according to the server's files.
+    ///
+    /// After a reboot, a long log may not be read in time. An earlier membership then leads to the
+    /// other servers, which report the current one. It is not used if it is from before this server
+    /// joined, or from before a bootstrapped server was joined by others.
+    fn read_members(&mut self, timeout: Duration) -> Vec<Server> {
+        let earlier = self.probe(&ProbeRequest::EarlierMembers, timeout).members;
+        if let Some(latest) = self.probe_entire_log(&ProbeRequest::Members, timeout) {
+            return latest.members;
+        }
+        let is_member = earlier.iter().any(|member| member.id == self.process.id);
+        if is_member && earlier.len() > 1 {
+            earlier
+        } else {
+            Vec::new()
+        }
     }
 
     /// Looks for deleted databases, and verifies the state unless op-conductor is working on it.
@@ -117,11 +135,10 @@ impl LocalConductor {
             let request = ProbeRequest::Verify {
                 user: self.process.user.clone(),
             };
-            // Verifying a large state may exceed the timeout on a working volume.
             let response = self
-                .responsive_dir()
-                .and_then(|dir| request.run_with_timeout(dir, timeouts.files).ok());
-            if let Some(condition) = response.and_then(|response| response.condition) {
+                .probe_entire_log(&request, timeouts.files)
+                .unwrap_or_else(|| self.probe(&ProbeRequest::Presence, timeouts.files));
+            if let Some(condition) = response.condition {
                 self.facts.state = condition;
             }
         }
@@ -130,14 +147,8 @@ impl LocalConductor {
     /// Notes the initial leader and returns the members, if the files are from before the first
     /// election. Otherwise the result is empty.
     pub(super) fn read_first_election(&mut self, timeout: Duration) -> Vec<Server> {
-        // Verifying a large state may exceed the timeout on a working volume.
         let response = self
-            .responsive_dir()
-            .and_then(|dir| {
-                ProbeRequest::FirstElection
-                    .run_with_timeout(dir, timeout)
-                    .ok()
-            })
+            .probe_entire_log(&ProbeRequest::FirstElection, timeout)
             .unwrap_or_default();
         self.facts.initial_leader = response.initial_leader;
         response.members
@@ -210,11 +221,9 @@ impl LocalConductor {
         };
         match extent {
             LogExtent::Tail => self.facts.log = self.probe(&request, timeout).log,
-            // A long log may exceed the timeout on a working volume. The tail then remains.
+            // After a timeout, the tail remains.
             LogExtent::Complete => {
-                let response = self
-                    .responsive_dir()
-                    .and_then(|dir| request.run_with_timeout(dir, timeout).ok());
+                let response = self.probe_entire_log(&request, timeout);
                 self.facts.log = response
                     .and_then(|response| response.log)
                     .or(self.facts.log);
@@ -225,7 +234,16 @@ impl LocalConductor {
         }
     }
 
-    /// Runs `request` on the server's directory. After a timeout, the volume is not accessed again.
+    /// Runs a `request` whose work grows with the log. Returns `None` after a timeout, which a
+    /// working volume can cause too.
+    fn probe_entire_log(&self, request: &ProbeRequest, timeout: Duration) -> Option<ProbeResponse> {
+        request
+            .run_with_timeout(self.responsive_dir()?, timeout)
+            .ok()
+    }
+
+    /// Runs a `request` that reads little. After a timeout, the volume counts as unresponsive, and
+    /// is not accessed again.
     fn probe(&mut self, request: &ProbeRequest, timeout: Duration) -> ProbeResponse {
         let Some(dir) = self.responsive_dir() else {
             return ProbeResponse::default();

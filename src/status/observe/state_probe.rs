@@ -14,11 +14,12 @@ use serde::{Deserialize, Serialize};
 use super::raft_log::{LogExtent, observe_log};
 use crate::durable::parent;
 use crate::host::{SubprocessError, UserAccount, run_self_with_timeout};
-use crate::raft::{Index, Server};
+use crate::raft::codec::decode_configuration;
+use crate::raft::{Configuration, Index, LogType, Server};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::entries::Entries;
 use crate::state::log_tail::{ReplacedBlocks, find_replaced_blocks};
-use crate::state::{CheckLevel, Node, StateDir, has_state, snapshots};
+use crate::state::{CheckLevel, Node, StateDir, has_state, read_stable_state, snapshots};
 use crate::status::observation::{BlockRef, LogObservation, StateCondition};
 use crate::verify::{User, verify};
 
@@ -32,7 +33,10 @@ pub(super) struct TimedOut;
 /// A read-only operation on a server directory.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ProbeRequest {
-    /// Reads the membership.
+    /// Reads the membership of the newest snapshot, or else that of the first entry. This reads
+    /// only a few pages of the log.
+    EarlierMembers,
+    /// Reads the entire log for the latest membership.
     Members,
     /// Reads the initial leader and the membership, if the state has not seen its first election.
     FirstElection,
@@ -47,6 +51,8 @@ pub(super) enum ProbeRequest {
     ReplacedBlocks,
     /// Checks whether op-conductor can start on the state, as `user` if that is given.
     Verify { user: Option<String> },
+    /// Checks only that the term, both ends of the log and the start of the history can be read.
+    Presence,
     /// Checks whether the log starts at index 1 or a snapshot exists.
     History,
 }
@@ -89,6 +95,9 @@ impl ProbeRequest {
     fn run(&self, dir: &Path) -> ProbeResponse {
         let mut response = ProbeResponse::default();
         match self {
+            ProbeRequest::EarlierMembers => {
+                response.members = read_earlier_members(dir).unwrap_or_default();
+            }
             ProbeRequest::Members => response.members = read_members(dir).unwrap_or_default(),
             ProbeRequest::FirstElection => {
                 response.initial_leader = read_initial_leader(dir);
@@ -109,6 +118,9 @@ impl ProbeRequest {
                 response.replaced_blocks = result.unwrap_or_default();
             }
             ProbeRequest::Verify { user } => response.condition = check_state(dir, user.as_deref()),
+            ProbeRequest::Presence => {
+                response.condition = is_state_present(dir).then_some(StateCondition::Present);
+            }
             ProbeRequest::History => response.has_complete_history = has_complete_history(dir),
         }
         response
@@ -136,14 +148,26 @@ pub(crate) fn run_state_probe(args: &[OsString]) -> Option<ExitCode> {
 
 fn read_members(dir: &Path) -> Option<Vec<Server>> {
     let node = Node::read(StateDir::new(dir), CheckLevel::Content, &mut |_| {}).ok()?;
-    Some(
-        node.members()?
-            .configuration
-            .servers
-            .iter()
-            .map(|server| Server::clone(server))
-            .collect(),
-    )
+    Some(to_servers(&node.members()?.configuration))
+}
+
+fn read_earlier_members(dir: &Path) -> Option<Vec<Server>> {
+    // The log is read even if there is a snapshot, because it may be on a volume of its own.
+    let mut entries = Entries::open(dir, Index(0))
+        .ok()?
+        .with_single_entry_first_chunk();
+    let first_entry = entries.next_log().ok()?;
+    let snapshots = snapshots::list(&StateDir::new(dir).snapshots_path()).ok()?;
+    if let Some(newest) = snapshots.listed.first() {
+        return Some(to_servers(&newest.configuration));
+    }
+    let entry = first_entry.filter(|entry| entry.kind == LogType::Configuration)?;
+    Some(to_servers(&decode_configuration(&entry.data?).ok()?))
+}
+
+fn to_servers(configuration: &Configuration) -> Vec<Server> {
+    let servers = configuration.servers.iter();
+    servers.map(|server| Server::clone(server)).collect()
 }
 
 fn read_initial_leader(dir: &Path) -> Option<String> {
@@ -209,6 +233,11 @@ fn has_empty_databases(dir: &Path) -> bool {
             .is_ok_and(|snapshots| snapshots.listed.is_empty() && snapshots.ignored.is_empty())
 }
 
+fn is_state_present(dir: &Path) -> bool {
+    let has_term = read_stable_state(dir).is_ok_and(|stable| stable.current_term.is_some());
+    has_term && has_complete_history(dir) == Some(true)
+}
+
 fn has_complete_history(dir: &Path) -> Option<bool> {
     let bounds = Entries::open(dir, Index(0)).ok()?.bounds().ok()?;
     let has_snapshot = snapshots::list(&StateDir::new(dir).snapshots_path())
@@ -252,6 +281,7 @@ mod tests {
             check_state(&dir, None),
             Some(StateCondition::Corrupt { .. })
         ));
+        assert!(!is_state_present(&dir));
         assert!(observe_log(&dir, None, LogExtent::Tail, None).is_err());
     }
 }

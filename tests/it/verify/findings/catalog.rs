@@ -750,7 +750,7 @@ fn each_case_triggers_its_finding() {
 ///
 /// - page findings in tests/it/bolt_corruption, and BOLT-025 by `info`
 /// - PAY-010 in tests/it/execution_client.rs
-/// - NODE-006 in the library's unit tests
+/// - NODE-006 in tests/it/slow_volume.rs
 /// - host findings in tests/it/verify/preflight.rs, and NODE-036 in tests/it/local_host.rs
 /// - NODE-037 and NODE-038 in tests/it/recover/leftovers.rs
 /// - CLUSTER-026 in tests/it/verify/addresses.rs
