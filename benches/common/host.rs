@@ -25,6 +25,18 @@ pub(crate) fn describe_host(temp_dir: &Path) -> String {
     format!("{cores} cores of {model}, files in {location}")
 }
 
+/// Returns the CPU time of all child processes that have ended, or NaN without `/proc`.
+pub(crate) fn children_cpu_seconds() -> f64 {
+    const TICKS_PER_SECOND: f64 = 100.0;
+    let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let Some((_, after_name)) = stat.rsplit_once(')') else {
+        return f64::NAN;
+    };
+    // These are the fields `cutime` and `cstime`. (proc_pid_stat(5))
+    let fields = after_name.split_whitespace().skip(13).take(2);
+    fields.flat_map(str::parse::<f64>).sum::<f64>() / TICKS_PER_SECOND
+}
+
 /// Waits until the host is idle. Returns `false` on timeout. A host whose load is unknown counts as
 /// idle.
 pub(super) fn wait_until_idle() -> bool {

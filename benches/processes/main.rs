@@ -14,11 +14,11 @@ mod workspace;
 
 use std::path::{Path, PathBuf};
 
-use cases::{CASES, Case};
+use cases::{CASES, Case, Server};
 use clap::Parser;
 use common::host::describe_host;
 use common::{RunOptions, Summary};
-use workspace::Workspace;
+use workspace::{Times, Workspace};
 
 /// Time complete commands
 #[derive(Debug, Parser)]
@@ -34,6 +34,9 @@ struct Options {
     /// Number of entries in the long log
     #[arg(long, default_value_t = 1_000_000)]
     entries: u64,
+    /// Number of blocks of 150 KB in the full log
+    #[arg(long, default_value_t = 10_000)]
+    blocks: u64,
     /// Run only the cases whose name contains this text
     #[arg(default_value = "")]
     filter: String,
@@ -48,10 +51,10 @@ struct Programs {
 /// The seconds that one case took in one round.
 #[derive(Clone)]
 struct RoundTimes {
-    current: f64,
+    current: Times,
     /// `None` without `--beside`.
-    other: Option<f64>,
-    baseline: f64,
+    other: Option<Times>,
+    baseline: Times,
 }
 
 fn main() {
@@ -97,24 +100,19 @@ fn quote_path(path: &Path) -> String {
 /// Times a case with each program and with its baseline. The order is reversed in every other
 /// round.
 fn time_case(case: &Case, round: u32, programs: &Programs, workspace: &Workspace) -> RoundTimes {
-    let current_command = format!("exec {} {}", programs.current, case.arguments);
-    let other_command = programs
-        .other
-        .as_ref()
-        .map(|other| format!("exec {other} {}", case.arguments));
-
+    let other = programs.other.as_ref();
     if round.is_multiple_of(2) {
         let baseline = workspace.run(case.baseline);
-        let other = other_command.map(|command| workspace.run(&command));
-        let current = workspace.run(&current_command);
+        let other = other.map(|other| time_program(other, case, workspace));
+        let current = time_program(&programs.current, case, workspace);
         RoundTimes {
             current,
             other,
             baseline,
         }
     } else {
-        let current = workspace.run(&current_command);
-        let other = other_command.map(|command| workspace.run(&command));
+        let current = time_program(&programs.current, case, workspace);
+        let other = other.map(|other| time_program(other, case, workspace));
         let baseline = workspace.run(case.baseline);
         RoundTimes {
             current,
@@ -124,9 +122,17 @@ fn time_case(case: &Case, round: u32, programs: &Programs, workspace: &Workspace
     }
 }
 
+fn time_program(program: &str, case: &Case, workspace: &Workspace) -> Times {
+    let command = format!("exec {program} {}", case.arguments);
+    match case.server {
+        Server::Stopped => workspace.run(&command),
+        Server::Running => workspace.run_beside_server(&command),
+    }
+}
+
 /// Formats the results as a Markdown table with one row per case.
 fn format_table(options: &Options, cases: &[&Case], times_by_case: &[Vec<RoundTimes>]) -> String {
-    let mut columns = vec!["", "ms", "of the limit", "the limit"];
+    let mut columns = vec!["", "ms", "CPU s", "of the limit", "the limit"];
     if options.beside.is_some() {
         columns.extend(["of the other build", "lowest to highest"]);
     }
@@ -137,19 +143,28 @@ fn format_table(options: &Options, cases: &[&Case], times_by_case: &[Vec<RoundTi
     );
 
     for (case, rounds) in cases.iter().zip(times_by_case) {
-        let milliseconds = Summary::new(rounds.iter().map(|times| 1e3 * times.current)).median;
-        let baseline_ratio =
-            Summary::new(rounds.iter().map(|times| times.current / times.baseline)).median;
-        let baseline = case.baseline.trim_start_matches("exec ");
+        let milliseconds =
+            Summary::new(rounds.iter().map(|times| 1e3 * times.current.elapsed)).median;
+        let cpu_seconds = Summary::new(rounds.iter().map(|times| times.current.cpu)).median;
+        let baseline_ratio = Summary::new(
+            rounds
+                .iter()
+                .map(|times| times.current.elapsed / times.baseline.elapsed),
+        )
+        .median;
+        let baseline = case
+            .baseline
+            .trim_start_matches("exec ")
+            .replace('|', "\\|");
         table += &format!(
-            "| {} | {milliseconds:.1} | {baseline_ratio:.2} | `{baseline}` |",
+            "| {} | {milliseconds:.1} | {cpu_seconds:.2} | {baseline_ratio:.2} | `{baseline}` |",
             case.name
         );
 
         if options.beside.is_some() {
             let ratios = rounds
                 .iter()
-                .filter_map(|times| Some(times.current / times.other?));
+                .filter_map(|times| Some(times.current.elapsed / times.other?.elapsed));
             let Summary { min, median, max } = Summary::new(ratios);
             table += &format!(" {median:.3} | {min:.3} to {max:.3} |");
         }
@@ -157,8 +172,9 @@ fn format_table(options: &Options, cases: &[&Case], times_by_case: &[Vec<RoundTi
     }
     table
         + &format!(
-            "\nThe long log has {} entries of {} bytes; medians of {} rounds.\n",
-            options.entries, options.run.size, options.run.rounds
+            "\nThe full log has {} blocks of 150 KB, and the long log {} entries of {} bytes; \
+             medians of {} rounds.\n",
+            options.blocks, options.entries, options.run.size, options.run.rounds
         )
 }
 

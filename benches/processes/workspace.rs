@@ -1,18 +1,31 @@
 //! Creates the inputs of the timed commands, and runs commands on them.
 
 use std::fs;
+use std::io::Read;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use clap::Parser;
 use tempfile::TempDir;
 
+use super::common::host::children_cpu_seconds;
 use super::{Options, make_log};
 
 /// The oracle program that writes and checks logs of real blocks.
 const BLOCKS_PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/bin/blocks");
+/// The flags with which that program makes blocks of 150 KB.
+const FULL_BLOCK_FLAGS: &str = "-txs 300 -size 495";
+const ONE_SERVER_FLAGS: &str = "--nodes 127.0.0.1:50050 --server-ids a --initial-leader a";
 const THREE_SERVER_FLAGS: &str =
     "--nodes a:50050,b:50050,c:50050 --server-ids a,b,c --initial-leader a";
+
+/// The seconds that a command took.
+#[derive(Clone, Copy)]
+pub(crate) struct Times {
+    pub(crate) elapsed: f64,
+    /// The user and system time of all its threads.
+    pub(crate) cpu: f64,
+}
 
 /// A temporary directory with all inputs, in which shell commands run.
 ///
@@ -21,12 +34,15 @@ const THREE_SERVER_FLAGS: &str =
 /// | `log`, `lines`, `$backup` | One server with a long log, its export, and its backup |
 /// | `small`, `blocks`, `large` | Logs of blocks of 900 B, 30 KiB and 300 KiB |
 /// | `$backup_of_blocks` | A backup of `blocks` |
-/// | `few`, `some`, `many` | Clusters of 3, 101 and 1,001 servers |
-/// | `$few_flags`, `$some_flags`, `$many_flags` | The flags that generate those clusters |
+/// | `full`, `backups-of-full`, `archives-of-full` | One server with the log of a busy chain, and its backups |
+/// | `few`, `some` | Clusters of 3 and 101 servers |
+/// | `$full_flags`, `$few_flags`, `$some_flags` | The flags that generate those clusters |
 /// | `out` | The output of a command. It is removed before each command |
 pub(crate) struct Workspace {
     directory: TempDir,
     variables: Vec<(&'static str, String)>,
+    /// The number of blocks in the full log.
+    block_count: u64,
 }
 
 impl Workspace {
@@ -42,13 +58,14 @@ impl Workspace {
                 ("blocks", BLOCKS_PROGRAM.to_owned()),
                 ("few_flags", THREE_SERVER_FLAGS.to_owned()),
                 ("some_flags", generate_flags(101)),
-                ("many_flags", generate_flags(1001)),
+                ("full_flags", ONE_SERVER_FLAGS.to_owned()),
             ],
+            block_count: options.blocks,
         };
 
         workspace.write_long_log(options.entries, options.run.size);
         workspace.run(&format!("{program} log export --state-dir log >lines"));
-        for cluster in ["few", "some", "many"] {
+        for cluster in ["few", "some"] {
             workspace.run(&format!(
                 "{program} generate ${cluster}_flags --output-dir {cluster}"
             ));
@@ -58,6 +75,12 @@ impl Workspace {
         workspace.run("$blocks write -n 300 -txs 1500 large/a");
         workspace.add_backup("backup", "log", program);
         workspace.add_backup("backup_of_blocks", "blocks", program);
+        workspace.run(&format!(
+            "$blocks write -n {} {FULL_BLOCK_FLAGS} full/a",
+            options.blocks
+        ));
+        workspace.run(&format!("{program} backup full backups-of-full"));
+        workspace.run(&format!("{program} backup full archives-of-full --archive"));
         workspace
     }
 
@@ -86,8 +109,34 @@ impl Workspace {
             .push((variable, backup.to_str().unwrap().to_owned()));
     }
 
+    /// Runs a shell command like [`Workspace::run`], while blocks are appended to the full log.
+    pub(crate) fn run_beside_server(&self, command: &str) -> Times {
+        // Snapshots keep the length of the log the same in all rounds.
+        let mut server = Command::new(BLOCKS_PROGRAM)
+            .arg("append")
+            .args(FULL_BLOCK_FLAGS.split(' '))
+            .args(["-trailing", &self.block_count.to_string(), "full/a"])
+            .current_dir(&self.directory)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        // The server prints a line after its first commit.
+        server
+            .stdout
+            .as_mut()
+            .unwrap()
+            .read_exact(&mut [0])
+            .unwrap();
+
+        let times = self.run(command);
+        // Waiting closes the server's standard input, which stops it.
+        assert!(server.wait().unwrap().success());
+        times
+    }
+
     /// Runs a shell command, asserts that it succeeds, and returns the seconds that it took.
-    pub(crate) fn run(&self, command: &str) -> f64 {
+    pub(crate) fn run(&self, command: &str) -> Times {
         // The previous output is a directory, a file, or missing.
         let output_path = self.directory.path().join("out");
         let _ = fs::remove_dir_all(&output_path).or_else(|_| fs::remove_file(&output_path));
@@ -100,15 +149,19 @@ impl Workspace {
             .stdin(Stdio::null())
             .stdout(Stdio::null());
 
+        let earlier_cpu = children_cpu_seconds();
         let start = Instant::now();
         let output = shell.output().unwrap();
-        let seconds = start.elapsed().as_secs_f64();
+        let times = Times {
+            elapsed: start.elapsed().as_secs_f64(),
+            cpu: children_cpu_seconds() - earlier_cpu,
+        };
         assert!(
             output.status.success(),
             "{command}: {}",
             String::from_utf8_lossy(&output.stderr)
         );
-        seconds
+        times
     }
 }
 
