@@ -73,4 +73,6 @@ metadata:
   name: op-conductor-backups
 spec:
   accessModes: [ReadWriteOnce]
+  # The volume needs space for 14 archives, and for twice the state during a backup. The largest raft-log.db that fits has 1.1 GiB if
+  # it compresses to half its size, and 0.6 GiB if it does not compress.
   resources: { requests: { storage: 10Gi } }
