@@ -5,7 +5,6 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::target::{ParseTargetError, Target};
-use crate::payload::Release;
 
 /// The limitation of a cluster in which only some servers support pre-votes.
 /// (hashicorp/raft 1.7.0 raft.go preElectSelf; 1.6.1 net_transport.go handleCommand closes the
@@ -76,7 +75,7 @@ impl FromStr for Upgrade {
     }
 }
 
-/// Parses one side of an upgrade. Text that is not a known release is an image name if it has a
+/// Parses one side of an upgrade. Text that is not a buildable release is an image name if it has a
 /// registry, a path or a tag.
 fn parse_target_or_image(text: &str) -> Result<Target, ParseTargetError> {
     let could_be_image = !text.starts_with("raft:") && text.contains([':', '/']);
@@ -84,9 +83,7 @@ fn parse_target_or_image(text: &str) -> Result<Target, ParseTargetError> {
         Err(ParseTargetError::Release(_)) if could_be_image => Ok(Target::Image(text.to_owned())),
         // For a name such as op-conductor:v0.10.0, testing that image says more than testing a
         // similar known release.
-        Ok(Target::Conductor(release))
-            if text.contains(':') && !Release::all().contains(&release) =>
-        {
+        Ok(Target::Conductor(release)) if text.contains(':') && !release.is_buildable() => {
             Ok(Target::Image(text.to_owned()))
         }
         result => result,
@@ -160,7 +157,7 @@ impl Job {
 fn uses_pre_vote(target: &Target) -> Option<bool> {
     match target {
         Target::Raft(version) => Some(*version != "1.6.1"),
-        Target::Conductor(_) => Some(true),
+        Target::Conductor(release) => Some(release.raft != "1.6.1"),
         Target::Image(_) => None,
     }
 }

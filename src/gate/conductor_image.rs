@@ -326,6 +326,7 @@ mod tests {
     #[test]
     fn only_a_listed_version_identifies_a_release() {
         assert_eq!(find_listed_release("v1.13.7").unwrap().name, "v0.7.3");
+        assert_eq!(find_listed_release("v0.7.1").unwrap().name, "v0.7.1");
         for version in [PLACEHOLDER_VERSION, "v0.0.0", "v0.2.7", "untagged"] {
             assert_eq!(find_listed_release(version), None, "{version}");
         }

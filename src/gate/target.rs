@@ -96,8 +96,7 @@ impl Target {
     /// cannot be built from source.
     pub(crate) fn required_upstream_image(&self) -> Option<String> {
         let release = self.release()?;
-        let is_buildable = release.test_status().stand_in().is_none();
-        if is_buildable {
+        if release.is_buildable() {
             None
         } else {
             Some(release.image())

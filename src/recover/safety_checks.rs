@@ -482,7 +482,7 @@ fn check_release_decodes_head(head: &Head, release: Option<Release>) -> Option<F
         Some(release) if !release.can_read(version) => {
             format!(
                 "op-conductor {} cannot decode a {version} payload, and would exit at startup",
-                release.name
+                release.qualified_name()
             )
         }
         None if Release::first_that_reads(version).is_none() => {

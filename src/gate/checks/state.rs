@@ -27,7 +27,8 @@ pub(in crate::gate) fn check_state(state: &StateCopy, job: &Job) -> CheckResult 
             if !release.can_read(head.version) {
                 return fail(format!(
                     "{} cannot decode {} blocks",
-                    release.name, head.version
+                    release.qualified_name(),
+                    head.version
                 ));
             }
         }

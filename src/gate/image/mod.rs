@@ -15,7 +15,6 @@ pub(super) use self::user::User;
 use super::docker::{check_docker, connect, is_not_found};
 use super::target::Target;
 use super::{Cause, Error, OnProgress};
-use crate::payload::Release;
 
 /// An image that is present on the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,8 +50,8 @@ pub(crate) struct Deployment {
 #[derive(Debug)]
 pub(crate) enum TargetMeaning {
     Unique(Target),
-    /// The name fits both a local image and a known release. The fields are names that fit only one
-    /// of them.
+    /// The name fits both a local image and a buildable release. The fields are names that fit only
+    /// one of them.
     Ambiguous {
         image: String,
         release: &'static str,
@@ -70,7 +69,7 @@ pub(crate) async fn find_meaning(name: &str, target: &Target) -> Result<TargetMe
         return Ok(TargetMeaning::Unique(target.clone()));
     }
     match connect().await?.inspect_image(name).await {
-        Ok(_) if Release::all().contains(release) => Ok(TargetMeaning::Ambiguous {
+        Ok(_) if release.is_buildable() => Ok(TargetMeaning::Ambiguous {
             image: format!("docker.io/library/{name}"),
             release: release.name,
         }),

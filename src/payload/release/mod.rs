@@ -10,14 +10,24 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::sync::{Mutex, PoisonError};
 
-use table::KNOWN_RELEASES;
+use table::{KNOWN_RELEASES, row};
 use tag::VersionTag;
 
 use super::Version;
 
-/// The ten oldest known releases. The length is part of the type and never changes, so prefer
-/// [`Release::all`].
-pub const RELEASES: [Release; 10] = *KNOWN_RELEASES.first_chunk().expect("the table only grows");
+/// Ten of the known releases, oldest first. The selection never changes, so prefer [`Release::all`].
+pub const RELEASES: [Release; 10] = [
+    row("v0.1.0-rc.1"),
+    row("v1.12.2"),
+    row("v0.5.1-rc.3"),
+    row("v0.7.3"),
+    row("v0.9.0"),
+    row("v0.9.2"),
+    row("v0.9.3"),
+    row("v0.9.4"),
+    row("v1.19.6"),
+    row("v0.9.6"),
+];
 
 /// A release of op-conductor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,15 +36,14 @@ pub struct Release {
     /// The name, such as `v0.9.4`. If no op-conductor release has this code, it is the tag of the
     /// monorepo's Go module.
     pub name: &'static str,
-    /// The month of the release, as in `2026-05`. `by 2026-11` means that no release notes were
-    /// found, but that it was in use then.
+    /// The month of the tagged commit, as in `2026-05`. `by 2026-11` means that the tag was not
+    /// available, but that the release was in use then.
     pub date: &'static str,
-    /// Aliases: other releases and module tags whose code is the same as far as state and
-    /// elections are concerned.
+    /// The other releases and module tags that this release represents. Their source can differ.
     pub also: &'static [&'static str],
     /// The version of hashicorp/raft.
     pub raft: &'static str,
-    /// The version of bbolt that writes its databases.
+    /// The version of bolt or bbolt that writes its databases.
     pub store: &'static str,
     /// The payload versions that its state machine decodes.
     pub reads: &'static [Version],
@@ -67,21 +76,30 @@ pub enum TestStatus {
         /// How the tested build differs from the official one.
         with: Option<&'static str>,
     },
-    /// The release has no release notes, so it is assumed to have the code of the previous one.
+    /// The release is not in the table, so it is assumed to have the code of the previous one.
     Before {
         /// The name of the previous release, which was tested.
         release: &'static str,
     },
-    /// The previous and the next release read different payload versions, so it is unknown which
-    /// ones this release reads.
+    /// The previous and the next release read different payload versions, so this release is
+    /// assumed to read only those that both do.
     Between {
         /// The name of the previous release, which was tested.
         release: &'static str,
     },
-    /// The release cannot be built, because the Go module proxy does not serve its code or its
-    /// op-geth.
+    /// The source of the release was not read, so its behavior is inferred from nearby releases.
     Like {
         /// The name of the closest release that was tested.
+        release: &'static str,
+    },
+    /// The source of the release was read, but the release was not run.
+    Inspected {
+        /// The name of the closest release that `gate` can build.
+        release: &'static str,
+    },
+    /// A build of the release's Git tag passed `gate`, but `gate` cannot build the release itself.
+    TestedOnce {
+        /// The name of the closest release that `gate` can build.
         release: &'static str,
     },
 }
@@ -90,29 +108,36 @@ impl TestStatus {
     /// Returns a short description for users.
     pub fn description(&self) -> String {
         match self {
-            TestStatus::Built { .. } => "tested on generated state".to_owned(),
+            TestStatus::Built { module, with: None } => format!("tested with a build of {module}"),
+            TestStatus::Built {
+                with: Some(difference),
+                ..
+            } => format!("tested with {difference}"),
             TestStatus::Before { release } => {
-                format!("not tested; assumed to behave like the previous release, {release}")
+                format!("not tested; inferred from the earlier release {release}")
             }
             TestStatus::Between { release } => {
                 format!(
-                    "not tested; {release} supports fewer payload versions, and later releases \
-                     support these"
+                    "not tested; inferred from {release}, but the next known release reads more"
                 )
             }
             TestStatus::Like { release } => {
-                format!("not tested; assumed to behave like the closest known release, {release}")
+                format!("not tested; inferred from nearby releases, such as {release}")
             }
+            TestStatus::Inspected { .. } => "according to its source; not tested".to_owned(),
+            TestStatus::TestedOnce { .. } => "tested once, with a build of its tag".to_owned(),
         }
     }
 
-    /// Returns the name of the release that was tested instead, if this one was not.
+    /// Returns the name of the closest release that `gate` can build, unless it can build this one.
     pub const fn stand_in(&self) -> Option<&'static str> {
         match self {
             TestStatus::Built { .. } => None,
             TestStatus::Before { release }
             | TestStatus::Between { release }
-            | TestStatus::Like { release } => Some(release),
+            | TestStatus::Like { release }
+            | TestStatus::Inspected { release }
+            | TestStatus::TestedOnce { release } => Some(release),
         }
     }
 }
@@ -169,51 +194,63 @@ impl Release {
             let next = known.get(position + 1).map(|(_, release)| release);
             return Some(nearest.estimate_later_release(tag, next));
         }
-        if tag.is_module_tag() || matches!(nearest.tried, TestStatus::Built { .. }) {
-            return Some(nearest);
-        }
-        // Keep the requested name, because it is also the tag of the image.
-        Some(nearest.renamed(tag))
+        Some(nearest)
     }
 
     /// Describes the unknown release `tag`, which lies between this release and the `next` known
     /// one.
     fn estimate_later_release(self, tag: VersionTag, next: Option<&Release>) -> Release {
-        let mut estimate = Release {
-            date: "unknown",
-            ..self.renamed(tag)
+        let release = self.tried.stand_in().unwrap_or(self.name);
+        let tried = match next {
+            Some(next) if next.reads != self.reads => TestStatus::Between { release },
+            Some(_) if self.is_buildable() => TestStatus::Before { release },
+            _ => TestStatus::Like { release },
         };
-        match next {
-            None => {
-                let release = self.tried.stand_in().unwrap_or(self.name);
-                estimate.tried = TestStatus::Like { release };
-            }
-            Some(next) if next.reads != self.reads => {
-                estimate.tried = TestStatus::Between { release: self.name };
-                estimate.reads = next.reads;
-            }
-            Some(_) => {
-                if let TestStatus::Built { .. } = self.tried {
-                    estimate.tried = TestStatus::Before { release: self.name };
-                }
-            }
-        }
-        estimate
-    }
-
-    /// Returns this release under the name `tag`, without aliases.
-    fn renamed(self, tag: VersionTag) -> Release {
         Release {
             name: intern(tag.to_string()),
+            date: "unknown",
             also: &[],
+            tried,
             ..self
         }
     }
 
+    /// Returns whether `gate` can build the release.
+    pub(crate) const fn is_buildable(&self) -> bool {
+        matches!(self.tried, TestStatus::Built { .. })
+    }
+
+    /// Returns whether the release's properties come from other releases, and not from its source.
+    pub(crate) const fn is_inferred(&self) -> bool {
+        matches!(
+            self.tried,
+            TestStatus::Before { .. } | TestStatus::Between { .. } | TestStatus::Like { .. }
+        )
+    }
+
+    /// Returns the name for a message about what the release can decode. It marks an inference.
+    pub(crate) fn qualified_name(&self) -> String {
+        if self.is_inferred() {
+            format!("{} (inferred from other releases)", self.name)
+        } else {
+            self.name.to_owned()
+        }
+    }
+
+    /// Returns the module tag that is built in place of the alias `name`. Returns `None` if `name`
+    /// is the name of the release or of that module tag.
+    #[cfg(feature = "gate")]
+    pub(crate) fn substitute_for(&self, name: &str) -> Option<&'static str> {
+        let TestStatus::Built { module, .. } = self.tried else {
+            return None;
+        };
+        let requested = VersionTag::from_reference(name)?.to_string();
+        (requested != self.name && requested != module).then_some(module)
+    }
+
     /// Returns the newest release that has an op-conductor version number and can be built.
     pub const fn newest() -> Release {
-        // A const function cannot search the table, so a test checks this index.
-        KNOWN_RELEASES[7]
+        const { row("v0.9.4") }
     }
 
     /// Returns the release to build in order to test this one: itself, or one that is assumed to
@@ -222,7 +259,10 @@ impl Release {
         match self.tried {
             TestStatus::Built { .. } => Some(*self),
             TestStatus::Before { release } => Release::find(release),
-            TestStatus::Between { .. } | TestStatus::Like { .. } => None,
+            TestStatus::Between { .. }
+            | TestStatus::Like { .. }
+            | TestStatus::Inspected { .. }
+            | TestStatus::TestedOnce { .. } => None,
         }
     }
 
@@ -258,15 +298,14 @@ impl Release {
             .find(|release| release.can_read(version))
     }
 
-    /// Describes the releases that decode payloads of this version, as in `v0.5.1-rc.3 and later`.
+    /// Describes the releases that decode payloads of this version, as in `v0.3.1 and later`.
     pub fn describe_readers(version: Version) -> String {
-        // Users know op-conductor's own version numbers, not the tags of the Go module.
         let oldest_name = KNOWN_RELEASES
             .iter()
             .copied()
             .filter(|release| release.can_read(version))
             .flat_map(Release::names)
-            .find(|name| VersionTag::parse(name).is_some_and(|tag| !tag.is_module_tag()));
+            .find(|name| is_final_release(name));
         match oldest_name {
             Some(name) => format!("{name} and later"),
             None => "none".to_owned(),
@@ -274,9 +313,19 @@ impl Release {
     }
 }
 
-/// Returns the names of the known releases, separated by commas.
+/// Returns whether `name` is one that users know: a version of op-conductor itself, and neither a
+/// release candidate nor a tag of the Go module.
+fn is_final_release(name: &str) -> bool {
+    VersionTag::parse(name).is_some_and(|tag| !tag.is_module_tag() && !tag.is_candidate())
+}
+
+/// Returns the names of the final and of the buildable releases, separated by commas.
 fn known_names() -> String {
-    let names: Vec<&str> = KNOWN_RELEASES.iter().map(|release| release.name).collect();
+    let names: Vec<&str> = KNOWN_RELEASES
+        .iter()
+        .filter(|release| release.is_buildable() || is_final_release(release.name))
+        .map(|release| release.name)
+        .collect();
     names.join(", ")
 }
 

@@ -21,7 +21,8 @@ impl VersionTag {
     /// Parses a tag, with or without its `v`. The major number must be 0 or 1.
     pub(super) fn parse(tag: &str) -> Option<VersionTag> {
         let tag = tag.strip_prefix('v').unwrap_or(tag);
-        let (numbers, stage) = match tag.split_once("-rc.") {
+        // Upstream has spelled candidates both as `-rc.1` and as `-rc1`.
+        let (numbers, stage) = match tag.split_once("-rc.").or_else(|| tag.split_once("-rc")) {
             Some((numbers, candidate)) => (numbers, Stage::Candidate(candidate.parse().ok()?)),
             None => (tag, Stage::Final),
         };
@@ -48,6 +49,10 @@ impl VersionTag {
             None => without_digest,
         };
         VersionTag::parse(&tag.to_ascii_lowercase())
+    }
+
+    pub(super) fn is_candidate(self) -> bool {
+        self.stage != Stage::Final
     }
 
     /// Returns whether this is a tag of the monorepo's Go module. Those start with 1, while

@@ -4,10 +4,7 @@ use super::*;
 
 #[test]
 fn isthmus_payloads_need_a_newer_release() {
-    assert_eq!(
-        Release::describe_readers(Version::V4),
-        "v0.5.1-rc.3 and later"
-    );
+    assert_eq!(Release::describe_readers(Version::V4), "v0.3.1 and later");
     assert_eq!(Release::describe_readers(Version::V2), "none");
 }
 
@@ -70,28 +67,39 @@ fn a_release_is_found_by_any_of_its_names() {
 }
 
 #[test]
-fn release_between_two_formats_is_assumed_to_read_the_newer_one() {
-    for name in ["v0.5.1-rc.3", "v0.7.0", "v1.11.0"] {
-        let release = Release::find(name).unwrap();
-        assert!(
-            release.can_read(Version::V4) && !matches!(release.tried, TestStatus::Between { .. }),
-            "{name}"
-        );
+fn table_agrees_with_the_tags_of_upstream() {
+    let tags = include_str!("../../../tests/vectors/conductor-tags.txt");
+    for line in tags.lines().filter(|line| !line.starts_with('#')) {
+        let columns: Vec<&str> = line.splitn(3, " | ").collect();
+        let tag = columns[0];
+        let release = Release::find(tag).expect(tag);
+        assert_eq!(format_columns(&release), columns[2], "{tag}");
+        assert!(!release.is_inferred(), "{tag}");
+        // `gate --target v0.0.1` has always built another release, so that tag is the only alias.
+        if tag != "v0.0.1" {
+            assert_eq!((release.name, release.date), (tag, columns[1]));
+        }
     }
-    assert!(!Release::find("v1.10.0").unwrap().can_read(Version::V4));
-    for name in ["v0.2.0", "v0.5.0", "v1.10.3"] {
-        let release = Release::find(name).unwrap();
-        let tried = TestStatus::Between {
-            release: "v0.1.0-rc.1",
-        };
-        assert_eq!(
-            (release.can_read(Version::V4), release.tried),
-            (true, tried),
-            "{name}"
-        );
+}
+
+#[test]
+fn public_array_and_buildable_names_are_stable() {
+    assert_eq!(
+        RELEASES.map(|release| release.name).join(" "),
+        "v0.1.0-rc.1 v1.12.2 v0.5.1-rc.3 v0.7.3 v0.9.0 v0.9.2 v0.9.3 v0.9.4 v1.19.6 v0.9.6"
+    );
+    let buildable = "v0.0.1 v0.1.0-rc.1 v0.1.0 v0.7.3 v0.9.3 v0.9.4 v1.9.3 v1.10.0 v1.11.0 \
+                     v1.11.2 v1.12.2 v1.13.7 v1.16.10 v1.19.0 v1.19.1 v1.19.2 v1.19.5 v1.19.6";
+    for name in buildable.split(' ') {
+        assert!(Release::find(name).unwrap().is_buildable(), "{name}");
     }
-    let image = Release::find("v0.7.0").unwrap().image();
-    assert!(image.ends_with(":v0.7.0"), "{image}");
+}
+
+#[test]
+fn release_between_two_formats_is_not_assumed_to_read_the_newer_one() {
+    let release = Release::find("v1.10.3").unwrap();
+    assert!(release.is_inferred());
+    assert_eq!(release.reads, [Version::V3]);
 }
 
 #[test]
@@ -124,7 +132,7 @@ fn unknown_release_is_assumed_to_behave_like_the_previous_one() {
             Some("v0.9.4"),
         ),
         ("v1.19.3", "v1.19.3", like_v0_9_4, Some("v0.9.4")),
-        ("v0.9.1", "v0.9.1", like_v0_9_3, None),
+        ("v0.8.1", "v0.8.1", like_v0_9_3, None),
         ("v0.10.0", "v0.10.0", like_v1_19_6, None),
         ("v1.20.2", "v1.20.2", like_v1_19_6, None),
     ] {
@@ -142,7 +150,7 @@ fn unknown_release_is_assumed_to_behave_like_the_previous_one() {
 #[test]
 fn invalid_or_too_old_version_is_not_found() {
     for unknown in [
-        "v0.0.0",
+        "v0.0.0-rc.0",
         "v0.9",
         "0.9.4.1",
         "v2.9.0",
@@ -154,48 +162,54 @@ fn invalid_or_too_old_version_is_not_found() {
     }
 }
 
-/// Formats a release as its row in docs/reference/compatibility.md.
-fn markdown_row(release: Release) -> String {
-    let also = release
-        .also
-        .iter()
-        .copied()
-        .filter(|name| *name != release.name)
-        .collect::<Vec<_>>()
-        .join(", ");
-    let reads = release
-        .reads
-        .iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(", ");
-    let (source, differences) = match release.tried {
-        TestStatus::Built { module, with } => (module.to_owned(), with.unwrap_or_default()),
-        TestStatus::Before { release } | TestStatus::Between { release } => {
-            (format!("assumed to be {release}"), "")
-        }
-        TestStatus::Like { release } => (format!("unavailable, closest is {release}"), ""),
+/// Formats the versions of Raft, of the store and of the payloads as columns of a table.
+fn format_columns(release: &Release) -> String {
+    let reads: Vec<String> = release.reads.iter().map(ToString::to_string).collect();
+    format!(
+        "{} | {} | {}",
+        release.raft,
+        release.store,
+        reads.join(", ")
+    )
+}
+
+/// Formats releases with equal properties as one row of the first table in compatibility.md.
+fn format_group(releases: &[Release]) -> String {
+    let names: Vec<String> = releases.iter().map(Release::qualified_name).collect();
+    let first = &releases[0];
+    format!(
+        "| {} | {} | {} |",
+        names.join(", "),
+        first.date,
+        format_columns(first)
+    )
+}
+
+/// Formats a tested release as the start of its row in the second table in compatibility.md.
+fn format_tested(release: &Release) -> Option<String> {
+    let build = match release.tried {
+        TestStatus::Built { module, with } => format!("{module} | {} |", with.unwrap_or_default()),
+        TestStatus::TestedOnce { .. } => "Git tag |".to_owned(),
+        _ => return None,
     };
-    let Release {
-        name,
-        date,
-        raft,
-        store,
-        ..
-    } = release;
-    format!("| {name} | {also} | {date} | {raft} | {store} | {reads} | {source} | {differences} |")
-        .replace("|  |", "| |")
+    let row = format!("| {} | {} | {build}", release.name, release.also.join(", "));
+    Some(row.replace("|  |", "| |"))
 }
 
 #[test]
-fn documented_table_matches_the_code() {
+fn documented_tables_match_the_code() {
     let docs = include_str!("../../../docs/reference/compatibility.md");
     let rows: Vec<&str> = docs
         .lines()
         .filter(|line| line.starts_with("| v"))
         .collect();
-    assert_eq!(
-        rows,
-        Vec::from_iter(Release::all().iter().copied().map(markdown_row))
-    );
+    let expected: Vec<String> = Release::all()
+        .chunk_by(|a, b| format_columns(a) == format_columns(b))
+        .map(format_group)
+        .chain(Release::all().iter().filter_map(format_tested))
+        .collect();
+    assert_eq!(rows.len(), expected.len(), "{expected:#?}");
+    for (row, start) in rows.iter().zip(&expected) {
+        assert!(row.starts_with(start), "{expected:#?}");
+    }
 }

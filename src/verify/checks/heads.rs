@@ -59,7 +59,7 @@ fn newer_format_error(node: &Node, release: Release) -> Finding {
 
 /// Reports the payload versions in the log and in the newest snapshot that `release` cannot decode.
 fn check_payload_versions(node: &Node, release: Release) -> Vec<Finding> {
-    let tag = release.name;
+    let tag = release.qualified_name();
     let mut findings = Vec::new();
     for &version in &node.payload_versions {
         if !release.can_read(version) {

@@ -154,13 +154,19 @@ pub(super) fn set_quiet_report(report: &Report, headline: &Headline) {
 /// Renders whether the release of `--for` can read the state.
 fn release_text(report: &Report, release: Release) -> String {
     let versions: Vec<String> = release.reads.iter().map(ToString::to_string).collect();
+    let reads = if release.is_inferred() {
+        "is assumed to read"
+    } else {
+        "reads"
+    };
     let databases = match report.stores_are_read() {
+        Some(true) if release.is_inferred() => "This release is assumed to read the databases",
         Some(true) => "This release can read the databases",
         Some(false) => "This release cannot read every entry in the databases",
         None => "Some databases are unreadable, so they were not checked for this release",
     };
     paragraph(&format!(
-        "Release: op-conductor {} reads payload formats {} ({}). {databases} ({}).",
+        "Release: op-conductor {} {reads} payload formats {} ({}). {databases} ({}).",
         release.name,
         versions.join(" and "),
         release.test_status().description(),

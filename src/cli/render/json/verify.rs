@@ -106,7 +106,9 @@ struct CheckedRelease {
     release: &'static str,
     /// The payload versions that the release can decode.
     reads: &'static [Version],
-    /// The release that was tested in place of this one, if any.
+    /// Whether `reads` and `store` come from other releases, and not from this one's source.
+    inferred: bool,
+    /// The closest release that `gate` can build, unless it can build this one.
     like: Option<&'static str>,
     /// The version of bbolt that the release uses.
     store: &'static str,
@@ -119,6 +121,7 @@ impl CheckedRelease {
         CheckedRelease {
             release: release.name,
             reads: release.reads,
+            inferred: release.is_inferred(),
             like: release.test_status().stand_in(),
             store: release.store,
             reads_stores: report.stores_are_read(),
