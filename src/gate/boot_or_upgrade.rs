@@ -100,7 +100,7 @@ impl Job {
     }
 
     /// Returns the job's targets in the order in which they are booted.
-    pub(super) fn targets(&self) -> Vec<&Target> {
+    pub(crate) fn targets(&self) -> Vec<&Target> {
         match self {
             Job::Boot(target) => vec![target],
             Job::Upgrade(upgrade) => vec![&upgrade.from, &upgrade.to],

@@ -304,6 +304,22 @@ impl TargetReport {
         }
     }
 
+    /// Adds to [`TargetReport::built_with`] if the user's `name` for `target` is a tag that is not
+    /// built itself.
+    pub(crate) fn record_requested_name(&mut self, name: &str, target: &Target) {
+        let Some(module) = target
+            .release()
+            .and_then(|release| release.substitute_for(name))
+        else {
+            return;
+        };
+        let mut differences = vec![format!(
+            "{name} itself is not tested, because gate builds {module} in its place"
+        )];
+        differences.extend(self.built_with.take());
+        self.built_with = Some(differences.join("; "));
+    }
+
     /// Returns whether the upgrade to the new release passed, whatever the result of the rollback.
     pub fn upgrade_passed(&self) -> bool {
         let rollback_start = self

@@ -350,6 +350,22 @@ fn blocks_are_older_only_for_a_release_that_cannot_decode_current_ones() {
 }
 
 #[test]
+fn report_names_the_source_that_is_built_in_place_of_a_tag() {
+    let dir = tempfile::tempdir().unwrap();
+    for (job, tag, source) in [
+        ("--target=v0.1.0-rc.1", "v0.1.0-rc.1", "v1.9.3"),
+        ("--target=v1.19.2", "v1.19.2", "v1.19.0"),
+        ("--upgrade=v1.11.0..v0.9.4", "v1.11.0", "v1.12.2"),
+    ] {
+        let report = report_in_directory(dir.path(), &[job]);
+        let note = report["targets"][0]["built_with"].as_str().expect(job);
+        assert!(note.contains(tag) && note.contains(source), "{note}");
+    }
+    let report = report_in_directory(dir.path(), &["--target=v1.19.0,latest"]);
+    assert_eq!(report["targets"][0]["built_with"], Value::Null);
+}
+
+#[test]
 fn suggested_command_includes_environment_flags_and_non_utf8_paths() {
     let dir = tempfile::tempdir().unwrap();
     let generated = dir.path().join("made");

@@ -377,7 +377,12 @@ impl Options {
         interrupt: Option<Interrupt>,
         progress: &ProgressPrinter,
     ) -> Result<Verdict, Failure> {
-        let reports = run.reports();
+        let mut reports = run.reports();
+        for (job, report) in self.jobs().iter().zip(&mut reports) {
+            for (name, target) in self.requested_names(job) {
+                report.record_requested_name(name, target);
+            }
+        }
         let suggested_commands = self.suggest_commands(&run.tested_state, &reports);
         let outcome = GateOutcome {
             tested_state: &run.tested_state,
@@ -494,13 +499,26 @@ impl Options {
         for (job, target) in jobs.iter_mut().zip(&self.target) {
             *job = Job::Boot(target_names::resolve(&target.text, &target.value).await?);
         }
-        // The parser has already made an image of each side that is not a known release.
-        for Spelled { value, text } in &self.upgrade {
-            for (name, target) in text.splitn(2, "..").zip([&value.from, &value.to]) {
-                target_names::resolve(name, target).await?;
-            }
+        // The parser has already made an image of each side that is not a buildable release.
+        for (name, target) in self.upgrade.iter().flat_map(Spelled::sides) {
+            target_names::resolve(name, target).await?;
         }
         Ok(jobs)
+    }
+
+    /// Returns the names that the user wrote for the releases of `job`, each with its target.
+    fn requested_names(&self, job: &Job) -> Vec<(&str, &Target)> {
+        let mut names: Vec<_> = match job {
+            Job::Boot(_) => self
+                .target
+                .iter()
+                .map(|target| (target.text.as_str(), &target.value))
+                .collect(),
+            Job::Upgrade(_) => self.upgrade.iter().flat_map(Spelled::sides).collect(),
+        };
+        names.retain(|(_, target)| job.targets().contains(target));
+        names.dedup();
+        names
     }
 
     fn gate_options(&self) -> GateOptions {

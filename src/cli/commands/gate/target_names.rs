@@ -6,7 +6,7 @@ use std::str::FromStr;
 use anyhow::anyhow;
 
 use crate::cli::failure::Failure;
-use crate::gate::{self, Target, TargetMeaning};
+use crate::gate::{self, Target, TargetMeaning, Upgrade};
 
 /// A parsed value of a flag, together with the text that the user wrote.
 #[derive(Debug, Clone)]
@@ -23,6 +23,15 @@ impl<T: FromStr> FromStr for Spelled<T> {
             value: text.parse()?,
             text: text.to_owned(),
         })
+    }
+}
+
+impl Spelled<Upgrade> {
+    /// Returns the old and the new target, each with the name that the user wrote.
+    pub(super) fn sides(&self) -> impl Iterator<Item = (&str, &Target)> {
+        self.text
+            .splitn(2, "..")
+            .zip([&self.value.from, &self.value.to])
     }
 }
 
