@@ -33,18 +33,11 @@ var (
 	blockNumber     = regexp.MustCompile(`"blockNumber":"\w+"`)
 )
 
-// helpDefects change the output of --help, and nothing else.
+// helpDefects also apply to a start with --help.
 var helpDefects = map[string]func(*release){
-	"renames-proxy-flag": func(r *release) {
-		var help strings.Builder
-		r.stdout = &help
-		r.afterExit = func() { fmt.Print(strings.ReplaceAll(help.String(), "rpc.enable-proxy", "rpc.proxy")) }
-	},
-	"renames-variable": func(r *release) {
-		var help strings.Builder
-		r.stdout = &help
-		r.afterExit = func() { fmt.Print(strings.ReplaceAll(help.String(), "_PAUSED", "_START_PAUSED")) }
-	},
+	"renames-proxy-flag": func(r *release) { r.replaceInHelp(`rpc\.enable-proxy`, "rpc.proxy") },
+	"renames-variable":   func(r *release) { r.replaceInHelp("_PAUSED", "_START_PAUSED") },
+	"reports-v0.3.0":     func(r *release) { r.replaceInHelp(`v0\.9\.4`, "v0.3.0") },
 }
 
 var defects = map[string]func(*release){

@@ -4,12 +4,14 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"log"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -40,7 +42,7 @@ func main() {
 		log.Fatalf("unknown defect %q", os.Args[1])
 	}
 	r := &release{args: os.Args[2:], stdout: os.Stdout, stderr: os.Stderr, afterExit: func() {}}
-	if slices.Contains(r.args, "--help") == changesHelp {
+	if changesHelp || !slices.Contains(r.args, "--help") {
 		addDefect(r)
 	}
 	r.run()
@@ -77,6 +79,16 @@ func (r *release) flag(name string) string {
 // setFlag overrides a flag, because the last value of a repeated flag wins.
 func (r *release) setFlag(name, value string) {
 	r.args = append(r.args, "--"+name+"="+value)
+}
+
+// replaceInHelp replaces each match of a regular expression in the output of --help.
+func (r *release) replaceInHelp(pattern, replacement string) {
+	if !slices.Contains(r.args, "--help") {
+		return
+	}
+	var help strings.Builder
+	r.stdout = &help
+	r.afterExit = func() { fmt.Print(regexp.MustCompile(pattern).ReplaceAllString(help.String(), replacement)) }
 }
 
 // path returns the path of a file in the server's directory.

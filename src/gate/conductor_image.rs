@@ -37,7 +37,7 @@ pub struct ConductorImage {
     pub(super) flag_defaults: FlagDefaults,
     pub(super) variables: FlagVariables,
     /// The entry of the release table, if the image is known to contain that release.
-    release: Option<Release>,
+    pub(super) release: Option<Release>,
     /// The id of the image's own user.
     pub(super) uid: u64,
     pub(super) settings: ReleaseSettings,

@@ -13,6 +13,7 @@ use super::checks::{CheckKind, Direction, SNAPSHOT_FLAGS, UntestedCheck};
 use super::conductor_help::FlagChanges;
 use super::host_backups::BackupUse;
 use super::image::Image;
+use super::sample_block::SampleBlock;
 use super::settings::IgnoredSetting;
 use super::state_copy::{StateCopy, describe_finding};
 use super::target::Target;
@@ -247,7 +248,7 @@ pub struct TargetReport {
     pub(super) state_warnings: Vec<String>,
     /// The version of the unsafe head, and of the blocks that the checks build on it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) block_version: Option<Version>,
+    pub(crate) block_version: Option<Version>,
     /// How the state was built, if the latest backup holds no quorum.
     #[serde(skip)]
     pub(super) backup_use: Option<BackupUse>,
@@ -299,7 +300,7 @@ impl TargetReport {
             observed_seconds: None,
             timeline_end: None,
             state_warnings: state.warnings.iter().map(describe_finding).collect(),
-            block_version: state.block_version(job),
+            block_version: state.block_version(SampleBlock::for_job(job)),
             backup_use: state.backup_use.clone(),
         }
     }

@@ -28,7 +28,7 @@ use super::settings::{Interface, Phase, Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
 use super::timeline::longest_uptime;
-use super::{Error, OnProgress};
+use super::{Error, OnProgress, SampleBlock};
 use crate::durable::temp_dir;
 use crate::report::with_sources;
 
@@ -80,7 +80,7 @@ pub(crate) async fn run_with_settings(
     let start = Instant::now();
     let plan = Plan::new(job, options, state.nodes.len());
     let mut runner = Runner {
-        state,
+        state: state.for_sample(SampleBlock::for_job(job)),
         job,
         options,
         settings,
@@ -161,13 +161,16 @@ impl Runner<'_> {
         check_docker().await?;
         let network = self.create_network().await?;
         let mut programs = self.prepare_programs(&network).await?;
+        let sample = SampleBlock::for_programs(&programs);
+        self.state = self.state.for_sample(sample);
+        self.report.block_version = self.state.block_version(sample);
         self.record_programs(&programs);
         if let Some(reason) = self.find_unsupported_flag(&programs) {
             return self.record(Err(CheckError::Failed(reason)));
         }
         self.apply_settings(&mut programs);
 
-        let stubs = self.start_stubs(&network).await?;
+        let stubs = self.start_stubs(&network, sample).await?;
         match stubs.first() {
             Some(stub) => check_port_is_reachable(&stub.op_node).await?,
             None => probe_raft_node(&programs[0].image).await?,
@@ -325,7 +328,11 @@ impl Runner<'_> {
     }
 
     /// Starts one stub for each op-conductor.
-    async fn start_stubs(&self, network: &Network) -> Result<Vec<Sequencer>, Error> {
+    async fn start_stubs(
+        &self,
+        network: &Network,
+        sample: SampleBlock,
+    ) -> Result<Vec<Sequencer>, Error> {
         if !self.job.initial_target().has_conductor() {
             return Ok(Vec::new());
         }
@@ -336,7 +343,7 @@ impl Runner<'_> {
             .iter()
             .map(|_| network.next_name("stub"))
             .collect();
-        let head = self.state.head_payload(self.job);
+        let head = self.state.head_payload(sample);
         try_join_all(
             hosts
                 .iter()

@@ -2,8 +2,9 @@
 //!
 //! They were encoded by op-service/eth; see tests/vectors/payload/README.md.
 
+use super::conductor_image::ConductorImage;
 use super::{Job, Target};
-use crate::payload::Version;
+use crate::payload::{Release, Version};
 
 /// An Ecotone block that every known release can decode.
 #[doc(hidden)]
@@ -29,8 +30,19 @@ impl SampleBlock {
     };
 
     /// Returns the current block, unless the job has a known release that cannot decode it.
-    pub(crate) fn for_job(job: &Job) -> SampleBlock {
-        let mut releases = job.targets().into_iter().filter_map(Target::release);
+    pub(super) fn for_job(job: &Job) -> SampleBlock {
+        SampleBlock::for_releases(job.targets().into_iter().filter_map(Target::release))
+    }
+
+    /// Returns the block for the programs of a job. Unlike the job, they know which release an
+    /// image contains.
+    pub(super) fn for_programs<'a>(
+        programs: impl IntoIterator<Item = &'a ConductorImage>,
+    ) -> SampleBlock {
+        SampleBlock::for_releases(programs.into_iter().filter_map(|program| program.release))
+    }
+
+    fn for_releases(mut releases: impl Iterator<Item = Release>) -> SampleBlock {
         if releases.all(|release| release.can_read(SampleBlock::CURRENT.version)) {
             SampleBlock::CURRENT
         } else {

@@ -52,6 +52,8 @@ pub struct StateCopy {
     pub(crate) head_error: Option<String>,
     /// How the copy was built, if the latest backup holds no quorum.
     pub(crate) backup_use: Option<BackupUse>,
+    /// The same cluster with [`SampleBlock::OLDER`] as its head, if this state is the sample.
+    pub(crate) older_sample: Option<Box<StateCopy>>,
 }
 
 impl StateCopy {
@@ -135,6 +137,7 @@ impl StateCopy {
                 .collect(),
             head_error,
             backup_use: None,
+            older_sample: None,
         }
     }
 
@@ -195,21 +198,29 @@ impl StateCopy {
         }
     }
 
-    /// Returns the encoded envelope of the unsafe head. If the state has none, returns a sample
-    /// block, because a stub always needs a chain.
-    pub(super) fn head_payload(&self, job: &Job) -> &[u8] {
-        match &self.head {
-            Some((_, payload)) => payload,
-            None => SampleBlock::for_job(job).envelope,
+    /// Returns the older sample if there is one and `sample` requires it, and otherwise this state.
+    pub(crate) fn for_sample(&self, sample: SampleBlock) -> &StateCopy {
+        match &self.older_sample {
+            Some(older) if sample == SampleBlock::OLDER => older,
+            _ => self,
         }
     }
 
-    /// Returns the version of the blocks that `job` commits, unless the unsafe head is undecodable.
-    pub(super) fn block_version(&self, job: &Job) -> Option<Version> {
-        match (&self.head, &self.head_error) {
+    /// Returns the encoded envelope of the unsafe head. If the state has none, returns `sample`,
+    /// because a stub always needs a chain.
+    pub(super) fn head_payload(&self, sample: SampleBlock) -> &[u8] {
+        match &self.head {
+            Some((_, payload)) => payload,
+            None => sample.envelope,
+        }
+    }
+
+    /// Returns the version of the blocks that a job commits, unless the unsafe head is undecodable.
+    pub(super) fn block_version(&self, sample: SampleBlock) -> Option<Version> {
+        match (&self.for_sample(sample).head, &self.head_error) {
             (Some((head, _)), _) => Some(head.version),
             (None, Some(_)) => None,
-            (None, None) => Some(SampleBlock::for_job(job).version),
+            (None, None) => Some(sample.version),
         }
     }
 

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use op_conductor_init::gate::Image;
 use quick_junit::{NonSuccessKind, Report, TestCaseStatus};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -17,6 +16,7 @@ use tempfile::TempDir;
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{program, program_with_docker};
 use crate::common::{assert_no_docker_leftovers, oracle_image_name, strict_schema};
+use crate::gate_defects::BrokenRelease;
 
 /// An environment in which Docker is unreachable.
 const NO_DOCKER: [(&str, &str); 1] = [("DOCKER_HOST", "unix:///nonexistent.sock")];
@@ -738,17 +738,14 @@ fn html_report_matches_the_json_report() {
 }
 
 #[test]
-fn custom_image_is_booted_and_its_version_is_reported() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let image = runtime
-        .block_on(Image::for_target(&"v0.9.4".parse().unwrap(), &|_| ()))
-        .unwrap();
-
-    let output =
-        run_gate(&["--image", &image.name, "--checks=none", "--format", "json"]).expect_exit(0);
+fn custom_image_gets_the_sample_blocks_of_the_version_that_it_reports() {
+    let release = BrokenRelease::build("reports-v0.3.0");
+    let output = run_gate(&["--image", &release.image, "--checks=none", "--json"]).expect_exit(0);
 
     let report = parse_report(&output);
-    assert_eq!(report["targets"][0]["images"][0]["version"], "v0.9.4");
+    assert_eq!(report["targets"][0]["images"][0]["version"], "v0.3.0");
+    assert_eq!(report["targets"][0]["block_version"], "V3");
+    assert_eq!(report["unsafe_head"]["version"], "V3");
 }
 
 #[test]

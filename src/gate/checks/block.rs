@@ -171,7 +171,7 @@ impl CheckContext<'_> {
         let parent = self
             .last_committed_envelope
             .as_deref()
-            .unwrap_or(self.state.head_payload(self.job));
+            .unwrap_or(self.head_payload());
         let transaction_count = match size {
             BlockSize::Small => 1,
             BlockSize::Large => (1 << 20) / TRANSACTION_LEN,

@@ -210,7 +210,7 @@ impl CheckContext<'_> {
             .start_stub(
                 &image,
                 SHARED_STUB_OWNER,
-                self.state.head_payload(self.job),
+                self.head_payload(),
                 ChainHead::Seeded,
             )
             .await?;

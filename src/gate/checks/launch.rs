@@ -11,7 +11,7 @@ use crate::gate::conductor_image::ConductorImage;
 use crate::gate::container::Storage;
 use crate::gate::node_spec::NodeSpec;
 use crate::gate::settings::Phase;
-use crate::gate::{Error, Job, Target};
+use crate::gate::{Error, Job, SampleBlock, Target};
 
 /// Flags that make op-conductor take a snapshot soon after every block, and truncate its log.
 pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] = [
@@ -73,6 +73,12 @@ impl<'a> CheckContext<'a> {
             (Job::Upgrade(upgrade), Direction::Upgrade) => &upgrade.to,
             (Job::Upgrade(_), Direction::Rollback) | (Job::Boot(_), _) => self.job.initial_target(),
         }
+    }
+
+    /// Returns the encoded envelope of the block on which the stubs start.
+    pub(super) fn head_payload(&self) -> &'a [u8] {
+        let sample = SampleBlock::for_programs([self.old_program, self.new_program]);
+        self.state.head_payload(sample)
     }
 
     /// Returns the direction that leads to the release which server `id` runs.

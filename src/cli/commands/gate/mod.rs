@@ -16,7 +16,6 @@ mod timeline_svg;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::slice::from_ref;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -231,20 +230,23 @@ pub(crate) fn restrict_head_flag(arg: clap::Arg) -> clap::Arg {
 struct TestRun {
     tested_state: TestedState,
     copy: StateCopy,
-    /// The sample cluster with older blocks, if the sample is tested.
-    older_sample: Option<StateCopy>,
     settings: Settings,
     /// One report per job. Until a job has finished, its report says that it was interrupted.
     reports: Mutex<Vec<TargetReport>>,
 }
 
 impl TestRun {
-    /// Returns the older sample if all of `jobs` need it, and otherwise the run's state.
-    fn copy_for(&self, jobs: &[Job]) -> &StateCopy {
-        let needs_older_blocks = |job| SampleBlock::for_job(job) == SampleBlock::OLDER;
-        match &self.older_sample {
-            Some(older) if jobs.iter().all(needs_older_blocks) => older,
-            _ => &self.copy,
+    /// Returns the older sample if all jobs ran on it, and otherwise the run's state.
+    fn tested_copy(&self) -> &StateCopy {
+        let older_version = Some(SampleBlock::OLDER.version);
+        if self
+            .reports()
+            .iter()
+            .all(|report| report.block_version == older_version)
+        {
+            self.copy.for_sample(SampleBlock::OLDER)
+        } else {
+            &self.copy
         }
     }
 
@@ -292,33 +294,27 @@ impl Options {
     fn prepare_run(&self) -> Result<TestRun, Failure> {
         let settings = self.read_settings()?;
         let generate = |block| self.cluster.generate_state(&self.head, block);
-        let (tested_state, copy) = match self.state_dir() {
+        let (tested_state, mut copy) = match self.state_dir() {
             Some(path) => state_source::copy_state(path)?,
             None => generate(SampleBlock::CURRENT)?,
         };
-        let older_sample = if tested_state == TestedState::Sample && !self.head.is_given() {
-            Some(generate(SampleBlock::OLDER)?.1)
-        } else {
-            None
-        };
-        let mut run = TestRun {
-            tested_state,
-            copy,
-            older_sample,
-            settings,
-            reports: Mutex::default(),
-        };
+        if tested_state == TestedState::Sample && !self.head.is_given() {
+            copy.older_sample = Some(Box::new(generate(SampleBlock::OLDER)?.1));
+        }
 
         let mut reports = Vec::new();
         for job in self.jobs() {
-            let copy = run.copy_for(from_ref(&job));
             copy.check_for(&job)
                 .map_err(|error| state_source::state_failure(&error, str::to_owned))?;
-            reports.push(gate::report_before_start(copy, &job, self.gate_options()));
+            reports.push(gate::report_before_start(&copy, &job, self.gate_options()));
         }
-        run.reports = Mutex::new(reports);
-        self.check_stack(&run.copy)?;
-        Ok(run)
+        self.check_stack(&copy)?;
+        Ok(TestRun {
+            tested_state,
+            copy,
+            settings,
+            reports: Mutex::new(reports),
+        })
     }
 
     /// Runs the jobs until they finish or a signal arrives, and reports their results.
@@ -335,7 +331,7 @@ impl Options {
         progress.print_interactive(&format!(
             "Testing {}\n{}\n",
             one_line(&run.tested_state.to_string()),
-            text::describe_state(run.copy_for(&self.jobs()))
+            text::describe_state(run.tested_copy())
         ));
         let (result_sender, result_receiver) = oneshot::channel();
         let mut interrupt = None;
@@ -386,7 +382,7 @@ impl Options {
         let suggested_commands = self.suggest_commands(&run.tested_state, &reports);
         let outcome = GateOutcome {
             tested_state: &run.tested_state,
-            copy: run.copy_for(&self.jobs()),
+            copy: run.tested_copy(),
             reports: &reports,
             suggested_commands: &suggested_commands,
             interrupt,
@@ -547,7 +543,7 @@ impl Options {
                     on_interim_report: &|report| run.set_report(index, report),
                 };
                 let report = gate::run_with_settings(
-                    run.copy_for(from_ref(&job)),
+                    &run.copy,
                     &job,
                     self.gate_options(),
                     &run.settings,
