@@ -25,6 +25,7 @@ const (
 	// generatedLogLen is an upper bound for the entries in a log that has not been used.
 	generatedLogLen = 5
 	requiredFlag    = "--cluster.name=prod"
+	chainFlags      = `--(network|rollup\.config)`
 	commitMethod    = "conductor_commitUnsafePayload"
 )
 
@@ -35,9 +36,19 @@ var (
 
 // helpDefects also apply to a start with --help.
 var helpDefects = map[string]func(*release){
-	"renames-proxy-flag": func(r *release) { r.replaceInHelp(`rpc\.enable-proxy`, "rpc.proxy") },
-	"renames-variable":   func(r *release) { r.replaceInHelp("_PAUSED", "_START_PAUSED") },
-	"reports-v0.3.0":     func(r *release) { r.replaceInHelp(`v0\.9\.4`, "v0.3.0") },
+	"renames-proxy-flag": func(r *release) {
+		r.replaceInHelp(`rpc\.enable-proxy`, "rpc.proxy")
+		r.rejectFlags(`--rpc\.enable-proxy`)
+	},
+	"hides-chain-flags": func(r *release) { r.replaceInHelp(chainFlags+" value.*", "") },
+	"lacks-chain-flags": func(r *release) {
+		r.replaceInHelp(chainFlags+" value.*", "")
+		r.rejectFlags(chainFlags)
+		// The wrapped release still needs a chain.
+		r.setFlag("network", "op-mainnet")
+	},
+	"renames-variable": func(r *release) { r.replaceInHelp("_PAUSED", "_START_PAUSED") },
+	"reports-v0.3.0":   func(r *release) { r.replaceInHelp(`v0\.9\.4`, "v0.3.0") },
 }
 
 var defects = map[string]func(*release){

@@ -91,6 +91,13 @@ func (r *release) replaceInHelp(pattern, replacement string) {
 	r.afterExit = func() { fmt.Print(regexp.MustCompile(pattern).ReplaceAllString(help.String(), replacement)) }
 }
 
+// rejectFlags exits if an argument matches a regular expression, as a release without that flag does.
+func (r *release) rejectFlags(pattern string) {
+	if index := slices.IndexFunc(r.args, regexp.MustCompile(pattern).MatchString); index >= 0 {
+		log.Fatal("flag provided but not defined: ", r.args[index])
+	}
+}
+
 // path returns the path of a file in the server's directory.
 func (r *release) path(name string) string {
 	return filepath.Join(r.flag("raft.storage.dir"), r.flag("raft.server.id"), name)

@@ -1,6 +1,6 @@
 //! The flags that op-conductor's `--help` describes, and their changes between two releases.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -107,6 +107,13 @@ impl FlagChanges {
             .cloned()
             .collect();
         changes
+    }
+
+    /// Keeps the flags that the new release only hides from counting as removed.
+    pub(super) fn without_hidden(mut self, hidden_flags: &BTreeSet<String>) -> FlagChanges {
+        self.removed
+            .retain(|flag| !hidden_flags.contains(flag.trim_start_matches('-')));
+        self
     }
 
     /// Adds the environment variables that only the old release reads.

@@ -34,6 +34,8 @@ pub struct ConductorImage {
     /// The names of the supported flags, without dashes. The set is empty if the image contains a
     /// Raft-only node.
     pub(super) flags: BTreeSet<String>,
+    /// The supported flags that the help does not list, as far as they were tried.
+    pub(super) hidden_flags: BTreeSet<String>,
     pub(super) flag_defaults: FlagDefaults,
     pub(super) variables: FlagVariables,
     /// The entry of the release table, if the image is known to contain that release.
@@ -64,7 +66,7 @@ impl ConductorImage {
                 lines,
                 uid,
                 has_failed,
-            } = run_help(&image, network).await?;
+            } = run_help(&image, Vec::new(), network).await?;
             let flags: BTreeSet<String> = lines
                 .iter()
                 .flat_map(|line| parse_flag_names(line))
@@ -77,6 +79,7 @@ impl ConductorImage {
                     release: version.as_deref().and_then(find_listed_release),
                     version,
                     flags,
+                    hidden_flags: BTreeSet::new(),
                     flag_defaults: parse_flag_defaults(&lines),
                     variables: parse_flag_variables(&lines),
                     uid,
@@ -111,6 +114,7 @@ impl ConductorImage {
             image,
             version: None,
             flags: BTreeSet::new(),
+            hidden_flags: BTreeSet::new(),
             flag_defaults: FlagDefaults::new(),
             variables: FlagVariables::new(),
             release: None,
@@ -124,6 +128,15 @@ impl ConductorImage {
     /// Returns whether the image contains a Raft-only node instead of op-conductor.
     pub(super) fn is_raft_only(&self) -> bool {
         self.flags.is_empty()
+    }
+
+    /// Returns the names of the flags that have their own entry in the help, without dashes.
+    pub(super) fn listed_flags(&self) -> BTreeSet<String> {
+        self.flag_defaults
+            .keys()
+            .filter_map(|flag| parse_flag_name(flag))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns whether the release table says that this release never had `feature`. An unknown
@@ -234,18 +247,23 @@ fn possible_command_prefixes(image: &Image) -> Vec<Vec<String>> {
 }
 
 /// The result of running an image with `--help`.
-struct HelpRun {
-    lines: Vec<String>,
+pub(super) struct HelpRun {
+    pub lines: Vec<String>,
     /// The id of the user that the container ran as.
     uid: u64,
-    has_failed: bool,
+    pub has_failed: bool,
 }
 
-/// Runs the image with `--help`.
-async fn run_help(image: &Image, network: &Network) -> Result<HelpRun, Error> {
+/// Runs the image with `arguments`, followed by `--help`.
+pub(super) async fn run_help(
+    image: &Image,
+    mut arguments: Vec<String>,
+    network: &Network,
+) -> Result<HelpRun, Error> {
+    arguments.push("--help".to_owned());
     let spec = ContainerSpec {
         image,
-        arguments: vec!["--help".to_owned()],
+        arguments,
         host: None,
         files: &[],
         data_dir: None,
@@ -268,7 +286,7 @@ fn parse_flag_names(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the name in a token such as `--name=value`, or `None` if the token is not a long flag.
-fn parse_flag_name(token: &str) -> Option<&str> {
+pub(super) fn parse_flag_name(token: &str) -> Option<&str> {
     let rest = token.strip_prefix("--")?;
     let name_len = rest.find(|c| !is_flag_name_char(c)).unwrap_or(rest.len());
     if name_len == 0 {

@@ -21,6 +21,7 @@ mod docker;
 mod docker_endpoint;
 mod error;
 mod exit;
+mod hidden_flags;
 mod host_backups;
 mod host_fault;
 mod image;

@@ -222,6 +222,9 @@ pub struct TargetReport {
     /// The differences between the flags of both releases, if the job upgrades op-conductor.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) flag_changes: Option<FlagChanges>,
+    /// The flags that a release accepts although its help does not list them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) hidden_flags: BTreeSet<String>,
     /// The user's flags that were passed to a release.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) applied_settings: Vec<String>,
@@ -292,6 +295,7 @@ impl TargetReport {
             not_tested: Vec::new(),
             warnings: Vec::new(),
             flag_changes: None,
+            hidden_flags: BTreeSet::new(),
             applied_settings: Vec::new(),
             overridden_settings: BTreeSet::new(),
             compacted: false,

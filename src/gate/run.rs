@@ -15,6 +15,7 @@ use super::conductor_image::ConductorImage;
 use super::container::Storage;
 use super::daemon_monitor::DaemonMonitor;
 use super::docker::check_docker;
+use super::hidden_flags::probe_unlisted_flags;
 use super::host_fault::{check_port_is_reachable, find_host_fault};
 use super::image::{Image, ensure_buildable};
 use super::labels::Retention;
@@ -248,6 +249,7 @@ impl Runner<'_> {
                 .map(|(target, image)| ConductorImage::for_target(target, image, network)),
         )
         .await?;
+        probe_unlisted_flags(&mut programs, self.settings, network).await?;
         // The help is read without these settings, so that an image which cannot run with them
         // fails a check.
         for program in &mut programs {
@@ -262,11 +264,17 @@ impl Runner<'_> {
             .iter()
             .map(|program| BootedImage::new(&program.image, program.version.clone()))
             .collect();
+        self.report.hidden_flags = programs
+            .iter()
+            .flat_map(|program| &program.hidden_flags)
+            .map(|flag| format!("--{flag}"))
+            .collect();
         if let [old, new] = programs
             && !old.is_raft_only()
         {
             self.report.flag_changes = Some(
                 FlagChanges::between(&old.flag_defaults, &new.flag_defaults)
+                    .without_hidden(&new.hidden_flags)
                     .with_variables(&old.variables, &new.variables),
             );
             if self.settings.deployment.user.is_none() && old.uid != new.uid {
@@ -557,6 +565,7 @@ async fn start_servers(
 fn interface(program: &ConductorImage) -> Interface<'_> {
     Interface {
         flags: &program.flags,
+        hidden_flags: &program.hidden_flags,
         variables: &program.variables,
     }
 }

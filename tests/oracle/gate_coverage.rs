@@ -190,6 +190,39 @@ fn an_upgrade_that_removes_the_flag_of_a_check_warns() {
 }
 
 #[test]
+fn a_hidden_flag_does_not_count_as_removed() {
+    let release = BrokenRelease::build("hides-chain-flags");
+    let workspace = Workspace::new(&["a"]);
+    let settings = "--rollup.config=/etc/rollup.json\nOP_CONDUCTOR_NETWORK=op-mainnet";
+    fs::write(workspace.path("settings"), settings).unwrap();
+    let args = [
+        &format!("--upgrade=v0.9.4..{}", release.image),
+        "--conductor-settings=settings",
+        "--checks=none",
+        "--no-rollback",
+        "--fail-on=warning",
+    ];
+    let target = &workspace.run_gate_json(&args, 0)["targets"][0];
+    assert_eq!(
+        target["hidden_flags"],
+        json!(["--network", "--rollup.config"])
+    );
+    assert_eq!(target["flag_changes"]["removed"], json!([]));
+}
+
+#[test]
+fn a_release_without_the_chain_flags_fails_only_if_the_settings_have_one() {
+    let release = BrokenRelease::build("lacks-chain-flags");
+    let workspace = Workspace::new(&["a"]);
+    let target = format!("--target={}", release.image);
+    workspace.run_gate_json(&[&target, "--checks=none"], 0);
+
+    fs::write(workspace.path("settings"), "--network=op-mainnet").unwrap();
+    let report = workspace.run_gate_json(&[&target, "--conductor-settings=settings"], 1);
+    assert!(verdict(&report).contains("--network"), "{report:#}");
+}
+
+#[test]
 fn the_limit_of_raft_1_6_skips_only_the_election_that_it_prevents() {
     let args = [
         "--upgrade",

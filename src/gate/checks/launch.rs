@@ -21,7 +21,7 @@ pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] = [
 ];
 
 /// The flag that keeps op-conductor from controlling its sequencer until it is resumed.
-pub(super) const PAUSED_FLAG: &str = "--paused";
+pub(in crate::gate) const PAUSED_FLAG: &str = "--paused";
 
 /// The settings with which servers run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -26,7 +26,8 @@ use std::time::Duration;
 
 pub(super) use kind::Plan;
 pub(crate) use kind::{CheckKind, Direction, UntestedCheck};
-pub(super) use launch::SNAPSHOT_FLAGS;
+pub(super) use launch::{PAUSED_FLAG, SNAPSHOT_FLAGS};
+pub(super) use proxy::PROXY_FLAG;
 pub(super) use state::check_state;
 use tokio::time::Instant;
 

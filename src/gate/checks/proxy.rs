@@ -8,7 +8,7 @@ use super::{CheckContext, CheckResult, Direction, SETTLE_TIME, fail, skip};
 use crate::payload::{Feature, Head};
 use crate::report::with_sources;
 
-const PROXY_FLAG: &str = "rpc.enable-proxy";
+pub(in crate::gate) const PROXY_FLAG: &str = "rpc.enable-proxy";
 
 /// The method with which op-batcher throttles the chain. Followers may forward it too.
 const THROTTLE_METHOD: &str = "miner_setMaxDASize";

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 pub(crate) use self::parse::SettingsError;
 use self::parse::{Setting, VARIABLE_PREFIX, Value};
-use self::release_settings::parse_number;
+use self::release_settings::{DEFAULTS, parse_number};
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
 use super::RPC_PORT;
 use super::conductor_help::FlagVariables;
@@ -28,7 +28,7 @@ const RESERVED_FLAGS: [&str; 13] = [
     "node.rpc",
     "raft.server.id",
     "raft.storage.dir",
-    "rollup.config",
+    ROLLUP_CONFIG_FLAG,
     "rpc.addr",
     "rpc.port",
 ];
@@ -38,6 +38,12 @@ const ENUMERATED_SETTING: &str = "HEALTHCHECK_EXECUTION_P2P_CHECK_API";
 
 /// The beginnings of flags that no other program of a sequencer has.
 const OWN_FLAG_PREFIXES: [&str; 3] = ["--raft.", "--healthcheck.", "--consensus."];
+
+/// The flags that select the chain. op-node has them too, and op-conductor is dropping them.
+/// (op-conductor/flags/deprecated.go)
+const CHAIN_FLAGS: [&str; 2] = [NETWORK_FLAG, ROLLUP_CONFIG_FLAG];
+const NETWORK_FLAG: &str = "network";
+const ROLLUP_CONFIG_FLAG: &str = "rollup.config";
 
 /// Endings of the Raft settings that take a duration or a number. (op-conductor/flags/flags.go)
 const NUMERIC_SUFFIXES: [&str; 4] = ["_TIMEOUT", "_INTERVAL", "_THRESHOLD", "_LOGS"];
@@ -140,6 +146,8 @@ pub(crate) struct IgnoredSetting {
 pub(super) struct Interface<'a> {
     /// The names of the flags, without dashes.
     pub flags: &'a BTreeSet<String>,
+    /// The part of `flags` that the help does not list.
+    pub hidden_flags: &'a BTreeSet<String>,
     pub variables: &'a FlagVariables,
 }
 
@@ -198,6 +206,17 @@ impl Settings {
         &self.other_lines
     }
 
+    /// Returns the names of the user's flags and of those that the gate always sets, without dashes.
+    pub(super) fn flag_names(&self) -> Vec<&str> {
+        let mut names = RESERVED_FLAGS.to_vec();
+        names.extend(DEFAULTS.map(|(flag, _)| flag));
+        names.extend(self.verbatim.iter().map(|flag| flag.name.as_str()));
+        for setting in &self.from_file {
+            names.extend(setting.name.strip_prefix("--"));
+        }
+        names
+    }
+
     /// Decides which settings each of the `releases` receives. They are in the order of the upgrade.
     pub(super) fn select(&self, releases: &[Interface<'_>]) -> Selection {
         let mut selection = Selection {
@@ -206,6 +225,7 @@ impl Settings {
         };
         self.select_from_file(&mut selection, releases);
         self.select_verbatim(&mut selection, releases);
+        self.select_chain(&mut selection, releases);
         if self.has_file && self.from_file.is_empty() {
             let warning = "the settings file contains no flag and no variable of op-conductor";
             selection.warnings.push(warning.to_owned());
@@ -264,8 +284,8 @@ impl Settings {
                 .argument
                 .split_once('=')
                 .map_or("true", |(_, value)| value);
-            // A flag that no release lists in its help may be hidden, so the newest release
-            // receives it.
+            // If no release is known to have the flag, a wrapper script may read it, so the newest
+            // release receives it.
             let is_unlisted = releases
                 .iter()
                 .all(|release| !release.flags.contains(&flag.name));
@@ -283,6 +303,41 @@ impl Settings {
         }
     }
 
+    /// Adds the settings that select the chain to `selection`, for releases that are dropping them.
+    fn select_chain(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
+        let network = self
+            .from_file
+            .iter()
+            .rfind(|setting| setting.name.strip_prefix("--") == Some(NETWORK_FLAG));
+        for (index, release) in releases.iter().enumerate() {
+            if self.rollup.is_some() && !release.flags.contains(ROLLUP_CONFIG_FLAG) {
+                selection.ignore("--rollup-config", IgnoreReason::Unsupported);
+            }
+            // A release may define a deprecated flag only to exit on it, which only a start shows.
+            if release.hidden_flags.contains(NETWORK_FLAG)
+                && let Some(Setting {
+                    name,
+                    value: Value::Literal(value),
+                    ..
+                }) = network
+            {
+                let argument = format!("{name}={value}");
+                selection.releases[index].arguments.push(argument);
+            }
+        }
+    }
+
+    /// Returns whether a flag of the file is certainly meant for op-conductor.
+    fn is_conductor_flag(&self, setting: &Setting, releases: &[Interface<'_>]) -> bool {
+        if is_known_flag(setting, releases) {
+            return true;
+        }
+        // If the file has no flag of another program, the chain's flags cannot be op-node's.
+        let mut flags = self.from_file.iter().filter(|other| is_flag(other));
+        is_chain_flag(setting)
+            && flags.all(|flag| is_chain_flag(flag) || is_known_flag(flag, releases))
+    }
+
     /// Returns the first flag of the file that is certainly op-conductor's, and that `release`, one
     /// of the job's `releases`, would exit on.
     pub(super) fn find_unsupported_flag(
@@ -293,7 +348,7 @@ impl Settings {
         let unsupported = self.from_file.iter().find(|setting| {
             is_flag(setting)
                 && release.flag_of(setting).is_none()
-                && is_conductor_flag(setting, releases)
+                && self.is_conductor_flag(setting, releases)
                 && !self.is_verbatim(&setting.name)
         });
         unsupported.map(|setting| setting.name.as_str())
@@ -310,7 +365,7 @@ impl Settings {
             return None;
         }
         if is_flag(setting) {
-            return (!is_conductor_flag(setting, releases)).then(|| {
+            return (!self.is_conductor_flag(setting, releases)).then(|| {
                 format!(
                     "line {line} of the settings: the release has no flag {name}, and would exit \
                      on it unless it belongs to another program"
@@ -426,14 +481,25 @@ fn is_flag(setting: &Setting) -> bool {
     setting.name.starts_with('-')
 }
 
-/// Returns whether a flag of the file is certainly meant for op-conductor.
-fn is_conductor_flag(setting: &Setting, releases: &[Interface<'_>]) -> bool {
+/// Returns whether a flag selects the chain, or overrides the time of one of its forks.
+fn is_chain_flag(setting: &Setting) -> bool {
+    let name = setting.name.trim_start_matches('-');
+    CHAIN_FLAGS.contains(&name) || name.starts_with("override.")
+}
+
+/// Returns whether one of the `releases` has a flag, or its name fits only op-conductor.
+fn is_known_flag(setting: &Setting, releases: &[Interface<'_>]) -> bool {
     OWN_FLAG_PREFIXES
         .iter()
         .any(|prefix| setting.name.starts_with(prefix))
         || releases
             .iter()
             .any(|release| release.flag_of(setting).is_some())
+}
+
+/// Returns the environment variable that usually sets `flag`. (op-service `FlagNameToEnvVarName`)
+pub(super) fn variable_for_flag(flag: &str) -> String {
+    format!("{VARIABLE_PREFIX}{}", canonical_name(flag))
 }
 
 /// Returns the name that a flag and its environment variable have in common, such as

@@ -9,7 +9,7 @@ const UNSAFE_INTERVAL: &str = "healthcheck.unsafe-interval";
 type FlagValue = (&'static str, &'static str);
 
 /// The values of op-conductor's required flags if the user sets none.
-const DEFAULTS: [FlagValue; 4] = [
+pub(super) const DEFAULTS: [FlagValue; 4] = [
     (BOOTSTRAP, "false"),
     ("healthcheck.interval", "1"),
     (UNSAFE_INTERVAL, "10"),

@@ -3,18 +3,19 @@ use super::*;
 /// The `--help` of a release.
 struct Help {
     flags: BTreeSet<String>,
+    hidden_flags: BTreeSet<String>,
     variables: FlagVariables,
 }
 
 impl Help {
     /// Describes a release that reads the usual variable for each of its flags.
     fn new(flags: &[&str]) -> Help {
-        let variable = |flag: &str| format!("{VARIABLE_PREFIX}{}", canonical_name(flag));
         Help {
             flags: flags.iter().map(ToString::to_string).collect(),
+            hidden_flags: BTreeSet::new(),
             variables: flags
                 .iter()
-                .map(|flag| (variable(flag), flag.to_string()))
+                .map(|flag| (variable_for_flag(flag), flag.to_string()))
                 .collect(),
         }
     }
@@ -22,6 +23,7 @@ impl Help {
     fn interface(&self) -> Interface<'_> {
         Interface {
             flags: &self.flags,
+            hidden_flags: &self.hidden_flags,
             variables: &self.variables,
         }
     }
@@ -101,6 +103,30 @@ fn unknown_flag_is_a_failure_only_if_it_is_certainly_meant_for_op_conductor() {
         matches!(&warnings[..], [warning] if warning.starts_with("line 2")),
         "{warnings:?}"
     );
+}
+
+#[test]
+fn removed_chain_flag_is_a_failure_unless_the_file_also_configures_another_program() {
+    let release = Help::new(&["paused"]);
+    for (text, expected) in [
+        ("--paused --network=op-mainnet", Some("--network")),
+        ("--sequencer.enabled --network=op-mainnet", None),
+    ] {
+        let settings = parse_settings(text);
+        let flag = settings.find_unsupported_flag(release.interface(), &[release.interface()]);
+        assert_eq!(flag, expected, "{text}");
+    }
+}
+
+#[test]
+fn network_is_passed_only_to_a_release_that_hides_it() {
+    let old = Help::new(&["network"]);
+    let mut new = Help::new(&["network"]);
+    new.hidden_flags.clone_from(&new.flags);
+    let selection =
+        parse_settings("--network=op-mainnet").select(&[old.interface(), new.interface()]);
+    assert_eq!(selection.releases[0].arguments, [""; 0]);
+    assert_eq!(selection.releases[1].arguments, ["--network=op-mainnet"]);
 }
 
 #[test]
