@@ -17,7 +17,7 @@ use super::node_spec::{NodeCommand, NodeSpec};
 use super::raft_containers::{Campaign, Cluster};
 use super::reported_member::Member;
 use super::sequencer_containers::{ChainHead, OpNodeCall, Sequencer, SequencerUrls, StubFault};
-use super::timeline::{TimelineEvent, TimelineEventKind};
+use super::timeline::{TimelineEvent, TimelineEventKind, remove_redundant_stops};
 use super::{Error, wait_for};
 use crate::payload::Envelope;
 use crate::raft::Server;
@@ -258,6 +258,7 @@ impl ConductorCluster {
             }
         }
         events.sort();
+        remove_redundant_stops(&mut events);
         Ok(events)
     }
 

@@ -39,6 +39,7 @@ mod rpc;
 mod run;
 mod sample_block;
 mod sequencer_containers;
+mod sequencing_periods;
 mod settings;
 mod stack;
 mod state_copy;
@@ -71,6 +72,7 @@ pub(crate) use run::{Observer, report_before_start, run_with_settings};
 #[doc(hidden)]
 pub use sample_block::SAMPLE_HEAD;
 pub(crate) use sample_block::SampleBlock;
+pub(crate) use sequencing_periods::sequencing_periods;
 pub(crate) use settings::{Settings, VerbatimFlag};
 #[doc(hidden)]
 pub use stack::MAX_SERVERS;

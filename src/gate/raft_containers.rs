@@ -192,9 +192,11 @@ impl Cluster {
 
     /// Kills a node immediately. Its state stays in its container.
     pub async fn kill(&self, id: &str) -> Result<(), Error> {
-        self.container(id)?.kill().await?;
+        let container = self.container(id)?;
+        // On a busy host, Docker responds only after another node has taken over, so the time of
+        // the request is closer to the node's end.
         self.record_event(id, TimelineEventKind::Stopped);
-        Ok(())
+        container.kill().await
     }
 
     /// Starts a stopped node on the state that it left.

@@ -28,7 +28,7 @@ use super::sequencer_containers::{ChainHead, Sequencer};
 use super::settings::{Interface, Phase, Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
-use super::timeline::longest_uptime;
+use super::timeline::{longest_uptime, record_removal};
 use super::{Error, OnProgress, SampleBlock};
 use crate::durable::temp_dir;
 use crate::report::with_sources;
@@ -182,6 +182,9 @@ impl Runner<'_> {
             return Ok(());
         }
 
+        if let Some(end) = self.report.timeline_end {
+            record_removal(&mut self.report.timeline, &self.state.nodes, end);
+        }
         self.run_on_real_stack(&programs, monitor).await
     }
 

@@ -12,6 +12,8 @@ use super::{Error, RPC_PORT, START_TIMEOUT, owned_arguments, wait_for};
 
 const START_SEQUENCER: &str = "admin_startSequencer";
 const STOP_SEQUENCER: &str = "admin_stopSequencer";
+/// The event that a stub prints for [`StubFault::Crashed`], which stops its sequencer.
+const STUB_CRASH: &str = "fault:crashed";
 /// The length of a block hash in hexadecimal, with its `0x` prefix.
 const HEX_HASH_LEN: usize = 66;
 
@@ -94,7 +96,7 @@ impl OpNodeCall {
             START_SEQUENCER if self.result.as_deref() == Some("ok") => {
                 Some(TimelineEventKind::Sequencing)
             }
-            STOP_SEQUENCER => Some(TimelineEventKind::SequencingStopped),
+            STOP_SEQUENCER | STUB_CRASH => Some(TimelineEventKind::SequencingStopped),
             _ => None,
         }
     }

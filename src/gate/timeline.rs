@@ -1,6 +1,8 @@
 //! The timeline of a run: when each server started, stopped, changed its Raft role, sequenced or
 //! committed a block.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
 /// An event of one server.
@@ -69,6 +71,37 @@ pub(super) fn parse_raft_state_change(line: &str) -> Option<TimelineEventKind> {
         "leader" => Some(TimelineEventKind::Leader),
         _ => None,
     }
+}
+
+/// Removes the stops of sequencers that were not active. The events must be sorted.
+pub(super) fn remove_redundant_stops(timeline: &mut Vec<TimelineEvent>) {
+    let mut active_servers = BTreeSet::new();
+    timeline.retain(|event| match event.kind() {
+        TimelineEventKind::Sequencing => {
+            active_servers.insert(event.server.clone());
+            true
+        }
+        TimelineEventKind::SequencingStopped => active_servers.remove(&event.server),
+        _ => true,
+    });
+}
+
+/// Appends the events of removing the running `servers` and their sequencers at `time`.
+pub(super) fn record_removal(
+    timeline: &mut Vec<TimelineEvent>,
+    servers: &[String],
+    time: jiff::Timestamp,
+) {
+    for server in servers {
+        for what in [
+            TimelineEventKind::SequencingStopped,
+            TimelineEventKind::Stopped,
+        ] {
+            let server = server.clone();
+            timeline.push(TimelineEvent { time, server, what });
+        }
+    }
+    remove_redundant_stops(timeline);
 }
 
 /// Returns the longest time, in whole seconds, for which a server ran `image` without a restart.

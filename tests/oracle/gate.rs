@@ -3,11 +3,13 @@
 use std::ffi::OsString;
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::ops::Range;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use jiff::Timestamp;
 use quick_junit::{NonSuccessKind, Report, TestCaseStatus};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -170,13 +172,58 @@ fn create_backup(state_dir: &Path, backups: &Path, flags: &[&str]) -> PathBuf {
         .path()
 }
 
+/// Returns the sequencing bands of an HTML report, each as its server and its interval in seconds.
+fn sequencing_bands(html: &str) -> Vec<(&str, Range<f64>)> {
+    let mut bands = Vec::new();
+    for row in html.split("<text class=\"server\"").skip(1) {
+        let server = row.split(['>', '<']).nth(1).unwrap();
+        for title in row.split("<title>sequencing from ").skip(1) {
+            let words: Vec<&str> = title.split(' ').take(4).collect();
+            bands.push((server, words[0].parse().unwrap()..words[3].parse().unwrap()));
+        }
+    }
+    bands
+}
+
+/// Asserts that the picture has a band for each start of a sequencer in the timeline of `target`,
+/// and that no other server is drawn as sequencing when a server commits a block.
+fn assert_picture_matches_run(html: &str, target: &Value) {
+    // The titles of the bands have one decimal place.
+    const ROUNDING: f64 = 0.1;
+    let bands = sequencing_bands(html);
+    let timeline = target["timeline"].as_array().unwrap();
+    let start: Timestamp = timeline[0]["time"].as_str().unwrap().parse().unwrap();
+    assert_ne!(bands, []);
+    for event in timeline {
+        let time: Timestamp = event["time"].as_str().unwrap().parse().unwrap();
+        let seconds = time.duration_since(start).as_secs_f64();
+        let (own, others): (Vec<_>, Vec<_>) = bands
+            .iter()
+            .partition(|(server, _)| event["server"] == *server);
+        if event["event"] == "sequencing" {
+            let is_drawn = own
+                .iter()
+                .any(|(_, band)| (band.start - seconds).abs() < ROUNDING);
+            assert!(is_drawn, "{event} at {seconds} s: {bands:?}");
+        } else if event["event"] == "committed" {
+            let has_overlap = others
+                .iter()
+                .any(|(_, band)| band.start + ROUNDING < seconds && seconds < band.end - ROUNDING);
+            assert!(!has_overlap, "{event} at {seconds} s: {bands:?}");
+        }
+    }
+}
+
 #[test]
 fn sample_cluster_is_accepted_in_json_and_junit() {
     let dir = tempfile::tempdir().unwrap();
     let junit_path = dir.path().join("gate.xml");
+    let html_path = dir.path().join("gate.html");
     let output = run_gate(&[
         "--target",
         "v0.7.3,raft:1.8.0",
+        "--html",
+        html_path.to_str().unwrap(),
         "--parallel",
         "2",
         "--junit",
@@ -245,6 +292,9 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
         (check_count, 0, 0)
     );
     assert_eq!(junit.test_suites.len(), 2);
+
+    let html = fs::read_to_string(html_path).unwrap();
+    assert_picture_matches_run(&html, &report["targets"][0]);
 }
 
 #[test]

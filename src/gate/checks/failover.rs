@@ -261,6 +261,8 @@ impl CheckContext<'_> {
         self.cluster.kill(&leader).await?;
         if self.cluster.has_real_stack() {
             self.cluster.sequencer(&leader)?.kill().await?;
+            self.cluster
+                .record_event(&leader, TimelineEventKind::SequencingStopped);
         }
         let event = format!("{leader} was killed");
         let next = self

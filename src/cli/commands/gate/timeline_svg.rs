@@ -8,7 +8,7 @@ use std::fmt::Write;
 use jiff::Timestamp;
 
 use crate::cli::render::html::escape;
-use crate::gate::{TimelineEvent, TimelineEventKind};
+use crate::gate::{TimelineEvent, TimelineEventKind, sequencing_periods};
 use crate::text::one_line;
 
 const DRAWING_WIDTH: f64 = 900.0;
@@ -25,7 +25,8 @@ const GRID_INTERVALS: [f64; 10] = [1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0,
 const LEGEND: &str = "Bands: <b class=\"k follower\">thin</b> follower, <b class=\"k \
                       candidate\">dotted</b> candidate, <b class=\"k leader\">thick</b> leader; \
                       <b class=\"k sequencing\">line below</b> sequencing. Marks: \u{25b6} \
-                      started, \u{25a0} stopped, \u{25c6} block committed.";
+                      started, \u{25a0} stopped, \u{25c6} block committed. A sequencer \
+                      cannot publish while its op-conductor is down, so its line ends there.";
 
 /// Appends the drawing, which extends to `end`, and the same events as a list.
 pub(super) fn write_timeline(html: &mut String, events: &[TimelineEvent], end: Option<Timestamp>) {
@@ -76,6 +77,7 @@ fn count_to_f64(count: usize) -> f64 {
 /// The mapping from times to x coordinates.
 struct TimeAxis {
     start: Timestamp,
+    end: Timestamp,
     total_seconds: f64,
     /// The x coordinate of `start`. The server ids are to its left.
     start_x: f64,
@@ -86,6 +88,7 @@ impl TimeAxis {
         let label_width = count_to_f64(longest_id_len) * CHARACTER_WIDTH;
         TimeAxis {
             start,
+            end,
             total_seconds: end.duration_since(start).as_secs_f64().max(0.1),
             start_x: (label_width + 20.0).clamp(60.0, DRAWING_WIDTH / 2.0),
         }
@@ -164,7 +167,6 @@ impl ServerRow<'_> {
     /// Appends one band for each Raft state, and one for each period of sequencing.
     fn write_bands(&self, html: &mut String, events: &[&TimelineEvent]) {
         let mut raft_band = None;
-        let mut sequencing_band = None;
         for event in events {
             let seconds = self.axis.seconds_since_start(event.time);
             let new_state = raft_state_after(event.kind());
@@ -175,18 +177,16 @@ impl ServerRow<'_> {
                     start_seconds: seconds,
                 });
             }
-
-            if *event.kind() == TimelineEventKind::Sequencing && sequencing_band.is_none() {
-                sequencing_band = Some(Band {
-                    activity: Activity::Sequencing,
-                    start_seconds: seconds,
-                });
-            } else if *event.kind() == TimelineEventKind::SequencingStopped {
-                self.close_band(html, sequencing_band.take(), seconds);
-            }
         }
         self.close_band(html, raft_band, self.axis.total_seconds);
-        self.close_band(html, sequencing_band, self.axis.total_seconds);
+
+        for period in sequencing_periods(events, self.axis.end) {
+            let band = Band {
+                activity: Activity::Sequencing,
+                start_seconds: self.axis.seconds_since_start(period.start),
+            };
+            self.close_band(html, Some(band), self.axis.seconds_since_start(period.end));
+        }
     }
 
     /// Appends the rectangle of a band that ends at `end_seconds`, if a band is open.
@@ -330,7 +330,62 @@ fn describe_event(event: &TimelineEventKind) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::TimelineEventKind::{Follower, Leader, Sequencing, SequencingStopped, Stopped};
     use super::*;
+
+    const STARTED: TimelineEventKind = TimelineEventKind::Started {
+        image: String::new(),
+    };
+
+    /// Draws a minute in which a sequences from the start and b from 20 s to 40 s, with more
+    /// events of a. Returns the intervals of a's sequencing bands.
+    fn drawn_intervals(events_of_a: &[(i64, TimelineEventKind)]) -> Vec<String> {
+        let mut events = vec![
+            (0, "a", Sequencing),
+            (20, "b", Sequencing),
+            (40, "b", SequencingStopped),
+        ];
+        events.extend(
+            events_of_a
+                .iter()
+                .map(|(second, kind)| (*second, "a", kind.clone())),
+        );
+        events.sort();
+        let timeline: Vec<TimelineEvent> = events
+            .into_iter()
+            .map(|(second, server, what)| TimelineEvent {
+                time: Timestamp::from_second(second).unwrap(),
+                server: server.to_owned(),
+                what,
+            })
+            .collect();
+
+        let mut html = String::new();
+        write_timeline(&mut html, &timeline, Timestamp::from_second(60).ok());
+        let mut intervals: Vec<String> = html
+            .split("<title>sequencing from ")
+            .skip(1)
+            .map(|rest| rest.split_once('<').unwrap().0.replace(".0 s", ""))
+            .collect();
+        assert_eq!(intervals.pop().unwrap(), "20 to 40");
+        intervals
+    }
+
+    #[test]
+    fn killed_leader_is_not_drawn_as_sequencing_until_it_leads_again() {
+        let rejoins = [(18, Stopped), (25, STARTED), (26, SequencingStopped)];
+        assert_eq!(drawn_intervals(&rejoins), ["0 to 18"]);
+        let leads_again = [(18, Stopped), (41, STARTED), (43, Leader)];
+        assert_eq!(drawn_intervals(&leads_again), ["0 to 18", "43 to 60"]);
+    }
+
+    #[test]
+    fn follower_that_keeps_its_sequencer_active_is_drawn_as_an_overlap() {
+        let stops_late = [(19, Follower), (22, SequencingStopped)];
+        assert_eq!(drawn_intervals(&stops_late), ["0 to 22"]);
+        let never_stops = [(18, Stopped), (25, STARTED), (26, Follower)];
+        assert_eq!(drawn_intervals(&never_stops), ["0 to 18", "25 to 60"]);
+    }
 
     #[test]
     fn images_with_the_same_tag_get_different_labels() {
