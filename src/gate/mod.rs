@@ -33,6 +33,7 @@ mod overall_status;
 mod raft_containers;
 mod raft_node_event;
 mod report;
+mod report_notes;
 mod reported_member;
 mod reseed;
 mod rpc;

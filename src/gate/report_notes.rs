@@ -1,0 +1,125 @@
+//! The notes of a target's report, which say how to interpret its checks.
+
+use std::collections::BTreeMap;
+
+use super::checks::SNAPSHOT_FLAGS;
+use super::conductor_help::FlagChanges;
+use super::host_backups::BackupUse;
+use super::report::{Status, TargetReport};
+use crate::payload::Head;
+
+impl TargetReport {
+    /// Returns notes that help to interpret the checks.
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        notes.extend(self.backup_use.iter().map(BackupUse::to_string));
+        notes.extend(self.describe_not_tested());
+        if let Some(Head { number, hash, .. }) = &self.chain {
+            notes.push(format!(
+                "from the chain check on, the state was moved to block {number} {hash} of a test \
+                 chain"
+            ));
+        }
+        if self.compacted {
+            notes.push(
+                "every release opened the state as it is; because of its size, the checks after \
+                 next-block ran on a copy with only the last block"
+                    .to_owned(),
+            );
+        }
+        notes.extend(self.built_with.clone());
+        notes.extend(self.known_limit.map(str::to_owned));
+        notes.extend(self.flag_changes.iter().flat_map(FlagChanges::notes));
+        notes.extend(self.settings_notes());
+        if let Some(version) = self.block_version {
+            notes.push(format!("block version: {version}"));
+        }
+        let has_used_snapshot_flags = self.checks.iter().any(|check| {
+            check.kind.overrides_snapshot_settings() && check.outcome != Status::Skipped
+        });
+        if has_used_snapshot_flags {
+            notes.push(format!(
+                "only the checks of snapshots override Raft settings: {}",
+                SNAPSHOT_FLAGS.join(" ")
+            ));
+        }
+        if self.outcome == Status::Passed
+            && let Some(seconds) = self.observed_seconds
+        {
+            notes.push(format!(
+                "observed for up to {seconds} s per start; use --soak for longer"
+            ));
+        }
+        notes
+    }
+
+    /// Names the checks that did not run in one line, grouped by their reason.
+    fn describe_not_tested(&self) -> Option<String> {
+        let mut names_by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for check in &self.not_tested {
+            names_by_reason
+                .entry(&check.reason)
+                .or_default()
+                .push(&check.name);
+        }
+        if names_by_reason.is_empty() {
+            return None;
+        }
+        let groups: Vec<String> = names_by_reason
+            .iter()
+            .map(|(reason, names)| format!("{} ({reason})", names.join(", ")))
+            .collect();
+        Some(format!("not tested: {}", groups.join("; ")))
+    }
+
+    /// Returns notes on which of the user's settings were applied and which were ignored.
+    fn settings_notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if !self.applied_settings.is_empty() {
+            notes.push(format!(
+                "settings applied: {}",
+                self.applied_settings.join(" ")
+            ));
+        }
+        if !self.overridden_settings.is_empty() {
+            let flags: Vec<&str> = self
+                .overridden_settings
+                .iter()
+                .map(String::as_str)
+                .collect();
+            notes.push(format!(
+                "settings overridden after the first start: {}",
+                flags.join(" ")
+            ));
+        }
+        let mut ignored_by_reason: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+        for setting in &self.ignored_settings {
+            ignored_by_reason
+                .entry(setting.reason)
+                .or_default()
+                .push(&setting.name);
+        }
+        for (reason, names) in ignored_by_reason {
+            notes.push(format!("settings ignored ({reason}): {}", names.join(", ")));
+        }
+        if !self.ignored_lines.is_empty() {
+            notes.push(format!(
+                "lines ignored (no op-conductor setting): {}",
+                format_ranges(&self.ignored_lines)
+            ));
+        }
+        notes
+    }
+}
+
+/// Formats ascending numbers as ranges, such as `1-3, 7`.
+fn format_ranges(numbers: &[usize]) -> String {
+    let mut ranges = Vec::new();
+    for run in numbers.chunk_by(|previous, next| previous + 1 == *next) {
+        match run {
+            [first, .., last] => ranges.push(format!("{first}-{last}")),
+            _ => ranges.extend(run.iter().map(ToString::to_string)),
+        }
+    }
+    ranges.join(", ")
+}
