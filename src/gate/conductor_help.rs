@@ -125,8 +125,8 @@ impl FlagChanges {
         }
     }
 
-    /// Returns one note for each kind of change, or a note that nothing has changed.
-    pub(super) fn notes(&self) -> Vec<String> {
+    /// Returns one note for each kind of change that can affect an existing deployment.
+    pub(super) fn breaking_notes(&self) -> Vec<String> {
         let changed_defaults: Vec<String> = self
             .changed_defaults
             .iter()
@@ -137,16 +137,23 @@ impl FlagChanges {
             ("flags removed", &self.removed),
             ("variables renamed or removed", &self.removed_variables),
             ("defaults changed", &changed_defaults),
-            ("flags added", &self.added),
         ] {
             if !flags.is_empty() {
                 notes.push(format!("{label}: {}", flags.join(", ")));
             }
         }
-        if notes.is_empty() {
-            notes.push("both releases have the same flags, variables and defaults".to_owned());
-        }
         notes
+    }
+
+    /// Returns a note on the added flags, or a note that nothing has changed.
+    pub(super) fn routine_note(&self) -> Option<String> {
+        if *self == FlagChanges::default() {
+            Some("both releases have the same flags, variables and defaults".to_owned())
+        } else if self.added.is_empty() {
+            None
+        } else {
+            Some(format!("flags added: {}", self.added.join(", ")))
+        }
     }
 }
 
@@ -189,12 +196,13 @@ mod tests {
 
     #[test]
     fn changes_are_found_across_both_help_templates() {
+        let changes = FlagChanges::between(&parse(OLD_HELP), &parse(NEW_HELP));
+        assert_eq!(changes.routine_note().unwrap(), "flags added: --new");
         assert_eq!(
-            FlagChanges::between(&parse(OLD_HELP), &parse(NEW_HELP)).notes(),
+            changes.breaking_notes(),
             [
                 "flags removed: --gone",
                 "defaults changed: --port from 1 to 2, --url from none to \"x\"",
-                "flags added: --new",
             ]
         );
     }
@@ -210,7 +218,7 @@ mod tests {
         assert_eq!(
             FlagChanges::default()
                 .with_variables(&variables(OLD_HELP), &new)
-                .notes(),
+                .breaking_notes(),
             ["variables renamed or removed: NAME"]
         );
     }

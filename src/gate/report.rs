@@ -135,9 +135,6 @@ impl BootedImage {
     /// Returns lines that identify the image, and that say how it was run.
     pub(crate) fn details(&self) -> Vec<String> {
         let mut details = vec![format!("id: {}", self.id)];
-        if self.digests.is_empty() {
-            details.push("digest: none (not from a registry)".to_owned());
-        }
         for digest in &self.digests {
             details.push(format!("digest: {digest}"));
         }

@@ -6,20 +6,22 @@ use super::checks::SNAPSHOT_FLAGS;
 use super::conductor_help::FlagChanges;
 use super::host_backups::BackupUse;
 use super::report::{Status, TargetReport};
+use super::settings::IgnoreReason;
 use crate::payload::Head;
 
 impl TargetReport {
     /// Returns notes that help to interpret the checks.
     pub fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::from_iter(self.describe_not_tested());
+        notes.extend(self.important_notes());
+        notes.extend(self.routine_notes());
+        notes
+    }
+
+    /// Returns the notes that can change the decision to deploy a release.
+    pub(crate) fn important_notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         notes.extend(self.backup_use.iter().map(BackupUse::to_string));
-        notes.extend(self.describe_not_tested());
-        if let Some(Head { number, hash, .. }) = &self.chain {
-            notes.push(format!(
-                "from the chain check on, the state was moved to block {number} {hash} of a test \
-                 chain"
-            ));
-        }
         if self.compacted {
             notes.push(
                 "every release opened the state as it is; because of its size, the checks after \
@@ -29,7 +31,36 @@ impl TargetReport {
         }
         notes.extend(self.built_with.clone());
         notes.extend(self.known_limit.map(str::to_owned));
-        notes.extend(self.flag_changes.iter().flat_map(FlagChanges::notes));
+        notes.extend(
+            self.flag_changes
+                .iter()
+                .flat_map(FlagChanges::breaking_notes),
+        );
+        if !self.hidden_flags.is_empty() {
+            let flags = Vec::from_iter(self.hidden_flags.iter().map(String::as_str));
+            notes.push(format!(
+                "flags accepted, but hidden from --help and possibly deprecated: {}",
+                flags.join(", ")
+            ));
+        }
+        notes.extend(self.ignored_settings_notes(|reason| !reason.is_routine()));
+        notes
+    }
+
+    /// Returns the notes on how the test was run.
+    pub(crate) fn routine_notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if let Some(Head { number, hash, .. }) = &self.chain {
+            notes.push(format!(
+                "from the chain check on, the state was moved to block {number} {hash} of a test \
+                 chain"
+            ));
+        }
+        notes.extend(
+            self.flag_changes
+                .as_ref()
+                .and_then(FlagChanges::routine_note),
+        );
         notes.extend(self.settings_notes());
         if let Some(version) = self.block_version {
             notes.push(format!("block version: {version}"));
@@ -54,7 +85,7 @@ impl TargetReport {
     }
 
     /// Names the checks that did not run in one line, grouped by their reason.
-    fn describe_not_tested(&self) -> Option<String> {
+    pub(crate) fn describe_not_tested(&self) -> Option<String> {
         let mut names_by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for check in &self.not_tested {
             names_by_reason
@@ -72,7 +103,23 @@ impl TargetReport {
         Some(format!("not tested: {}", groups.join("; ")))
     }
 
-    /// Returns notes on which of the user's settings were applied and which were ignored.
+    /// Lists the ignored settings, in one note for each reason that `is_selected` accepts.
+    fn ignored_settings_notes(&self, is_selected: fn(IgnoreReason) -> bool) -> Vec<String> {
+        let mut ignored_by_reason: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+        for setting in &self.ignored_settings {
+            ignored_by_reason
+                .entry(setting.reason)
+                .or_default()
+                .push(&setting.name);
+        }
+        ignored_by_reason
+            .into_iter()
+            .filter(|(reason, _)| is_selected(*reason))
+            .map(|(reason, names)| format!("settings ignored ({reason}): {}", names.join(", ")))
+            .collect()
+    }
+
+    /// Returns the routine notes on which of the user's settings were applied and which were not.
     fn settings_notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if !self.applied_settings.is_empty() {
@@ -92,16 +139,7 @@ impl TargetReport {
                 flags.join(" ")
             ));
         }
-        let mut ignored_by_reason: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-        for setting in &self.ignored_settings {
-            ignored_by_reason
-                .entry(setting.reason)
-                .or_default()
-                .push(&setting.name);
-        }
-        for (reason, names) in ignored_by_reason {
-            notes.push(format!("settings ignored ({reason}): {}", names.join(", ")));
-        }
+        notes.extend(self.ignored_settings_notes(IgnoreReason::is_routine));
         if !self.ignored_lines.is_empty() {
             notes.push(format!(
                 "lines ignored (no op-conductor setting): {}",

@@ -25,7 +25,7 @@ use super::options::{GateOptions, Stack};
 use super::raft_containers::Cluster;
 use super::report::{BootedImage, Check, Fault, Status, TargetReport};
 use super::sequencer_containers::{ChainHead, Sequencer};
-use super::settings::{Interface, Phase, Selection, Settings};
+use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
 use super::timeline::{longest_uptime, record_removal};
@@ -309,6 +309,17 @@ impl Runner<'_> {
         let selection = self.settings.select(&interfaces);
         self.record_settings(&selection);
         self.report.warnings.extend(selection.warnings);
+
+        let has_bootstrap_flag = selection
+            .releases
+            .last()
+            .is_some_and(ReleaseSettings::bootstraps);
+        if has_bootstrap_flag && self.options.stack == Stack::Real {
+            self.report.not_tested.push(UntestedCheck {
+                name: "--raft.bootstrap".to_owned(),
+                reason: "use --stack stub".to_owned(),
+            });
+        }
 
         let last_phase = match self.options.stack {
             Stack::Stub => Phase::Checks,

@@ -357,6 +357,20 @@ fn unwritable_report_is_only_a_warning() {
 }
 
 #[test]
+fn passed_report_fits_one_screen_and_ends_with_the_verdict() {
+    let output = run_gate(&["--sample", "--checks=follower,proxy"]).expect_exit(0);
+    let lines: Vec<&str> = output.stdout.lines().collect();
+    assert!(lines.len() <= 24, "{output}");
+    assert_eq!(lines.first(), lines.last());
+    assert!(!output.stdout.contains("note:"), "{output}");
+    output
+        .expect_in_stdout("proxy")
+        .expect_in_stdout("not tested: ");
+
+    run_gate_without_docker(&["--sample", "-v"]).expect_in_stdout("note:");
+}
+
+#[test]
 fn state_dir_can_be_a_backup_or_a_directory_of_backups() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
@@ -430,9 +444,10 @@ fn suggested_command_includes_environment_flags_and_non_utf8_paths() {
         .env("OP_CONDUCTOR_INIT_GATE_STACK", "real")
         .capture();
 
-    let suggestion = output.stdout.lines().last().unwrap();
     assert!(
-        suggestion.contains("st\\377ate' --stack real --target us-docker"),
+        output
+            .stdout
+            .contains("st\\377ate' --stack real --target us-docker"),
         "{output}"
     );
 }
@@ -779,6 +794,7 @@ fn html_report_matches_the_json_report() {
     for check in target["checks"].as_array().unwrap() {
         assert!(html.contains(check["detail"].as_str().unwrap()), "{check}");
     }
+    assert!(html.find("</table>").unwrap() < html.find("Note: ").unwrap());
     for external_reference in ["<script", "http://", "https://", "src=", "url("] {
         assert!(
             !html.contains(external_reference),

@@ -122,6 +122,13 @@ pub(crate) enum IgnoreReason {
     Unsupported,
 }
 
+impl IgnoreReason {
+    /// Returns whether most deployments have such settings, so that the user need not act.
+    pub(super) fn is_routine(self) -> bool {
+        !matches!(self, IgnoreReason::NoValue | IgnoreReason::Unsupported)
+    }
+}
+
 impl fmt::Display for IgnoreReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

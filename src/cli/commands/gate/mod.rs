@@ -40,13 +40,13 @@ use crate::cli::render::github::{add_output, add_summary};
 use crate::cli::render::output::{error_if_quiet, print, print_json, print_workflow_commands};
 use crate::cli::render::output_file::{check_distinct_reports, try_write_report, warn_not_written};
 use crate::cli::render::text::{pluralize, shell_quote_path};
+use crate::cli::render::verbosity::Verbosity;
 use crate::gate::{
     self, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer, SampleBlock,
     Settings, Stack, StateCopy, Status, Target, TargetReport, Upgrade, VerbatimFlag,
 };
 use crate::payload::Release;
 use crate::report::junit;
-use crate::text::one_line;
 
 /// The stack size of the thread that runs the jobs. It is the usual size for a main thread.
 const JOB_STACK_LEN: usize = 8 << 20;
@@ -174,6 +174,10 @@ pub(crate) struct Options {
     /// Output format
     #[arg(long, value_name = "FORMAT", value_enum, default_value = "text")]
     format: Format,
+
+    /// Also show what each check observed, each setting, and routine notes
+    #[arg(long)]
+    verbose: bool,
 
     /// With warning, also exit with status 1 if a target has a warning or a skipped check
     ///
@@ -328,11 +332,6 @@ impl Options {
         signals: &Signals,
         progress: &ProgressPrinter,
     ) -> Result<Verdict, Failure> {
-        progress.print_interactive(&format!(
-            "Testing {}\n{}\n",
-            one_line(&run.tested_state.to_string()),
-            text::describe_state(run.tested_copy())
-        ));
         let (result_sender, result_receiver) = oneshot::channel();
         let mut interrupt = None;
         let verdict = std::thread::scope(|scope| {
@@ -356,7 +355,7 @@ impl Options {
                 }
             })?;
             progress.finish();
-            let verdict = self.report_results(run, interrupt, progress);
+            let verdict = self.report_results(run, interrupt);
             signals.confirm_reports_written();
             verdict
         });
@@ -371,7 +370,6 @@ impl Options {
         &self,
         run: &TestRun,
         interrupt: Option<Interrupt>,
-        progress: &ProgressPrinter,
     ) -> Result<Verdict, Failure> {
         let mut reports = run.reports();
         for (job, report) in self.jobs().iter().zip(&mut reports) {
@@ -388,7 +386,7 @@ impl Options {
             interrupt,
             fail_on: self.fail_on,
         };
-        let printed = self.print_outcome(&outcome, progress);
+        let printed = self.print_outcome(&outcome);
         // The reports are written even if standard output is closed.
         self.write_reports(&outcome);
         for report in &reports {
@@ -605,16 +603,10 @@ impl Options {
     }
 
     /// Prints the outcome in the format that `--format` selects.
-    fn print_outcome(
-        &self,
-        outcome: &GateOutcome<'_>,
-        progress: &ProgressPrinter,
-    ) -> Result<(), Failure> {
+    fn print_outcome(&self, outcome: &GateOutcome<'_>) -> Result<(), Failure> {
         match self.format {
-            Format::Text if progress.is_interactive() => {
-                print(&text::render_after_progress(outcome))
-            }
-            Format::Text => print(&text::render(outcome)),
+            Format::Text if self.verbose => print(&text::render(outcome, Verbosity::Verbose)),
+            Format::Text => print(&text::render(outcome, Verbosity::Normal)),
             Format::Json => print_json(&outcome.json_output(self.state_dir())),
             Format::Github => {
                 print_workflow_commands(&github::annotations(outcome))?;

@@ -294,7 +294,7 @@ fn join_names(names: &[&str]) -> String {
 }
 
 /// Returns a release's name without the `op-conductor:` prefix, and any other name unchanged.
-pub(super) fn short_name(target: &str) -> &str {
+fn short_name(target: &str) -> &str {
     match target.strip_prefix("op-conductor:") {
         Some(name) if name.starts_with('v') => name,
         _ => target,

@@ -1,4 +1,4 @@
-//! Progress output during a run: each check on a terminal, and short log lines elsewhere.
+//! Progress output during a run: a spinner on a terminal, and short log lines elsewhere.
 
 use std::io::{IsTerminal, stderr, stdout};
 use std::time::{Duration, Instant};
@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::Format;
-use super::text::check_row;
-use crate::cli::render::output::{notice, print};
+use crate::cli::render::output::notice;
 use crate::gate::Check;
 use crate::text::one_line;
 
@@ -35,11 +34,6 @@ impl ProgressPrinter {
         progress
     }
 
-    /// Returns whether each check is printed as it finishes.
-    pub(super) fn is_interactive(&self) -> bool {
-        self.spinner.is_some()
-    }
-
     /// Reports the current step.
     pub(super) fn report_step(&self, step: &str) {
         match &self.spinner {
@@ -51,17 +45,8 @@ impl ProgressPrinter {
         }
     }
 
-    /// Prints `text` if the output is interactive.
-    pub(super) fn print_interactive(&self, text: &str) {
-        if let Some(spinner) = &self.spinner {
-            // A write error recurs, and is reported, when the result is printed.
-            _ = spinner.suspend(|| print(text));
-        }
-    }
-
     /// Reports a finished check.
     pub(super) fn report_check(&self, target: &str, check: &Check) {
-        self.print_interactive(&check_row(Some(target), check));
         self.report_step(&format!(
             "{target}: {}: {} ({:.1} s)",
             check.name,

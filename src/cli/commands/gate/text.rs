@@ -2,8 +2,9 @@
 
 use std::fmt::Write;
 
-use super::outcome::{GateOutcome, short_name};
+use super::outcome::GateOutcome;
 use crate::cli::render::text::{pluralize, table, wrap};
+use crate::cli::render::verbosity::Verbosity;
 use crate::gate::{Check, StateCopy, Status, TargetReport};
 use crate::report::Finding;
 use crate::text::one_line;
@@ -11,36 +12,16 @@ use crate::text::one_line;
 /// The column at which the detail of a check starts.
 const DETAIL_COLUMN: usize = 18;
 
-/// Renders the complete output.
-pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
-    let mut text = format!(
-        "{}\n\n{}",
-        one_line(&outcome.headline()),
-        describe_state(outcome.copy)
-    );
+/// Renders the complete output, which begins and ends with the verdict.
+pub(super) fn render(outcome: &GateOutcome<'_>, verbosity: Verbosity) -> String {
+    let headline = one_line(&outcome.headline());
+    let mut text = format!("{headline}\n\n{}", describe_state(outcome.copy, verbosity));
     for report in outcome.reports {
-        text += &target_heading(report);
-        text.extend(
-            report
-                .reached_checks()
-                .iter()
-                .map(|check| check_row(None, check)),
-        );
-        text += &target_details(report);
+        text += &describe_target(report);
+        text += &check_rows(report, verbosity);
+        text += &target_notes(report, verbosity);
     }
-    text + &follow_up_text(outcome)
-}
-
-/// Renders the end of the output on a terminal, where the state and the checks were shown during
-/// the run.
-pub(super) fn render_after_progress(outcome: &GateOutcome<'_>) -> String {
-    let mut text = format!("\n{}\n", one_line(&outcome.headline()));
-    for report in outcome.reports {
-        text += &target_heading(report);
-        text.extend(report.decisive_check().map(|check| check_row(None, check)));
-        text += &target_details(report);
-    }
-    text + &follow_up_text(outcome)
+    format!("{text}{}\n{headline}\n", follow_up_text(outcome))
 }
 
 /// Describes the servers and the unsafe head of the state under test.
@@ -57,10 +38,10 @@ pub(super) fn summarize_state(copy: &StateCopy) -> String {
 }
 
 /// Describes the state under test, with `verify`'s warnings.
-pub(super) fn describe_state(copy: &StateCopy) -> String {
+fn describe_state(copy: &StateCopy, verbosity: Verbosity) -> String {
     let mut text = format!("State: {}\n", summarize_state(copy));
 
-    if !copy.moved.is_empty() {
+    if verbosity == Verbosity::Verbose && !copy.moved.is_empty() {
         text += "Addresses replaced in the test copy:\n";
         let rows = copy.moved.iter().map(|server| {
             vec![
@@ -71,13 +52,8 @@ pub(super) fn describe_state(copy: &StateCopy) -> String {
         });
         text += &table(&["SERVER", "ADDRESS", "REASON"], rows);
     }
-    if !copy.warnings.is_empty() {
-        text += "\n";
-        text.extend(
-            copy.warnings
-                .iter()
-                .map(|warning| wrap("", 2, &describe_warning(warning))),
-        );
+    for warning in &copy.warnings {
+        text += &wrap("", 2, &describe_warning(warning));
     }
     text
 }
@@ -92,39 +68,81 @@ pub(super) fn describe_warning(warning: &Finding) -> String {
     )
 }
 
-fn target_heading(report: &TargetReport) -> String {
-    format!(
-        "\n{}: {} ({:.1} s)\n",
+/// Renders the heading of a target, and the images and settings that were tested.
+fn describe_target(report: &TargetReport) -> String {
+    let blocks = report
+        .block_version
+        .map(|version| format!(", {version} blocks"))
+        .unwrap_or_default();
+    let mut text = format!(
+        "\n{}: {} ({:.1} s{blocks})\n",
         one_line(&report.target),
         report.outcome.as_str(),
         report.seconds
-    )
-}
-
-/// Renders the checks that were not reached, the images and the notes of a target.
-fn target_details(report: &TargetReport) -> String {
-    let mut text = String::new();
-    let unreached: Vec<&str> = report.checks[report.reached_checks().len()..]
-        .iter()
-        .map(|check| check.name.as_ref())
-        .collect();
-    if !unreached.is_empty() {
-        text += &row(
-            status_symbol(Status::Skipped),
-            "skipped",
-            &unreached.join(", "),
-        );
-    }
+    );
     for image in &report.images {
         text += &wrap("  image: ", 4, &image.to_string());
         for detail in image.details() {
             _ = writeln!(text, "    {}", one_line(&detail));
         }
     }
+    let applied_count = report.applied_settings.len();
+    let ignored_count = report.ignored_settings.len();
+    if applied_count + ignored_count > 0 {
+        _ = writeln!(
+            text,
+            "  settings: {applied_count} applied, {ignored_count} ignored"
+        );
+    }
+    text
+}
+
+/// Renders the checks of a target. Normally, only a check that ended the run has its own row.
+fn check_rows(report: &TargetReport, verbosity: Verbosity) -> String {
+    let reached = report.reached_checks();
+    let mut text = String::new();
+    if verbosity == Verbosity::Verbose {
+        text.extend(reached.iter().map(check_row));
+    } else {
+        text += &names_row(reached, Status::Passed);
+        text.extend(report.decisive_check().map(check_row));
+    }
+    text + &names_row(&report.checks[reached.len()..], Status::Skipped)
+}
+
+/// Renders the names of the `checks` that have this status, or nothing if there are none.
+fn names_row(checks: &[Check], status: Status) -> String {
+    let names: Vec<&str> = checks
+        .iter()
+        .filter(|check| check.outcome == status)
+        .map(|check| check.name.as_ref())
+        .collect();
+    if names.is_empty() {
+        return String::new();
+    }
+    let label = format!(
+        "  {} {} {}: ",
+        status_symbol(status),
+        names.len(),
+        status.as_str()
+    );
+    wrap(&label, 4, &names.join(", "))
+}
+
+/// Renders what was not tested, the warnings and the notes of a target.
+fn target_notes(report: &TargetReport, verbosity: Verbosity) -> String {
+    let mut text = String::new();
+    if let Some(not_tested) = report.describe_not_tested() {
+        text += &wrap("  - ", 4, &not_tested);
+    }
     for warning in &report.warnings {
         text += &wrap("  warning: ", 4, warning);
     }
-    for note in report.notes() {
+    let mut notes = report.important_notes();
+    if verbosity == Verbosity::Verbose {
+        notes.extend(report.routine_notes());
+    }
+    for note in notes {
         text += &wrap("  note: ", 4, &note);
     }
     if let Some(kept) = &report.kept {
@@ -163,24 +181,14 @@ fn follow_up_text(outcome: &GateOutcome<'_>) -> String {
     text
 }
 
-/// Renders one check. `target` is given if the checks of several targets may be interleaved.
-pub(super) fn check_row(target: Option<&str>, check: &Check) -> String {
-    let mut detail = target
-        .map(|target| format!("{}: ", short_name(target)))
-        .unwrap_or_default();
-    if check.outcome != Status::Passed {
-        _ = write!(detail, "{}: ", check.outcome.as_str());
-    }
-    row(
-        status_symbol(check.outcome),
-        &check.name,
-        &(detail + &check.detail),
-    )
-}
-
-/// Renders a symbol, a name and a wrapped detail in aligned columns.
-fn row(symbol: &str, name: &str, detail: &str) -> String {
-    wrap(&format!("  {symbol} {name:<14}"), DETAIL_COLUMN, detail)
+/// Renders the symbol, the name and the wrapped detail of one check in aligned columns.
+fn check_row(check: &Check) -> String {
+    let label = format!("  {} {:<14}", status_symbol(check.outcome), check.name);
+    let detail = match check.outcome {
+        Status::Passed => check.detail.clone(),
+        status => format!("{}: {}", status.as_str(), check.detail),
+    };
+    wrap(&label, DETAIL_COLUMN, &detail)
 }
 
 /// Returns a symbol that shows the status without colour.
