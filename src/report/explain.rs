@@ -38,15 +38,21 @@ impl Explanation {
     }
 }
 
-static CATALOG: LazyLock<Vec<Explanation>> = LazyLock::new(|| parse_document(CATALOG_DOCUMENT));
-static CHECKS: LazyLock<Vec<Explanation>> = LazyLock::new(|| parse_document(CHECKS_DOCUMENT));
+static CATALOG: LazyLock<Vec<Explanation>> =
+    LazyLock::new(|| parse_document(CATALOG_DOCUMENT, None));
+static CHECKS: LazyLock<Vec<Explanation>> =
+    LazyLock::new(|| parse_document(CHECKS_DOCUMENT, Some("error")));
 
-/// Parses each `## ` section of a Markdown document as one entry.
-fn parse_document(document: &'static str) -> Vec<Explanation> {
+/// Parses each `## ` section of a Markdown document as one entry. If all entries have a
+/// `common_severity`, the sections do not state it.
+fn parse_document(
+    document: &'static str,
+    common_severity: Option<&'static str>,
+) -> Vec<Explanation> {
     document
         .split("\n## ")
         .skip(1)
-        .filter_map(parse_entry)
+        .filter_map(|section| parse_entry(section, common_severity))
         .collect()
 }
 
@@ -118,7 +124,10 @@ pub(crate) fn find_check(name: &str) -> Option<&'static Explanation> {
 
 /// Parses one section: a heading `ID: title`, followed by paragraphs for the severity, meaning,
 /// example, impact and fix. The example is optional.
-fn parse_entry(section: &'static str) -> Option<Explanation> {
+fn parse_entry(
+    section: &'static str,
+    common_severity: Option<&'static str>,
+) -> Option<Explanation> {
     let (heading, body) = section.split_once('\n')?;
     let (id, title) = heading.split_once(": ")?;
     let mut paragraphs = body
@@ -126,7 +135,10 @@ fn parse_entry(section: &'static str) -> Option<Explanation> {
         .map(str::trim)
         .filter(|text| !text.is_empty())
         .peekable();
-    let severity = paragraphs.next()?.strip_prefix("Severity: ")?;
+    let severity = match common_severity {
+        Some(severity) => severity,
+        None => paragraphs.next()?.strip_prefix("Severity: ")?,
+    };
     let meaning = collapse_whitespace(paragraphs.next()?);
     let example = match paragraphs.next_if(|text| text.starts_with("Example:")) {
         Some(text) => collapse_whitespace(text.strip_prefix("Example:")?),
@@ -242,5 +254,6 @@ mod tests {
             CHECKS_DOCUMENT.matches("\n## ").count(),
             "a check cannot be parsed"
         );
+        assert!(CHECKS.iter().all(|check| check.severity == "error"));
     }
 }
