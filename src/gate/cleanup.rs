@@ -1,13 +1,12 @@
 //! Removes what earlier runs left behind: containers, networks and built images.
 
-use futures_util::future::join_all;
 use testcontainers::bollard::Docker;
 use testcontainers::bollard::models::ImageSummary;
 use testcontainers::bollard::query_parameters::{
     ListImagesOptionsBuilder, ListNetworksOptionsBuilder, RemoveImageOptionsBuilder,
 };
 
-use super::docker::{connect, label_filter, remove_network_and_containers};
+use super::docker::{connect, is_not_found, label_filter, remove_network_and_containers};
 use super::labels::{Labels, has_run_ended, host_identity, is_kept, is_own};
 use super::{Error, LABEL};
 
@@ -95,18 +94,13 @@ fn removable_references(image: &ImageSummary) -> Vec<String> {
 ///
 /// The removal is not forced, because another run may be using the image.
 async fn remove_image_references(docker: &Docker, references: &[String]) -> Vec<String> {
-    let removals = references.iter().map(|reference| {
-        docker.remove_image(
-            reference,
-            Some(RemoveImageOptionsBuilder::new().build()),
-            None,
-        )
-    });
-    let results = join_all(removals).await;
-
     let mut failures = Vec::new();
-    for (reference, result) in references.iter().zip(results) {
-        if let Err(error) = result {
+    for reference in references {
+        let options = RemoveImageOptionsBuilder::new().build();
+        // Docker removes an untagged image together with its last child, so it may be gone.
+        if let Err(error) = docker.remove_image(reference, Some(options), None).await
+            && !is_not_found(&error)
+        {
             failures.push(format!("{reference}: {error}"));
         }
     }

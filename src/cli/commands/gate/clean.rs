@@ -23,8 +23,8 @@ pub(super) async fn remove_leftovers() -> Result<(), Failure> {
         pluralize(removed.run_count as u64, "run", "runs")
     );
     let mut text = result_line(result_word, &summary);
-    for name in &removed.removal_errors {
-        text += &format!("Still in use: {}\n", one_line(name));
+    for error in &removed.removal_errors {
+        text += &format!("Not removed: {}\n", one_line(error));
     }
     text += "\nTo also remove Go's caches, which all projects share, run:\n  go clean -cache \
              -modcache\n";
