@@ -3,7 +3,7 @@
 # Usage: check.sh [verify|gate]; without one, both. By variables:
 #   STATE_DIR   directory with a directory for each server, or a backup; default: state-dir of the file, or else raft-state
 #   SAMPLE      true: boots a sample cluster, and no state of yours
-#   TARGETS     releases, raft:<version>, or both, with commas; without it, the newest release that can be built
+#   TARGETS     releases, raft:<version>, or both, with commas; without it, gate's default release
 #   UPGRADES    FROM..TO, with commas
 #   NEWEST      true: boots the image of op-conductor's newest release
 #   DEPLOYED    a release or an image: tests the rolling upgrade from it to each image in OP_CONDUCTOR_INIT_GATE_IMAGE, and

@@ -109,7 +109,7 @@ pub(crate) struct Options {
     sample: bool,
 
     /// Release to test: a version such as v0.9.4, latest, an image name, or raft:<version>.
-    /// Repeatable [default: v0.9.4, the newest that can be built]
+    /// Repeatable [default: v0.9.4, which latest also means]
     #[arg(long, value_name = "TARGET", value_delimiter = ',')]
     target: Vec<Spelled<Target>>,
 
