@@ -4,7 +4,7 @@ default:
 
 # Build the release binary.
 build:
-    cargo build --release
+    cargo build --release --features gate
 
 # Run the tests of `cargo test` and the round trip with real Raft and op-conductor (tests/README.md).
 test:
