@@ -38,6 +38,29 @@ const INTERRUPTED: &str = "the run was interrupted";
 
 /// Runs a job on a copy of the state. Containers and networks are removed unless
 /// [`GateOptions::keep`] is set.
+///
+/// The job needs Docker and a Tokio runtime. If it cannot be run, its outcome is
+/// [`Status::Unknown`], so accept only [`Status::Passed`].
+///
+/// # Examples
+///
+/// ```no_run
+/// use std::path::Path;
+///
+/// use op_conductor_init::gate::{self, GateOptions, Job, StateCopy, Status};
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let state = StateCopy::copy(Path::new("raft-state"))?;
+/// let job = Job::Upgrade("v0.9.3..v0.9.4".parse()?);
+/// let report = gate::run(&state, &job, GateOptions::default(), &|step| eprintln!("{step}")).await;
+///
+/// if report.outcome != Status::Passed {
+///     println!("do not deploy: {}", report.failure_reason().unwrap_or_default());
+/// }
+/// # Ok(())
+/// # }
+/// ```
 pub async fn run(
     state: &StateCopy,
     job: &Job,
