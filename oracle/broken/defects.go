@@ -48,7 +48,13 @@ var helpDefects = map[string]func(*release){
 		r.setFlag("network", "op-mainnet")
 	},
 	"renames-variable": func(r *release) { r.replaceInHelp("_PAUSED", "_START_PAUSED") },
-	"reports-v0.3.0":   func(r *release) { r.replaceInHelp(`v0\.9\.4`, "v0.3.0") },
+	"reports-v0.3.0": func(r *release) {
+		r.replaceInHelp(`v0\.9\.4`, "v0.3.0")
+		// That release must resolve this name, and the test containers have no name server.
+		if hosts, _ := os.ReadFile("/etc/hosts"); !bytes.Contains(hosts, []byte("bootnode.conduit.xyz")) {
+			panic("invalid node: lookup failed")
+		}
+	},
 }
 
 var defects = map[string]func(*release){

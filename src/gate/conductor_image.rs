@@ -7,6 +7,7 @@ use super::conductor_help::{
     FlagDefaults, FlagVariables, parse_flag_defaults, parse_flag_variables,
 };
 use super::container::{Container, ContainerSpec};
+use super::exit::find_reason;
 use super::image::Image;
 use super::network::Network;
 use super::node_spec::{NodeSpec, STORAGE_DIR};
@@ -88,7 +89,7 @@ impl ConductorImage {
                     rollup_config: MINIMAL_ROLLUP_CONFIG.to_vec(),
                 });
             }
-            reason = match lines.into_iter().rfind(|line| !line.trim().is_empty()) {
+            reason = match find_reason(&lines) {
                 Some(last_line) if has_failed => Cause::HelpFailed { last_line },
                 _ => Cause::NotOpConductor,
             };
@@ -270,10 +271,10 @@ pub(super) async fn run_help(
     };
     let container = Container::start(network, &network.next_name("help"), spec).await?;
     let exit_code = poll_until(START_TIMEOUT, || container.exit_code()).await?;
-    let lines = container.log_lines().await?;
+    let lines = container.lines_since_start().await?;
     container.remove().await?;
     Ok(HelpRun {
-        lines: lines.into_iter().map(|line| line.text).collect(),
+        lines,
         uid: container.owner.uid,
         has_failed: exit_code.is_some_and(|code| code != 0),
     })

@@ -14,6 +14,10 @@ use crate::gate::docker_endpoint::{LOOPBACK, daemon_host};
 use crate::gate::image::Image;
 use crate::gate::{Error, LABEL, RPC_PORT};
 
+/// The host name of a boot node, which op-conductor never contacts. v0.3.0 still resolves it at every
+/// start, and panics if that fails. (op-node/p2p/config.go `DefaultBootnodes`)
+const BOOT_NODE_HOST: &str = "bootnode.conduit.xyz";
+
 /// The description of a container to start.
 #[derive(Debug)]
 pub(in crate::gate) struct ContainerSpec<'a> {
@@ -86,6 +90,7 @@ impl ContainerSpec<'_> {
             labels: Some(HashMap::from([(LABEL.to_owned(), network_name.to_owned())])),
             ..ContainerCreateBody::default()
         };
+        host_config.extra_hosts = Some(vec![format!("{BOOT_NODE_HOST}:{LOOPBACK}")]);
         if let Some(host) = self.host {
             host_config.network_mode = Some(network_name.to_owned());
             publish_rpc_port(&mut host_config);
