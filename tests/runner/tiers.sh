@@ -67,7 +67,7 @@ run_tests() {
     local status=0
     # The harness reports times only on nightly Rust. Setting RUSTC_BOOTSTRAP in the runner avoids a rebuild.
     cargo_test --no-fail-fast \
-        --config "target.'cfg(unix)'.runner = ['tests/runner/exec.sh', '--unstable']" \
+        --config "target.'cfg(unix)'.runner = 'tests/runner/exec.sh --unstable'" \
         "$@" -Z unstable-options --report-time | tee "$SCRATCH/tests.log" || status=$?
     echo "    The slowest tests:"
     sed -n 's/^test \(.*\) \.\.\. [a-zA-Z]* <\(.*\)s>$/\2 s \1/p' "$SCRATCH/tests.log" |
