@@ -13,7 +13,6 @@ use super::open::{Backup, BackupFormat};
 use crate::durable::{IoError, TempDir, ensure_free_space, sha256, temp_dir};
 use crate::payload::Release;
 use crate::report::{Finding, FindingId, Progress};
-use crate::state::CheckLevel;
 use crate::verify::{Report, verify_copies};
 
 /// The result of verifying a backup.
@@ -40,8 +39,7 @@ pub fn verify(
         finding.is_any(&[FindingId::BackupFileMissing, FindingId::BackupFileChanged])
     });
 
-    let mut report = match verify_copies(&content.root, CheckLevel::Structure, release, NO_PROGRESS)
-    {
+    let mut report = match verify_copies(&content.root, None, release, NO_PROGRESS) {
         Ok(report) => report,
         // The corrupt files explain the failure, and they are reported below.
         Err(_) if has_corrupt_files => Report::from_findings(Vec::new()),

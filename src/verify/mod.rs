@@ -77,14 +77,14 @@ pub use term_history::TermHistory;
 pub(crate) use untrusted_servers::{Suspect, find_untrusted_servers};
 pub(crate) use vote_records::{VoteRecord, VoteTally};
 
-use self::checks::{bootstrap, missing_servers};
+use self::checks::missing_servers;
 use self::pipeline::{InputPath, verify_inputs};
 use self::scan::StateLocation;
 #[doc(hidden)]
 pub use crate::cluster::MembersError;
 use crate::payload::Release;
 use crate::report::{FindingId, Progress};
-use crate::state::{CheckLevel, Error};
+use crate::state::Error;
 
 /// Verifies `path`, which is one server's directory or a directory of servers' directories.
 ///
@@ -153,13 +153,7 @@ pub fn verify_all(
     for path in paths {
         inputs.push(InputPath::find_servers(path.as_ref())?);
     }
-    let mut report = verify_inputs(
-        &inputs,
-        CheckLevel::Structure,
-        StateLocation::InPlace,
-        release,
-        progress,
-    )?;
+    let mut report = verify_inputs(&inputs, StateLocation::InPlace, release, progress)?;
 
     // Leftover copies do not count as servers, so the host has a single server in that case too.
     let is_single_server =
@@ -168,19 +162,20 @@ pub fn verify_all(
         &report.cluster_nodes(),
         is_single_server,
     ));
-    report.add(bootstrap::check(&report.nodes));
     Ok(report)
 }
 
-/// Verifies copied servers, such as those in a backup, no deeper than `depth`.
+/// Verifies copied servers, such as those in a backup. `server_id` is given if `path` is the
+/// directory of that server under another name.
 ///
 /// Unlike [`verify`], this does not require a quorum of the cluster to be present.
 pub(crate) fn verify_copies(
     path: &Path,
-    depth: CheckLevel,
+    server_id: Option<&str>,
     release: Option<Release>,
     progress: &dyn Progress,
 ) -> Result<Report, Error> {
-    let input = InputPath::find_servers(path)?;
-    verify_inputs(&[input], depth, StateLocation::Copied, release, progress)
+    let mut input = InputPath::find_servers(path)?;
+    input.server_id = server_id.map(str::to_owned);
+    verify_inputs(&[input], StateLocation::Copied, release, progress)
 }

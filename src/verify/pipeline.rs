@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use super::Report;
 use super::checks::{
-    cluster_file, database_files, forks, go_tool, heads, identity, interruptions, layout,
-    leftover_copies, membership, peers_file, replaced_state, votes,
+    bootstrap, cluster_file, database_files, forks, go_tool, heads, identity, interruptions,
+    layout, leftover_copies, membership, peers_file, replaced_state, votes,
 };
 use super::forecast::{Lead, PendingChange, StartupForecast, reachability, sequencing};
 use super::history::ServerLogs;
@@ -23,6 +23,8 @@ use crate::state::{CheckLevel, Error, Node, ServerDirs, StateDir};
 pub(super) struct InputPath {
     path: PathBuf,
     servers: ServerDirs,
+    /// The id of the only server, if its directory has another name.
+    pub(super) server_id: Option<String>,
 }
 
 impl InputPath {
@@ -32,6 +34,7 @@ impl InputPath {
         Ok(InputPath {
             path: path.to_owned(),
             servers,
+            server_id: None,
         })
     }
 }
@@ -39,7 +42,6 @@ impl InputPath {
 /// Verifies the servers of all `inputs` as one cluster.
 pub(super) fn verify_inputs(
     inputs: &[InputPath],
-    depth: CheckLevel,
     location: StateLocation,
     release: Option<Release>,
     progress: &dyn Progress,
@@ -52,7 +54,8 @@ pub(super) fn verify_inputs(
             .map_or(0, |metadata| metadata.len());
         progress.expect(log_len);
     }
-    let (scan, comparison_findings) = scan_with_retry(&dirs, depth, location, progress)?;
+    let (scan, comparison_findings) =
+        scan_with_retry(&dirs, CheckLevel::Structure, location, progress)?;
     build_report(scan, comparison_findings, inputs, release)
 }
 
@@ -99,6 +102,7 @@ fn build_report(
             winners_by_state.as_deref(),
         )?);
     }
+    findings.extend(bootstrap::check(nodes));
     apply_impacts(
         &mut forecast,
         nodes,
@@ -143,14 +147,22 @@ pub(super) fn apply_impacts<'a>(
 /// Returns the directories of all servers, sorted by id.
 fn server_dirs(inputs: &[InputPath]) -> Result<Vec<StateDir>, Error> {
     let mut dirs = Vec::new();
-    for InputPath { path, servers } in inputs {
+    for InputPath {
+        path,
+        servers,
+        server_id,
+    } in inputs
+    {
         // If the first command was interrupted, there is only a staging directory to report.
         if servers.dirs().is_empty() && !interruptions::has_staging_directory(path) {
             return Err(Error::NoState {
                 path: path.to_owned(),
             });
         }
-        dirs.extend_from_slice(servers.dirs());
+        match (servers.dirs(), server_id) {
+            ([only], Some(id)) => dirs.push(only.clone().with_id(id)),
+            (all, _) => dirs.extend_from_slice(all),
+        }
     }
     // The order of the arguments must not decide which of two equal servers is reported.
     dirs.sort_by(|left, right| left.id().cmp(right.id()));
@@ -227,7 +239,7 @@ fn check_surroundings(
     nodes: &[Node],
     winners: Option<&[String]>,
 ) -> Result<Vec<Finding>, Error> {
-    let InputPath { path, servers } = input;
+    let InputPath { path, servers, .. } = input;
     let mut findings = interruptions::check(path, servers);
     findings.extend(layout::check_misplaced_state(path, servers));
     findings.extend(replaced_state::check(servers, nodes));

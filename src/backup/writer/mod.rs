@@ -24,7 +24,7 @@ use crate::durable::{
 use crate::raft::LOG_FILE;
 use crate::report::{Finding, FindingId, Progress};
 use crate::state::copy::{CopiedAs, visit_state_files};
-use crate::state::{self, CheckLevel, StateDir, Store, Validity, lock_shared};
+use crate::state::{self, StateDir, Store, Validity, lock_shared};
 use crate::verify::{Report, verify_copies};
 
 /// The name of the backup's directory in the stage.
@@ -101,7 +101,7 @@ impl<'a> BackupWriter<'a> {
             }
             let report = verify_copies(
                 &self.output.path().join(STAGED_DIR),
-                CheckLevel::Structure,
+                None,
                 None,
                 NO_PROGRESS,
             )?;

@@ -70,6 +70,12 @@ impl StateDir {
         }
     }
 
+    /// Sets the server id of a directory that does not have its final name yet.
+    pub(crate) fn with_id(mut self, id: &str) -> StateDir {
+        id.clone_into(&mut self.id);
+        self
+    }
+
     /// Returns the log store of an op-conductor fork, if this directory has one. In that case the
     /// server's log is in that store and not in raft-log.db.
     pub fn foreign_store(&self) -> Option<ForeignStore> {
