@@ -145,6 +145,10 @@ pub enum Error {
         refused_by: Vec<&'static str>,
         findings: Vec<Finding>,
     },
+    /// A file cannot be read as an input, but may hold a server's state. It is another kind of
+    /// archive, a database under another name, or the empty result of a failed transfer.
+    #[error("{} may hold Raft state, but is neither a backup nor a `recover collect` file", path.display())]
+    UnreadState { path: PathBuf },
 }
 
 /// An error from decoding a plan or a `recover collect` file.
@@ -310,6 +314,10 @@ impl Error {
                 "pass only the directories of one cluster, as in `recover plan DIR/a DIR/b`. If \
                  another cluster's directory is in the place of a member, move it aside"
             }
+            Error::UnreadState { .. } => {
+                "if it is an archive, unpack it and pass the directory. If it is empty, copy it \
+                 again. Otherwise, leave it out"
+            }
             Error::UnknownMember { .. } => {
                 "check the id. If the server has joined after a backup was made, add it with --add \
                  ID=HOST:PORT, or list all members with --members FILE"
@@ -370,6 +378,7 @@ impl Error {
             | Error::Io(_)
             | Error::File(_)
             | Error::Unknown { .. }
+            | Error::UnreadState { .. }
             | Error::Format { .. }
             | Error::NoEntries
             | Error::NoConfiguration

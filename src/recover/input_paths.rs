@@ -40,7 +40,8 @@ pub struct Inputs {
 ///
 /// # Errors
 /// Fails if a path cannot be read, or if the directories belong to two clusters. An unrecognized
-/// file is an error only if no other path has server state.
+/// text file is an error only if no other path has server state. Any other unrecognized file gives
+/// [`Error::UnreadState`].
 pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
     let mut inputs = Inputs {
         list: Vec::new(),
@@ -72,19 +73,15 @@ pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
     {
         return Err(error);
     }
+    if let Some(path) = inputs.left_out.iter().find(|path| may_hold_state(path)) {
+        return Err(Error::UnreadState { path: path.clone() });
+    }
 
     mark_rolled_back(&mut inputs.list)?;
     Ok(inputs)
 }
 
 impl Inputs {
-    /// Returns an ignored file that may hold state nevertheless: an archive, a database under another
-    /// name, or the empty result of a failed transfer.
-    pub(crate) fn unread_state_file(&self) -> Option<&Path> {
-        let mut paths = self.left_out.iter().map(PathBuf::as_path);
-        paths.find(|path| may_hold_state(path))
-    }
-
     /// Adds the servers at `path`. Returns [`Error::Unknown`] for a file that holds no server
     /// state.
     fn add_path(&mut self, path: &Path) -> Result<(), Error> {

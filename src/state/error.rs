@@ -30,6 +30,13 @@ pub enum Error {
         path.display()
     )]
     NoState { path: PathBuf },
+    /// Two directories have the same server id, so it is unknown which one is current.
+    #[error("found two directories for server {id}: {} and {}", first.display(), second.display())]
+    DuplicateServer {
+        id: String,
+        first: PathBuf,
+        second: PathBuf,
+    },
 }
 
 impl Error {

@@ -124,7 +124,8 @@ pub fn verify(
 
 /// Verifies the servers in all `paths` as one cluster, such as copies taken from each host.
 ///
-/// No two of the servers may have the same id.
+/// # Errors
+/// Fails with [`Error::DuplicateServer`] if two of the servers have the same id.
 ///
 /// # Examples
 ///

@@ -166,6 +166,13 @@ fn server_dirs(inputs: &[InputPath]) -> Result<Vec<StateDir>, Error> {
     }
     // The order of the arguments must not decide which of two equal servers is reported.
     dirs.sort_by(|left, right| left.id().cmp(right.id()));
+    if let Some([first, second]) = dirs.windows(2).find(|pair| pair[0].id() == pair[1].id()) {
+        return Err(Error::DuplicateServer {
+            id: first.id().to_owned(),
+            first: first.path().to_owned(),
+            second: second.path().to_owned(),
+        });
+    }
     Ok(dirs)
 }
 

@@ -1,6 +1,5 @@
 //! Errors and hints for paths that cannot be checked: empty, unreadable, nested or given twice.
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -9,8 +8,8 @@ use crate::cli::failure::{Failure, Message};
 use crate::cli::render::text::name_list;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cli::repair::{VerifyCommand, plan_for_empty_directory};
-use crate::state::{self, Node, ServerDirs, is_empty_dir};
-use crate::verify::Report;
+use crate::state::{self, CheckLevel, Node, ServerDirs, StateDir, is_empty_dir};
+use crate::verify::members_of;
 
 /// Number of directory levels below a path without state that are searched for state.
 const MAX_SEARCH_DEPTH: u32 = 3;
@@ -28,6 +27,9 @@ pub(super) fn read_failure(error: state::Error) -> Failure {
         }
         state::Error::Io(error) if error.source.kind() == ErrorKind::NotFound => {
             Some(MISSING_DIRECTORY_HINT.into())
+        }
+        state::Error::DuplicateServer { id, first, second } => {
+            Some(duplicate_server_hint(id, first, second).into())
         }
         _ => None,
     };
@@ -95,37 +97,21 @@ fn find_state_below(path: &Path, depth: u32) -> Vec<PathBuf> {
     state_dirs
 }
 
-/// Refuses two directories with the same server id, because it is unknown which one is current.
-pub(super) fn refuse_duplicate_servers(report: &Report) -> Result<(), Failure> {
-    let mut nodes_by_id = BTreeMap::new();
-    for node in &report.nodes {
-        if let Some(earlier) = nodes_by_id.insert(&node.id, node) {
-            let error = anyhow::anyhow!(
-                "found two directories for server {}: {} and {}",
-                node.id,
-                earlier.path.display(),
-                node.path.display()
-            );
-            return Err(Failure::new(error).hint(duplicate_server_hint(earlier, node, report)));
-        }
-    }
-    Ok(())
-}
-
 /// Returns the hint for two directories with the same name.
 ///
 /// If no member has that name, the directories are probably copies from different hosts that are
 /// all called something like `raft`.
-fn duplicate_server_hint(first: &Node, second: &Node, report: &Report) -> String {
-    let members = report.configuration();
+fn duplicate_server_hint(id: &str, first: &Path, second: &Path) -> String {
+    let nodes = [first, second].map(|path| Node::load(&StateDir::new(path), CheckLevel::Content));
+    let members = members_of(nodes.iter().flatten());
     let ids: Vec<&str> = members
         .servers
         .iter()
         .map(|server| server.id.as_str())
         .collect();
 
-    let is_server_id = ids.is_empty() || ids.contains(&second.id.as_str());
-    if is_server_id || first.path.canonicalize().ok() == second.path.canonicalize().ok() {
+    let is_server_id = ids.is_empty() || ids.contains(&id);
+    if is_server_id || first.canonicalize().ok() == second.canonicalize().ok() {
         "give only one directory for each server".to_owned()
     } else {
         format!(

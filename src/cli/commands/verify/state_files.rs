@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::execution_clients::{clients_at_read_time, query_clients, refuse_unknown_servers};
-use super::input_errors::{read_failure, refuse_duplicate_servers};
+use super::input_errors::read_failure;
 use super::options::CheckOptions;
 use super::output::{StateCheckOutcome, write_outcome};
 use super::running_members::forecast_drains;
@@ -184,10 +184,7 @@ fn read_state(
 ) -> Result<Report, Failure> {
     let paths: Vec<&Path> = sources.iter().map(StateSource::path).collect();
     match verify_all(&paths, options.release, &ProgressBar::bytes("verify")) {
-        Ok(report) => {
-            refuse_duplicate_servers(&report)?;
-            Ok(report)
-        }
+        Ok(report) => Ok(report),
         Err(error) => {
             let mut running = Vec::new();
             if format == CiFormat::Text {

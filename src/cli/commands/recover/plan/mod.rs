@@ -166,16 +166,6 @@ impl From<HeadArgument> for WhichHead {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let inputs = recover::read_inputs(&self.inputs)?;
-        if let Some(path) = inputs.unread_state_file() {
-            let error = anyhow!(
-                "{} may hold Raft state, but is neither a backup nor a `recover collect` file",
-                path.display()
-            );
-            return Err(Failure::new(error).hint(
-                "if it is an archive, unpack it and pass the directory. If it is empty, copy it \
-                 again. Otherwise, leave it out",
-            ));
-        }
         report_skipped(&inputs.skipped_backups);
         self.report_ignored_files(&inputs);
 
