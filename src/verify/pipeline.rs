@@ -17,7 +17,7 @@ use super::term_history::term_histories;
 use crate::payload::Release;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Progress};
-use crate::state::{CheckLevel, Error, Node, ServerDirs, StateDir};
+use crate::state::{CheckLevel, Error, Node, ServerDirs, StateDir, Validity};
 
 /// A path that the caller passed, and the servers' directories that were found there.
 pub(super) struct InputPath {
@@ -153,8 +153,9 @@ fn server_dirs(inputs: &[InputPath]) -> Result<Vec<StateDir>, Error> {
         server_id,
     } in inputs
     {
-        // If the first command was interrupted, there is only a staging directory to report.
-        if servers.dirs().is_empty() && !interruptions::has_staging_directory(path) {
+        // In the middle of a replacement, the staging directory can hold all the state.
+        if servers.dirs().is_empty() && Validity::new(&interruptions::check(path, servers)).passes()
+        {
             return Err(Error::NoState {
                 path: path.to_owned(),
             });

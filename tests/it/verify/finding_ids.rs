@@ -29,7 +29,6 @@ pub(super) const LEFTOVER_COPY: &str = "CLUSTER-028";
 pub(super) const RECOVERY_PLANS_DIFFER: &str = "CLUSTER-029";
 
 pub(super) const DIRECTORY_NOT_A_MEMBER: &str = "NODE-002";
-pub(super) const COMMAND_UNFINISHED: &str = "NODE-005";
 pub(super) const FILES_NOT_ACCESSIBLE: &str = "NODE-007";
 pub(super) const NO_ENTRIES_OR_SNAPSHOTS: &str = "NODE-014";
 pub(super) const VOLUME_FULL_OR_READ_ONLY: &str = "NODE-015";

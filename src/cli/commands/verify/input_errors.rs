@@ -9,7 +9,7 @@ use crate::cli::render::text::name_list;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cli::repair::{VerifyCommand, plan_for_empty_directory};
 use crate::state::{self, CheckLevel, Node, ServerDirs, StateDir, is_empty_dir};
-use crate::verify::members_of;
+use crate::verify::{has_staging_directory, members_of};
 
 /// Number of directory levels below a path without state that are searched for state.
 const MAX_SEARCH_DEPTH: u32 = 3;
@@ -17,9 +17,15 @@ const MAX_SEARCH_DEPTH: u32 = 3;
 const MISSING_DIRECTORY_HINT: &str = "check the path, and that the volume is mounted. If the disk \
                                       is lost, run `status` on this host for the next step";
 
+const UNFINISHED_COMMAND_HINT: &str = "a command that writes state here is still running, or was \
+                                       interrupted. In that case, run it again";
+
 /// Converts an error from reading the state into a failure, with a hint where one is known.
 pub(super) fn read_failure(error: state::Error) -> Failure {
     let hint = match &error {
+        state::Error::NoState { path } if has_staging_directory(path) => {
+            Some(UNFINISHED_COMMAND_HINT.into())
+        }
         state::Error::NoState { path } if is_empty_dir(path) => empty_directory_hint(path),
         state::Error::NoState { path } => nested_state_hint(path).map(Message::from),
         state::Error::Io(error) if error.source.kind() == ErrorKind::PermissionDenied => {

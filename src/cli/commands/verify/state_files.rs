@@ -300,6 +300,8 @@ fn conclude<'a>(
     StateCheckOutcome {
         verdict: if has_failed {
             Verdict::Failed
+        } else if report.nodes.is_empty() {
+            Verdict::Inconclusive
         } else {
             Verdict::Passed
         },

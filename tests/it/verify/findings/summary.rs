@@ -9,9 +9,7 @@ use serde_json::Value;
 use crate::common::command::{run, run_in};
 use crate::common::state::V3_PAYLOAD;
 use crate::common::temp_dir;
-use crate::verify::finding_ids::{
-    COMMAND_UNFINISHED, EVEN_VOTER_COUNT, NO_UNSAFE_HEAD, PAGE_INVALID,
-};
+use crate::verify::finding_ids::{EVEN_VOTER_COUNT, NO_UNSAFE_HEAD, PAGE_INVALID};
 use crate::verify::findings::fixture::{
     GeneratedCluster, command_entry, encode_voters, entry, severities, verify_generated,
     with_timestamp,
@@ -47,21 +45,14 @@ fn forecast_and_advice_fit_on_one_screen() {
 
 /// The very first command may have been interrupted before any server had a directory.
 #[test]
-fn leftover_staging_directory_is_reported_without_any_server() {
+fn leftover_staging_directory_without_any_server_is_no_success() {
     let dir = temp_dir();
     let path = dir.path().to_str().unwrap();
     run_in(dir.path(), &["verify", "--state-dir", path]).expect_exit(2);
     fs::create_dir(dir.path().join(".op-conductor-init-x")).unwrap();
-    let report = run(&["verify", "--state-dir", path, "--format", "json"]).json();
-    assert_eq!(severities(&report, COMMAND_UNFINISHED), ["warning"]);
-    assert_eq!(report["verdict"], "fine", "{report:#}");
-    let steps = report["what_to_do"]["steps"].as_array().unwrap();
-    assert!(
-        steps
-            .iter()
-            .all(|step| step.get("command").is_none() && step.get("rpc").is_none()),
-        "{report:#}"
-    );
+    run(&["verify", "--state-dir", path])
+        .expect_exit(2)
+        .expect_in_stderr("interrupted");
 }
 
 /// A gap in the log keeps a server from starting.
