@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::hash_workers::HashWorkers;
 use super::head::detect_version;
-use super::{Head, Version};
+use super::{Head, Version, has_block_len};
 use crate::report::{Finding, FindingId, Findings};
 
 /// The highest block that a server has stored. The files do not record whether it was committed.
@@ -32,6 +32,8 @@ pub struct PayloadChecker {
     /// The payload versions that occur, in the order of their first occurrence.
     versions: Vec<Version>,
     findings: Findings,
+    /// The warnings about commands that have the length of a block, but no readable fixed part.
+    without_head: Findings,
 }
 
 impl PayloadChecker {
@@ -51,7 +53,7 @@ impl PayloadChecker {
         // formatting a message for each.
         if detect_version(data).is_err() {
             let code = FindingId::CommandNotAPayload.code();
-            let is_recorded = self.findings.try_extend_range(code, index);
+            let is_recorded = self.findings_for(data).try_extend_range(code, index);
             if is_recorded {
                 return;
             }
@@ -69,9 +71,11 @@ impl PayloadChecker {
     /// Returns the highest block, the payload versions that occur, and the findings in log order.
     pub fn finish(self) -> (Option<StoredHead>, Vec<Version>, Vec<Finding>) {
         let mut findings = self.findings.finish();
-        if let Some(workers) = self.hash_workers {
-            findings.extend(workers.finish());
-        }
+        let without_head = self.without_head.finish();
+        findings.extend(match self.hash_workers {
+            Some(workers) => workers.finish(without_head),
+            None => without_head,
+        });
         findings.sort_by_key(|finding| finding.place.first_index.unwrap_or(u64::MAX));
         (self.highest, self.versions, findings)
     }
@@ -82,7 +86,8 @@ impl PayloadChecker {
             Ok(head) => head,
             Err(reason) => {
                 let message = format!("{reason}. op-conductor ignores this entry");
-                self.warn(FindingId::CommandNotAPayload, index, message);
+                let warning = Finding::warning(FindingId::CommandNotAPayload, message);
+                self.findings_for(data).add(warning.at_index(index));
                 return;
             }
         };
@@ -141,6 +146,15 @@ impl PayloadChecker {
         }
     }
 
+    /// Returns the list for the warning about a `command` that is not a payload.
+    fn findings_for(&mut self, command: &[u8]) -> &mut Findings {
+        if has_block_len(command) {
+            &mut self.without_head
+        } else {
+            &mut self.findings
+        }
+    }
+
     fn warn(&mut self, id: FindingId, index: u64, message: String) {
         self.findings
             .add(Finding::warning(id, message).at_index(index));
@@ -150,6 +164,7 @@ impl PayloadChecker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::payload::head::{EXTRA_DATA_OFFSET, TRANSACTIONS_OFFSET, WITHDRAWALS_OFFSET};
     use crate::report::explain::documented;
 
     const V3: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ssz");
@@ -175,6 +190,29 @@ mod tests {
     #[test]
     fn entry_without_a_payload_is_skipped_with_a_warning() {
         assert_eq!(check_payloads(&[b"x", V3]), (Some(3), vec!["PAY-003"]));
+    }
+
+    #[test]
+    fn block_with_a_damaged_offset_is_corrupt() {
+        for offset in [EXTRA_DATA_OFFSET, TRANSACTIONS_OFFSET, WITHDRAWALS_OFFSET] {
+            let mut damaged = V3.to_vec();
+            damaged[offset..offset + 4].fill(0);
+            assert_eq!(check_payloads(&[V3, &damaged]).1, ["PAY-001"], "{offset}");
+            assert_eq!(check_payloads(&[&damaged, V3]).1, ["PAY-001"], "{offset}");
+        }
+    }
+
+    #[test]
+    fn another_program_or_a_new_encoding_is_not_corruption() {
+        let unknown: &[u8] = &[0xff; 1000];
+        assert_eq!(check_payloads(&[unknown]).1, ["PAY-003"]);
+
+        let mut log = [vec![V3], vec![unknown; 15]].concat();
+        assert_eq!(check_payloads(&log).1, ["PAY-001"]);
+        log.push(unknown);
+        assert_eq!(check_payloads(&log).1, ["PAY-003"]);
+        log.push(V4);
+        assert_eq!(check_payloads(&log).1, ["PAY-001"]);
     }
 
     #[test]

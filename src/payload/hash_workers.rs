@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::{LazyLock, Mutex, PoisonError, mpsc};
 use std::{mem, thread};
 
+use super::undecodable::{COMPARE_LOGS_HINT, DecodedBlocks};
 use super::{
     BlockHasher, EnvelopeError, HashMatch, Head, InvalidBlock, NewerFormatDetector,
     POSSIBLE_HARD_FORK_HINT, newer_format_warning,
@@ -29,6 +30,7 @@ pub(super) struct HashWorkers {
     busy_workers: VecDeque<Worker>,
     /// This identifies a block by its log index.
     detector: NewerFormatDetector<u64>,
+    decoded: DecodedBlocks,
     findings: Findings,
 }
 
@@ -56,8 +58,9 @@ impl HashWorkers {
         }
     }
 
-    /// Checks the remaining payloads, waits for all workers, and returns the findings.
-    pub(super) fn finish(mut self) -> Vec<Finding> {
+    /// Checks the remaining payloads, waits for all workers, and returns the findings. They include
+    /// `without_head`, the warnings about possible blocks whose fixed part could not be read.
+    pub(super) fn finish(mut self, without_head: Vec<Finding>) -> Vec<Finding> {
         let mut last_batch = mem::take(&mut self.current_batch);
         last_batch.check();
         while self.wait_for_oldest_worker().is_some() {}
@@ -74,7 +77,10 @@ impl HashWorkers {
         if tail.has_newer_format {
             self.findings.add(newer_format_warning());
         }
-        self.findings.finish()
+        let mut findings = self.findings.finish();
+        findings.extend(without_head);
+        self.decoded.mark_corrupt(&mut findings);
+        findings
     }
 
     /// Returns an idle worker, by starting a new one or by waiting for a busy one. Returns `None`
@@ -102,6 +108,7 @@ impl HashWorkers {
     /// Records the findings of a checked batch, and reuses its memory as the current batch.
     fn collect_results(&mut self, mut batch: Batch) {
         for (LoggedBlock { index, head }, result) in batch.results.drain(..) {
+            self.decoded.push(index, &result);
             if result == Ok(HashMatch::OnlyAsIsthmus) {
                 self.findings.add(isthmus_in_v3_warning().at_index(index));
             }
@@ -202,6 +209,6 @@ fn invalid_block_finding(block: &InvalidBlock<u64>) -> Finding {
     };
     let message = format!("{error}. The entry is corrupt, so {consequence}");
     Finding::error(FindingId::BlockHashMismatch, message)
-        .hint("run `log diff` to compare the entry with another server's log")
+        .hint(COMPARE_LOGS_HINT)
         .at_index(*index)
 }

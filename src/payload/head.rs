@@ -24,7 +24,7 @@ pub(super) const WITHDRAWALS_OFFSET: usize = ROOT_LEN + 508;
 pub(super) const MAX_EXTRA_DATA_LEN: usize = 32;
 
 /// The length of an envelope with the shortest fixed part.
-const MIN_LEN: usize = ROOT_LEN + 508;
+pub(super) const MIN_LEN: usize = ROOT_LEN + 508;
 
 /// The version of an execution payload, which depends on the OP Stack hard fork.
 ///

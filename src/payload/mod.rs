@@ -35,6 +35,7 @@ mod release;
 pub(crate) mod rlp;
 mod trie;
 mod uint;
+mod undecodable;
 
 pub(crate) use ancestry::{Ancestry, BlockRef, Relation};
 pub(crate) use block::{Block, Header, MAX_TRANSACTIONS, Withdrawal};
@@ -61,5 +62,6 @@ pub(crate) use newer_format::{
 pub(crate) use release::Feature;
 pub use release::{RELEASES, Release, TestStatus, UnknownRelease};
 pub(crate) use uint::Uint;
+pub(crate) use undecodable::has_block_len;
 
 pub(crate) use self::keccak::keccak256;

@@ -7,9 +7,9 @@
 use super::{EnvelopeError, HashMatch, Head};
 use crate::report::{Finding, FindingId};
 
-/// The number of linked blocks with a wrong hash that show a new rule for the hash. Corruption of
-/// that many blocks in a row would also destroy their links.
-const MIN_LINKED_MISMATCHES: u64 = 16;
+/// The number of invalid blocks in a row that show a new rule for the hash or the encoding.
+/// Corruption of that many blocks would also destroy their links and the entries around them.
+pub(super) const MIN_HARD_FORK_BLOCKS: u64 = 16;
 
 /// The next step for an operator whose chain has a newer format.
 pub(crate) const UPGRADE_HINT: &str =
@@ -139,7 +139,7 @@ impl<T> NewerFormatDetector<T> {
 
     /// Decides about the blocks that are still held back at the end of the log.
     pub(crate) fn finish(self) -> LogTail<T> {
-        let has_new_hash_rule = self.mismatches.longest_len >= MIN_LINKED_MISMATCHES;
+        let has_new_hash_rule = self.mismatches.longest_len >= MIN_HARD_FORK_BLOCKS;
         let mut tail = LogTail {
             invalid_blocks: Vec::new(),
             has_newer_format: false,

@@ -12,7 +12,7 @@ use super::content_hash::ContentHash;
 use super::facts::{Damage, History, Position, ServerFacts, StoredBlock, last_entry};
 use super::replacement_traces::{ReplacementTraces, rollback_evidence};
 use crate::durable::{self, read_file};
-use crate::payload::{BlockRef, Envelope, EnvelopeError, Hash, Head, StoredHead};
+use crate::payload::{BlockRef, Envelope, EnvelopeError, Hash, Head, StoredHead, has_block_len};
 use crate::raft::{Index, Log, LogType, STATE_FILE, Term};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::block_scan::{may_hide_blocks, scan_blocks};
@@ -231,6 +231,7 @@ impl Input {
         builder.history.discard_superseded_configurations(&node);
         let last_block_time = builder.last_block_time;
         let undecodable = builder.take_undecodable_tip();
+        let undecodable_index = builder.heads.undecodable_end;
         let mut input = Input {
             origin: Origin::Directory,
             path: given_path.to_owned(),
@@ -243,10 +244,12 @@ impl Input {
             is_origin_unknown: false,
             state_origin: StateOrigin::Live,
         };
-        if let Some(block) = undecodable {
+        if let Some(index) = undecodable_index
+            && node.head.is_some()
+        {
             input.facts.corruption_mut().push(Damage {
                 id: FindingId::BlockHashMismatch.code().to_owned(),
-                message: format!("the block at index {} cannot be decoded", block.index),
+                message: format!("the block at index {index} cannot be decoded"),
             });
         }
         Ok((input, node, last_block_time))
@@ -491,6 +494,8 @@ struct HeadTracker {
     snapshot_index: Index,
     highest: Option<StoredHead>,
     last: Option<StoredHead>,
+    /// The index of the last possible block after `last`, which could not be decoded.
+    undecodable_end: Option<Index>,
 }
 
 impl HeadTracker {
@@ -499,20 +504,24 @@ impl HeadTracker {
             snapshot_index,
             highest: None,
             last: None,
+            undecodable_end: None,
         }
     }
 
     /// Records the block in a command entry. Like op-conductor, this skips data that cannot be
     /// decoded. A block with a newer layout counts, because the release that wrote it decodes it.
     fn apply_command(&mut self, index: Index, term: Term, data: &[u8]) {
-        if index <= self.snapshot_index
-            || !matches!(
-                Envelope::decode(data),
-                Ok(_) | Err(EnvelopeError::NewerLayout { .. })
-            )
-        {
+        if index <= self.snapshot_index || !has_block_len(data) {
             return;
         }
+        if !matches!(
+            Envelope::decode(data),
+            Ok(_) | Err(EnvelopeError::NewerLayout { .. })
+        ) {
+            self.undecodable_end = Some(index);
+            return;
+        }
+        self.undecodable_end = None;
         let Ok(head) = Head::peek(data) else { return };
 
         let stored = StoredHead {
