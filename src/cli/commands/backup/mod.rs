@@ -16,12 +16,11 @@ use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::interruption;
 use crate::cli::render::json::backup::BackupOutput;
-use crate::cli::render::output::{notice, print_error};
+use crate::cli::render::output::{error_if_quiet, notice, warn_even_if_quiet};
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::limited_lines;
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::Validity;
-use crate::text::one_line;
 
 /// The note for freshly generated state, which may mean that the wrong directory was backed up.
 pub(super) const UNUSED_STATE_NOTE: &str = "note: op-conductor has not used this state yet. If \
@@ -103,10 +102,18 @@ impl Options {
             notice(UNUSED_STATE_NOTE);
         }
         if !Validity::new(&created.findings).passes() {
-            notice(
+            warn_even_if_quiet(
                 "warning: the state has errors, so this backup does not pass `backups verify`. \
                  Keep the older backups",
             );
+        }
+        for finding in &created.findings {
+            if finding.is(FindingId::BackupSourceCorrupt) {
+                error_if_quiet(format_args!(
+                    "warning: {}: {}",
+                    finding.place, finding.message
+                ));
+            }
         }
 
         let completed_action = format!("the backup {} was created", created.path.display());
@@ -128,10 +135,9 @@ impl Options {
         if let Some(path) = self.backup_dir.to_str()
             && looks_remote(path)
         {
-            print_error(format_args!(
-                "warning: {} is a local directory, so the backup stays on this host. If you intend \
-                 that, prefix the name with ./",
-                one_line(path)
+            warn_even_if_quiet(format_args!(
+                "warning: {path} is a local directory, so the backup stays on this host. If you \
+                 intend that, prefix the name with ./"
             ));
         }
         interruption::print_on_ctrl_c(format!(

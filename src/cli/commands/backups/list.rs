@@ -11,7 +11,7 @@ use super::metrics::render_list_metrics;
 use crate::backup::{Backup, BackupInfo, Catalog};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
-use crate::cli::render::output::{print, print_json};
+use crate::cli::render::output::{error_if_quiet, print, print_json};
 use crate::cli::render::text::{
     ResultWord, format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line,
 };
@@ -42,6 +42,14 @@ impl ListOptions {
             );
             return Err(Failure::new(error)
                 .hint("pass its parent directory, or check this backup with `backups verify`"));
+        }
+        for backup in &catalog.entries {
+            if let Some(problem) = &backup.info.problem {
+                error_if_quiet(format_args!(
+                    "warning: {} is unreadable: {problem}",
+                    backup.info.name
+                ));
+            }
         }
         match self.format {
             BackupsFormat::Text => print(&render_list(&catalog))?,

@@ -12,7 +12,7 @@ use self::prune::PruneOptions;
 use self::verify::VerifyOptions;
 use crate::backup::{SkipCause, SkippedBackup};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::output::notice;
+use crate::cli::render::output::warn_even_if_quiet;
 use crate::cli::render::text::pluralize;
 
 const HELP: &str = "\
@@ -85,7 +85,7 @@ pub(crate) fn report_skipped(skipped_backups: &[SkippedBackup]) {
             ),
             _ => "To use the skipped backup, pass its path.".to_owned(),
         };
-        notice(format_args!(
+        warn_even_if_quiet(format_args!(
             "warning: skipped the {subject} {}: {}. {consequence}",
             skipped.backup.display(),
             skipped.reason

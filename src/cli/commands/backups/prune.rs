@@ -8,7 +8,7 @@ use crate::backup::{self, PruneReport};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::PruneOutput;
-use crate::cli::render::output::notice;
+use crate::cli::render::output::{notice, warn_even_if_quiet};
 use crate::cli::render::text::{ResultWord, pluralize, result_line};
 use crate::text::one_line;
 
@@ -74,11 +74,13 @@ impl PruneOptions {
                 "note: also kept {name}, because it is more advanced than the newer backups"
             ));
         }
-        report_names(
-            "warning: these backups were kept, but no backup of their servers passes `backups \
-             verify`",
-            &pruned.none_valid,
-        );
+        if !pruned.none_valid.is_empty() {
+            warn_even_if_quiet(format_args!(
+                "warning: these backups were kept, but no backup of their servers passes `backups \
+                 verify`: {}",
+                pruned.none_valid.join(", ")
+            ));
+        }
         report_names(
             "note: these backups were kept, because every backup of their servers is corrupt",
             &pruned.none_sound,

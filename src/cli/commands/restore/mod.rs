@@ -22,7 +22,7 @@ use crate::cli::args::values::{self, Format};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::restore::{RestoreOutput, RestoreStatus};
-use crate::cli::render::output::{notice, print_even_if_quiet};
+use crate::cli::render::output::{notice, print_even_if_quiet, warn_even_if_quiet};
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::prompt::confirm;
 use crate::cli::render::replacement_notices::{
@@ -352,7 +352,7 @@ fn ensure_old_state_is_readable(plan: &RestorePlan) -> Result<(), Failure> {
 
 fn warn_if_corrupt(backup: &Path, plan: &RestorePlan) {
     if let Some(finding) = Validity::new(&plan.findings).corruption() {
-        notice(format_args!(
+        warn_even_if_quiet(format_args!(
             "warning: {} fails verification ({} in {}), and the restored state will fail it too",
             backup.display(),
             finding.id,

@@ -163,6 +163,12 @@ pub(crate) fn notice(message: impl Display) {
     }
 }
 
+/// Prints a [`notice`] even in a quiet run. This is for a command that succeeds although data is at
+/// risk, which the exit status does not tell a scheduled job.
+pub(crate) fn warn_even_if_quiet(message: impl Display) {
+    print_error(one_line(&message.to_string()));
+}
+
 /// Prints a [`notice`] that an empty line separates from the earlier output.
 pub(crate) fn notice_after_blank_line(message: impl Display) {
     if !is_quiet() {
