@@ -364,6 +364,8 @@ impl<'a> Swap<'a> {
         // stage remains, the next command removes it.
         if disk.sync_directory(self.stage).is_ok() {
             let _ = disk.remove_tree(EntryRef::new(self.root, self.stage.name()));
+            // A power cut would otherwise bring the empty stage back, and `verify` would warn.
+            let _ = disk.sync_directory(self.root);
         }
         Ok(old_dir.or(aside_dir))
     }

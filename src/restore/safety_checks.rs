@@ -556,6 +556,8 @@ pub(super) struct UndoEvidence {
     pub(super) servers: BTreeMap<String, UndoStatus>,
     pub(super) defects: Vec<UndoDefect>,
     pub(super) has_record: bool,
+    /// The ids of the servers to which an interrupted run of this undo has given their old state.
+    pub(super) already_undone: Vec<String>,
 }
 
 /// The relation of a server's current state to the state that the replacement left.

@@ -16,9 +16,7 @@ pub(super) fn gather(kept: &KeptState, targets: &ReplacementTargets, root: &Root
             evidence.has_record = true;
             let all_records = recorded_servers_in(root);
             for server in servers {
-                let current = StateFingerprint::read(|part| {
-                    root.locate_after_recovery(&targets.entry_name(&server.id, part))
-                });
+                let current = current_state(&server.id, targets, root);
                 let status = server_status(server, &current, &all_records);
                 evidence.servers.insert(server.id.clone(), status);
             }
@@ -37,6 +35,15 @@ pub(super) fn gather(kept: &KeptState, targets: &ReplacementTargets, root: &Root
     }
 
     for id in &targets.names {
+        // An undo that was interrupted after its commit point has already replaced the server.
+        // Repeating it changes nothing more, and is how the operator completes it.
+        if root.is_interrupted() {
+            let current = current_state(id, targets, root);
+            if current.is_complete() && current == state_after_undo(kept, id, targets, root) {
+                evidence.servers.insert(id.clone(), UndoStatus::Unchanged);
+                evidence.already_undone.push(id.clone());
+            }
+        }
         let paths = match kept.server_record(id) {
             Some(server) => lost_files(kept, server, targets, root),
             None => legacy::missing_databases(kept, targets, id),
@@ -97,24 +104,37 @@ fn recorded_servers_in(root: &Root) -> Vec<ServerRecord> {
     servers
 }
 
+/// Returns the state that server `id` has once any interrupted replacement is recovered.
+fn current_state(id: &str, targets: &ReplacementTargets, root: &Root) -> StateFingerprint {
+    StateFingerprint::read(|part| root.locate_after_recovery(&targets.entry_name(id, part)))
+}
+
+/// Returns the state that the undo can give server `id`. The parts that were replaced come from the
+/// kept directory, and the other parts from the server's directory.
+fn state_after_undo(
+    kept: &KeptState,
+    id: &str,
+    targets: &ReplacementTargets,
+    root: &Root,
+) -> StateFingerprint {
+    StateFingerprint::read(|part| {
+        let name = targets.entry_name(id, part);
+        if is_replaced_by(&kept.entries, &name) {
+            kept.path.join(name)
+        } else {
+            root.locate_after_recovery(&name)
+        }
+    })
+}
+
 /// Returns the files of a server's old state that the undo cannot bring back as they were.
-///
-/// The parts that were replaced come from the kept directory. The other parts must still be in the
-/// server's directory.
 fn lost_files(
     kept: &KeptState,
     server: &ServerRecord,
     targets: &ReplacementTargets,
     root: &Root,
 ) -> Vec<String> {
-    let available = StateFingerprint::read(|part| {
-        let name = targets.entry_name(&server.id, part);
-        if is_replaced_by(&kept.entries, &name) {
-            kept.path.join(name)
-        } else {
-            root.locate_after_recovery(&name)
-        }
-    });
+    let available = state_after_undo(kept, &server.id, targets, root);
     let mut lost = Vec::new();
     for path in server.before.differences(&available) {
         let part = path.split('/').next().unwrap_or(path);

@@ -29,7 +29,7 @@ use super::stage::{StagedState, verify_stage};
 use super::{Error, PreparedRestore, RestoreOptions};
 use crate::backup::NodeEntry;
 use crate::cluster::find_member_id;
-use crate::durable::{IoError, Presence, RECORD_FILE, parent, presence};
+use crate::durable::{IoError, Presence, RECORD_FILE, parent, presence, read_file};
 use crate::report::{Progress, with_sources};
 use crate::state::copy_mark::mark_as_copy;
 use crate::state::dir::parent_and_name;
@@ -226,6 +226,16 @@ impl Undo {
                 UndoStatus::Changed | UndoStatus::Unknown
             )
         });
+        for id in &evidence.already_undone {
+            let mark = destinations.targets.entry_name(id, COPY_MARK_FILE);
+            let current_mark = replacement.root().locate_after_recovery(&mark);
+            // A mark that the old state lacks shows that the interrupted undo found it outdated.
+            if has_entry(&current_mark)?
+                && read_mark(&current_mark) != read_mark(&kept.path.join(mark))
+            {
+                outdated_ids.push(id.clone());
+            }
+        }
         // Its old copy mark is left out, because it gets a new one below.
         for id in &outdated_ids {
             stage_plan.omit(&destinations.targets.entry_name(id, COPY_MARK_FILE));
@@ -286,6 +296,12 @@ fn verify_old_state(stage: &Stage, destinations: &Destinations) -> Result<Report
         return Ok(Report::from_findings(Vec::new()));
     }
     verify_stage(stage, destinations)
+}
+
+/// Returns the content of a copy mark, or `None` if it is missing or unreadable.
+fn read_mark(path: &Path) -> Option<Vec<u8>> {
+    const MAX_MARK_LEN: u64 = 4096;
+    read_file(path, MAX_MARK_LEN).ok()
 }
 
 /// Describes the verified servers as the manifest of a backup would.
