@@ -172,6 +172,11 @@ pub(super) fn snapshots_are_stale(servers: &[String]) -> Situation {
     ))
 }
 
+pub(super) fn cluster_file_is_outdated() -> Situation {
+    let text = "cluster.json describes an earlier cluster. The servers may need no repair.";
+    Situation(text.to_owned())
+}
+
 pub(super) fn replacement_was_interrupted() -> Situation {
     Situation("A command was interrupted while it was replacing the state.".to_owned())
 }

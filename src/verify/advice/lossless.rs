@@ -7,6 +7,7 @@ use crate::report::{Category, FindingId, Severity};
 use crate::state::dir::is_backup;
 use crate::state::{Node, is_corruption};
 use crate::verify::Report;
+use crate::verify::checks::cluster_file::is_about_outdated_file;
 use crate::verify::node_queries::{has_complete_log, is_about_server, node_ids};
 
 /// The errors that have a lossless repair whatever else is wrong, in the order of their repairs.
@@ -93,6 +94,11 @@ fn repair_files(report: &Report) -> Option<Repair> {
         if let Some(servers) = affected_servers(report, &[finding]) {
             return Some(Repair::FixFiles { finding, servers });
         }
+    }
+    if report.findings.iter().any(is_about_outdated_file) {
+        let finding = FindingId::ForeignState;
+        let servers = servers_with_finding(report, finding);
+        return Some(Repair::FixFiles { finding, servers });
     }
     move_leftover_snapshots(report)
 }

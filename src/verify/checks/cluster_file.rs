@@ -68,27 +68,66 @@ fn check_initial_members(file: &ClusterFile, nodes: &[Node]) -> Vec<Finding> {
         servers: file.servers.clone(),
     };
     let first_index = file.first_index();
-    let mut findings = Vec::new();
+    let mut differing = Vec::new();
+    let mut has_matching_server = false;
     for node in nodes {
         if let Some(entry) = &node.log.first_configuration
             && entry.index == first_index
-            && *entry.configuration != expected
         {
-            let message = format!(
-                "the members at index {first_index} differ from those in {CLUSTER_FILE}, so the \
-                 state and that file belong to different clusters"
-            );
-            let hint = "move either cluster.json or the server directories away, whichever \
-                        belongs to the other cluster";
-            findings.push(
-                Finding::error(FindingId::ForeignState, message)
-                    .in_node(&node.id)
-                    .at_index(first_index.0)
-                    .hint(hint),
-            );
+            if *entry.configuration == expected {
+                has_matching_server = true;
+            } else {
+                differing.push(node);
+            }
         }
     }
-    findings
+
+    let difference =
+        format!("the members at index {first_index} differ from those in {CLUSTER_FILE}");
+    let is_file_outdated = !has_matching_server
+        && differing
+            .iter()
+            .any(|node| has_gained_members(node, &expected));
+    let error = if is_file_outdated {
+        let message = format!(
+            "{difference}, which were added later. The file is probably left over from before the \
+             cluster was bootstrapped"
+        );
+        Finding::error(FindingId::ForeignState, message)
+            .in_file(CLUSTER_FILE)
+            .hint("if `status` shows your cluster, move the file away. op-conductor ignores it")
+    } else {
+        let message =
+            format!("{difference}, so the state and that file belong to different clusters");
+        Finding::error(FindingId::ForeignState, message)
+            .at_index(first_index.0)
+            .hint(
+                "move either cluster.json or the server directories away, whichever belongs to the \
+             other cluster",
+            )
+    };
+    differing
+        .iter()
+        .map(|node| error.clone().in_node(&node.id))
+        .collect()
+}
+
+/// Returns whether a server has run, and now has a quorum of the `listed` voters as members. A
+/// server that has bootstrapped itself by mistake stays alone.
+fn has_gained_members(node: &Node, listed: &Configuration) -> bool {
+    let Some(latest) = node.members() else {
+        return false;
+    };
+    let present = listed.voters().filter(|voter| {
+        let member = latest.configuration.server(&voter.id);
+        member.is_some_and(|member| member.address == voter.address)
+    });
+    node.has_been_used() && present.count() >= listed.quorum()
+}
+
+/// Returns whether `finding` blames an outdated `cluster.json`, and not the server's state.
+pub(crate) fn is_about_outdated_file(finding: &Finding) -> bool {
+    finding.is(FindingId::ForeignState) && finding.place.file.as_deref() == Some(CLUSTER_FILE)
 }
 
 /// Reports unused state on which a server other than the initial leader can win the first election.

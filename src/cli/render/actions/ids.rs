@@ -48,6 +48,7 @@ pub(crate) enum ActionId {
     SwapDatabases,
     MoveStateUp,
     MoveSnapshotsAside,
+    MoveClusterFileAside,
     RestoreReplacedState,
     RestoreDeletedDatabases,
     CutLog,

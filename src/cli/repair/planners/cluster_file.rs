@@ -1,7 +1,9 @@
-//! Finds the cluster.json that lists the members if the servers' own state does not.
+//! Finds the cluster.json of the checked servers, and plans the repair of an outdated one.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use crate::cli::repair::{RepairContext, RepairPlan, condition, situation, step};
 use crate::cluster::{CLUSTER_FILE, MembersFile};
 use crate::durable::{parent, read_file};
 use crate::raft::Configuration;
@@ -34,4 +36,19 @@ pub(super) fn find_cluster_file(dirs: &[PathBuf]) -> Option<LocatedClusterFile> 
         path,
         members: Configuration { servers },
     })
+}
+
+/// Plans to move away the cluster.json of `servers`, which describes an earlier cluster.
+pub(super) fn plan_move_cluster_file(
+    servers: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let mut files = BTreeSet::new();
+    for id in servers {
+        let dir = context.server_dir(id).path;
+        files.extend(find_cluster_file(&[dir]).map(|file| file.path));
+    }
+    let mut steps = Vec::from_iter(servers.first().map(|id| step::check_block_production(id)));
+    steps.push(step::move_cluster_files_aside(&files).only_if(condition::cluster_has_leader()));
+    RepairPlan::new(situation::cluster_file_is_outdated(), steps)
 }

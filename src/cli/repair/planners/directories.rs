@@ -1,5 +1,6 @@
 //! Plans repairs for directories and files that have the wrong name, place or size.
 
+use super::cluster_file::plan_move_cluster_file;
 use super::host_problems::{follow_hints, plan_start_fixes};
 use super::membership::add_server;
 use crate::cli::repair::step::{
@@ -57,6 +58,7 @@ pub(super) fn plan_file_fix(
             situation::snapshots_are_stale(servers),
             fix_each_and_verify(servers, context, step::move_snapshots_aside),
         ),
+        FindingId::ForeignState => plan_move_cluster_file(servers, context),
         FindingId::ServerIdMismatch => plan_correct_server_ids(servers, context),
         // The steps for another finding could do harm, so this one gets only its own hint.
         _ => plan_start_fixes(follow_hints(finding, context), context),

@@ -1,6 +1,7 @@
 //! Steps that move, rename or rewrite state directories and their files.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 use super::arguments::dir_or_placeholder;
 use super::{RepairStep, ServerDir, Starts};
@@ -93,6 +94,17 @@ pub(crate) fn move_snapshots_aside(dir: &ServerDir) -> RepairStep {
     RepairStep::new(ActionId::MoveSnapshotsAside, Starts::NoServer, text)
         .stops(dir)
         .command(command)
+}
+
+pub(crate) fn move_cluster_files_aside(files: &BTreeSet<PathBuf>) -> RepairStep {
+    let text = "Move cluster.json aside, and run `verify` again. op-conductor can keep running.";
+    let mut commands = Vec::new();
+    for file in files {
+        let path = shell_quote_path(file);
+        commands.push(format!("mv {path} {path}.old"));
+    }
+    RepairStep::new(ActionId::MoveClusterFileAside, Starts::NoServer, text)
+        .command(commands.join(" && "))
 }
 
 /// Completes an interrupted replacement with any command that writes state. `state_dir` is `None`
