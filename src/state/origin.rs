@@ -125,6 +125,13 @@ pub(crate) fn has_backup_name(path: &Path) -> bool {
         .is_some()
 }
 
+/// Returns whether any of a server's files are in a backup, or in a copy of one.
+pub(crate) fn is_in_backup(dir: &StateDir) -> bool {
+    real_locations(dir).iter().any(|location| {
+        is_in_named_backup(location) || location.parent().is_some_and(has_backup_markers)
+    })
+}
+
 /// Returns whether the directory is in a backup that has its original name, or in one of the Go tool.
 /// Neither expires, because a server that runs there is only a trial of the backup.
 fn is_in_named_backup(location: &Path) -> bool {
@@ -138,7 +145,7 @@ fn is_in_named_backup(location: &Path) -> bool {
 ///
 /// Both file names are common, so either one by itself is ignored if it clearly belongs to
 /// something else.
-fn has_backup_markers(root: &Path) -> bool {
+pub(crate) fn has_backup_markers(root: &Path) -> bool {
     let [manifest, sums] = BACKUP_MARKER_FILES.map(|name| root.join(name));
     match (may_exist(&manifest), may_exist(&sums)) {
         (true, true) => true,

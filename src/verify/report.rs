@@ -16,7 +16,8 @@ use super::term_history::TermHistory;
 use crate::payload::Release;
 use crate::raft::{Configuration, ConfigurationAt};
 use crate::report::{Finding, FindingId, Severity, sort_by_severity};
-use crate::state::Node;
+use crate::state::origin::is_in_backup;
+use crate::state::{Node, StateDir};
 
 /// The result of a verification: the checked servers, the findings and the startup forecast.
 #[derive(Debug)]
@@ -240,6 +241,18 @@ impl Report {
     /// Returns whether the checked servers can commit entries without any other server.
     pub(crate) fn has_local_quorum(&self) -> bool {
         advice::has_local_quorum(self)
+    }
+
+    /// Returns the servers that are in a backup, unless that has become their storage directory.
+    /// This inspects their directories, so their paths must still be valid.
+    pub(crate) fn servers_in_backup(&self) -> Vec<&Node> {
+        if self.has_finding(FindingId::BackupInService) {
+            return Vec::new();
+        }
+        let nodes = self.nodes.iter();
+        nodes
+            .filter(|node| is_in_backup(&StateDir::new(&node.path)))
+            .collect()
     }
 
     /// Returns whether the operator must act soon, which is possible even without an error.

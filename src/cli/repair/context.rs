@@ -8,7 +8,6 @@ use super::step::{self, MemberAddress, RepairStep, ServerDir, VerifyCommand, onl
 use crate::member::DrainForecast;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
-use crate::state::dir::is_backup;
 use crate::state::{Node, ReplacedState};
 use crate::verify::{RecoveryHead, Report, UnreachableMember, User, newest_replaced_state};
 
@@ -28,6 +27,8 @@ pub(crate) struct Invocation<'a> {
     pub services: BTreeMap<String, String>,
     /// The members that are running on the checked directories, by server id.
     pub running: BTreeMap<String, DrainForecast>,
+    /// Whether a checked directory is in a backup, which no step may change.
+    pub has_backup: bool,
 }
 
 /// The cluster for which steps are planned.
@@ -90,7 +91,7 @@ impl<'a> RepairContext<'a> {
     /// There is none if several directories were checked, or a backup, which must stay unchanged.
     pub(super) fn writable_state_dir(&self) -> Option<PathBuf> {
         match self.invocation.command.state_dirs {
-            [dir] if !is_backup(dir) && !dir.is_file() => Some(dir.clone()),
+            [dir] if !self.invocation.has_backup => Some(dir.clone()),
             _ => None,
         }
     }

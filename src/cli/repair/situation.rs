@@ -134,6 +134,11 @@ pub(super) fn corrupt_backup() -> Situation {
     Situation(text.to_owned())
 }
 
+pub(super) fn backup_shows_problem() -> Situation {
+    let text = "The servers had this problem when they were backed up. Do not change the backup.";
+    Situation(text.to_owned())
+}
+
 // Files must be moved, renamed or rewritten.
 
 pub(super) fn databases_are_swapped(servers: &[String]) -> Situation {

@@ -2,9 +2,7 @@
 
 use super::Repair;
 use super::finding_queries::{faulty_servers, has_error, is_state_error, servers_with_finding};
-use crate::durable::parent;
 use crate::report::{Category, FindingId, Severity};
-use crate::state::dir::is_backup;
 use crate::state::{Node, is_corruption};
 use crate::verify::Report;
 use crate::verify::checks::cluster_file::is_about_outdated_file;
@@ -19,11 +17,11 @@ const LOSSLESS_FILE_FINDINGS: [FindingId; 3] = [
 
 /// Returns the first lossless repair that the findings call for.
 pub(super) fn find_lossless_repair(report: &Report) -> Option<Repair> {
-    finish_interrupted_command(report)
+    replace_corrupt_backup(report)
+        .or_else(|| finish_interrupted_command(report))
         .or_else(|| move_nested_state(report))
         .or_else(|| repair_files(report))
         .or_else(|| follow_expected_plan(report))
-        .or_else(|| replace_corrupt_backup(report))
         .or_else(|| repair_host(report))
 }
 
@@ -157,12 +155,12 @@ fn follow_expected_plan(report: &Report) -> Option<Repair> {
 
 /// Returns the repair to take another backup, if a corrupt directory is part of a backup.
 fn replace_corrupt_backup(report: &Report) -> Option<Repair> {
-    let is_corrupt_backup = report.nodes.iter().any(|node| {
-        let is_in_backup = is_backup(&node.path) || is_backup(parent(&node.path));
-        is_in_backup && node.findings.iter().any(is_corruption)
-    });
-    let is_in_service = report.has_finding(FindingId::BackupInService);
-    (is_corrupt_backup && !is_in_service).then_some(Repair::ReplaceBackup)
+    let servers = report.servers_in_backup();
+    let is_corrupt = servers
+        .iter()
+        .flat_map(|node| &node.findings)
+        .any(is_corruption);
+    is_corrupt.then_some(Repair::ReplaceBackup)
 }
 
 /// Returns the repair for errors of the host, if the Raft state itself has none.

@@ -35,6 +35,8 @@ struct CheckedState {
     host: HostFacts,
     /// Whether the unsafe head was compared with execution clients.
     has_clients: bool,
+    /// The ids of the servers whose directories are in a backup.
+    ids_in_backup: Vec<String>,
 }
 
 impl CheckedState {
@@ -47,6 +49,8 @@ impl CheckedState {
     ) -> CheckedState {
         // The diagnosis reads the directories, and a path inside an archive cannot be read.
         let diagnosis = Diagnosis::new(&report);
+        let in_backup = report.servers_in_backup();
+        let ids_in_backup = in_backup.iter().map(|node| node.id.clone()).collect();
         for source in sources {
             source.replace_temp_paths_in_nodes(&mut report.nodes);
         }
@@ -55,6 +59,7 @@ impl CheckedState {
             diagnosis,
             host,
             has_clients,
+            ids_in_backup,
         }
     }
 }
@@ -352,6 +357,11 @@ fn plan_state_repair(
             .find_map(|cluster| usable_leader_rpc(cluster, &state.report)),
         services: state.host.services.clone(),
         running: forecast_drains(local.checked, local.all, clusters),
+        // A backup that was copied into an op-conductor's storage directory is that server's state.
+        has_backup: state
+            .ids_in_backup
+            .iter()
+            .any(|id| local.checked.iter().all(|conductor| conductor.id != *id)),
     };
     plan_repair(&state.report, &state.diagnosis, &invocation).render()
 }

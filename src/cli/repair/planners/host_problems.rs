@@ -5,6 +5,7 @@ use crate::cli::repair::{RepairContext, RepairPlan, condition, situation};
 use crate::durable::parent;
 use crate::report::{FindingId, Severity};
 use crate::state::dir::is_backup;
+use crate::state::origin::has_backup_name;
 use crate::verify::{VolumeFault, owner_of};
 
 /// Plans the `fixes` for intact state on which op-conductor cannot start, and a final check.
@@ -105,7 +106,7 @@ pub(super) fn plan_new_backup(context: &RepairContext<'_>) -> RepairPlan {
         .input_dirs
         .iter()
         .flat_map(|dir| [dir.as_path(), parent(dir)])
-        .find(|dir| dir.is_file() || is_backup(dir));
+        .find(|dir| dir.is_file() || is_backup(dir) || has_backup_name(dir));
     let steps = vec![step::verify_backup(backup), step::create_backup()];
     RepairPlan::new(situation::corrupt_backup(), steps)
 }

@@ -1,6 +1,7 @@
 //! Arranges the steps of each kind of [`Repair`]. [`plan_repair`] is the entry point.
 
 mod addresses;
+mod backups;
 mod cluster_file;
 mod directories;
 mod drain;
@@ -99,7 +100,11 @@ pub(crate) fn plan_repair(
     if !recommendation.unresolved.is_empty() {
         steps.push(step::verify_unresolved(&recommendation.unresolved));
     }
-    RepairPlan::new(situation, drain::guard_stops(steps, &context))
+    let plan = RepairPlan::new(situation, drain::guard_stops(steps, &context));
+    if invocation.has_backup {
+        return backups::without_changes(plan);
+    }
+    plan
 }
 
 /// Returns the steps for a repair outside the members' Raft state.

@@ -292,8 +292,8 @@ pub(super) fn generate_from_client(context: &RepairContext<'_>) -> Vec<RepairSte
 /// Returns where `generate` must write to replace the checked servers, and no others.
 pub(super) fn generate_target(context: &RepairContext<'_>) -> GenerateTarget {
     let output_dir = match context.directly_named_node() {
-        Some(node) => Some(parent(&node.path).to_owned()),
-        None => context.writable_state_dir(),
+        Some(node) if !context.invocation.has_backup => Some(parent(&node.path).to_owned()),
+        _ => context.writable_state_dir(),
     };
     let only_server = match (context.input_dirs, context.nodes) {
         ([_], [node]) => Some(node.id.clone()),

@@ -57,6 +57,13 @@ pub(crate) fn verify_each_cluster() -> RepairStep {
     RepairStep::new(ActionId::VerifyEachCluster, Starts::NoServer, text)
 }
 
+/// Sends the operator from a backup to the servers that it was taken from.
+pub(crate) fn verify_own_directories() -> RepairStep {
+    let text = "Run `verify` on the servers' own directories, and follow the steps in its output. \
+                If all servers are lost, pass the backup to `recover plan`.";
+    RepairStep::new(ActionId::VerifyStateFiles, Starts::NoServer, text)
+}
+
 pub(crate) fn verify_salvaged_state() -> RepairStep {
     let text = "Verify the salvaged state, and follow the steps in the output.";
     let command = format!("op-conductor-init verify {}", salvage_output_dir());

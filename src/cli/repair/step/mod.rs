@@ -121,6 +121,33 @@ impl RepairStep {
         self.action == ActionId::StopAllServers
     }
 
+    /// Returns whether the step changes files where they were checked. Steps that write new state
+    /// do not count, because they are given a directory that may be changed.
+    pub(super) fn changes_checked_files(&self) -> bool {
+        matches!(
+            self.action,
+            ActionId::ChangeOwner
+                | ActionId::ClearForRejoin
+                | ActionId::Compact
+                | ActionId::CutLog
+                | ActionId::MoveClusterFileAside
+                | ActionId::MoveDirectoryAside
+                | ActionId::MoveDirectoryUnlessJoining
+                | ActionId::MoveSnapshotsAside
+                | ActionId::MoveStateUp
+                | ActionId::RemoveSymlinkIfVolumeLost
+                | ActionId::RenameDirectory
+                | ActionId::IdentifyDirectory
+                | ActionId::RestoreReplacedState
+                | ActionId::SalvageInPlace
+                | ActionId::SwapDatabases
+        )
+    }
+
+    pub(super) fn is_unconditional(&self) -> bool {
+        self.conditions.is_empty() && !self.is_optional
+    }
+
     pub(super) fn stopped_server(&self) -> Option<&str> {
         self.stopped_server.as_deref()
     }
