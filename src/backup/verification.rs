@@ -35,22 +35,7 @@ pub fn verify(
     progress.expect(backup.manifest().total_size());
     let temp_dir_label = "verify";
     let content = BackupContent::read(&backup, temp_dir_label, progress)?;
-    let has_corrupt_files = content.findings.iter().any(|finding| {
-        finding.is_any(&[FindingId::BackupFileMissing, FindingId::BackupFileChanged])
-    });
-
-    let mut report = match verify_copies(&content.root, None, release, NO_PROGRESS) {
-        Ok(report) => report,
-        // The corrupt files explain the failure, and they are reported below.
-        Err(_) if has_corrupt_files => Report::from_findings(Vec::new()),
-        Err(error) => return Err(error.into()),
-    };
-    if !has_corrupt_files && backup.has_checksums() {
-        report.add(compare_nodes(backup.manifest(), &report));
-    }
-    report.add(content.findings);
-    // Servers that were copied while running are expected to differ in their last entries.
-    ignore_log_ends_of_running_servers(&backup.manifest().nodes, &mut report);
+    let report = content.verify(&backup, release, NO_PROGRESS)?;
     Ok(Verified { backup, report })
 }
 
@@ -80,6 +65,23 @@ impl BackupContent {
             });
         }
         BackupContent::unpack(backup, temp_dir_label, progress)
+    }
+
+    /// Verifies the Raft state of `backup`. The report includes the findings about its files.
+    pub(crate) fn verify(
+        &self,
+        backup: &Backup,
+        release: Option<Release>,
+        progress: &dyn Progress,
+    ) -> Result<Report, Error> {
+        let mut report = match verify_copies(&self.root, None, release, progress) {
+            Ok(report) => report,
+            // The corrupt files explain the failure, and they are reported below.
+            Err(_) if has_corrupt_files(&self.findings) => Report::from_findings(Vec::new()),
+            Err(error) => return Err(error.into()),
+        };
+        backup.complete_report(&mut report, &self.findings);
+        Ok(report)
     }
 
     /// Unpacks an archive to a temporary directory that is the same backup, with its manifest.
@@ -138,6 +140,17 @@ impl BackupContent {
 pub(crate) type CreateTarget<'a> = &'a mut dyn FnMut(&FileEntry) -> Result<Option<File>, Error>;
 
 impl Backup {
+    /// Completes a `report` on the servers of this backup with what the manifest shows.
+    /// `file_findings` are the result of [`Backup::check_files`].
+    pub(crate) fn complete_report(&self, report: &mut Report, file_findings: &[Finding]) {
+        if !has_corrupt_files(file_findings) && self.has_checksums() {
+            report.add(compare_nodes(self.manifest(), report));
+        }
+        report.add(file_findings.iter().cloned());
+        // Servers that were copied while running are expected to differ in their last entries.
+        ignore_log_ends_of_running_servers(&self.manifest().nodes, report);
+    }
+
     /// Checks every file against the manifest, without copying it.
     pub(super) fn check_files_in_place(
         &self,
@@ -239,6 +252,11 @@ impl Backup {
     }
 }
 
+fn has_corrupt_files(findings: &[Finding]) -> bool {
+    let ids = [FindingId::BackupFileMissing, FindingId::BackupFileChanged];
+    findings.iter().any(|finding| finding.is_any(&ids))
+}
+
 /// Formats the length of a file. If the file is longer than expected, it was not read to its end,
 /// so `read_len` is only a lower bound.
 fn describe_len(read_len: u64, expected_len: u64) -> String {
@@ -249,7 +267,7 @@ fn describe_len(read_len: u64, expected_len: u64) -> String {
     }
 }
 
-fn corrupt_file_finding(id: FindingId, path: &str, message: String) -> Finding {
+pub(super) fn corrupt_file_finding(id: FindingId, path: &str, message: String) -> Finding {
     Finding::error(id, message).in_file(path).hint(
         "use a different backup or create a new one, and check the disk that holds this backup",
     )

@@ -127,6 +127,9 @@ pub enum Error {
         /// The error of the connection.
         cause: String,
     },
+    /// The state is a backup whose files cannot be read.
+    #[error(transparent)]
+    Backup(#[from] crate::backup::Error),
 }
 
 impl From<DockerError> for Error {

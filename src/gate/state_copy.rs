@@ -8,6 +8,7 @@ use super::address_map::{MovedServer, plan_address_changes};
 use super::boot_or_upgrade::Job;
 use super::node_spec::RaftAddress;
 use super::{BackupUse, Error, POLL_INTERVAL, SampleBlock};
+use crate::backup::{DirectoryUse, compare_with_manifest};
 use crate::durable::{TempDir, temp_dir};
 use crate::payload::{Head, Version};
 use crate::raft::Configuration;
@@ -74,7 +75,8 @@ impl StateCopy {
         }
 
         // The original is verified, because the copy contains only the files that Raft reads.
-        let report = verify(path, None, &())?;
+        let mut report = verify(path, None, &())?;
+        compare_with_manifest(path, DirectoryUse::Unknown, &mut report, &())?;
         let state = StateCopy::prepare(root, &report, path);
         drop(locks);
         state

@@ -91,6 +91,8 @@ use crate::state::Error;
 ///
 /// If `release` is given, also checks that this op-conductor release can decode the payloads.
 ///
+/// This ignores the manifest of a backup. Use [`backup::verify`](crate::backup::verify) for one.
+///
 /// A problem in the state is a finding of the report. An error means that nothing could be checked.
 ///
 /// # Examples

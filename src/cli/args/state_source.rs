@@ -4,7 +4,7 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use crate::backup::{Backup, BackupContent, Catalog, EXTENSION};
+use crate::backup::{self, Backup, BackupContent, Catalog, DirectoryUse, EXTENSION};
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
@@ -12,6 +12,7 @@ use crate::cli::render::text::shell_quote_path;
 use crate::durable::TempDir;
 use crate::report::{Finding, Severity};
 use crate::state::{Node, ServerDirs};
+use crate::verify::Report;
 
 /// The state that `--state-dir` names. For a directory of backups, this is the latest backup.
 pub(crate) struct StateSource {
@@ -19,6 +20,10 @@ pub(crate) struct StateSource {
     pub(crate) display_path: PathBuf,
     /// The temporary directory to which the backup was unpacked, if it was.
     unpacked: Option<TempDir>,
+    /// The archive that was unpacked, and the warnings about its files.
+    archive: Option<(Backup, Vec<Finding>)>,
+    /// The directory of backups from which the backup was selected, if it was.
+    selected_from: Option<PathBuf>,
 }
 
 impl StateSource {
@@ -30,10 +35,20 @@ impl StateSource {
         restore: impl Fn(&Path) -> Result<TempDir, Failure>,
     ) -> Result<StateSource, Failure> {
         let backup = find_backup(path);
-        Ok(StateSource {
-            unpacked: backup.as_deref().map(restore).transpose()?,
-            display_path: backup.unwrap_or_else(|| path.to_owned()),
-        })
+        let mut source = StateSource::new(path, backup.as_deref());
+        source.unpacked = backup.as_deref().map(restore).transpose()?;
+        Ok(source)
+    }
+
+    /// Returns the source for `path`, which stands for `backup` if there is one.
+    fn new(path: &Path, backup: Option<&Path>) -> StateSource {
+        let display_path = backup.unwrap_or(path).to_owned();
+        StateSource {
+            selected_from: (display_path != path).then(|| path.to_owned()),
+            display_path,
+            unpacked: None,
+            archive: None,
+        }
     }
 
     /// Opens `path`, and unpacks only an archive. A backup that is a directory is read in place.
@@ -43,11 +58,35 @@ impl StateSource {
     /// problem.
     pub(crate) fn open_unpacking_archive(path: &Path) -> Result<StateSource, Failure> {
         let backup = find_backup(path);
-        let archive = backup.as_deref().filter(|backup| !backup.is_dir());
-        Ok(StateSource {
-            unpacked: archive.map(unpack_archive).transpose()?.flatten(),
-            display_path: backup.unwrap_or_else(|| path.to_owned()),
-        })
+        let mut source = StateSource::new(path, backup.as_deref());
+        if let Some(archive) = backup.filter(|backup| !backup.is_dir()) {
+            let (archive, content) = unpack_archive(&archive)?;
+            source.unpacked = content.unpacked;
+            source.archive = Some((archive, content.findings));
+        }
+        Ok(source)
+    }
+
+    /// Adds to `report` how the state differs from the manifest of its backup, if it has one.
+    pub(crate) fn compare_with_manifest(
+        &self,
+        mut usage: DirectoryUse,
+        report: &mut Report,
+    ) -> Result<(), Failure> {
+        if let Some((archive, findings)) = &self.archive {
+            archive.complete_report(report, findings);
+            return Ok(());
+        }
+        if self.selected_from.is_some() {
+            usage = DirectoryUse::Backup;
+        }
+        let progress = ProgressBar::bytes("verify");
+        Ok(backup::compare_with_manifest(
+            self.path(),
+            usage,
+            report,
+            &progress,
+        )?)
     }
 
     /// Returns the directory that contains the state.
@@ -103,7 +142,7 @@ impl ShownState {
         };
         let source =
             StateSource::open_unpacking_archive(source_path).map_err(Failure::into_incomplete)?;
-        let is_latest_backup = source.display_path != source_path;
+        let is_latest_backup = source.selected_from.is_some();
         if is_latest_backup {
             notice(format_args!(
                 "note: reading the latest backup, {}",
@@ -174,16 +213,14 @@ fn find_backup(path: &Path) -> Option<PathBuf> {
 }
 
 /// Unpacks an archive to a temporary directory, which every command then takes for that backup.
-fn unpack_archive(path: &Path) -> Result<Option<TempDir>, Failure> {
-    let content = Backup::open(path)
-        .and_then(|backup| {
-            BackupContent::unpack_as_backup(&backup, &ProgressBar::bytes("unpacking"))
-        })
-        .map_err(|error| Failure::from(error).context("--state-dir"))?;
-    let mut errors = content.findings;
+fn unpack_archive(path: &Path) -> Result<(Backup, BackupContent), Failure> {
+    let archive = Backup::open(path).map_err(state_dir_failure)?;
+    let content = BackupContent::unpack_as_backup(&archive, &ProgressBar::bytes("unpacking"))
+        .map_err(state_dir_failure)?;
+    let mut errors = content.findings.clone();
     errors.retain(|finding| finding.severity == Severity::Error);
     if errors.is_empty() {
-        Ok(content.unpacked)
+        Ok((archive, content))
     } else {
         Err(unusable_backup(path, &errors))
     }
@@ -204,4 +241,8 @@ pub(crate) fn unusable_backup(backup: &Path, findings: &[Finding]) -> Failure {
         "for details, run `op-conductor-init backups verify {}`",
         shell_quote_path(backup)
     ))
+}
+
+pub(crate) fn state_dir_failure(error: backup::Error) -> Failure {
+    Failure::from(error).context("--state-dir")
 }

@@ -59,6 +59,7 @@ finding_ids! {
     BackupServerMismatch = "BACKUP-005", BackupMetadata, Other;
     BackupFromGoTool = "BACKUP-006", BackupMetadata, Other;
     BackupSourceCorrupt = "BACKUP-007", BackupMetadata, Other;
+    BackupCopyChanged = "BACKUP-008", BackupMetadata, Other;
 
     EmptyFile = "BOLT-001", BoltContent, Unreadable;
     NoValidMeta = "BOLT-002", BoltContent, UnreadableAndStartFails;

@@ -160,7 +160,11 @@ fn replace_corrupt_backup(report: &Report) -> Option<Repair> {
         .iter()
         .flat_map(|node| &node.findings)
         .any(is_corruption);
-    is_corrupt.then_some(Repair::ReplaceBackup)
+    let differs_from_manifest = report.findings.iter().any(|finding| {
+        finding.severity == Severity::Error
+            && (finding.is_in(Category::BackupContent) || finding.is_in(Category::BackupMetadata))
+    });
+    (is_corrupt || differs_from_manifest).then_some(Repair::ReplaceBackup)
 }
 
 /// Returns the repair for errors of the host, if the Raft state itself has none.

@@ -8,6 +8,7 @@ use super::input_errors::read_failure;
 use super::options::CheckOptions;
 use super::output::{StateCheckOutcome, write_outcome};
 use super::running_members::forecast_drains;
+use crate::backup::DirectoryUse;
 use crate::cli::args::state_source::StateSource;
 use crate::cli::args::values;
 use crate::cli::commands::running_cluster::query_local_clusters;
@@ -99,7 +100,7 @@ pub(super) fn check(
     let sources = open_sources(options, dirs)?;
 
     // Gather the facts. The other queries need to know which servers the files belong to.
-    let files = read_state(options, format, &sources, local.checked, local.processes)?;
+    let mut files = read_state(options, format, &sources, local.checked, local.processes)?;
     let unmet_expectations = match &expected {
         Some(expected) => expected.compare(&files)?,
         None => Vec::new(),
@@ -113,6 +114,13 @@ pub(super) fn check(
     )?;
     let clients = clients_at_read_time(&options.clients, clients_before, &files)?;
     refuse_unknown_servers(&clients, &files)?;
+    let usage = match host.lock_holder {
+        Some(_) => DirectoryUse::Running,
+        None => DirectoryUse::Unknown,
+    };
+    for source in &sources {
+        source.compare_with_manifest(usage, &mut files)?;
+    }
 
     // Derive the findings, the forecast and the repair from them.
     let has_clients = !clients.is_empty();
