@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::archive::{self, EXTENSION};
+use super::destination::Destination;
 use super::error::Error;
 use super::manifest::{Layout, MANIFEST_FILE, Manifest, SUMS_FILE};
 use super::names::{backup_name, candidate_names, holds_live_state};
@@ -41,7 +42,8 @@ pub fn backup(
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<NewBackup, Error> {
-    let (new_backup, _) = backup_all(&[state_dir], backup_dir, format, lock_timeout, progress)?;
+    let destination = Destination::in_directory(backup_dir, format);
+    let (new_backup, _) = backup_all(&[state_dir], destination, lock_timeout, progress)?;
     Ok(new_backup)
 }
 
@@ -49,8 +51,7 @@ pub fn backup(
 /// servers has ever run.
 pub(crate) fn backup_all(
     state_dirs: &[&Path],
-    backup_dir: &Path,
-    format: BackupFormat,
+    destination: Destination<'_>,
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<(NewBackup, bool), Error> {
@@ -62,13 +63,15 @@ pub(crate) fn backup_all(
         servers.refuse_uninspected_members(&[])?;
     }
     check_unique_ids(&server_dirs)?;
-    check_outside_state(backup_dir, state_dirs, &server_dirs)?;
-    check_holds_no_state(backup_dir, &server_dirs)?;
+    check_outside_state(destination.directory, state_dirs, &server_dirs)?;
+    if destination.name.is_none() {
+        check_holds_no_state(destination.directory, &server_dirs)?;
+    }
     check_not_interrupted(&sources)?;
 
     let total_len = server_dirs.iter().map(estimate_backup_len).sum();
     progress.expect(total_len);
-    let output = begin_output(backup_dir, format, total_len)?;
+    let output = begin_output(destination.directory, destination.format, total_len)?;
 
     let mut writer = BackupWriter::new(output, empty_manifest(state_dirs, &sources), progress);
     if let Some(cluster_file) = find_cluster_file(&sources)? {
@@ -79,7 +82,7 @@ pub(crate) fn backup_all(
     check_not_interrupted(&sources)?;
 
     let (output, manifest) = writer.finish();
-    let path = publish(output, &manifest, format)?;
+    let path = publish(output, &manifest, destination)?;
     let left_out = sources.iter().flat_map(find_excluded_files).collect();
     let has_run = report.nodes.iter().any(Node::has_been_used);
     Ok((
@@ -261,7 +264,7 @@ fn find_cluster_file(sources: &[ServerDirs]) -> Result<Option<PathBuf>, IoError>
 fn publish(
     mut output: AtomicCreate,
     manifest: &Manifest,
-    format: BackupFormat,
+    destination: Destination<'_>,
 ) -> Result<PathBuf, Error> {
     let manifest_bytes = manifest.encode();
     output.write_file(
@@ -277,7 +280,7 @@ fn publish(
     )?;
 
     let name = backup_name(manifest);
-    let (staged_name, extension) = match format {
+    let (staged_name, extension) = match destination.format {
         BackupFormat::Directory => (STAGED_DIR, ""),
         BackupFormat::Archive => {
             convert_to_archive(&mut output, manifest, &name)?;
@@ -296,7 +299,10 @@ fn publish(
         .iter()
         .filter(|file| file.path != CLUSTER_FILE || file.mode & 0o004 == 0);
     output.inherit_owner(private_files.map(|file| file.uid))?;
-    Ok(output.publish(staged_name, candidate_names(&name, extension))?)
+    Ok(match destination.name {
+        Some(chosen) => output.publish(staged_name, [chosen.to_owned()])?,
+        None => output.publish(staged_name, candidate_names(&name, extension))?,
+    })
 }
 
 /// Packs the staged directory into an archive, removes the directory, and fails if the archive does

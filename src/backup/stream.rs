@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::create::{NewBackup, backup_all};
+use super::destination::Destination;
 use super::error::Error;
 use super::open::BackupFormat;
 use crate::durable::{IoError, open_file, temp_dir};
@@ -55,8 +56,7 @@ impl StagedArchive {
         let stage = temp_dir("stream").map_err(Error::from)?;
         let (backup, has_run) = backup_all(
             state_dirs,
-            stage.path(),
-            BackupFormat::Archive,
+            Destination::in_directory(stage.path(), BackupFormat::Archive),
             lock_timeout,
             progress,
         )?;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::backup::{self, BackupFormat, Error, NewBackup};
+use crate::backup::{self, BackupFormat, Destination, Error, NewBackup};
 use crate::cli::args::path_url::looks_remote;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption};
 use crate::cli::args::standard_streams::STREAM_PATH;
@@ -42,7 +42,7 @@ op-conductor can keep running during a backup. Back up all servers of a cluster
 together if you can, because `restore` refuses to restore a single server if
 that could lose blocks.
 
-The backup is named <TO>/raft-backup-<UTC time>. The name of a single
+In a directory, the backup is named raft-backup-<UTC time>. The name of a single
 server's backup ends with the server id. In the output, \"rebuilt\" means that a
 busy database was copied entry by entry instead of byte for byte.
 
@@ -68,8 +68,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIR", required = true)]
     state_dir: Vec<PathBuf>,
 
-    /// Directory in which to create the backup, or - to write an archive to standard output. The
-    /// directory must be outside the state directory
+    /// Directory in which to create the backup, a new file NAME.tar.zst, or - to write an archive to
+    /// standard output. It must be outside the state directory
     #[arg(long, value_name = "TO")]
     backup_dir: PathBuf,
 
@@ -130,6 +130,7 @@ impl Options {
         } else {
             BackupFormat::Directory
         };
+        let destination = Destination::resolve(&self.backup_dir, backup_format)?;
         // A new destination of this form has been refused, but an existing one may be the result of
         // the same mistake. A quiet run warns too, because it is typically a scheduled job.
         if let Some(path) = self.backup_dir.to_str()
@@ -143,12 +144,11 @@ impl Options {
         interruption::print_on_ctrl_c(format!(
             "note: the backup was interrupted. Its files may remain in a hidden directory in {}, \
              which the next backup removes",
-            self.backup_dir.display()
+            destination.directory.display()
         ));
         backup::backup_all(
             &self.state_dirs(),
-            &self.backup_dir,
-            backup_format,
+            destination,
             self.lock_timeout.get(),
             &ProgressBar::bytes("backup"),
         )

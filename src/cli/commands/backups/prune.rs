@@ -63,6 +63,11 @@ impl PruneOptions {
 
     /// Prints a note or a warning for everything that was not handled according to `--keep`.
     fn report_exceptions(&self, pruned: &PruneReport) {
+        if pruned.kept.is_empty() {
+            notice(
+                "note: only backups whose names begin with raft-backup- are counted and removed",
+            );
+        }
         for name in &pruned.last_sound {
             notice(format_args!(
                 "note: also kept {name}, because no newer backup of the same servers passes \
