@@ -5,6 +5,7 @@
 
 use std::fs::File;
 use std::io;
+use std::io::ErrorKind::{InvalidInput, Unsupported};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -76,13 +77,16 @@ impl StagedArchive {
         })
     }
 
-    /// Writes the archive to `stream`. If that is a regular file, it is also synced to disk.
+    /// Writes the archive to `stream`. A regular file is also synced, if its file system can do that.
     pub(crate) fn write_to(&mut self, stream: &mut File) -> io::Result<()> {
         io::copy(&mut self.file, stream)?;
-        if stream.metadata()?.is_file() {
-            stream.sync_all()?;
+        if !stream.metadata()?.is_file() {
+            return Ok(());
         }
-        Ok(())
+        match stream.sync_all() {
+            Err(error) if matches!(error.kind(), Unsupported | InvalidInput) => Ok(()),
+            result => result,
+        }
     }
 }
 

@@ -45,9 +45,9 @@ pub(crate) struct AtomicCreate {
 
 impl AtomicCreate {
     /// Creates `destination` if it is missing, removes abandoned stages from it, and creates a new
-    /// stage in it.
+    /// stage in it. Modes are set only where that is possible, because a backup's manifest has them.
     pub(crate) fn begin(destination: &Path) -> Result<AtomicCreate, Error> {
-        AtomicCreate::begin_with_disk(Disk::default(), destination)
+        AtomicCreate::begin_with_disk(Disk::with_optional_modes(), destination)
     }
 
     /// Begins like [`AtomicCreate::begin`], and makes all changes through `disk`.

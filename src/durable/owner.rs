@@ -98,7 +98,9 @@ impl Owners {
                 if required.is_none()
                     && matches!(
                         error.kind(),
-                        ErrorKind::PermissionDenied | ErrorKind::InvalidInput
+                        ErrorKind::PermissionDenied
+                            | ErrorKind::InvalidInput
+                            | ErrorKind::Unsupported
                     ) =>
             {
                 Ok(())

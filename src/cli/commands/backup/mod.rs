@@ -19,6 +19,7 @@ use crate::cli::render::json::backup::BackupOutput;
 use crate::cli::render::output::{error_if_quiet, notice, warn_even_if_quiet};
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::limited_lines;
+use crate::durable;
 use crate::report::{Finding, FindingId};
 use crate::state::Validity;
 
@@ -26,6 +27,10 @@ use crate::state::Validity;
 pub(super) const UNUSED_STATE_NOTE: &str = "note: op-conductor has not used this state yet. If \
                                             op-conductor is already running, check that its \
                                             --raft.storage.dir is the directory that was backed up";
+
+const UNSUPPORTED_MOUNT_HINT: &str = "if the destination cannot rename or sync files, like a mount \
+                                      of an object store, write an archive in one pass with \
+                                      `backup DIR - > FILE`";
 
 const HELP: &str = "\
 Examples:
@@ -152,7 +157,14 @@ impl Options {
             self.lock_timeout.get(),
             &ProgressBar::bytes("backup"),
         )
-        .map_err(backup_failure)
+        .map_err(|error| match &error {
+            Error::Io(cause) | Error::Durable(durable::Error::Io(cause))
+                if cause.is_unsupported() =>
+            {
+                Failure::new(error).hint(UNSUPPORTED_MOUNT_HINT)
+            }
+            _ => backup_failure(error),
+        })
     }
 
     fn state_dirs(&self) -> Vec<&Path> {
