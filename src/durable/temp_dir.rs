@@ -65,7 +65,10 @@ impl AsRef<Path> for TempDir {
 /// Creates a directory in `TMPDIR`. `purpose` becomes part of its name.
 pub(crate) fn temp_dir(purpose: &str) -> Result<TempDir, IoError> {
     let parent = std::env::temp_dir();
-    TempDir::new_in(&parent, purpose).map_err(IoError::context("creating a directory in", &parent))
+    TempDir::new_in(&parent, purpose).map_err(IoError::context(
+        "creating a directory in TMPDIR, which is",
+        &parent,
+    ))
 }
 
 #[cfg(test)]

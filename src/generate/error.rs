@@ -101,7 +101,8 @@ impl Error {
             Error::Read(state::Error::Io(error))
                 if error.source.kind() == std::io::ErrorKind::PermissionDenied =>
             {
-                "run this command as the user that op-conductor runs as"
+                "the user of op-conductor must own the state, and run this command. `verify DIR \
+                 --preflight --user UID:GID` prints the command that corrects the owner"
             }
             Error::State(error) => return error.hint(),
             Error::Durable(error) => return error.hint(),

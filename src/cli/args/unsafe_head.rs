@@ -384,13 +384,15 @@ fn estimate_block_seconds(endpoint: &Endpoint, head: &Head) -> u64 {
 fn hint_for_load_error(error: &Error) -> Option<&'static str> {
     match error {
         Error::Envelope(EnvelopeError::Hash { .. }) => Some(
-            "the block was modified, or belongs to a hard fork that this release does not \
+            "check that the block is from the L2 chain, and not from L1. Otherwise, \
+             the block was modified, or belongs to a hard fork that this release does not \
              support. After a hard fork, upgrade op-conductor-init, because this release would \
              leave out the new fields. To accept the block anyway, add --no-hash-check",
         ),
         Error::Envelope(EnvelopeError::NewerLayout { .. }) => Some(UPGRADE_HINT),
         Error::UnencodableTransaction { .. } => Some(
-            "use --execution-rpc URL, which fetches the raw transaction, or pass the block as an SSZ \
+            "check that the block is from the L2 chain, and not from L1. If so, \
+             use --execution-rpc URL, which fetches the raw transaction, or pass the block as an SSZ \
              envelope or as a response of engine_getPayload",
         ),
         Error::RawTransactionUnavailable { .. } | Error::RawTransactionHash { .. } => Some(

@@ -5,6 +5,7 @@ mod message;
 use std::{fmt, io};
 
 pub(crate) use message::Message;
+use rustix::process::geteuid;
 use serde::Serialize;
 
 use crate::state::dir;
@@ -35,6 +36,22 @@ pub(crate) fn upload_hint() -> Message {
         "to send the backup to another host, pipe it to a tool such as rclone or ssh. Replace \
          DIR and REMOTE:PATH in:\n{UPLOAD_COMMANDS}"
     ))
+}
+
+/// Returns the hint for files that this process may not open. `owner_uid` is their owner, if known.
+pub(crate) fn permission_hint(owner_uid: Option<u32>) -> String {
+    let owner = match owner_uid {
+        Some(uid) if uid == geteuid().as_raw() => {
+            return "this user owns the files, so check their modes".to_owned();
+        }
+        Some(uid) => format!("user {uid}, who owns the files"),
+        None => "the user who owns the files".to_owned(),
+    };
+    if geteuid().is_root() {
+        format!("root has no special access here, so run this command as {owner}")
+    } else {
+        format!("run this command with sudo, or as {owner}")
+    }
 }
 
 /// The outcome of a command that ran to its end and printed a result.
@@ -252,7 +269,7 @@ impl Failure {
     /// Returns the hint that was set, or else a general one if a permission was denied.
     fn effective_hint(&self) -> Option<Message> {
         if self.hint.is_none() && self.is_permission_denied() {
-            return Some("run this command with sudo, or as the user who owns the files".into());
+            return Some(permission_hint(None).into());
         }
         self.hint.clone()
     }

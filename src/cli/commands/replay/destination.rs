@@ -161,7 +161,9 @@ impl Destination {
     ) -> Result<T, Failure> {
         match &self.local {
             Some(process) => run_beside(process, self.own_netns_id, work).map_err(|error| {
-                Failure::new(error).hint(format!("run this command as root, or {GIVE_URLS}"))
+                Failure::new(error).hint(format!(
+                    "{GIVE_URLS}, or run this command with CAP_SYS_ADMIN, as sudo on the host does"
+                ))
             }),
             None => Ok(work()),
         }

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::cli::failure::{Failure, Message};
+use crate::cli::failure::{Failure, Message, permission_hint};
 use crate::cli::render::text::name_list;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cli::repair::{VerifyCommand, plan_for_empty_directory};
@@ -29,7 +29,7 @@ pub(super) fn read_failure(error: state::Error) -> Failure {
         state::Error::NoState { path } if is_empty_dir(path) => empty_directory_hint(path),
         state::Error::NoState { path } => nested_state_hint(path).map(Message::from),
         state::Error::Io(error) if error.source.kind() == ErrorKind::PermissionDenied => {
-            permission_hint(&error.path).map(Message::from)
+            Some(permission_hint(owner_uid(&error.path)).into())
         }
         state::Error::Io(error) if error.source.kind() == ErrorKind::NotFound => {
             Some(MISSING_DIRECTORY_HINT.into())
@@ -65,15 +65,10 @@ fn nested_state_hint(path: &Path) -> Option<String> {
     ))
 }
 
-/// Names the owner of `path`, or of its closest ancestor that can be inspected.
-fn permission_hint(path: &Path) -> Option<String> {
-    let uid = path
-        .ancestors()
-        .find_map(|ancestor| ancestor.metadata().ok())?
-        .uid();
-    Some(format!(
-        "run the command with sudo, or as user {uid}, who owns the files"
-    ))
+/// Returns the owner of `path`, or of its closest ancestor that can be inspected.
+fn owner_uid(path: &Path) -> Option<u32> {
+    path.ancestors()
+        .find_map(|ancestor| Some(ancestor.metadata().ok()?.uid()))
 }
 
 /// Returns the sorted directories with state, at most `depth` levels below `path`. Symbolic links

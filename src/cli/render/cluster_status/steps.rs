@@ -1095,7 +1095,7 @@ pub(super) fn for_unobserved_cluster(
 pub(super) fn run_as_root() -> RenderedStep {
     step(
         ActionId::VerifyAsRoot,
-        "Run `status` as root, to inspect the processes of other users",
+        "Run `status` with all privileges, outside any container, to inspect other processes",
         Some("sudo op-conductor-init status".to_owned()),
     )
 }

@@ -24,7 +24,7 @@ pub(crate) fn verify_unresolved(codes: &[&str]) -> RepairStep {
 
 pub(crate) fn verify_with_read_access(servers: &[String]) -> RepairStep {
     let text = format!(
-        "Run `verify` again as a user that can read all files of {}, such as root.",
+        "Run `verify` again as a user that can read all files of {}, such as their owner.",
         join_with_and(servers)
     );
     RepairStep::new(ActionId::VerifyAsRoot, Starts::NoServer, text)
