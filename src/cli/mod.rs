@@ -325,6 +325,9 @@ fn finish(result: Result<Verdict, Failure>, argv: &Argv<'_>) -> ExitCode {
             if argv.flag("--lock-timeout").is_some() {
                 failure = failure.suggest_lock_timeout();
             }
+            if let Some(hint) = args::nested_backups::hint_for_command(argv) {
+                failure = failure.hint(hint);
+            }
             failure_report::report(failure, argv)
         }
     }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::BackupsFormat;
 use super::metrics::render_list_metrics;
 use crate::backup::{Backup, BackupInfo, Catalog};
+use crate::cli::args::nested_backups;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
 use crate::cli::render::output::{error_if_quiet, print, print_json};
@@ -78,6 +79,9 @@ fn render_list(catalog: &Catalog) -> String {
             "warning: {} {problem}",
             backup.info.name
         )));
+    }
+    if let Some(hint) = nested_backups::hint(&catalog.directory) {
+        warnings.push(format!("warning: {hint}\n"));
     }
     let cluster_count = catalog.cluster_count();
     if cluster_count > 1 {
