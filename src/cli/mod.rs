@@ -277,6 +277,7 @@ fn resolve(
     let normalized = normalize::normalize_values(argv);
     argv.check_output_paths()?;
     files_read.and(positionals_assigned).and(normalized)?;
+    argv.set_inherited_state_dirs_aside();
 
     let processes = Processes::for_discovery();
     default_directory::add_if_missing(argv, || processes.discover(), "./raft-state".as_ref())

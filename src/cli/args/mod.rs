@@ -35,7 +35,7 @@ pub(crate) mod redact;
 pub(crate) mod rpc_targets;
 pub(crate) mod secret;
 pub(crate) mod shared;
-mod special_flags;
+pub(crate) mod special_flags;
 pub(crate) mod standard_streams;
 pub(crate) mod state_source;
 pub(crate) mod unsafe_head;

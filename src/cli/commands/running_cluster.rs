@@ -28,6 +28,8 @@ use crate::verify::Report;
 
 /// The situation in the JSON output, if it describes only running clusters.
 pub(super) const NO_FILES_CHECKED: &str = "No state files were checked. See `live`.";
+/// The situation in the JSON output, if files have passed and the verdict is that of the clusters.
+pub(super) const FILES_HAVE_NO_ERRORS: &str = "The state files have no errors. See `live`.";
 
 /// The output format for a running cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -57,6 +59,8 @@ pub(crate) struct RunningClusterCheck<'a> {
     /// The file of `--expect`, and its path.
     pub(super) expected: Option<(MembersFile, PathBuf)>,
     pub(super) saved_blocks: Option<&'a Path>,
+    /// The report on state files that were checked too and have passed, and their path.
+    pub(super) files: Option<(Report, PathBuf)>,
     pub(super) format: Format,
     pub(super) verbosity: Verbosity,
     pub(super) junit: Option<&'a Path>,
@@ -172,7 +176,7 @@ impl RunningClusterCheck<'_> {
         let text = cluster_status::render_text(reports, self.verbosity);
         match self.format {
             Format::Text => print(&text)?,
-            Format::Json => print_as_json(reports, verdict)?,
+            Format::Json => print_as_json(reports, self.files.as_ref(), verdict)?,
             Format::Prometheus => print(&cluster_status::render_gauges(
                 reports,
                 jiff::Timestamp::now(),
@@ -247,13 +251,21 @@ struct OutputWithError<T> {
     error: Option<ErrorJson>,
 }
 
-/// Prints the JSON output of `verify`, without any results for state files.
-fn print_as_json(clusters: &[ClusterReport], verdict: Verdict) -> Result<(), Failure> {
+/// Prints the JSON output of `verify`, with the report on `files` if any were checked.
+fn print_as_json(
+    clusters: &[ClusterReport],
+    files: Option<&(Report, PathBuf)>,
+    verdict: Verdict,
+) -> Result<(), Failure> {
     let empty_report = Report::from_findings(Vec::new());
-    let plan = RenderedPlan::without_steps(NO_FILES_CHECKED);
+    let (report, path, situation) = match files {
+        Some((report, path)) => (report, path.as_path(), FILES_HAVE_NO_ERRORS),
+        None => (&empty_report, Path::new(""), NO_FILES_CHECKED),
+    };
+    let plan = RenderedPlan::without_steps(situation);
     let live = cluster_status::to_json(clusters);
-    let mut output =
-        json::verify_output(Path::new(""), &empty_report, None, 0, &plan, &live, verdict);
+    let mut output = json::verify_output(path, report, None, 0, &plan, &live, verdict)
+        .with_forecast(empty_report.forecast());
     if let Some(status) = clusters.first().and_then(ClusterReport::status) {
         output = output.with_running_outlook(status);
     }

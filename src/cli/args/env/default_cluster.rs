@@ -3,9 +3,8 @@
 //! It is not a general name of `--members`, for two reasons. In `generate` and `recover plan`, that
 //! flag sets the membership. And a general variable would override a command's own config key.
 
-use super::{Environment, overrides, split_setting};
+use super::{Environment, overrides, overriding_args, split_setting};
 use crate::cli::args::argv::Argv;
-use crate::cli::args::special_flags::STATE_FILE_FLAGS;
 
 pub(super) const CLUSTER_ENV_VAR: &str = "OP_CONDUCTOR_INIT_CLUSTER";
 const NETWORK_ENV_VAR: &str = "OP_CONDUCTOR_INIT_CLUSTER_NETWORK";
@@ -52,15 +51,12 @@ impl Environment {
 fn lacks_cluster(argv: &Argv<'_>) -> bool {
     let needs_cluster = match argv.subcommand_name() {
         Some("member" | "replay") => true,
-        Some("status") => !STATE_FILE_FLAGS
-            .into_iter()
-            .filter_map(|flag| argv.flag(flag))
-            .any(|arg| argv.is_enabled(arg)),
+        Some("status") => !argv.has_state_file_flag(),
         _ => false,
     };
     let Some(members) = argv.flag("--members") else {
         return false;
     };
-    let mut given_args = argv.declared_args().filter(|arg| argv.has(arg));
+    let mut given_args = overriding_args(argv).into_iter();
     needs_cluster && !given_args.any(|given| overrides(argv.invoked_command(), given, members))
 }

@@ -12,6 +12,7 @@
 mod clap_adapter;
 mod default_cluster;
 mod names;
+mod shared_state_dir;
 mod suggest;
 #[cfg(test)]
 mod tests;
@@ -255,7 +256,7 @@ fn unknown_key_failure(path: &Path, key: &str, known_keys: &[String]) -> Failure
 /// for each renamed variable that was used.
 fn apply_settings(settings: &Settings, argv: &mut Argv<'_>) -> Vec<String> {
     // Settings of the same source do not override each other. If they conflict, clap reports it.
-    let given_args: Vec<&Arg> = argv.declared_args().filter(|arg| argv.has(arg)).collect();
+    let given_args = overriding_args(argv);
     let command = argv.invoked_command();
 
     let mut notes = Vec::new();
@@ -263,14 +264,18 @@ fn apply_settings(settings: &Settings, argv: &mut Argv<'_>) -> Vec<String> {
         let Some((name, setting)) = find_setting(settings, &flag) else {
             continue;
         };
-        if given_args
-            .iter()
-            .any(|given| overrides(command, given, flag.arg))
+        if argv.has(flag.arg)
+            || given_args
+                .iter()
+                .any(|given| overrides(command, given, flag.arg))
         {
             continue;
         }
         for value in split_setting(flag.arg, setting) {
             argv.add(flag.arg, value, Some(setting.origin.clone()));
+        }
+        if shared_state_dir::SHARED_ENV_VARS.contains(&name.as_str()) {
+            argv.shared_state_dir_origin = Some(setting.origin.clone());
         }
         if flag.legacy_env_var.as_ref() == Some(name) {
             notes.push(format!(
@@ -280,6 +285,15 @@ fn apply_settings(settings: &Settings, argv: &mut Argv<'_>) -> Vec<String> {
         }
     }
     notes
+}
+
+/// Returns the arguments of `argv` that take the place of settings for their alternatives.
+fn overriding_args<'a>(argv: &Argv<'a>) -> Vec<&'a Arg> {
+    let mut args: Vec<&Arg> = argv.declared_args().filter(|arg| argv.has(arg)).collect();
+    if argv.inherits_state_dirs() {
+        args.retain(|arg| arg.get_long() != Some("state-dir"));
+    }
+    args
 }
 
 /// Returns the most specific setting for a flag, with its name.

@@ -9,8 +9,8 @@ use anyhow::anyhow;
 use clap::Arg;
 use repeat::RepeatedCheck;
 
-use super::running_cluster::Format;
-use super::verify::{CheckOptions, check_state_files};
+use super::running_cluster::{Format, worst_verdict};
+use super::verify::{CheckOptions, WriteOutput, check_state_files};
 use crate::cli::args::argv::Argv;
 use crate::cli::args::cluster::ClusterSelector;
 use crate::cli::args::expected::ExpectedCluster;
@@ -18,7 +18,9 @@ use crate::cli::args::rpc_targets::{self, RpcTargets};
 use crate::cli::args::values::{parse_duration, parse_timeout};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::CiFormat;
+use crate::cli::render::output::{notice, print_error};
 use crate::cli::render::output_file::check_distinct_reports;
+use crate::host::Processes;
 use crate::status::observe::StatusTimeouts;
 use crate::status::timeline::{Goal, Wait};
 
@@ -54,6 +56,15 @@ Exit status:
      SPLIT BRAIN: more than one sequencer is active
      STANDBY: all conductors are paused, and another sequencer is active
   2  UNKNOWN: too little is visible from here, or the arguments are invalid";
+
+/// The flags that cannot be combined with a check of state files alone.
+const RUNNING_CLUSTER_FLAGS: [&str; 5] = [
+    "--wait",
+    "--watch",
+    "--timeout",
+    "--allow-standby",
+    "--saved-blocks",
+];
 
 /// Show the health of a running cluster, and the next step if there is a problem
 #[derive(Debug, clap::Args)]
@@ -152,6 +163,13 @@ impl Options {
         if expects_plan && (is_local || argv.uses_default_cluster) {
             return self.check_state_files(argv);
         }
+        if is_local && let Some(origin) = self.origin_of_only_target(argv) {
+            notice(format_args!(
+                "warning: only the state files in {origin} are checked, because no cluster is \
+                 named and no op-conductor was found on this host"
+            ));
+            return self.check_state_files(argv);
+        }
         if is_local {
             self.checks.refuse_unused_headers()?;
         }
@@ -179,8 +197,52 @@ impl Options {
                 healthy_for: self.healthy_for,
             }),
             None if self.watch => check.watch(),
-            None => check.run_once(),
+            None => self.run_once(check, &argv.inherited_state_dirs),
         }
+    }
+
+    /// Describes the setting with the inherited directories, if this host has nothing else to check
+    /// and the flags do not ask for a running cluster.
+    fn origin_of_only_target<'a>(&self, argv: &'a Argv<'_>) -> Option<&'a str> {
+        let asks_for_cluster = self.wait.is_some()
+            || self.watch
+            || self.file_format().is_none()
+            || running_cluster_flag(argv).is_some();
+        if argv.inherited_state_dirs.is_empty()
+            || asks_for_cluster
+            || !Processes::for_discovery().discover().conductors.is_empty()
+        {
+            return None;
+        }
+        argv.shared_state_dir_origin.as_deref()
+    }
+
+    /// Checks the cluster once, unless the files in the `inherited` directories have an error.
+    fn run_once(
+        &self,
+        mut cluster: RepeatedCheck<'_>,
+        inherited: &[PathBuf],
+    ) -> Result<Verdict, Failure> {
+        let mut files_failure = None;
+        if let Some(format) = self.file_format()
+            && !inherited.is_empty()
+        {
+            match check_state_files(&self.checks, inherited, format, WriteOutput::OnFailure) {
+                Ok(files) if files.verdict != Verdict::Passed => return Ok(files.verdict),
+                Ok(files) => cluster.check.files = Some((files.report, files.displayed_path)),
+                Err(failure) => files_failure = Some(failure),
+            }
+        }
+
+        let reports = cluster.query_once()?;
+        if let Some(failure) = files_failure {
+            if worst_verdict(&reports) == Verdict::Passed {
+                return Err(failure);
+            }
+            // After the loss of a disk, the cluster's status has the next step.
+            print_error(failure);
+        }
+        cluster.check.write(&reports)
     }
 
     /// Returns the op-conductors that the arguments name.
@@ -194,26 +256,31 @@ impl Options {
 
     /// Checks state files, as `verify` does.
     fn check_state_files(&self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
-        if let Some(flag) = [
-            "--wait",
-            "--watch",
-            "--timeout",
-            "--allow-standby",
-            "--saved-blocks",
-        ]
-        .into_iter()
-        .find(|flag| argv.is_typed(flag))
-        {
+        if let Some(flag) = running_cluster_flag(argv) {
             return Err(requires_running_cluster(flag));
         }
-        let format = match self.format {
-            Format::Text => CiFormat::Text,
-            Format::Json => CiFormat::Json,
-            Format::Github => CiFormat::Github,
-            Format::Prometheus => return Err(requires_running_cluster("--format prometheus")),
+        let Some(format) = self.file_format() else {
+            return Err(requires_running_cluster("--format prometheus"));
         };
-        check_state_files(&self.checks, &self.state_dir, format)
+        let dirs = [self.state_dir.as_slice(), &argv.inherited_state_dirs].concat();
+        Ok(check_state_files(&self.checks, &dirs, format, WriteOutput::Always)?.verdict)
     }
+
+    /// Returns the format for a report on state files, which have no metrics.
+    fn file_format(&self) -> Option<CiFormat> {
+        match self.format {
+            Format::Text => Some(CiFormat::Text),
+            Format::Json => Some(CiFormat::Json),
+            Format::Github => Some(CiFormat::Github),
+            Format::Prometheus => None,
+        }
+    }
+}
+
+fn running_cluster_flag(argv: &Argv<'_>) -> Option<&'static str> {
+    RUNNING_CLUSTER_FLAGS
+        .into_iter()
+        .find(|flag| argv.is_typed(flag))
 }
 
 fn requires_running_cluster(flag: &str) -> Failure {

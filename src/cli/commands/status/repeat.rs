@@ -28,8 +28,8 @@ pub(super) struct RepeatedCheck<'a> {
 }
 
 impl RepeatedCheck<'_> {
-    pub(super) fn run_once(&self) -> Result<Verdict, Failure> {
-        self.check.write(&self.query(self.goal, &|_| {})?)
+    pub(super) fn query_once(&self) -> Result<Vec<ClusterReport>, Failure> {
+        self.query(self.goal, &|_| {})
     }
 
     /// Checks until all clusters pass, or the time of `wait` is over. Only the last result is

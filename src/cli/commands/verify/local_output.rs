@@ -8,7 +8,9 @@ use serde::Serialize;
 use super::local_host::{HostOutcome, UncheckedFiles};
 use super::output::StateCheckOutcome;
 use super::text::{join_sections, set_quiet_report};
-use crate::cli::commands::running_cluster::{NO_FILES_CHECKED, worst_verdict};
+use crate::cli::commands::running_cluster::{
+    FILES_HAVE_NO_ERRORS, NO_FILES_CHECKED, worst_verdict,
+};
 use crate::cli::failure::{ErrorJson, Failure, Verdict};
 use crate::cli::render::actions::RenderedPlan;
 use crate::cli::render::cluster_status::{self, ClusterReport};
@@ -127,7 +129,7 @@ fn print_as_json(outcome: &HostOutcome<'_>) -> Result<(), Failure> {
     let live = cluster_status::to_json(outcome.clusters);
     let no_report = Report::from_findings(Vec::new());
     let no_files = RenderedPlan::without_steps(NO_FILES_CHECKED);
-    let no_repair = RenderedPlan::without_steps("The state files have no errors. See `live`.");
+    let no_repair = RenderedPlan::without_steps(FILES_HAVE_NO_ERRORS);
 
     let mut output = match outcome.checked.first() {
         Some(files) => {

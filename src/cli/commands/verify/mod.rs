@@ -17,9 +17,10 @@ mod text;
 use std::path::PathBuf;
 
 pub(super) use options::CheckOptions;
+pub(super) use state_files::WriteOutput;
 pub(crate) use summary::result_word;
 
-use self::state_files::LocalConductors;
+use self::state_files::{CheckedFiles, LocalConductors};
 use super::running_cluster::query_local_clusters;
 use crate::cli::args::argv::Argv;
 use crate::cli::args::rpc_targets::{self, RpcTargets};
@@ -91,7 +92,9 @@ impl Options {
         let targets = match rpc_targets::as_urls(&self.state_dir)? {
             Some(urls) => rpc_targets::from_urls(&urls, self.checks.rpc_headers())?,
             None if !self.state_dir.is_empty() || self.requires_state_files() => {
-                return check_state_files(&self.checks, &self.state_dir, format);
+                let files =
+                    check_state_files(&self.checks, &self.state_dir, format, WriteOutput::Always)?;
+                return Ok(files.verdict);
             }
             None => {
                 self.checks.refuse_unused_headers()?;
@@ -143,8 +146,11 @@ pub(super) fn check_state_files(
     options: &CheckOptions,
     dirs: &[PathBuf],
     format: CiFormat,
-) -> Result<Verdict, Failure> {
-    options.refuse_unused_headers()?;
+    write: WriteOutput,
+) -> Result<CheckedFiles, Failure> {
+    if write == WriteOutput::Always {
+        options.refuse_unused_headers()?;
+    }
     let processes = Processes::for_discovery();
     let Discovery { conductors, gaps } = processes.discover();
     // The steps cannot stop a service that was overlooked.
@@ -169,5 +175,5 @@ pub(super) fn check_state_files(
         all: &conductors,
         processes: &processes,
     };
-    state_files::check(options, format, &dirs, local)
+    state_files::check(options, format, &dirs, local, write)
 }

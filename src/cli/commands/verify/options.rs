@@ -7,6 +7,7 @@ use anyhow::anyhow;
 use crate::cli::args::argv::Argv;
 use crate::cli::args::expected::ExpectedCluster;
 use crate::cli::args::secret::Secret;
+use crate::cli::args::special_flags::FINDING_FILTER_FLAGS;
 use crate::cli::args::unsafe_head::ClientListOptions;
 use crate::cli::args::values;
 use crate::cli::args::values::FailOn;
@@ -19,10 +20,6 @@ use crate::payload::Release;
 use crate::report::Severity;
 use crate::report::explain::Explanation;
 use crate::verify::User;
-
-/// The flags that filter the findings of state files. They are often set once for all invocations,
-/// so for a running cluster they are refused only if they are on the command line.
-const FINDING_FILTER_FLAGS: [&str; 2] = ["--ignore", "--fail-on"];
 
 /// The flags that select the checks and the reports.
 #[derive(Debug, clap::Args)]
@@ -137,6 +134,7 @@ impl CheckOptions {
         Ok(RunningClusterCheck {
             expected,
             saved_blocks: None,
+            files: None,
             format,
             verbosity: self.verbosity(),
             junit: self.junit.as_deref(),

@@ -86,13 +86,29 @@ pub(super) struct LocalConductors<'a> {
     pub processes: &'a Processes,
 }
 
+/// The cases in which a check of state files writes its output.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WriteOutput {
+    Always,
+    /// Only if the files fail. Otherwise the caller reports on the running cluster.
+    OnFailure,
+}
+
+/// The result of a check of state files.
+pub(crate) struct CheckedFiles {
+    pub verdict: Verdict,
+    pub report: Report,
+    pub displayed_path: PathBuf,
+}
+
 /// Checks the state in `dirs`, and writes all requested output.
 pub(super) fn check(
     options: &CheckOptions,
     format: CiFormat,
     dirs: &[PathBuf],
     local: LocalConductors<'_>,
-) -> Result<Verdict, Failure> {
+    write: WriteOutput,
+) -> Result<CheckedFiles, Failure> {
     check_distinct_reports(options.junit.as_deref(), options.html.as_deref())?;
     let expected = options.read_expected()?;
     let clients_before = query_clients(&options.clients)?;
@@ -100,7 +116,15 @@ pub(super) fn check(
     let sources = open_sources(options, dirs)?;
 
     // Gather the facts. The other queries need to know which servers the files belong to.
-    let mut files = read_state(options, format, &sources, local.checked, local.processes)?;
+    let mut files = match read_state(options, &sources) {
+        Ok(files) => files,
+        Err(failure) => {
+            if write == WriteOutput::Always && format == CiFormat::Text {
+                print_running_clusters(local)?;
+            }
+            return Err(failure);
+        }
+    };
     let unmet_expectations = match &expected {
         Some(expected) => expected.compare(&files)?,
         None => Vec::new(),
@@ -135,7 +159,7 @@ pub(super) fn check(
     // queries them, because the start of op-conductor waits for it.
     let mut queried = local.checked.to_vec();
     if state.report.counts().errors == 0 || options.preflight {
-        queried.retain(|conductor| conductor.pid.is_some());
+        queried.retain(|conductor| conductor.pid.is_some() && write == WriteOutput::Always);
     }
     let clusters = query_local_clusters(&queried, local.processes);
     let state_dirs = sources
@@ -143,8 +167,14 @@ pub(super) fn check(
         .map(|source| source.display_path.clone())
         .collect();
     let outcome = conclude(options, state, state_dirs, local, &clusters);
-    write_outcome(options, format, &outcome)?;
-    Ok(outcome.verdict)
+    if write == WriteOutput::Always || outcome.verdict != Verdict::Passed {
+        write_outcome(options, format, &outcome)?;
+    }
+    Ok(CheckedFiles {
+        verdict: outcome.verdict,
+        displayed_path: outcome.displayed_path(),
+        report: outcome.report,
+    })
 }
 
 /// Returns the outcome for the verified `files` of local op-conductors, whose `clusters` have
@@ -186,33 +216,17 @@ fn open_sources(options: &CheckOptions, dirs: &[PathBuf]) -> Result<Vec<StateSou
 }
 
 /// Reads and verifies the state of all `sources`.
-///
-/// If the state cannot be read, the text output still shows the status of the running `conductors`.
-fn read_state(
-    options: &CheckOptions,
-    format: CiFormat,
-    sources: &[StateSource],
-    conductors: &[ConductorProcess],
-    processes: &Processes,
-) -> Result<Report, Failure> {
+fn read_state(options: &CheckOptions, sources: &[StateSource]) -> Result<Report, Failure> {
     let paths: Vec<&Path> = sources.iter().map(StateSource::path).collect();
-    match verify_all(&paths, options.release, &ProgressBar::bytes("verify")) {
-        Ok(report) => Ok(report),
-        Err(error) => {
-            let mut running = Vec::new();
-            if format == CiFormat::Text {
-                running.extend(
-                    conductors
-                        .iter()
-                        .filter(|conductor| conductor.pid.is_some())
-                        .cloned(),
-                );
-            }
-            let clusters = query_local_clusters(&running, processes);
-            print(&cluster_status::render_text(&clusters, Verbosity::Normal))?;
-            Err(read_failure(error))
-        }
-    }
+    verify_all(&paths, options.release, &ProgressBar::bytes("verify")).map_err(read_failure)
+}
+
+/// Prints the status of the op-conductors that run on directories which cannot be read.
+fn print_running_clusters(local: LocalConductors<'_>) -> Result<(), Failure> {
+    let mut running = local.checked.to_vec();
+    running.retain(|conductor| conductor.pid.is_some());
+    let clusters = query_local_clusters(&running, local.processes);
+    print(&cluster_status::render_text(&clusters, Verbosity::Normal))
 }
 
 /// Inspects this host, and checks whether op-conductor can start on `nodes` here.
