@@ -55,6 +55,15 @@ pub(crate) enum SkipCause {
     Unreadable,
 }
 
+/// When the chosen backups are verified.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verification {
+    DuringSelection,
+    /// The caller verifies them as it reads them, so that an archive is unpacked only once. The
+    /// selection holds only if all of them turn out to be intact.
+    ByCaller,
+}
+
 /// Chooses the latest backups in `directory` that together hold all voters, or `only_server`. They
 /// all belong to one cluster: that of the state in `destination` if it has a backup, and otherwise
 /// that of the latest backup, which must also be the cluster with the latest state.
@@ -66,6 +75,7 @@ pub(crate) fn select(
     directory: &Path,
     only_server: Option<&str>,
     destination: Option<&Path>,
+    verification: Verification,
 ) -> Result<Selection, Error> {
     let catalog = Catalog::read(directory)?;
     let mut choice = Choice {
@@ -76,6 +86,7 @@ pub(crate) fn select(
             .filter(|entry| only_server.is_none_or(|id| may_hold(entry, id)))
             .collect(),
         only_server,
+        verification,
         chosen: Vec::new(),
         skipped: Vec::new(),
     };
@@ -112,6 +123,7 @@ struct Choice<'a> {
     /// The backups to choose from, newest first.
     candidates: Vec<&'a CatalogEntry>,
     only_server: Option<&'a str>,
+    verification: Verification,
     chosen: Vec<&'a CatalogEntry>,
     skipped: Vec<(&'a CatalogEntry, SkippedBackup)>,
 }
@@ -248,6 +260,10 @@ impl<'a> Choice<'a> {
         entry: &'a CatalogEntry,
         older: &[&CatalogEntry],
     ) -> Result<Option<&'a Corruption>, Error> {
+        let has_checksums = entry.manifest == ManifestStatus::Intact && !entry.info.by_go_tool;
+        if self.verification == Verification::ByCaller && has_checksums {
+            return Ok(None);
+        }
         let condition = entry.condition()?;
         if condition.grade != Grade::WrongBlockHash {
             return Ok(condition.corruption.as_ref());

@@ -9,12 +9,12 @@ use super::collect::CollectedFile;
 use super::error::{Error, FormatError};
 use super::input::Input;
 use super::rollback_check::mark_rolled_back;
-use crate::backup::{self, Backup, BackupContent, Catalog};
+use crate::backup::{self, Backup, BackupContent, Catalog, Verification};
 use crate::bolt::is_archive;
 use crate::durable::{IoError, Presence, TempDir, open_file, parent, presence, read_input};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::origin::has_backup_name;
-use crate::state::{CheckLevel, Node, ServerDirs, StateDir, StateOrigin, is_server};
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir, StateOrigin, Validity, is_server};
 use crate::text::TextError;
 
 /// Size limit for a `recover collect` file, which has a block of up to a few MiB for each server.
@@ -91,7 +91,7 @@ impl Inputs {
         }
         match Backup::open(path) {
             Ok(_) if is_in_service(path) => self.add_servers(path),
-            Ok(backup) => self.add_backup(&backup),
+            Ok(backup) => self.add_backup(&backup, BackupContent::read(&backup, "recover", &())?),
             Err(error) if presence(path)? == Presence::Directory => {
                 self.add_directory(path, &error)
             }
@@ -120,7 +120,17 @@ impl Inputs {
 
     /// Adds the newest backup of each server from a directory of backups.
     fn add_newest_backups(&mut self, directory: &Path) -> Result<(), Error> {
-        let selection = backup::select(directory, None, None)?;
+        if let Ok(latest) = backup::select(directory, None, None, Verification::ByCaller)
+            && let Some(backups) = read_if_intact(&latest.backups)
+        {
+            self.skipped_backups.extend(latest.skipped);
+            for (backup, content) in backups {
+                self.add_backup(&backup, content)?;
+            }
+            return Ok(());
+        }
+
+        let selection = backup::select(directory, None, None, Verification::DuringSelection)?;
         self.skipped_backups.extend(selection.skipped);
         for path in &selection.backups {
             self.add_path(path)?;
@@ -129,8 +139,7 @@ impl Inputs {
     }
 
     /// Adds the servers of a backup. A file that differs from the manifest counts as corruption.
-    fn add_backup(&mut self, backup: &Backup) -> Result<(), Error> {
-        let content = BackupContent::read(backup, "recover", &())?;
+    fn add_backup(&mut self, backup: &Backup, content: BackupContent) -> Result<(), Error> {
         for node in &backup.manifest().nodes {
             let dir = StateDir::new(content.root.join(&node.id));
             let mut input = Input::read_in_backup(&dir, backup.path())?;
@@ -140,6 +149,21 @@ impl Inputs {
         self._unpacked_archives.extend(content.unpacked);
         Ok(())
     }
+}
+
+/// Reads and verifies backups. Returns `None` if one of them is corrupt or cannot be read.
+fn read_if_intact(paths: &[PathBuf]) -> Option<Vec<(Backup, BackupContent)>> {
+    let mut backups = Vec::new();
+    for path in paths {
+        let backup = Backup::open(path).ok()?;
+        let content = BackupContent::read(&backup, "recover", &()).ok()?;
+        let report = content.verify(&backup, None, &()).ok()?;
+        if !Validity::new(&report.findings).is_intact() {
+            return None;
+        }
+        backups.push((backup, content));
+    }
+    Some(backups)
 }
 
 /// Returns whether the backup at `path` has become a storage directory, on which servers have run.

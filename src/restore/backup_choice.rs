@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::{Error, has_record, open_backup};
-use crate::backup::{self, Selection, SkippedBackup};
+use crate::backup::{self, Selection, SkippedBackup, Verification};
 
 /// The result of [`choose_backup`].
 #[derive(Debug)]
@@ -44,7 +44,12 @@ pub(crate) fn choose_backup(
     let Selection {
         mut backups,
         skipped,
-    } = backup::select(path, server_id, Some(destination))?;
+    } = backup::select(
+        path,
+        server_id,
+        Some(destination),
+        Verification::DuringSelection,
+    )?;
     let latest = if backups.len() == 1 {
         LatestBackup::Restorable(backups.remove(0))
     } else {
@@ -55,6 +60,22 @@ pub(crate) fn choose_backup(
         LatestBackup::SplitByServer { backups, complete }
     };
     Ok(BackupChoice { latest, skipped })
+}
+
+/// Returns the choice of [`choose_backup`] from a directory of backups, provided that the chosen
+/// backup is intact. That backup is not read. Returns `None` in every other case, errors included.
+pub(crate) fn choose_unverified(
+    path: &Path,
+    server_id: Option<&str>,
+    destination: &Path,
+) -> Option<(PathBuf, Vec<SkippedBackup>)> {
+    if !is_directory_of_backups(path).ok()? {
+        return None;
+    }
+    let selection =
+        backup::select(path, server_id, Some(destination), Verification::ByCaller).ok()?;
+    let [backup] = selection.backups.try_into().ok()?;
+    Some((backup, selection.skipped))
 }
 
 /// Returns whether `path` contains backups. Fails if it is neither that nor restorable itself.

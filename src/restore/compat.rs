@@ -90,6 +90,7 @@ impl PreparedPath {
             ..
         } = self;
         let prepared = PreparedRestore {
+            is_corrupt: false,
             plan,
             client_mismatch: None,
             suggested_rename: None,

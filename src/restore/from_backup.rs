@@ -80,6 +80,7 @@ pub(super) fn prepare(
         block_fate,
         reverses_mistake: false,
         suggested_rename: restore.suggest_rename(),
+        is_corrupt: staged.is_corrupt(),
         stage: Some(staged.stage),
         operation: Operation::Restore,
         is_lossless_undo: false,

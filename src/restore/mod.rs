@@ -35,7 +35,7 @@ mod undo;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub(crate) use backup_choice::{BackupChoice, LatestBackup, choose_backup};
+pub(crate) use backup_choice::{BackupChoice, LatestBackup, choose_backup, choose_unverified};
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use compat::{Options, Plan, Prepared, PreparedPath, discard};
@@ -124,6 +124,8 @@ pub struct PreparedRestore {
     /// If the destination holds another cluster, the renaming that would map the backup's members
     /// to it.
     pub(crate) suggested_rename: Option<Rename>,
+    /// Whether staging has shown that the restored state is corrupt.
+    pub(crate) is_corrupt: bool,
     /// The worst outcome for any block that the current state has.
     block_fate: Fate,
     /// Whether this is an undo that brings back a higher block.
@@ -193,6 +195,7 @@ impl PreparedRestore {
             plan,
             client_mismatch: None,
             suggested_rename: None,
+            is_corrupt: false,
             block_fate: Fate::Unknown,
             reverses_mistake: false,
             stage: None,

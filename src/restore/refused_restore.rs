@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::{PreparedRestore, Rename, RestorePlan};
-use crate::backup;
+use crate::backup::{self, Verification};
 use crate::durable::parent;
 use crate::payload::Fate;
 use crate::report::FindingId;
@@ -99,8 +99,13 @@ fn is_healthy(report: &Report) -> bool {
 /// Chooses a recovery from the plan's backup. If that holds a single server, the backups of the
 /// other servers in the same directory are included.
 fn choose_backups_to_recover(plan: &RestorePlan) -> RestartMethod {
-    if let Ok(selection) = backup::select(parent(&plan.backup), None, Some(&plan.backup))
-        && plan.is_refused_by(FindingId::RestoreSingleServer)
+    if plan.is_refused_by(FindingId::RestoreSingleServer)
+        && let Ok(selection) = backup::select(
+            parent(&plan.backup),
+            None,
+            Some(&plan.backup),
+            Verification::DuringSelection,
+        )
         && selection.backups.len() > 1
     {
         return RestartMethod::RecoverFromServerBackups(selection.backups);

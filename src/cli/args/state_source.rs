@@ -101,6 +101,12 @@ impl StateSource {
         self.unpacked.is_some()
     }
 
+    /// Returns the path of the backup and its temporary copy, if there is one.
+    #[cfg(feature = "gate")]
+    pub(crate) fn into_unpacked(self) -> Option<(PathBuf, TempDir)> {
+        Some((self.display_path, self.unpacked?))
+    }
+
     /// Replaces the temporary directory in `text` with the path of the backup.
     pub(crate) fn replace_temp_path(&self, text: &str) -> String {
         text.replace(

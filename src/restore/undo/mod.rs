@@ -279,6 +279,7 @@ impl Undo {
             block_fate,
             reverses_mistake: restore.raises_head(),
             suggested_rename: None,
+            is_corrupt: staged.is_corrupt(),
             stage: Some(staged.stage),
             operation: Operation::Undo,
             is_lossless_undo: evidence.proves_lossless(),

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 
-use crate::backup::{self, Backup, SkipCause, is_later_in_series};
-use crate::cli::args::state_source::{self, unusable_backup};
+use crate::backup::{self, Backup, SkipCause, Verification, is_later_in_series};
+use crate::cli::args::state_source::{self, state_dir_failure, unusable_backup};
 use crate::cli::commands::backups::report_skipped;
 use crate::cli::failure::Failure;
 use crate::cli::render::progress::ProgressBar;
@@ -58,8 +58,10 @@ pub(super) fn copy_state(path: &Path) -> Result<(TestedState, StateCopy), Failur
         Err(Error::TooFew { .. } | Error::NoNode { .. })
             if Backup::open(&source.display_path).is_ok() =>
         {
-            drop(source);
-            return copy_host_backups(path);
+            let latest = source
+                .into_unpacked()
+                .map(|(path, directory)| RestoredBackup { path, directory });
+            return copy_host_backups(path, latest);
         }
         Err(error) => return Err(state_failure(&error, |text| source.replace_temp_path(text))),
     };
@@ -71,8 +73,12 @@ pub(super) fn copy_state(path: &Path) -> Result<(TestedState, StateCopy), Failur
     Ok((origin, copy))
 }
 
-/// Builds a cluster from a backup without a quorum, or from a directory of such backups.
-fn copy_host_backups(path: &Path) -> Result<(TestedState, StateCopy), Failure> {
+/// Builds a cluster from a backup without a quorum, or from a directory of such backups. `latest`
+/// has been restored already.
+fn copy_host_backups(
+    path: &Path,
+    mut latest: Option<RestoredBackup>,
+) -> Result<(TestedState, StateCopy), Failure> {
     let (origin, backup_paths) = if Backup::open(path).is_ok() {
         (TestedState::Backup(path.to_owned()), vec![path.to_owned()])
     } else {
@@ -80,8 +86,12 @@ fn copy_host_backups(path: &Path) -> Result<(TestedState, StateCopy), Failure> {
     };
     let mut backups = Vec::new();
     for path in backup_paths {
-        let directory = restore_to_temp_dir(&path)?;
-        backups.push(RestoredBackup { path, directory });
+        if let Some(restored) = latest.take_if(|latest| latest.path == path) {
+            backups.push(restored);
+        } else {
+            let directory = restore_to_temp_dir(&path)?;
+            backups.push(RestoredBackup { path, directory });
+        }
     }
     let copy = StateCopy::from_backups(path, &backups).map_err(|error| match error.downcast() {
         Ok(error) => state_failure(&error, str::to_owned),
@@ -96,8 +106,8 @@ fn copy_host_backups(path: &Path) -> Result<(TestedState, StateCopy), Failure> {
 /// Fails if one of them is corrupt. Another backup is not used in its place, because that would hide
 /// the problem.
 fn latest_backups(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let selection = backup::select(directory, None, None)
-        .map_err(|error| Failure::from(error).context("--state-dir"))?;
+    let selection =
+        backup::select(directory, None, None, Verification::ByCaller).map_err(state_dir_failure)?;
     let corrupt = selection.skipped.iter().find(|skipped| {
         let mut chosen = selection.backups.iter();
         matches!(skipped.cause, SkipCause::Corrupt | SkipCause::Unreadable)

@@ -33,6 +33,7 @@ use crate::restore::{
     self, BackupChoice, Error, LatestBackup, PreparedRestore, Rename, RestoreOptions, RestorePlan,
     Restored, SAFETY_CHECKS,
 };
+use crate::rpc::Endpoint;
 use crate::state::Validity;
 
 const HELP: &str = "\
@@ -137,14 +138,30 @@ fn parse_rename(text: &str) -> Result<(String, String), String> {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        // An invalid backup is reported before a missing terminal.
-        let (backup, skipped) = self.select_backup()?;
         let rename = Rename {
             servers: self.rename_server.clone(),
             addresses: self.rename_address.clone(),
         };
-        let mut options = self.flags.to_options(&backup, self.state_dir.path());
+        let state_dir = self.state_dir.path();
+        let mut options = self.flags.to_options(&self.backup_dir, state_dir);
         options.rename = &rename;
+
+        // Staging verifies a backup, so the latest one is tried before the others are considered.
+        if self.flags.ensure_can_confirm().is_ok()
+            && let Some((backup, skipped)) =
+                restore::choose_unverified(&self.backup_dir, options.node, state_dir)
+            && let Some(prepared) = self.flags.prepare_if_intact(&RestoreOptions {
+                backup: &backup,
+                ..options
+            })?
+        {
+            report_skipped(&skipped);
+            return self.flags.conclude(prepared, state_dir, &skipped);
+        }
+
+        // An invalid backup is reported before a missing terminal.
+        let (backup, skipped) = self.select_backup()?;
+        options.backup = &backup;
         self.flags.restore(&options, &skipped)
     }
 
@@ -205,22 +222,46 @@ impl RestoreFlags {
         skipped: &[SkippedBackup],
     ) -> Result<Verdict, Failure> {
         self.ensure_can_confirm()?;
+        let client = self.client.endpoint()?;
+        let prepared = prepare(options, client.as_ref()).map_err(prepare_failure)?;
+        self.conclude(prepared, options.state_dir, skipped)
+    }
 
-        let execution_client = self.client.endpoint()?;
-        let mut options = *options;
-        options.execution_client = execution_client.as_ref();
+    /// Stages a backup. Returns `None` if it is corrupt or cannot be read.
+    fn prepare_if_intact(
+        &self,
+        options: &RestoreOptions<'_>,
+    ) -> Result<Option<PreparedRestore>, Failure> {
+        match prepare(options, self.client.endpoint()?.as_ref()) {
+            Ok(prepared) if !prepared.is_corrupt => Ok(Some(prepared)),
+            Ok(_) | Err(Error::Backup(_)) => Ok(None),
+            Err(error) => Err(prepare_failure(error)),
+        }
+    }
 
-        let prepared = prepare(&options)?;
+    /// Refuses, previews or commits a staged restore, and prints the result.
+    fn conclude(
+        &self,
+        prepared: PreparedRestore,
+        state_dir: &Path,
+        skipped: &[SkippedBackup],
+    ) -> Result<Verdict, Failure> {
         let plan = &prepared.plan;
+        if !plan.left_out.is_empty() {
+            notice(format_args!(
+                "note: these files in the backup are not Raft state and will not be restored: {}",
+                name_list(&plan.left_out)
+            ));
+        }
         if let Some(reason) = prepared.client_mismatch.clone() {
             let method = restore::choose_restart_method(plan);
             let failure = Failure::from(Error::ClientMismatch { reason });
             return Err(failure.hint(hints::restart_hint(&method, plan)));
         }
         if !plan.refused_by.is_empty() {
-            return self.refuse(&prepared, options.state_dir, skipped);
+            return self.refuse(&prepared, state_dir, skipped);
         }
-        warn_if_corrupt(options.backup, plan);
+        warn_if_corrupt(plan);
         if self.discard_replaced {
             ensure_old_state_is_readable(plan)?;
         }
@@ -321,20 +362,23 @@ impl RestoreFlags {
 }
 
 /// Stages the backup, and compares it with the current state.
-fn prepare(options: &RestoreOptions<'_>) -> Result<PreparedRestore, Failure> {
-    let prepared =
-        restore::prepare(options, &ProgressBar::bytes("restore")).map_err(|error| match error {
-            Error::UnknownNode { .. } => Failure::from(error).context("--node"),
-            Error::ExecutionClient(cause) => Failure::new(*cause).context("--execution-rpc"),
-            error => error.into(),
-        })?;
-    if !prepared.plan.left_out.is_empty() {
-        notice(format_args!(
-            "note: these files in the backup are not Raft state and will not be restored: {}",
-            name_list(&prepared.plan.left_out)
-        ));
+fn prepare(
+    options: &RestoreOptions<'_>,
+    execution_client: Option<&Endpoint>,
+) -> Result<PreparedRestore, Error> {
+    let options = RestoreOptions {
+        execution_client,
+        ..*options
+    };
+    restore::prepare(&options, &ProgressBar::bytes("restore"))
+}
+
+fn prepare_failure(error: Error) -> Failure {
+    match error {
+        Error::UnknownNode { .. } => Failure::from(error).context("--node"),
+        Error::ExecutionClient(cause) => Failure::new(*cause).context("--execution-rpc"),
+        error => error.into(),
     }
-    Ok(prepared)
 }
 
 /// Refuses `--discard-replaced` if the current state of a server is unreadable.
@@ -350,11 +394,11 @@ fn ensure_old_state_is_readable(plan: &RestorePlan) -> Result<(), Failure> {
     Err(Failure::refused(error).hint("run the command again without --discard-replaced"))
 }
 
-fn warn_if_corrupt(backup: &Path, plan: &RestorePlan) {
+fn warn_if_corrupt(plan: &RestorePlan) {
     if let Some(finding) = Validity::new(&plan.findings).corruption() {
         warn_even_if_quiet(format_args!(
             "warning: {} fails verification ({} in {}), and the restored state will fail it too",
-            backup.display(),
+            plan.backup.display(),
             finding.id,
             finding.place
         ));
