@@ -10,6 +10,7 @@ use super::catalog::{Catalog, CatalogEntry, ManifestStatus};
 use super::cluster_order::is_of_later_cluster;
 use super::condition::{Corruption, Grade};
 use super::error::{Error, NoBackup};
+use super::names::is_later_in_series;
 use crate::cluster::find_member_id;
 use crate::raft::Configuration;
 use crate::report::{lossy_path, with_sources};
@@ -23,6 +24,17 @@ pub(crate) struct Selection {
     pub(crate) backups: Vec<PathBuf>,
     /// The backups that the user may have expected instead.
     pub(crate) skipped: Vec<SkippedBackup>,
+}
+
+impl Selection {
+    /// Returns a backup that was skipped for one of the `causes`, and that may be a host's latest.
+    pub(crate) fn skipped_latest(&self, causes: &[SkipCause]) -> Option<&SkippedBackup> {
+        self.skipped.iter().find(|skipped| {
+            let mut chosen = self.backups.iter();
+            causes.contains(&skipped.cause)
+                && !chosen.any(|path| is_later_in_series(path, &skipped.backup))
+        })
+    }
 }
 
 /// A backup that was not chosen, although it is or may be later or more advanced.

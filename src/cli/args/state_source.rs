@@ -4,14 +4,17 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use crate::backup::{self, Backup, BackupContent, Catalog, DirectoryUse, EXTENSION};
+use crate::backup::{
+    self, Backup, BackupContent, Catalog, DirectoryUse, EXTENSION, SkipCause, SkippedBackup,
+    Verification,
+};
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::shell_quote_path;
 use crate::durable::TempDir;
 use crate::report::{Finding, Severity};
-use crate::state::{Node, ServerDirs};
+use crate::state::{Node, ServerDirs, Validity};
 use crate::verify::Report;
 
 /// The state that `--state-dir` names. For a directory of backups, this is the latest backup.
@@ -87,6 +90,37 @@ impl StateSource {
             report,
             &progress,
         )?)
+    }
+
+    /// Fails if the backup was selected from a directory in which the latest backup of another voter
+    /// is corrupt. Backups that cannot be read or chosen do not count, because the report says that
+    /// their servers were not checked.
+    pub(crate) fn refuse_corrupt_host_backups(&self) -> Result<(), Failure> {
+        let Some(directory) = &self.selected_from else {
+            return Ok(());
+        };
+        let Ok(selection) = backup::select(directory, None, None, Verification::ByCaller) else {
+            return Ok(());
+        };
+        if let Some(skipped) = selection.skipped_latest(&[SkipCause::Corrupt]) {
+            return Err(skipped_backup_failure(skipped));
+        }
+        for path in selection
+            .backups
+            .iter()
+            .filter(|path| **path != self.display_path)
+        {
+            match backup::verify(path, None, &ProgressBar::bytes("verify")) {
+                Ok(verified) => {
+                    if let Some(finding) = Validity::new(&verified.report.findings).corruption() {
+                        return Err(unusable_backup(path, std::slice::from_ref(finding)));
+                    }
+                }
+                Err(error) if error.is_corruption() => return Err(state_dir_failure(error)),
+                Err(_) => {}
+            }
+        }
+        Ok(())
     }
 
     /// Returns the directory that contains the state.
@@ -251,4 +285,15 @@ pub(crate) fn unusable_backup(backup: &Path, findings: &[Finding]) -> Failure {
 
 pub(crate) fn state_dir_failure(error: backup::Error) -> Failure {
     Failure::from(error).context("--state-dir")
+}
+
+/// Returns the failure for a backup that is needed, but was skipped as corrupt or unreadable.
+pub(crate) fn skipped_backup_failure(skipped: &SkippedBackup) -> Failure {
+    let error = anyhow::anyhow!(
+        "--state-dir: the backup {} cannot be restored: {}",
+        skipped.backup.display(),
+        skipped.reason
+    );
+    Failure::refused_if(skipped.cause == SkipCause::Corrupt, error)
+        .hint("move that backup out of the directory, or pass the path of an intact one")
 }

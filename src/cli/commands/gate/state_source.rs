@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 
-use crate::backup::{self, Backup, SkipCause, Verification, is_later_in_series};
-use crate::cli::args::state_source::{self, state_dir_failure, unusable_backup};
+use crate::backup::{self, Backup, SkipCause, Verification};
+use crate::cli::args::state_source::{
+    self, skipped_backup_failure, state_dir_failure, unusable_backup,
+};
 use crate::cli::commands::backups::report_skipped;
 use crate::cli::failure::Failure;
 use crate::cli::render::progress::ProgressBar;
@@ -108,21 +110,8 @@ fn copy_host_backups(
 fn latest_backups(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
     let selection =
         backup::select(directory, None, None, Verification::ByCaller).map_err(state_dir_failure)?;
-    let corrupt = selection.skipped.iter().find(|skipped| {
-        let mut chosen = selection.backups.iter();
-        matches!(skipped.cause, SkipCause::Corrupt | SkipCause::Unreadable)
-            && !chosen.any(|path| is_later_in_series(path, &skipped.backup))
-    });
-    if let Some(corrupt) = corrupt {
-        let error = anyhow!(
-            "--state-dir: the backup {} cannot be restored: {}",
-            corrupt.backup.display(),
-            corrupt.reason
-        );
-        return Err(
-            Failure::refused_if(corrupt.cause == SkipCause::Corrupt, error)
-                .hint("move that backup out of the directory, or pass the path of an intact one"),
-        );
+    if let Some(skipped) = selection.skipped_latest(&[SkipCause::Corrupt, SkipCause::Unreadable]) {
+        return Err(skipped_backup_failure(skipped));
     }
     report_skipped(&selection.skipped);
     Ok(selection.backups)

@@ -144,6 +144,9 @@ pub(super) fn check(
     };
     for source in &sources {
         source.compare_with_manifest(usage, &mut files)?;
+        if files.counts().errors == 0 && !files.has_local_quorum() {
+            source.refuse_corrupt_host_backups()?;
+        }
     }
 
     // Derive the findings, the forecast and the repair from them.
