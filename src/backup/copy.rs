@@ -90,15 +90,15 @@ fn write_error(path: &Path, source: io::Error) -> CopyError {
     CopyError::Write(IoError::new("writing", path, source))
 }
 
-/// A file reader that reports the number of bytes read.
-pub(super) struct ProgressReader<'a> {
-    pub(super) file: File,
+/// A reader that reports the number of bytes read.
+pub(super) struct ProgressReader<'a, R> {
+    pub(super) inner: R,
     pub(super) progress: &'a dyn Progress,
 }
 
-impl Read for ProgressReader<'_> {
+impl<R: Read> Read for ProgressReader<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let len = self.file.read(buffer)?;
+        let len = self.inner.read(buffer)?;
         self.progress.advance(len as u64);
         Ok(len)
     }

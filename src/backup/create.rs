@@ -11,11 +11,11 @@ use super::error::Error;
 use super::manifest::{Layout, MANIFEST_FILE, Manifest, SUMS_FILE};
 use super::names::{backup_name, candidate_names, holds_live_state};
 use super::open::{Backup, BackupFormat};
-use super::writer::{BackupWriter, STAGED_DIR};
-use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE, NO_PROGRESS};
+use super::writer::{BackupWriter, STAGED_DIR, estimate_backup_len};
+use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE};
 use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, Presence, presence, sha256};
 use crate::report::{Finding, Progress};
-use crate::state::{CLUSTER_FILE, Node, PathKind, ServerDirs, StateDir, Store};
+use crate::state::{CLUSTER_FILE, Node, PathKind, ServerDirs, StateDir};
 
 /// The name of the archive in the stage.
 const STAGED_ARCHIVE: &str = "archive";
@@ -70,7 +70,6 @@ pub(crate) fn backup_all(
     check_not_interrupted(&sources)?;
 
     let total_len = server_dirs.iter().map(estimate_backup_len).sum();
-    progress.expect(total_len);
     let output = begin_output(destination.directory, destination.format, total_len)?;
 
     let mut writer = BackupWriter::new(output, empty_manifest(state_dirs, &sources), progress);
@@ -82,7 +81,7 @@ pub(crate) fn backup_all(
     check_not_interrupted(&sources)?;
 
     let (output, manifest) = writer.finish();
-    let path = publish(output, &manifest, destination)?;
+    let path = publish(output, &manifest, destination, progress)?;
     let left_out = sources.iter().flat_map(find_excluded_files).collect();
     let has_run = report.nodes.iter().any(Node::has_been_used);
     Ok((
@@ -184,36 +183,6 @@ fn check_not_interrupted(sources: &[ServerDirs]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the number of bytes that a backup copies from a server's directory. Files that cannot be
-/// inspected count as empty.
-fn estimate_backup_len(dir: &StateDir) -> u64 {
-    let mut total_len = 0;
-    for database in [dir.log_path(), dir.stable_path()] {
-        total_len += match Store::read(&database) {
-            Ok(store) => store.copied_len(),
-            Err(_) => file_len(&database),
-        };
-    }
-    for snapshot in readable_entries(&dir.snapshots_path()) {
-        for file in readable_entries(&snapshot) {
-            total_len += file_len(&file);
-        }
-    }
-    total_len
-}
-
-fn file_len(path: &Path) -> u64 {
-    path.metadata().map_or(0, |metadata| metadata.len())
-}
-
-/// Returns the paths of the entries in `directory`, ignoring all errors.
-fn readable_entries(directory: &Path) -> Vec<PathBuf> {
-    match std::fs::read_dir(directory) {
-        Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
-        Err(_) => Vec::new(),
-    }
-}
-
 /// Creates the stage for a backup of `total_len` bytes, and checks that there is space for it.
 fn begin_output(
     backup_dir: &Path,
@@ -265,6 +234,7 @@ fn publish(
     mut output: AtomicCreate,
     manifest: &Manifest,
     destination: Destination<'_>,
+    progress: &dyn Progress,
 ) -> Result<PathBuf, Error> {
     let manifest_bytes = manifest.encode();
     output.write_file(
@@ -283,11 +253,12 @@ fn publish(
     let (staged_name, extension) = match destination.format {
         BackupFormat::Directory => (STAGED_DIR, ""),
         BackupFormat::Archive => {
-            convert_to_archive(&mut output, manifest, &name)?;
+            convert_to_archive(&mut output, manifest, &name, progress)?;
             (STAGED_ARCHIVE, EXTENSION)
         }
     };
 
+    progress.begin_phase("syncing");
     if Backup::open(&output.path().join(staged_name))?.manifest() != manifest {
         return Err(Error::NotSound {
             findings: Vec::new(),
@@ -311,14 +282,15 @@ fn convert_to_archive(
     output: &mut AtomicCreate,
     manifest: &Manifest,
     name: &str,
+    progress: &dyn Progress,
 ) -> Result<(), Error> {
     let directory = output.path().join(STAGED_DIR);
     let archive_path = output.path().join(STAGED_ARCHIVE);
     let file = output.create_file(STAGED_ARCHIVE, METADATA_FILE_MODE)?;
-    archive::pack(&directory, name, manifest, file)
+    archive::pack(&directory, name, manifest, file, progress)
         .map_err(IoError::context("writing", &archive_path))?;
 
-    let findings = Backup::open(&archive_path)?.check_files_in_place(NO_PROGRESS)?;
+    let findings = Backup::open(&archive_path)?.check_files_in_place(progress)?;
     output.remove(STAGED_DIR)?;
     if !findings.is_empty() {
         return Err(Error::NotSound { findings });

@@ -32,10 +32,9 @@ pub fn verify(
     progress: &dyn Progress,
 ) -> Result<Verified, Error> {
     let backup = Backup::open(path)?;
-    progress.expect(backup.manifest().total_size());
     let temp_dir_label = "verify";
     let content = BackupContent::read(&backup, temp_dir_label, progress)?;
-    let report = content.verify(&backup, release, NO_PROGRESS)?;
+    let report = content.verify(&backup, release, progress)?;
     Ok(Verified { backup, report })
 }
 
@@ -89,7 +88,6 @@ impl BackupContent {
         backup: &Backup,
         progress: &dyn Progress,
     ) -> Result<BackupContent, Error> {
-        progress.expect(backup.manifest().total_size());
         let content = BackupContent::unpack(backup, "backup", progress)?;
         let manifest = backup.manifest().encode();
         let sums = backup.manifest().format_checksums(&sha256(&manifest));
@@ -119,6 +117,7 @@ impl BackupContent {
             let path = root.join(&directory.path);
             fs::create_dir(&path).map_err(IoError::context("creating", &path))?;
         }
+        progress.begin_phase("unpacking");
         let findings = backup.check_files(
             &mut |entry| {
                 let path = root.join(&entry.path);
@@ -156,6 +155,7 @@ impl Backup {
         &self,
         progress: &dyn Progress,
     ) -> Result<Vec<Finding>, Error> {
+        progress.begin_phase("checking checksums");
         self.check_files(&mut |_| Ok(None), progress)
     }
 
@@ -168,6 +168,7 @@ impl Backup {
         create_target: CreateTarget<'_>,
         progress: &dyn Progress,
     ) -> Result<Vec<Finding>, Error> {
+        progress.expect(self.manifest().total_size());
         let mut findings = self.findings().to_vec();
         let mut unvisited: BTreeMap<&str, &FileEntry> = self
             .manifest()

@@ -6,6 +6,9 @@ pub trait Progress: Sync {
     fn expect(&self, bytes: u64);
     /// Adds to the number of bytes that have been processed.
     fn advance(&self, bytes: u64);
+    /// Announces the next phase of the operation, such as `compressing`. The bytes that are reported
+    /// from now on belong to that phase. Some phases report none.
+    fn begin_phase(&self, _name: &'static str) {}
 }
 
 /// Passing `&()` discards all progress reports.

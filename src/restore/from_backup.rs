@@ -47,7 +47,7 @@ pub(super) fn prepare(
         return Ok(PreparedRestore::refused_before_staging(plan));
     }
 
-    progress.expect(manifest.total_size());
+    progress.begin_phase("copying");
     let staged = StagedState::from_backup(
         replacement.stage()?,
         &backup,
@@ -63,6 +63,7 @@ pub(super) fn prepare(
     plan.files = list_file_changes(files, &destinations.targets, &staged.stage);
 
     // The current state is read under the locks, so that it cannot change until the commit.
+    progress.begin_phase("reading the current state");
     let current = CurrentCluster::read(&destinations.targets, &staged, options.peer_states)?;
     plan.nodes = current.describe_changes(&destinations, &staged);
     let restore = StagedRestore {

@@ -225,6 +225,7 @@ impl Request for RestoreOptions<'_> {
             Some(undo) => undo.prepare(self, progress)?,
             None => from_backup::prepare(self, progress)?,
         };
+        progress.begin_phase("checking the cluster");
         safety_checks::run_live_checks(&mut prepared, self)?;
         Ok(prepared)
     }

@@ -47,13 +47,6 @@ pub(super) fn verify_inputs(
     progress: &dyn Progress,
 ) -> Result<Report, Error> {
     let dirs = server_dirs(inputs)?;
-    for dir in &dirs {
-        let log_len = dir
-            .log_path()
-            .metadata()
-            .map_or(0, |metadata| metadata.len());
-        progress.expect(log_len);
-    }
     let (scan, comparison_findings) =
         scan_with_retry(&dirs, CheckLevel::Structure, location, progress)?;
     build_report(scan, comparison_findings, inputs, release)

@@ -73,6 +73,7 @@ pub(super) fn scan_with_retry(
     progress: &dyn Progress,
 ) -> Result<(ClusterScan, Vec<Finding>), Error> {
     let first_scan = ClusterScan::read(dirs, depth, location, progress)?;
+    progress.begin_phase("comparing");
     let mut first_findings = first_scan.compare_servers()?;
     if first_findings.iter().all(is_note) || !first_scan.has_changed_on_disk() {
         return Ok((first_scan, first_findings));
@@ -92,7 +93,7 @@ pub(super) fn scan_with_retry(
     };
     drop(first_scan);
 
-    let scan = ClusterScan::read(dirs, depth, location, &())?;
+    let scan = ClusterScan::read(dirs, depth, location, progress)?;
     let mut findings = scan.compare_servers()?;
     findings.retain(|finding| is_note(finding) || first_findings.contains(finding));
     Ok((scan, findings))
@@ -122,6 +123,15 @@ impl ClusterScan {
         location: StateLocation,
         progress: &dyn Progress,
     ) -> Result<ClusterScan, Error> {
+        progress.begin_phase("verifying");
+        for dir in dirs {
+            let log_len = dir
+                .log_path()
+                .metadata()
+                .map_or(0, |metadata| metadata.len());
+            progress.expect(log_len);
+        }
+
         let mut scan = ClusterScan::empty(location);
         let mut unreadable = Vec::new();
         for dir in dirs {

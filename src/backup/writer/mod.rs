@@ -4,6 +4,7 @@
 
 mod rewrite;
 mod running;
+mod size;
 
 use std::collections::HashSet;
 use std::fs::{File, Metadata};
@@ -12,7 +13,8 @@ use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::NO_PROGRESS;
+pub(super) use size::estimate_backup_len;
+
 use super::copy::{FileDigest, copy_and_hash, hash_content};
 use super::error::{ConcurrentChange, Error};
 use super::manifest::{DirectoryEntry, FileEntry, Manifest, NodeEntry, NodeInfo, permission_bits};
@@ -103,7 +105,7 @@ impl<'a> BackupWriter<'a> {
                 &self.output.path().join(STAGED_DIR),
                 None,
                 None,
-                NO_PROGRESS,
+                self.progress,
             )?;
 
             dirs_to_copy = self.servers_to_copy_again(dirs, &report);
@@ -206,6 +208,8 @@ impl<'a> BackupWriter<'a> {
         let mut attempts = 1;
         let mut delay = INITIAL_RETRY_DELAY;
         loop {
+            self.progress.begin_phase("copying");
+            self.progress.expect(estimate_backup_len(dir));
             let last = match copy(self, dir) {
                 Err(Error::Moving { last, .. }) => last,
                 result => return result,

@@ -5,7 +5,6 @@ use std::io::Seek;
 use std::path::Path;
 
 use super::{BackupWriter, bolt_error, changed_during_copy};
-use crate::backup::NO_PROGRESS;
 use crate::backup::copy::hash_content;
 use crate::backup::error::{ConcurrentChange, Error};
 use crate::bolt::{self, BulkWriter};
@@ -52,6 +51,7 @@ impl BackupWriter<'_> {
         mut log: RewrittenLog,
         path: &str,
     ) -> Result<(), Error> {
+        self.progress.begin_phase("checking pages");
         if let Some(error) = find_page_errors(dir)?.first() {
             self.source_findings.push(original_is_corrupt(error));
         }
@@ -60,7 +60,10 @@ impl BackupWriter<'_> {
         log.file
             .rewind()
             .map_err(IoError::context("reading", &target_path))?;
-        let digest = hash_content(&mut log.file, &target_path, NO_PROGRESS)?;
+        self.progress.begin_phase("computing checksums");
+        self.progress
+            .expect(log.file.metadata().map_or(0, |metadata| metadata.len()));
+        let digest = hash_content(&mut log.file, &target_path, self.progress)?;
         self.record_file(path, &log.original, digest);
         Ok(())
     }

@@ -15,6 +15,7 @@ use crate::cli::render::github::CiFormat;
 use crate::cli::render::json;
 use crate::cli::render::output::{notice, print, print_json};
 use crate::cli::render::output_file::check_distinct_reports;
+use crate::cli::render::progress::with_spinner;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cluster::MembersFile;
 use crate::host::{ConductorProcess, Discovery, Processes};
@@ -192,12 +193,14 @@ pub(super) fn query_local_clusters(
     conductors: &[ConductorProcess],
     processes: &Processes,
 ) -> Vec<ClusterReport> {
-    let clusters = observe_local(
-        conductors,
-        processes.own_netns_id(),
-        StatusTimeouts::default(),
-        CheckRequest::default(),
-    );
+    let clusters = with_spinner("querying the cluster", || {
+        observe_local(
+            conductors,
+            processes.own_netns_id(),
+            StatusTimeouts::default(),
+            CheckRequest::default(),
+        )
+    });
     worst_first(ClusterReport::from_local_clusters(clusters))
 }
 

@@ -240,12 +240,13 @@ impl Undo {
         for id in &outdated_ids {
             stage_plan.omit(&destinations.targets.entry_name(id, COPY_MARK_FILE));
         }
+        progress.begin_phase("copying");
         progress.expect(stage_plan.total_len());
         let mut stage = replacement.stage()?;
         stage_plan
             .write(&mut stage, progress)
             .map_err(|error| destinations.refine_mount_point_error(error))?;
-        let report = verify_old_state(&stage, destinations)?;
+        let report = verify_old_state(&stage, destinations, progress)?;
         for node in &report.nodes {
             if outdated_ids.contains(&node.id) {
                 mark_as_copy(&mut stage, &node.id, Some(node))?;
@@ -262,6 +263,7 @@ impl Undo {
         plan.files = list_file_changes(stage_plan.files(), &destinations.targets, &staged.stage);
         plan.left_out = stage_plan.into_left_out();
 
+        progress.begin_phase("reading the current state");
         let current = CurrentCluster::read(&destinations.targets, &staged, options.peer_states)?;
         plan.nodes = current.describe_changes(destinations, &staged);
         let restore = StagedRestore {
@@ -289,14 +291,18 @@ impl Undo {
 
 /// Verifies the staged state. The report is empty if no server had any state before the
 /// replacement.
-fn verify_old_state(stage: &Stage, destinations: &Destinations) -> Result<Report, Error> {
+fn verify_old_state(
+    stage: &Stage,
+    destinations: &Destinations,
+    progress: &dyn Progress,
+) -> Result<Report, Error> {
     if ServerDirs::find_any(&stage.files.staged_path(""))?
         .dirs()
         .is_empty()
     {
         return Ok(Report::from_findings(Vec::new()));
     }
-    verify_stage(stage, destinations)
+    verify_stage(stage, destinations, progress)
 }
 
 /// Returns the content of a copy mark, or `None` if it is missing or unreadable.

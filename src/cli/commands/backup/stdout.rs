@@ -11,7 +11,7 @@ use super::{Options, backup_failure, refusal_with_findings};
 use crate::backup::{NewBackup, StagedArchive, StagingError};
 use crate::cli::failure::{Failure, upload_hint};
 use crate::cli::render::interruption;
-use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::progress::{ProgressBar, with_spinner};
 
 impl Options {
     /// Writes an archive to stdout. Returns its description, and whether the state has been used.
@@ -30,7 +30,7 @@ impl Options {
         .map_err(staging_failure)?;
 
         // Unlike for a report, a closed pipe is an error here.
-        archive.write_to(&mut stdout).map_err(|error| {
+        with_spinner("writing the archive", || archive.write_to(&mut stdout)).map_err(|error| {
             write_failure(error).hint("discard the incomplete archive, and run the backup again")
         })?;
         let backup = NewBackup {

@@ -9,6 +9,7 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::PruneOutput;
 use crate::cli::render::output::{notice, warn_even_if_quiet};
+use crate::cli::render::progress::with_spinner;
 use crate::cli::render::text::{ResultWord, pluralize, result_line};
 use crate::text::one_line;
 
@@ -47,7 +48,9 @@ fn parse_keep_count(text: &str) -> Result<usize, &'static str> {
 
 impl PruneOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
-        let pruned = backup::prune(&self.backup_dir, self.keep, self.dry_run)?;
+        let pruned = with_spinner("verifying and pruning", || {
+            backup::prune(&self.backup_dir, self.keep, self.dry_run)
+        })?;
         self.report_exceptions(&pruned);
         self.format
             .print(

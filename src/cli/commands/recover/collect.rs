@@ -7,6 +7,7 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::recover::CollectOutput;
 use crate::cli::render::output::notice;
+use crate::cli::render::progress::with_spinner;
 use crate::cli::render::stray_files;
 use crate::cli::render::text::{ResultWord, pluralize};
 use crate::recover::{self, CollectedFile};
@@ -48,7 +49,7 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let collected = recover::collect(&self.directory)?;
+        let collected = with_spinner("reading the state", || recover::collect(&self.directory))?;
         stray_files::note_strays_in(&self.directory);
         for server in &collected.servers {
             if server.facts.running {

@@ -23,7 +23,7 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::restore::{RestoreOutput, RestoreStatus};
 use crate::cli::render::output::{notice, print_even_if_quiet, warn_even_if_quiet};
-use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::progress::{ProgressBar, with_spinner};
 use crate::cli::render::prompt::confirm;
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
@@ -148,8 +148,9 @@ impl Options {
 
         // Staging verifies a backup, so the latest one is tried before the others are considered.
         if self.flags.ensure_can_confirm().is_ok()
-            && let Some((backup, skipped)) =
+            && let Some((backup, skipped)) = with_spinner("choosing a backup", || {
                 restore::choose_unverified(&self.backup_dir, options.node, state_dir)
+            })
             && let Some(prepared) = self.flags.prepare_if_intact(&RestoreOptions {
                 backup: &backup,
                 ..options
@@ -167,11 +168,13 @@ impl Options {
 
     /// Returns the backup to restore, and the corrupt backups that were skipped in favor of it.
     fn select_backup(&self) -> Result<(PathBuf, Vec<SkippedBackup>), Failure> {
-        let BackupChoice { latest, skipped } = restore::choose_backup(
-            &self.backup_dir,
-            self.flags.node.as_deref(),
-            self.state_dir.path(),
-        )?;
+        let BackupChoice { latest, skipped } = with_spinner("verifying backups", || {
+            restore::choose_backup(
+                &self.backup_dir,
+                self.flags.node.as_deref(),
+                self.state_dir.path(),
+            )
+        })?;
         report_skipped(&skipped);
         let (backups, complete) = match latest {
             LatestBackup::Restorable(backup) => return Ok((backup, skipped)),
@@ -254,7 +257,9 @@ impl RestoreFlags {
             ));
         }
         if let Some(reason) = prepared.client_mismatch.clone() {
-            let method = restore::choose_restart_method(plan);
+            let method = with_spinner("verifying the current state", || {
+                restore::choose_restart_method(plan)
+            });
             let failure = Failure::from(Error::ClientMismatch { reason });
             return Err(failure.hint(hints::restart_hint(&method, plan)));
         }
@@ -314,7 +319,9 @@ impl RestoreFlags {
             refused_by: plan.refused_by.clone(),
             findings: plan.findings.clone(),
         };
-        let remedy = restore::choose_restore_remedy(prepared);
+        let remedy = with_spinner("verifying the current state", || {
+            restore::choose_restore_remedy(prepared)
+        });
         let hint = hints::refusal_hint(&remedy, plan, state_dir);
         Err(Failure::refused(error).hint(hint).after_printed_result())
     }
@@ -329,7 +336,7 @@ impl RestoreFlags {
 
     /// Replaces the current state with the staged backup, and prints the result.
     fn commit(&self, prepared: PreparedRestore, skipped: &[SkippedBackup]) -> Result<(), Failure> {
-        let Restored { plan, committed } = prepared.apply()?;
+        let Restored { plan, committed } = with_spinner("replacing", || prepared.apply())?;
         for recovery in &committed.recovered {
             report_interrupted_replacement(recovery);
         }

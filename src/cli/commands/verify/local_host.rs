@@ -105,7 +105,8 @@ pub(super) fn check<'a>(
         // A second process may be waiting for the lock of the same directory.
         dirs.sort();
         dirs.dedup();
-        match verify_all(&dirs, None, &ProgressBar::bytes("verify")) {
+        let verified = verify_all(&dirs, None, &ProgressBar::bytes("verify"));
+        match verified {
             Ok(files) => {
                 let local = LocalConductors {
                     checked: &group.conductors,

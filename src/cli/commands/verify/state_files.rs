@@ -18,7 +18,7 @@ use crate::cli::render::cluster_status::{self, ClusterReport};
 use crate::cli::render::github::CiFormat;
 use crate::cli::render::output::print;
 use crate::cli::render::output_file::check_distinct_reports;
-use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::progress::{ProgressBar, with_spinner};
 use crate::cli::render::verbosity::Verbosity;
 use crate::cli::repair::{Diagnosis, Invocation, plan_repair};
 use crate::host::{ConductorProcess, Processes, StoreUser, Supervisor};
@@ -144,7 +144,7 @@ pub(super) fn check(
     };
     for source in &sources {
         source.compare_with_manifest(usage, &mut files)?;
-        if files.counts().errors == 0 && !files.has_local_quorum() {
+        if files.counts().errors == 0 {
             source.refuse_corrupt_host_backups()?;
         }
     }
@@ -388,7 +388,10 @@ fn plan_state_repair(
             .iter()
             .any(|id| local.checked.iter().all(|conductor| conductor.id != *id)),
     };
-    plan_repair(&state.report, &state.diagnosis, &invocation).render()
+    with_spinner("planning the repair", || {
+        plan_repair(&state.report, &state.diagnosis, &invocation)
+    })
+    .render()
 }
 
 /// Returns the RPC address of the leader of `cluster`, unless `report` has an error for that

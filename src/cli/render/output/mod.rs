@@ -26,9 +26,9 @@ use serde::Serialize;
 use stdout_content::stdout_content;
 pub(crate) use stdout_content::{StdoutContent, set_stdout_content};
 
-use super::color;
 use super::fold::fold_own_commands;
 use super::text::wrap;
+use super::{color, progress};
 use crate::cli::failure::Failure;
 use crate::text::{escape_except_newlines, one_line};
 
@@ -203,7 +203,7 @@ pub(crate) fn print_error(message: impl Display) {
         text = color::highlight(&text);
     }
     // There is no way to report that stderr is gone.
-    _ = writeln!(io::stderr().lock(), "{text}");
+    _ = progress::suspend(|| writeln!(io::stderr().lock(), "{text}"));
 }
 
 /// Wraps long lines between words. Indented lines are left alone, because they hold commands to

@@ -15,6 +15,7 @@ use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::{findings_text, set_quiet_findings};
 use crate::cli::render::json::recover::ApplyOutput;
 use crate::cli::render::output::{notice, notice_paragraph};
+use crate::cli::render::progress::with_spinner;
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
 };
@@ -148,8 +149,10 @@ impl Options {
             check_local_clients: true,
             allow: &self.allow,
         };
-        let applied = recover::apply_with_details(&plan, destination, &options)
-            .map_err(|error| apply_failure(error, directory))?;
+        let applied = with_spinner("checking and applying the plan", || {
+            recover::apply_with_details(&plan, destination, &options)
+        })
+        .map_err(|error| apply_failure(error, directory))?;
 
         let outcome = ApplyReport {
             plan: &plan,

@@ -24,6 +24,7 @@ use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::recover::PlanOutput;
 use crate::cli::render::output::notice;
+use crate::cli::render::progress::with_spinner;
 use crate::cli::render::stray_files;
 use crate::cli::render::text::name_list;
 use crate::cli::render::verbosity::Verbosity;
@@ -165,7 +166,7 @@ impl From<HeadArgument> for WhichHead {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let inputs = recover::read_inputs(&self.inputs)?;
+        let inputs = with_spinner("reading the inputs", || recover::read_inputs(&self.inputs))?;
         report_skipped(&inputs.skipped_backups);
         self.report_ignored_files(&inputs);
 
@@ -173,7 +174,7 @@ impl Options {
             planned,
             remedy,
             clients,
-        } = self.create_plan(&inputs)?;
+        } = with_spinner("planning", || self.create_plan(&inputs))?;
         let output = self.output.as_deref();
         if let Ok(file) = planned.accepted_file()
             && let Some(path) = output
