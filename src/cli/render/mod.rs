@@ -4,6 +4,7 @@
 pub(crate) mod actions;
 pub(crate) mod cluster_status;
 pub(crate) mod color;
+pub(crate) mod copied_state;
 pub(crate) mod findings;
 mod fold;
 pub(crate) mod github;

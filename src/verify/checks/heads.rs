@@ -116,7 +116,7 @@ fn no_unsafe_head_warning(headless: &[&Node], nodes: &[Node]) -> Finding {
         "run `explain 'no unsafe head'` for the RPC calls that start sequencing. Do not generate \
          this state again, because it has been used"
     } else {
-        "run `generate` again with --execution-rpc"
+        "run `generate` again with --execution-rpc URL --force"
     };
     let hint = format!(
         "if another sequencer is producing blocks, move sequencing to this cluster with \

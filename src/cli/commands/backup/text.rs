@@ -2,25 +2,14 @@
 
 use crate::backup::{NewBackup, NodeEntry};
 use crate::cli::args::standard_streams::STREAM_PATH;
-use crate::cli::render::findings::findings_text;
-use crate::cli::render::text::{
-    ResultWord, format_bytes, narrow_table, or_dash, pluralize, result_line,
-};
-use crate::report::Severity;
+use crate::cli::render::copied_state::CopyFindings;
+use crate::cli::render::text::{format_bytes, narrow_table, or_dash, pluralize, result_line};
 use crate::state::Validity;
 
 /// Renders the result, the servers, the size and the findings of a new backup.
 pub(super) fn render(backup: &NewBackup) -> String {
     let manifest = &backup.manifest;
-    let has_problems = backup
-        .findings
-        .iter()
-        .any(|finding| finding.severity > Severity::Note);
-    let result_word = if has_problems {
-        ResultWord::Warning
-    } else {
-        ResultWord::Ok
-    };
+    let findings = CopyFindings::new(&backup.findings);
     let server_count = pluralize(manifest.nodes.len() as u64, "server", "servers");
     let destination = if backup.path.as_os_str() == STREAM_PATH {
         "standard output".into()
@@ -28,7 +17,7 @@ pub(super) fn render(backup: &NewBackup) -> String {
         backup.path.to_string_lossy()
     };
     let mut text = result_line(
-        result_word,
+        findings.result_word(),
         &format!("backed up {server_count} to {destination}"),
     );
     text += &format!("\n{}\n", server_table(&manifest.nodes));
@@ -41,9 +30,11 @@ pub(super) fn render(backup: &NewBackup) -> String {
         "Copied"
     };
     text += &format!("{action} {file_count} ({size}).\n");
-    if !backup.findings.is_empty() {
+    text += findings.head_note();
+    let details = findings.details(&[]);
+    if !details.is_empty() {
         text += "\nThese findings apply to the state that was backed up:\n\n";
-        text += findings_text(&backup.findings).trim_end();
+        text += details.trim_end();
         text += "\n";
     }
     text

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use crate::backup::NodeInfo;
-use crate::cli::render::findings::{findings_text, findings_with_accepted_risks};
+use crate::cli::render::copied_state::CopyFindings;
+use crate::cli::render::findings::findings_text;
 use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::shell::{CLIENTS_NOTE, plan_command};
 use crate::cli::render::text::{
@@ -36,7 +37,7 @@ pub(super) fn render_detailed_success(
         success_line(plan),
         comparison_text(plan),
         unsafe_head_text(plan),
-        findings_with_accepted_risks(&plan.findings, allowed_ids),
+        accepted_findings_text(plan, allowed_ids),
         kept.map(undo_instructions).unwrap_or_default(),
     ])
 }
@@ -97,7 +98,7 @@ pub(super) fn render_preview(plan: &RestorePlan) -> String {
     join_sections(&[
         comparison_text(plan),
         head_text,
-        findings_text(&plan.findings),
+        accepted_findings_text(plan, &[]),
     ])
 }
 
@@ -135,15 +136,13 @@ fn success_line(plan: &RestorePlan) -> String {
 /// Returns `WARNING` if the plan has a warning, such as an overridden safety check, and otherwise
 /// `OK`.
 fn success_word(plan: &RestorePlan) -> ResultWord {
-    let has_problems = plan
-        .findings
-        .iter()
-        .any(|finding| finding.severity > Severity::Note);
-    if has_problems {
-        ResultWord::Warning
-    } else {
-        ResultWord::Ok
-    }
+    CopyFindings::new(&plan.findings).result_word()
+}
+
+/// Renders the findings of a plan that has passed its safety checks.
+fn accepted_findings_text(plan: &RestorePlan, allowed_ids: &[String]) -> String {
+    let findings = CopyFindings::new(&plan.findings);
+    findings.details(allowed_ids) + findings.head_note()
 }
 
 fn server_count(plan: &RestorePlan) -> String {

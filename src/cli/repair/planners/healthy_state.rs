@@ -117,8 +117,10 @@ pub(super) fn plan_for_warnings(
     steps.extend(start_in_order(warnings, context));
     let lacks_unsafe_head = !context.report.nodes.is_empty()
         && *context.report.forecast().sequencing() == Sequence::NoHead;
-    if lacks_unsafe_head {
+    if lacks_unsafe_head && context.report.nodes.iter().any(Node::has_been_used) {
         steps.push(step::begin_sequencing());
+    } else if lacks_unsafe_head {
+        steps.push(step::begin_sequencing_on_unused_state());
     }
     if steps.is_empty() {
         steps.push(step::read_warnings());

@@ -14,6 +14,14 @@ pub(crate) fn begin_sequencing() -> RepairStep {
     RepairStep::new(ActionId::BeginSequencing, Starts::NoServer, text)
 }
 
+/// Starts sequencing on state without an unsafe head that no server has used yet.
+pub(crate) fn begin_sequencing_on_unused_state() -> RepairStep {
+    let text = "If another sequencer is producing blocks for this chain, move sequencing to this \
+                cluster with `handover`. If the chain is halted, run `generate` again with \
+                --execution-rpc URL --force.";
+    RepairStep::new(ActionId::BeginSequencing, Starts::NoServer, text)
+}
+
 pub(crate) fn wait_for_clients(head: u64) -> RepairStep {
     let text = format!(
         "The Raft log does not have the blocks that the execution clients lack. Let them sync to \
