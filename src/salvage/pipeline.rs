@@ -14,10 +14,11 @@ use super::{
 };
 use crate::bolt;
 use crate::raft::{Index, StableState};
-use crate::report::{Finding, Progress, Severity};
+use crate::report::{Category, Finding, FindingId, Progress, Severity};
 use crate::state::compact::KEEP_ALL;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::{SALVAGE_FILE, SalvageMark, StateDir, write_stable_store};
+use crate::state::{SALVAGE_FILE, SalvageMark, StateDir, Validity, write_stable_store};
+use crate::verify::verify_copies;
 
 /// The result of staging the databases of a server.
 pub(super) struct StagedSalvage {
@@ -113,11 +114,19 @@ pub(super) fn stage_salvaged_state(
     possible_losses.extend(stable.findings.possible_losses);
     possible_losses.extend(snapshot_check.finding);
     possible_losses.extend(check_earlier_salvage(&output.source));
+    let mut corruption = [log.findings.corruption, stable.findings.corruption].concat();
+    if Validity::new(&possible_losses).passes() {
+        let mut errors = verify_copies(output.source.path(), None, None, &())?.findings;
+        if snapshot_check.rebuilt_file.is_some() {
+            errors.retain(|finding| {
+                !finding.is_in(Category::Snapshot)
+                    && !finding.is_any(&[FindingId::LogStartUncovered, FindingId::LogGap])
+            });
+        }
+        add_overlooked_errors(errors, &mut corruption, &mut possible_losses);
+    }
     // Only an error means that data may be lost. The other findings are informational.
-    let nothing_lost = possible_losses
-        .iter()
-        .all(|finding| finding.severity < Severity::Error);
-    let corruption = [log.findings.corruption, stable.findings.corruption].concat();
+    let nothing_lost = Validity::new(&possible_losses).passes();
 
     let salvaged = Salvaged {
         id: output.source.id().to_owned(),
@@ -134,6 +143,37 @@ pub(super) fn stage_salvaged_state(
         last_entry: entry_ends.max_by_key(|entry| entry.index),
         rebuilt_snapshot_file: snapshot_check.rebuilt_file,
     })
+}
+
+/// Adds the corruption that `verify` has `found` in files which appear intact to a salvage, because
+/// all their data can be read. Such an error may remain in the salvaged state.
+fn add_overlooked_errors(
+    mut found: Vec<Finding>,
+    corruption: &mut Vec<Finding>,
+    possible_losses: &mut Vec<Finding>,
+) {
+    found.retain(|finding| {
+        // An interrupted replacement is completed when the salvaged state is committed.
+        finding.is_error_that(FindingId::means_corruption)
+            && !finding.is(FindingId::ReplacementInterrupted)
+            && corruption
+                .iter()
+                .all(|known| known.place.file != finding.place.file)
+    });
+    for mut finding in found {
+        if finding.is_any(&[FindingId::DatabasesSwapped, FindingId::UnusedContent]) {
+            // One database was overwritten with the other, so its own content is gone.
+            possible_losses.push(finding);
+            continue;
+        }
+        // The blocks of the salvaged log have passed their check, so this one was repaired.
+        if finding.is(FindingId::BlockHashMismatch)
+            && finding.place.file.as_deref() == Some(LOG_FILE)
+        {
+            finding.severity = Severity::Warning;
+        }
+        corruption.push(finding);
+    }
 }
 
 /// Stages the newest log that can be identified. A missing log store becomes an empty one.

@@ -10,6 +10,7 @@ use crate::cli::render::text::{ResultWord, fields, result_line, shell_quote_path
 use crate::report::{Finding, FindingId};
 use crate::salvage::{Origin, Salvaged, Span};
 use crate::state::RunMode;
+use crate::state::Validity;
 
 /// Renders the result, the salvaged data, the findings, and the next steps after a data loss.
 pub(super) fn render(salvaged: &Salvaged, original: &Path, mode: RunMode) -> String {
@@ -50,7 +51,12 @@ fn outcome_line(salvaged: &Salvaged, mode: RunMode) -> String {
         .possible_losses()
         .iter()
         .any(|finding| finding.is(FindingId::NewerPayloadFormat));
-    if salvaged.nothing_lost && has_unchecked_blocks {
+    if salvaged.nothing_lost && !Validity::new(salvaged.corruption()).passes() {
+        result_line(
+            ResultWord::Warning,
+            &format!("{verb} all data of server {id}, but errors may remain. Run `verify`."),
+        )
+    } else if salvaged.nothing_lost && has_unchecked_blocks {
         result_line(
             ResultWord::Warning,
             &format!("{verb} all entries of server {id}, but not all blocks can be checked"),
