@@ -14,8 +14,9 @@ use super::open::{Backup, BackupFormat};
 use super::writer::{BackupWriter, STAGED_DIR, estimate_backup_len};
 use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE};
 use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, Presence, presence, sha256};
-use crate::report::{Finding, Progress};
+use crate::report::{Finding, Progress, Severity};
 use crate::state::{CLUSTER_FILE, Node, PathKind, ServerDirs, StateDir};
+use crate::verify::check_unmounted_volumes;
 
 /// The name of the archive in the stage.
 const STAGED_ARCHIVE: &str = "archive";
@@ -76,7 +77,15 @@ pub(crate) fn backup_all(
     if let Some(cluster_file) = find_cluster_file(&sources)? {
         writer.add_file(&cluster_file, CLUSTER_FILE)?;
     }
-    let report = writer.add_servers(&server_dirs)?;
+    let mut report = writer.add_servers(&server_dirs)?;
+    for servers in &sources {
+        // The backup of the other servers is valid, but is not the complete one that was expected.
+        let omitted = check_unmounted_volumes(servers, &report.nodes, &report.configuration());
+        report.add(omitted.into_iter().map(|error| Finding {
+            severity: Severity::Warning,
+            ..error
+        }));
+    }
     // The locks do not cover every directory, so a replacement may have begun during the copy.
     check_not_interrupted(&sources)?;
 

@@ -49,6 +49,7 @@ pub use benign_causes::Cause;
 #[doc(hidden)]
 pub use checks::expected_members::compare_members;
 pub(crate) use checks::interruptions::has_staging_directory;
+pub(crate) use checks::layout::check_unmounted_volumes;
 pub use checks::permissions::User;
 pub(crate) use checks::permissions::owner_of;
 pub(crate) use checks::replaced_state::newest_replaced_state;

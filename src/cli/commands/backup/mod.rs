@@ -113,7 +113,10 @@ impl Options {
             );
         }
         for finding in &created.findings {
-            if finding.is(FindingId::BackupSourceCorrupt) {
+            if finding.is_any(&[
+                FindingId::BackupSourceCorrupt,
+                FindingId::MemberDirectoryEmpty,
+            ]) {
                 error_if_quiet(format_args!(
                     "warning: {}: {}",
                     finding.place, finding.message
