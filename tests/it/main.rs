@@ -77,5 +77,6 @@ mod status;
 mod text_output;
 mod undo;
 mod unsupported_stores;
+mod verdicts;
 mod verify;
 mod watcher_checks;

@@ -218,3 +218,15 @@ fn backup_by_root_is_usable_although_root_owns_the_cluster_file() {
         "./tool backup state backups; $SERVICE backups verify backups",
     );
 }
+
+#[test]
+#[ignore = "extended: needs root"]
+fn root_without_capabilities_is_told_how_to_restore() {
+    let host = Host::new();
+    host.expect(0, "./tool backup state old --archive");
+    let restore = "setpriv --bounding-set -all --inh-caps -all ./tool restore old new --force";
+    host.run(restore)
+        .expect_exit(2)
+        .expect_in_stderr("--owner 0:0");
+    host.expect(0, &format!("{restore} --owner 0:0"));
+}

@@ -11,12 +11,13 @@ use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::common::output::RunOutput;
+use crate::common::output::{Capture, RunOutput};
+use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{
     COPY_MARK, add_snapshot, append_log_entry, create_test_cluster, put_store_value,
 };
 use crate::common::temp_dir;
-use crate::fixtures::command_line::run_line;
+use crate::fixtures::command_line::{file_names, run_line, split_args};
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
 /// The file in a `.replaced-*` directory that describes the replacement.
@@ -534,4 +535,34 @@ fn replaced_directory_with_a_link_can_be_restored_to_another_place() {
         .expect_exit(0);
     assert!(!output.stdout.contains(RECORD), "{output}");
     assert!(fs::read(fixture.path("elsewhere/b/raft-log.db")).unwrap() == log);
+}
+
+#[test]
+#[ignore = "extended: needs strace"]
+fn repeating_an_interrupted_undo_completes_it() {
+    for (has_run, flags) in [(false, ""), (true, "--allow GUARD-004")] {
+        for kill_at in 2..=5 {
+            let fixture = Fixture::new();
+            let old_log = fs::read(fixture.path("state/c/raft-log.db")).unwrap();
+            fixture.succeed("recover plan state --output plan.json");
+            fixture.succeed("recover apply plan.json state");
+            if has_run {
+                fixture.set_term("a", 9 * TERM);
+            }
+            let point = file_names(&fixture.path("state")).remove(0);
+            let undo = format!("undo state {point} --force {flags}");
+            let kill = format!("inject=renameat2:signal=KILL:when={kill_at}");
+            let killed = launcher("strace")
+                .args(["-f", "-o", "trace", "-e", &kill, PROGRAM])
+                .args(split_args(&undo))
+                .current_dir(fixture.dir.path())
+                .capture();
+            assert_eq!(killed.status.code(), None, "{killed}");
+
+            fixture.succeed(&undo);
+            assert!(!fixture.run("verify state").stdout.contains("NODE-004"));
+            assert!(fs::read(fixture.path("state/c/raft-log.db")).unwrap() == old_log);
+            assert_eq!(fixture.path("state/a").join(COPY_MARK).exists(), has_run);
+        }
+    }
 }

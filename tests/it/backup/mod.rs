@@ -2,9 +2,12 @@
 
 mod catalog;
 mod create;
+mod destinations;
 pub(crate) mod finding_ids;
 mod list;
+mod passes;
 mod prune;
+mod quiet;
 mod refusals;
 mod result_word;
 mod running_log;

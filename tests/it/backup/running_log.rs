@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use op_conductor_init::backup::{BackupFormat, Error, NewBackup, backup};
@@ -10,8 +9,9 @@ use op_conductor_init::report::{Finding, Severity};
 use op_conductor_init::state::{StateDir, lock};
 
 use super::finding_ids::ORIGINAL_IS_CORRUPT;
+use super::passes::PhaseLog;
 use super::run_backups_verify;
-use crate::common::{ProgressCallback, temp_dir};
+use crate::common::temp_dir;
 use crate::fixtures::running_log::{corrupt_database, server_with_large_entries, simulate_commits};
 
 /// What the server does during a backup.
@@ -26,9 +26,7 @@ enum Chain {
 fn back_up_running(log: &Path, backups: &Path, chain: Chain) -> (Result<NewBackup, Error>, f64) {
     let server_dir = log.parent().unwrap();
     let _locks = lock(&[StateDir::new(server_dir)], Duration::ZERO).unwrap();
-    let copied_len = AtomicU64::new(0);
-    let server = ProgressCallback(|len| {
-        copied_len.fetch_add(len, Ordering::Relaxed);
+    let server = PhaseLog::new(|| {
         if chain == Chain::Producing {
             simulate_commits(log);
         }
@@ -41,7 +39,12 @@ fn back_up_running(log: &Path, backups: &Path, chain: Chain) -> (Result<NewBacku
         &server,
     );
     let log_len = log.metadata().unwrap().len();
-    (result, copied_len.into_inner() as f64 / log_len as f64)
+    let copies = server
+        .into_phases()
+        .into_iter()
+        .filter(|phase| phase.name == "copying");
+    let copied_len: u64 = copies.map(|phase| phase.done).sum();
+    (result, copied_len as f64 / log_len as f64)
 }
 
 fn ids_of(findings: &[Finding], severity: Severity) -> Vec<&'static str> {

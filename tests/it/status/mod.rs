@@ -6,6 +6,7 @@
 mod arguments;
 mod output;
 mod repetition;
+mod shared_state_dir;
 mod states;
 mod takeover;
 mod test_cluster;

@@ -14,6 +14,7 @@ use crate::fixtures::sample_state::used_cluster;
 #[test]
 fn backup_reports_the_findings_of_the_source() {
     let cluster = used_cluster([3, 3, 3]);
+    cluster.server("d", 2, ABC, &[]);
     let backups = temp_dir();
     let backup_dir = backups.path().to_str().unwrap();
 

@@ -2,6 +2,7 @@
 
 mod actions;
 mod addresses;
+mod backups;
 mod copied_state;
 mod corruption_text;
 mod directory_layout;
@@ -9,10 +10,11 @@ mod disk_loss;
 mod fault_tolerance;
 mod finding_ids;
 mod finding_limits;
-mod findings;
+pub(crate) mod findings;
 mod fixture;
 mod html_report;
 mod membership;
+mod old_cluster_file;
 mod preflight;
 mod printed_recovery;
 mod remediation;

@@ -33,7 +33,7 @@ type Case = (&'static str, &'static [&'static str], fn(&GeneratedCluster));
 
 const EXPECT_FLAGS: &[&str] = &["--expect", "expected.json"];
 
-const CASES: &[Case] = &[
+pub(crate) const CASES: &[Case] = &[
     ("RAFT-001", &[], |cluster| {
         cluster.put("a", LOG_FILE, b"abc", b"");
     }),

@@ -1,7 +1,7 @@
 //! Single findings of `verify`, each triggered by a small change to a freshly generated cluster.
 
-mod catalog;
-mod fixture;
+pub(crate) mod catalog;
+pub(crate) mod fixture;
 mod late_server;
 mod log_matching;
 mod snapshot_rules;

@@ -1,0 +1,160 @@
+//! Asks the commands and the library whether a state or a backup is valid.
+
+use std::fs::{self, File};
+use std::path::Path;
+
+use op_conductor_init::state::dir::LOG_FILE;
+use op_conductor_init::verify::Report;
+use op_conductor_init::{backup, verify};
+
+use super::states::State;
+use crate::common::command::run;
+use crate::common::{ProgressCallback, temp_dir};
+use crate::fixtures::files::first_path_in;
+use crate::fixtures::running_log::simulate_commits;
+
+/// The checks of `restore` that are about the destination, and not about the backup.
+const DESTINATION_CHECKS: &str = "--allow=GUARD-005,GUARD-006";
+
+/// The verdict of one command on one form of the state.
+#[derive(Debug)]
+pub(super) struct Answer {
+    pub(super) form: &'static str,
+    pub(super) command: &'static str,
+    pub(super) is_valid: bool,
+}
+
+/// Returns all answers about `state`. The first one is that of `verify`.
+pub(super) fn ask_about_state(state: &State) -> Vec<Answer> {
+    let path = state.dir.path();
+    let work = temp_dir();
+    let [directories, archives, running] =
+        ["directories", "archives", "running"].map(|name| work.path().join(name));
+
+    let mut answers = answers_on(
+        "state",
+        [
+            ("verify", run(&["verify", text(path)]).status.success()),
+            ("verify --quiet", is_silent(&["verify", text(path)])),
+            ("library", has_no_error(verify::verify(path, None, &()))),
+            (
+                "backup",
+                is_silent(&["backup", text(path), text(&directories)]),
+            ),
+            (
+                "backup",
+                is_silent(&["backup", text(path), text(&archives), "--archive"]),
+            ),
+        ],
+    );
+    answers.extend(ask_salvage(&path.join("a"), answers[0].is_valid));
+    for (form, parent) in [("directory", &directories), ("archive", &archives)] {
+        if parent.exists() {
+            answers.extend(ask_about_backup(&first_path_in(parent), form));
+        }
+    }
+
+    // A running server holds the lock of its log, and commits while the log is read.
+    let log = path.join("a").join(LOG_FILE);
+    if let Ok(file) = File::options().write(true).open(&log)
+        && !log.is_symlink()
+    {
+        file.lock().unwrap();
+        let server = ProgressCallback(|_| simulate_commits(&log));
+        answers.extend(answers_on(
+            "running",
+            [
+                ("backup", is_silent(&["backup", text(path), text(&running)])),
+                ("library", has_no_error(verify::verify(path, None, &server))),
+            ],
+        ));
+    }
+
+    // The Go tool copies any files, so this also gives a backup of state that `backup` refuses.
+    if !directories.exists() {
+        let copy = directories.join("raft-backup-20260131-235959");
+        fs::create_dir(&directories).unwrap();
+        fs::rename(path, &copy).unwrap();
+        fs::write(copy.join("backup-metadata.txt"), "").unwrap();
+        answers.extend(ask_about_backup(&copy, "Go tool's backup"));
+    }
+    answers
+}
+
+/// Returns all answers about a backup that is the only one in its directory.
+pub(super) fn ask_about_backup(path: &Path, form: &'static str) -> Vec<Answer> {
+    let work = temp_dir();
+    let verified = backup::verify(path, None, &()).map(|verified| verified.report);
+    let mut answers = answers_on(form, [("library", has_no_error(verified))]);
+    for argument in [path, path.parent().unwrap()].map(text) {
+        let restore = [
+            "restore",
+            argument,
+            text(work.path()),
+            "--dry-run",
+            DESTINATION_CHECKS,
+        ];
+        answers.extend(answers_on(
+            form,
+            [
+                ("verify", is_silent(&["verify", argument])),
+                (
+                    "backups verify",
+                    is_silent(&["backups", "verify", argument]),
+                ),
+                ("restore", is_silent(&restore)),
+            ],
+        ));
+    }
+    answers
+}
+
+/// Asks `salvage` about one server. It cannot see errors between servers, so it is not asked if the
+/// cluster has errors but that server alone has none.
+fn ask_salvage(server: &Path, is_cluster_valid: bool) -> Vec<Answer> {
+    let is_server_valid = has_no_error(verify::verify(server, None, &()));
+    if is_server_valid != is_cluster_valid {
+        return Vec::new();
+    }
+    let work = temp_dir();
+    let output = run(&[
+        "salvage",
+        text(server),
+        "--output-dir",
+        text(work.path()),
+        "--dry-run",
+        "--json",
+    ]);
+    let result = output.json();
+    let mut damage = result["damage"].as_array().into_iter().flatten();
+    let is_valid =
+        result["nothing_lost"] == true && damage.all(|finding| finding["severity"] != "error");
+    answers_on("state", [("salvage", is_valid)])
+}
+
+fn answers_on<const N: usize>(
+    form: &'static str,
+    verdicts: [(&'static str, bool); N],
+) -> Vec<Answer> {
+    verdicts
+        .map(|(command, is_valid)| Answer {
+            form,
+            command,
+            is_valid,
+        })
+        .into()
+}
+
+/// Returns whether a command succeeds with `--quiet` and prints nothing, as a cron job requires.
+fn is_silent(args: &[&str]) -> bool {
+    let output = run(&[args, &["--quiet"]].concat());
+    output.status.success() && output.stderr.is_empty()
+}
+
+fn has_no_error<E>(result: Result<Report, E>) -> bool {
+    result.is_ok_and(|report| report.counts().errors == 0)
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().unwrap()
+}

@@ -1,0 +1,60 @@
+//! A cluster.json that is left over from before the cluster was bootstrapped.
+
+use std::fs;
+
+use super::findings::fixture::{GeneratedCluster, encode_voters};
+use super::fixture::json_report;
+use crate::common::output::Capture;
+use crate::common::program::launcher;
+use crate::fixtures::cluster::{ABC, Cluster, block_chain};
+use crate::fixtures::command_line::run_line;
+use op_conductor_init::raft::LogType;
+
+/// Returns servers that `a` has bootstrapped, beside the cluster.json of a generated cluster.
+fn bootstrapped(ids: &[&str]) -> Cluster {
+    let mut entries = vec![(2, (LogType::Configuration, encode_voters(ids)))];
+    entries.extend(block_chain(1));
+    let cluster = Cluster::new();
+    for id in ids {
+        cluster.server(id, 2, &["a"], &entries);
+    }
+    let generated = GeneratedCluster::new();
+    fs::copy(
+        generated.join("cluster.json"),
+        cluster.path().join("cluster.json"),
+    )
+    .unwrap();
+    cluster
+}
+
+#[test]
+fn moving_the_file_is_the_whole_repair_of_a_sound_cluster() {
+    for (ids, path) in [(ABC, "."), (ABC, "b"), (&["a", "b", "d"], ".")] {
+        let cluster = bootstrapped(ids);
+        let report = json_report(cluster.path(), path, &[]);
+        assert_eq!(report["verdict"], "bad");
+        let steps = report["what_to_do"]["steps"].as_array().unwrap();
+        let actions: Vec<_> = steps.iter().map(|step| &step["action"]).collect();
+        assert_eq!(
+            actions,
+            ["check_running_cluster", "move_cluster_file_aside"]
+        );
+
+        let command = steps[1]["only_if"]["command"].as_str().unwrap();
+        launcher("sh")
+            .args(["-c", command])
+            .current_dir(cluster.path())
+            .capture()
+            .expect_exit(0);
+        run_line(cluster.path(), &format!("verify {path}")).expect_exit(0);
+    }
+}
+
+#[test]
+fn file_is_not_blamed_for_a_server_that_is_alone() {
+    let report = json_report(bootstrapped(&["a"]).path(), ".", &[]).to_string();
+    assert!(
+        report.contains("CLUSTER-007") && !report.contains("move_cluster_file_aside"),
+        "{report}"
+    );
+}
