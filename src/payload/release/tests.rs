@@ -201,6 +201,7 @@ fn documented_tables_match_the_code() {
     let docs = include_str!("../../../docs/reference/compatibility.md");
     let rows: Vec<&str> = docs
         .lines()
+        .take_while(|line| !line.starts_with("## Known"))
         .filter(|line| line.starts_with("| v"))
         .collect();
     let expected: Vec<String> = Release::all()

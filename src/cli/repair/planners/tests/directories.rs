@@ -1,7 +1,5 @@
 //! The choice of the directories that a repair keeps, moves aside or writes to.
 
-use std::fs;
-
 use super::{Fixture, dir, ids};
 use crate::cli::repair::condition;
 use crate::cli::repair::planners::{directories, healthy_state, mixed_clusters, recovery};
@@ -14,7 +12,6 @@ use crate::payload::Version;
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::state::dir::BACKUP_MARKER_FILES;
 use crate::verify::tests::{
     empty_node, first_entry, generated_node, node_with_head, recovered_node, snapshot, used_node,
     used_nodes, voters,
@@ -48,21 +45,14 @@ fn only_voter(id: &str, address: &str) -> Configuration {
 fn new_state_is_never_written_to_a_backup_or_to_one_of_several_directories() {
     let root = tempfile::tempdir().unwrap();
     let state = root.path().to_owned();
-    let backup = state.join("backup");
-    let archive = state.join("backup.tar.gz");
-    fs::create_dir(&backup).unwrap();
-    for name in BACKUP_MARKER_FILES {
-        fs::write(backup.join(name), "").unwrap();
-    }
-    fs::write(&archive, "").unwrap();
 
-    for (state_dirs, expected) in [
-        (vec![state.clone()], Some(state.clone())),
-        (vec![state.join("a"), state.join("b")], None),
-        (vec![backup], None),
-        (vec![archive], None),
+    for (state_dirs, has_backup, expected) in [
+        (vec![state.clone()], false, Some(state.clone())),
+        (vec![state.join("a"), state.join("b")], false, None),
+        (vec![state.clone()], true, None),
     ] {
         let mut fixture = Fixture::healthy();
+        fixture.invocation.has_backup = has_backup;
         fixture.invocation.command.state_dirs = &state_dirs;
         assert_eq!(
             recovery::generate_target(&fixture.context()).output_dir,
@@ -88,6 +78,7 @@ fn single_server_of_an_archive_is_not_generated_where_it_was_unpacked() {
     let archive = tempfile::NamedTempFile::new().unwrap();
     let state_dirs = [archive.path().to_owned()];
     let mut fixture = Fixture::new(used_nodes(&["a"]));
+    fixture.invocation.has_backup = true;
     fixture.invocation.command.state_dirs = &state_dirs;
     assert_eq!(
         recovery::generate_target(&fixture.context()).output_dir,
