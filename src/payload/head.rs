@@ -22,6 +22,8 @@ pub(super) const WITHDRAWALS_OFFSET: usize = ROOT_LEN + 508;
 
 /// The limit that Go enforces when it decodes. (op-service/eth/ssz.go UnmarshalSSZ)
 pub(super) const MAX_EXTRA_DATA_LEN: usize = 32;
+/// A generous limit for the fixed part of a future layout. A run of equal bytes is not a layout.
+const MAX_FIXED_END: usize = 1 << 16;
 
 /// The length of an envelope with the shortest fixed part.
 pub(super) const MIN_LEN: usize = ROOT_LEN + 508;
@@ -184,7 +186,7 @@ pub(crate) fn has_longer_layout(bytes: &[u8]) -> bool {
     let extra_data_start = position_at(bytes, EXTRA_DATA_OFFSET);
     let transactions_start = position_at(bytes, TRANSACTIONS_OFFSET);
     let extra_data_len = transactions_start.checked_sub(extra_data_start);
-    extra_data_start > known_end
+    (known_end + 1..=MAX_FIXED_END).contains(&extra_data_start)
         && extra_data_len.is_some_and(|len| len <= MAX_EXTRA_DATA_LEN)
         && transactions_start <= position_at(bytes, WITHDRAWALS_OFFSET)
 }
