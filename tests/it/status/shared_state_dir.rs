@@ -80,6 +80,18 @@ fn without_a_cluster_the_files_are_checked_with_a_warning() {
 }
 
 #[test]
+fn setting_for_files_does_not_hide_the_cluster_silently() {
+    let host = Host::new(&TestCluster::start_halted());
+    host.run("status --fail-on error")
+        .expect_in_stderr("only the state files");
+    command(host.0.path(), &["status"])
+        .env(STATE_DIR, "state")
+        .env("OP_CONDUCTOR_INIT_VERIFY_FOR", "v0.9.4")
+        .capture()
+        .expect_in_stderr("only the state files");
+}
+
+#[test]
 fn url_in_the_variable_names_the_cluster() {
     let cluster = TestCluster::start_halted();
     command(temp_dir().path(), &["status", "--format", "prometheus"])

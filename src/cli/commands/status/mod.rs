@@ -15,6 +15,7 @@ use crate::cli::args::argv::Argv;
 use crate::cli::args::cluster::ClusterSelector;
 use crate::cli::args::expected::ExpectedCluster;
 use crate::cli::args::rpc_targets::{self, RpcTargets};
+use crate::cli::args::special_flags::STATE_FILE_FLAGS;
 use crate::cli::args::values::{parse_duration, parse_timeout};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::CiFormat;
@@ -154,6 +155,14 @@ impl Options {
         let targets = self.targets()?;
         let is_local = targets.is_local();
         if is_local && (!self.state_dir.is_empty() || self.checks.state_file_flag().is_some()) {
+            if let Some(origin) = &argv.shared_state_dir_origin
+                && !STATE_FILE_FLAGS.into_iter().any(|flag| argv.is_typed(flag))
+            {
+                notice(format_args!(
+                    "warning: only the state files in {origin} are checked, because an option \
+                     that applies to files is set"
+                ));
+            }
             return self.check_state_files(argv);
         }
 
