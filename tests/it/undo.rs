@@ -559,7 +559,10 @@ fn repeating_an_interrupted_undo_completes_it() {
                 .capture();
             assert_eq!(killed.status.code(), None, "{killed}");
 
-            fixture.succeed(&undo);
+            fixture
+                .run(&undo)
+                .expect_exit(0)
+                .expect_in_stderr("to undo the interrupted command");
             assert!(!fixture.run("verify state").stdout.contains("NODE-004"));
             assert!(fs::read(fixture.path("state/c/raft-log.db")).unwrap() == old_log);
             assert_eq!(fixture.path("state/a").join(COPY_MARK).exists(), has_run);

@@ -34,6 +34,12 @@ pub(crate) fn report_interrupted_replacement(recovery: &Recovery) {
             "note: an earlier command was interrupted, and its replacement of these paths is now \
              complete: {paths}"
         ));
+        if let Some(replaced_dir) = &recovery.replaced {
+            notice(format_args!(
+                "note: to undo the interrupted command, run `{}`",
+                undo_command(replaced_dir)
+            ));
+        }
         return;
     };
     notice(format_args!(
