@@ -32,6 +32,7 @@ use crate::raft::{Configuration, ConfigurationAt, Index, Term};
 use crate::report::{Finding, FindingId, Severity, apply_allow_list};
 use crate::state::{Node, Replacement, StateOrigin, Validity, dir};
 use crate::text::flag_with_value;
+use crate::verify::is_about_outdated_file;
 
 /// The ids of the safety checks that refuse a restore unless they are overridden.
 pub const SAFETY_CHECKS: &[&str] = &[
@@ -709,18 +710,21 @@ fn check_log_start_covered(findings: &[Finding]) -> Vec<Finding> {
 /// Refuses a backup with findings that block a restore, because the restored state would be corrupt
 /// (GUARD-007).
 fn check_backup_valid(findings: &[Finding]) -> Option<Finding> {
-    let mut blockers = Validity::new(findings).restore_blockers();
+    let validity = Validity::new(findings);
+    let mut blockers = validity.restore_blockers();
     let first = blockers.next()?.id;
     let message = match blockers.count() {
         0 => format!("the backup fails verification with {first}"),
         1 => format!("the backup fails verification with {first} and 1 more error"),
         more => format!("the backup fails verification with {first} and {more} more errors"),
     };
-    Some(refusal(
-        FindingId::RestoreBackupInvalid,
-        message,
-        "use a different backup, or run `explain ID` to learn about each finding",
-    ))
+    let hint = if validity.restore_blockers().all(is_about_outdated_file) {
+        "if the backup is of your cluster, only its cluster.json is outdated. Add --allow \
+         GUARD-007, and move that file away after the restore"
+    } else {
+        "use a different backup, or run `explain ID` to learn about each finding"
+    };
+    Some(refusal(FindingId::RestoreBackupInvalid, message, hint))
 }
 
 /// Refuses a backup whose members differ from those that the server `existing_id` knows, because it

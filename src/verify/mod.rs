@@ -46,6 +46,7 @@ pub(crate) use advice::{
     RecoveryHead, Repair, is_named_after,
 };
 pub use benign_causes::Cause;
+pub(crate) use checks::cluster_file::is_about_outdated_file;
 #[doc(hidden)]
 pub use checks::expected_members::compare_members;
 pub(crate) use checks::interruptions::has_staging_directory;

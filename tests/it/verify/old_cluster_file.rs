@@ -1,11 +1,13 @@
 //! A cluster.json that is left over from before the cluster was bootstrapped.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 
 use super::findings::fixture::{GeneratedCluster, encode_voters};
 use super::fixture::json_report;
 use crate::common::output::Capture;
 use crate::common::program::launcher;
+use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block_chain};
 use crate::fixtures::command_line::run_line;
 use op_conductor_init::raft::LogType;
@@ -57,4 +59,20 @@ fn file_is_not_blamed_for_a_server_that_is_alone() {
         report.contains("CLUSTER-007") && !report.contains("move_cluster_file_aside"),
         "{report}"
     );
+}
+
+#[test]
+fn refused_restore_names_the_way_forward() {
+    let cluster = bootstrapped(ABC);
+    let dir = temp_dir();
+    symlink(cluster.path(), dir.path().join("state")).unwrap();
+    run_line(dir.path(), "backup state backups").expect_exit(0);
+    let refused = run_line(dir.path(), "restore backups new --force --json");
+    refused
+        .expect_exit(1)
+        .expect_in_stdout("only its cluster.json is outdated");
+
+    run_line(dir.path(), "restore backups new --force --allow GUARD-007").expect_exit(0);
+    fs::remove_file(dir.path().join("new/cluster.json")).unwrap();
+    run_line(dir.path(), "verify new").expect_exit(0);
 }
