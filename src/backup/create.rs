@@ -65,9 +65,7 @@ pub(crate) fn backup_all(
     }
     check_unique_ids(&server_dirs)?;
     check_outside_state(destination.directory, state_dirs, &server_dirs)?;
-    if destination.name.is_none() {
-        check_holds_no_state(destination.directory, &server_dirs)?;
-    }
+    check_holds_no_state(destination.directory, &server_dirs)?;
     check_not_interrupted(&sources)?;
 
     let total_len = server_dirs.iter().map(estimate_backup_len).sum();
@@ -149,6 +147,7 @@ fn check_outside_state(
 }
 
 /// Fails if `backup_dir` contains Raft state, which suggests that the user swapped the arguments.
+/// Once that state is lost, `verify` would also read the backup in its place.
 fn check_holds_no_state(backup_dir: &Path, server_dirs: &[StateDir]) -> Result<(), Error> {
     let ids: Vec<&str> = server_dirs.iter().map(StateDir::id).collect();
     if holds_live_state(backup_dir, &ids)? {

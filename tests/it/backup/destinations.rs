@@ -23,6 +23,7 @@ fn archive_gets_the_given_name_and_overwrites_nothing() {
 
     run_line(dir.path(), "backup state here.tar.zst").expect_exit(0);
     run_line(dir.path(), "backup state state/inside.tar.zst").expect_exit(1);
+    run_line(dir.path(), "backup state/a state/beside.tar.zst").expect_exit(1);
 }
 
 #[test]
