@@ -77,7 +77,7 @@ fn default_cluster_ranks_below_the_flags_variables_and_settings_of_a_command() {
 fn default_cluster_does_not_affect_state_files_or_a_membership() {
     for (line, settings) in [
         ("status state", ""),
-        ("status", "state-dir = 'state'"),
+        ("status", "[status]\nstate-dir = 'state'"),
         ("status --preflight", ""),
         ("status http://127.0.0.1:0", ""),
         ("verify state", ""),
