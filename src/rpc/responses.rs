@@ -173,6 +173,7 @@ pub(crate) enum SyncProgress {
 /// A stage of op-reth's backfill, and the block that it has reached.
 #[derive(Debug, Deserialize)]
 pub(crate) struct SyncStage {
+    name: Option<String>,
     block: Option<String>,
 }
 
@@ -180,8 +181,9 @@ impl SyncProgress {
     /// Returns whether the client is fetching blocks. op-geth also reports progress while it only
     /// indexes transactions, and op-reth from its start until its first new block.
     ///
-    /// op-reth's `highestBlock` is always its `currentBlock`, so only its stages show a backfill, once
-    /// it has the headers. (reth rpc-eth-api/src/helpers/spec.rs `sync_status`)
+    /// op-reth's `highestBlock` is always its `currentBlock`, so only the stage `Headers` shows a
+    /// backfill. Unused stages stay at the old head after an unwind.
+    /// (reth rpc-eth-api/src/helpers/spec.rs `sync_status`)
     pub(crate) fn is_fetching_blocks(&self) -> bool {
         match self {
             SyncProgress::Idle(is_syncing) => *is_syncing,
@@ -192,6 +194,7 @@ impl SyncProgress {
             } => stages
                 .iter()
                 .flatten()
+                .filter(|stage| stage.name.as_deref() == Some("Headers"))
                 .filter_map(|stage| stage.block.as_ref())
                 .chain([highest_block])
                 .any(|target| parse_quantity(target) > parse_quantity(current_block)),

@@ -447,13 +447,13 @@ fn block_that_gossip_has_overtaken_is_not_blamed() {
 }
 
 #[test]
-fn only_a_stage_above_the_head_of_op_reth_is_a_backfill() {
+fn only_headers_above_the_head_of_op_reth_are_a_backfill() {
     for (stage, reason, exit_status) in [
         ("0x40", json!("client_syncing"), 1),
         ("0x10", Value::Null, 0),
     ] {
         let outage = Outage::new(kill_clients);
-        let stages = json!([{"name": "Headers", "block": stage}]);
+        let stages = json!([{"name": "Headers", "block": stage}, {"name": "Era", "block": "0x40"}]);
         let progress = json!({"currentBlock": "0x10", "highestBlock": "0x10", "stages": stages});
         outage.interfere("eth_syncing", Interference::Reply(Ok(progress)));
         assert_eq!(outage.replay(&["--dry-run"], exit_status)["reason"], reason);
