@@ -8,7 +8,8 @@ spec:
   schedule: "*/10 * * * *"
   concurrencyPolicy: Forbid
   successfulJobsHistoryLimit: 1
-  failedJobsHistoryLimit: 1
+  # KubeJobFailed fires only for a failed job that has existed for 15 minutes.
+  failedJobsHistoryLimit: 3
   jobTemplate:
     metadata:
       labels: { app.kubernetes.io/name: op-conductor-watcher-check }
