@@ -18,6 +18,9 @@ const MAX_L1_AGE_SECONDS: u64 = 300;
 const MAX_L1_LAG_SECONDS: u64 = 24;
 /// The number of Ethereum's slots in [`MAX_L1_LAG_SECONDS`].
 const MAX_L1_LAG_BLOCKS: u64 = 2;
+/// The distance that the L1 heads of two sound op-nodes can have, if they use different endpoints.
+const MAX_L1_SPREAD_BLOCKS: u64 = 4;
+const MAX_L1_SPREAD_SECONDS: i64 = 48;
 
 /// Adds the problems of the cluster as a whole.
 pub(super) fn find(
@@ -260,7 +263,21 @@ fn is_l1_stalled(view: &ClusterView<'_>, server: &ServerObservation, age_seconds
     // the one in seconds allows for an L1 that is faster than Ethereum.
     let is_trailing = age_seconds > MAX_L1_LAG_SECONDS
         && l1_lag_blocks(view, server).is_some_and(|lag| lag > MAX_L1_LAG_BLOCKS);
-    is_trailing || age_seconds > MAX_L1_AGE_SECONDS
+    is_trailing || trails_other_l1_head(view, server) || age_seconds > MAX_L1_AGE_SECONDS
+}
+
+/// Returns whether another member knows a much later L1 block. The origin shows a lost endpoint
+/// only late, because `--sequencer.l1-confs` keeps it behind L1, and a leader without L1 freezes it.
+fn trails_other_l1_head(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    let l1_head = |server: &ServerObservation| server.op_node.status()?.l1_head;
+    let Some(own) = l1_head(server) else {
+        return false;
+    };
+    let members = view.servers().filter(|other| other.member.is_some());
+    members.filter_map(l1_head).any(|other| {
+        other.number.saturating_sub(own.number) > MAX_L1_SPREAD_BLOCKS
+            && other.timestamp.saturating_sub(own.timestamp) > MAX_L1_SPREAD_SECONDS
+    })
 }
 
 /// Returns by how many blocks a server's L1 head trails the origin of the chain's head. That origin

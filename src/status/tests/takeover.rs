@@ -151,6 +151,20 @@ fn l1_head_may_trail_the_origin_by_two_polls() {
 }
 
 #[test]
+fn l1_head_is_compared_with_those_of_the_other_members() {
+    for id in ["a", "b"] {
+        let lagging = |block_count, age_seconds| {
+            cluster()
+                .l1_head("c", ORIGIN + block_count, 0)
+                .l1_head(id, ORIGIN, age_seconds)
+        };
+        lagging(4, 60).assert_state(State::Healthy, &[]);
+        lagging(24, 48).assert_state(State::Healthy, &[]);
+        lagging(5, 60).assert_state(State::Degraded, &["l1_stalled"]);
+    }
+}
+
+#[test]
 fn halted_leader_without_l1_is_replaced_by_the_standby_with_the_latest_l1_head() {
     cluster()
         .progress(ChainProgress::Stalled)
