@@ -65,8 +65,8 @@ pub(crate) enum Obstacle {
     )]
     QuorumLost { reachable: usize, required: usize },
     #[error(
-        "the quorum of {required} would depend on {}, whose contact with the leader is not \
-         certain",
+        "the quorum of {required} would depend on {}, which is not seen to store the \
+         leader's entries",
         unseen.join(" or ")
     )]
     QuorumUnproven {
@@ -199,9 +199,9 @@ impl Obstacle {
                 "first repair or remove the failed voters, or add a voter"
             }
             Obstacle::QuorumUnproven { .. } => {
-                "repair or remove a failed voter first, or give every server's URL in --members. \
-                 If the voters listen only on loopback, and `status` on their hosts shows that \
-                 they follow the leader, add --allow quorum_unproven"
+                "run `status`, and repair or remove a failed voter first, or give every server's \
+                 URL in --members. If the voters listen only on loopback, and `status` on their \
+                 hosts shows that they follow the leader, add --allow quorum_unproven"
             }
             Obstacle::LastPeer(_) => {
                 "repair the other servers first. If the leader's op-node has further peers, add \

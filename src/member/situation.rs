@@ -8,7 +8,7 @@ use crate::status::next_step::is_leader_producing;
 use crate::status::observation::{
     ClientSync, Identity, NoResponse, Observations, ServerObservation,
 };
-use crate::status::problem::FailoverImpact;
+use crate::status::problem::{FailoverImpact, ProblemCause};
 use crate::status::takeover::{Takeover, Unready, check_takeover};
 
 /// What to do next.
@@ -198,6 +198,8 @@ impl<'a> Situation<'a> {
                 if !self.is_lost_contact_certain(voter) {
                     unseen.push(voter.id.clone());
                 }
+            } else if self.cannot_write(voter) {
+                unseen.push(voter.id.clone());
             } else if voter.identity == Identity::Assumed && may_be_swapped {
                 may_be_swapped = false;
                 unseen.push(voter.id.clone());
@@ -217,6 +219,30 @@ impl<'a> Situation<'a> {
                 required,
             })
         }
+    }
+
+    /// Returns whether `voter` has a full disk, or a log that stands still while the chain advances.
+    /// It still answers heartbeats, but does not help to commit a block.
+    fn cannot_write(&self, voter: &ServerObservation) -> bool {
+        let problems = self.status.problems.iter();
+        problems
+            .filter(|problem| problem.affects(voter))
+            .any(|problem| match problem.cause {
+                ProblemCause::DiskFull | ProblemCause::VolumeUnresponsive => true,
+                ProblemCause::LogBehindChain { .. } => {
+                    self.view.is_advancing() && !voter.has_log_grown
+                }
+                _ => false,
+            })
+    }
+
+    /// Returns the voters other than `id` whose logs cannot be read from this host.
+    pub(super) fn voters_with_unseen_disks(&self, id: &str) -> Vec<String> {
+        let others = self.view.voters().filter(|voter| voter.id != id);
+        others
+            .filter(|voter| voter.local.as_ref().is_none_or(|local| local.log.is_none()))
+            .map(|voter| voter.id.clone())
+            .collect()
     }
 
     /// Returns whether `voter`, which is not seen to be in contact with the leader, certainly has

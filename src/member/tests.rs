@@ -7,7 +7,7 @@ use super::*;
 use crate::raft::Suffrage;
 use crate::rpc::MemberCall;
 use crate::status::observation::{
-    Backend, ChainProgress, ClientSync, ConductorObservation, Identity, NoResponse,
+    Backend, ChainProgress, ClientSync, ConductorObservation, Identity, LogRelation, NoResponse,
 };
 use crate::status::observe::Candidate;
 use crate::status::problem::{Problem, ProblemCause};
@@ -99,6 +99,28 @@ fn only_the_dead_voter_can_be_removed_or_drained_while_it_is_down() {
     );
     assert_eq!(decide(&visible().leader(None), &remove("c")), "no_leader");
     assert_eq!(decide(&visible(), &remove("x")), "not_a_member");
+}
+
+#[test]
+fn voter_that_cannot_write_does_not_count_for_the_quorum() {
+    let on_host = visible().on_host("c");
+    let full = on_host
+        .clone()
+        .local("c", |local| local.is_disk_full = true);
+    let behind = on_host
+        .clone()
+        .log("c", Some(HEAD - 9), LogRelation::Behind);
+    for cluster in [&full, &behind] {
+        assert_eq!(decide(cluster, &drain("b")), "quorum_unproven");
+        assert_eq!(decide(cluster, &remove("b")), "quorum_unproven");
+        assert_eq!(decide(cluster, &drain("c")), "done");
+        assert_eq!(decide(cluster, &remove("c")), "removeServer if confirmed");
+    }
+
+    let catching_up = behind.server("c", |server| server.has_log_grown = true);
+    for cluster in [catching_up, on_host.paused(&["c"])] {
+        assert_eq!(decide(&cluster, &drain("b")), "done");
+    }
 }
 
 #[test]

@@ -297,7 +297,7 @@ impl<'a> ClusterView<'a> {
         })
     }
 
-    pub(super) fn is_advancing(&self) -> bool {
+    pub(crate) fn is_advancing(&self) -> bool {
         self.observations.chain.progress == ChainProgress::Advancing
     }
 

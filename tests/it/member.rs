@@ -101,6 +101,13 @@ fn removal_needs_a_member_and_a_confirmation() {
 }
 
 #[test]
+fn drain_names_the_disks_that_it_cannot_see() {
+    Site::start(Layout::SeparateHosts)
+        .run("member drain c --members config.toml --timeout 10s", 0)
+        .expect_in_stdout("Not checked: the disks of a, b");
+}
+
+#[test]
 fn removal_applies_only_to_the_membership_that_was_checked() {
     let site = Site::start(Layout::SeparateHosts);
     site.cluster.state().world.clusters[0].members_index = 7;
@@ -108,6 +115,7 @@ fn removal_applies_only_to_the_membership_that_was_checked() {
     assert_eq!(report["calls"][0]["params"], json!(["c", 7]));
     assert_eq!(report["fault_tolerance"], 0);
     assert_eq!(report["not_checked"], json!([]));
+    assert_eq!(report["unseen_disks"], json!(["a", "b"]));
     assert_eq!(site.cluster.state().world.clusters[0].voters(), [0, 1]);
 }
 

@@ -101,6 +101,8 @@ pub(crate) struct Report {
     /// What a real run would ask, if this is a dry run.
     pub confirmation: Option<Confirmation>,
     pub unchecked: Vec<Unchecked>,
+    /// The voters on which a drain or a removal relies without seeing that they can write.
+    pub unseen_disks: Vec<String>,
     /// The leader and the members at the last observation.
     pub leader: Option<String>,
     pub members: Vec<Server>,
@@ -394,7 +396,9 @@ impl Run<'_> {
             }
             Request::Remove { id, .. } => {
                 self.report.fault_tolerance = situation.fault_tolerance_without(id);
+                self.report.unseen_disks = situation.voters_with_unseen_disks(id);
             }
+            Request::Drain(id) => self.report.unseen_disks = situation.voters_with_unseen_disks(id),
             _ => {}
         }
     }

@@ -102,6 +102,11 @@ pub(super) fn render(task: &Task, report: &Report, summary: &str) -> String {
     for unchecked in &report.unchecked {
         text += &wrap("Not checked: ", 2, describe_unchecked(*unchecked));
     }
+    if !report.unseen_disks.is_empty() {
+        let ids = report.unseen_disks.join(", ");
+        let disks = format!("the disks of {} (run `status` there)", one_line(&ids));
+        text += &wrap("Not checked: ", 2, &disks);
+    }
     if has_changed_members {
         text += &paragraph(REMINDER);
     }

@@ -57,6 +57,8 @@ pub(crate) struct ChangeOutput<'a> {
     #[serde(flatten)]
     cluster: ListOutput<'a>,
     not_checked: Vec<&'static str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unseen_disks: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     conductors: Option<Vec<ConductorJson<'a>>>,
 }
@@ -111,6 +113,7 @@ impl<'a> ChangeOutput<'a> {
             calls: report.calls.iter().map(CallJson::new).collect(),
             cluster: ListOutput::new(report),
             not_checked: not_checked.collect(),
+            unseen_disks: report.unseen_disks.clone(),
             conductors: None,
         }
     }
@@ -152,6 +155,7 @@ impl<'a> ChangeOutput<'a> {
             calls: calls.collect(),
             cluster: ListOutput::from_members(report.leader.as_deref(), &report.members),
             not_checked,
+            unseen_disks: Vec::new(),
             conductors: Some(conductors.collect()),
         }
     }
