@@ -201,11 +201,21 @@ enum Relevance {
 fn relevance(view: &ClusterView<'_>, problem: &Problem) -> Relevance {
     let spares_leader = view.leader.is_some_and(|leader| !problem.affects(leader));
     match problem.cause.scope() {
+        Scope::Server if blocks_commits(view, problem) => Relevance::Cause,
         Scope::Server if view.is_stalled() && spares_leader => Relevance::SideIssue,
         Scope::Server if view.is_about_dead_minority(problem) => Relevance::SideIssue,
         Scope::Server | Scope::Cluster => Relevance::Cause,
         Scope::Symptom => Relevance::Symptom,
     }
+}
+
+/// Returns whether `problem` is a full disk, and the other running voters are not a quorum.
+fn blocks_commits(view: &ClusterView<'_>, problem: &Problem) -> bool {
+    let (full, others): (Vec<_>, Vec<_>) = view
+        .voters()
+        .filter(|voter| voter.response().is_some())
+        .partition(|voter| problem.affects(voter));
+    problem.cause == ProblemCause::DiskFull && !full.is_empty() && others.len() < view.quorum()
 }
 
 fn state(view: &ClusterView<'_>, production: BlockProduction, problems: &[Problem]) -> State {

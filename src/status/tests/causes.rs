@@ -177,3 +177,17 @@ fn refusing_op_node_is_down_or_leaves_the_tolerance_unknown() {
         );
     }
 }
+
+#[test]
+fn full_disk_of_a_follower_explains_a_halt_only_if_the_quorum_needs_it() {
+    let cluster = Cluster::healthy()
+        .on_host("c")
+        .local("c", |local| local.is_disk_full = true)
+        .log("c", Some(HEAD - 9), LogRelation::Behind)
+        .halted()
+        .unhealthy(&ALL);
+    assert_ne!(cluster.status().problems[0].id(), "disk_full");
+    cluster
+        .down("b")
+        .assert_step(Action::FreeSpace { server: key("c") });
+}

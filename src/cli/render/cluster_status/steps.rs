@@ -228,6 +228,18 @@ fn transfer_leadership(
     if observations.chain.progress != ChainProgress::Advancing {
         text += ". If the chain stays halted, follow `status` on the leader's host before you \
                  transfer again";
+        // With a voter down, one full disk keeps Raft from committing, and only its host shows that.
+        let mut servers = observations.servers.iter();
+        if let Some(silent) =
+            servers.find(|server| server.is_voter() && server.response().is_none())
+        {
+            text += &format!(
+                ". If the transfer fails, bring {} back, and run `status` on {}, whose disk may \
+                 be full",
+                one_line(&silent.id),
+                one_line(target.as_str())
+            );
+        }
     }
     if member_command.is_some() {
         return step(ActionId::TransferLeadership, &text, member_command);
