@@ -1,6 +1,9 @@
 //! Tests `member pause` and `member resume` on a simulated cluster. tests/it/cluster_simulation runs
 //! them under random faults.
 
+use std::thread::sleep;
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use crate::common::simulated_cluster::{Failure, Interference, Layout, Process};
@@ -145,4 +148,31 @@ fn follower_that_is_behind_is_resumed_once_the_leader_sequences() {
         assert_eq!(column(&report["calls"], "server"), ["a", "c", "b"]);
     }
     assert_eq!(site.cluster.state().world.producers(), [0]);
+}
+
+#[test]
+fn resume_ends_the_halt_after_an_election_during_a_pause() {
+    let site = Site::start(Layout::SeparateHosts);
+    run_member(&site, "pause --all", 0);
+    {
+        let world = &mut site.cluster.state().world;
+        let params = json!(["b", world.servers[1].raft_address]);
+        let result = world.call(
+            Process::Conductor(0),
+            "conductor_transferLeaderToServer",
+            &params,
+        );
+        assert!(result.is_ok());
+    }
+    // The head of the former leader counts as current for a few seconds.
+    while site.cluster.state().world.head_age_ms(0) < 5_000 {
+        sleep(Duration::from_millis(100));
+    }
+    assert_eq!(run_member(&site, "resume b --yes", 1)["calls"], json!([]));
+
+    let report = run_member(&site, "resume --all --yes --wait 3m", 0);
+    assert_eq!(column(&report["calls"], "server"), ["a", "b", "c", "d"]);
+    let world = &mut site.cluster.state().world;
+    world.advance(10_000);
+    assert_eq!(world.producers().len(), 1);
 }

@@ -6,7 +6,7 @@ use crate::member::{Confirmation, Obstacle};
 use crate::rpc::PauseCall;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::cluster_view::ClusterView;
-use crate::status::next_step::{Action, is_leader_producing, is_safe};
+use crate::status::next_step::{Action, deposed_sequencer, is_leader_producing, is_safe};
 use crate::status::observation::{
     Identity, NoResponse, Observations, ServerKey, ServerObservation,
 };
@@ -156,7 +156,9 @@ fn decide_resume(
         let reason = format!("the leader {} lacks the latest blocks", leader.id);
         return Err(Obstacle::Unsafe(reason));
     }
-    let reason = if server.is_sequencing() == Some(true) {
+    let reason = if let Some(deposed) = deposed_sequencer(view, status) {
+        format!("{} is sequencing, and must be resumed first", deposed.id)
+    } else if server.is_sequencing() == Some(true) {
         format!("{name} would stop its sequencer, and no other server is seen to be ready")
     } else {
         format!("{name} lacks the latest blocks, and the leader is not seen to sequence")
@@ -182,7 +184,9 @@ fn check_raft_has_control(view: &ClusterView<'_>, status: &ClusterStatus) -> Res
     }
     // Without any server, the final check tests only the conditions on the whole cluster.
     let servers = Vec::new();
-    if is_safe(view, status, &Action::ResumeConductors { servers }) {
+    if is_safe(view, status, &Action::ResumeConductors { servers })
+        || deposed_sequencer(view, status).is_some()
+    {
         return Ok(());
     }
     let reason = if status.production == BlockProduction::External {

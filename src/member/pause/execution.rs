@@ -11,6 +11,7 @@ use crate::member::execution::{CALL_TIMEOUT, POLL_INTERVAL};
 use crate::rpc::{MemberCallError, MemberClient, PauseCall};
 use crate::status::classify;
 use crate::status::cluster_view::ClusterView;
+use crate::status::next_step::deposed_sequencer;
 use crate::status::observation::{
     ConductorObservation, Identity, Observations, ServerKey, ServerObservation,
 };
@@ -38,6 +39,7 @@ pub(crate) fn run(
         task,
         report: PauseReport::default(),
         duplicates: Vec::new(),
+        deposed: None,
     };
     let start = Instant::now();
     // A pause does not depend on the state of the chain, so it begins after a single sample.
@@ -71,6 +73,8 @@ struct PauseRun<'a> {
     report: PauseReport,
     /// The URLs whose op-conductor has changed with a call to another URL.
     duplicates: Vec<ServerKey>,
+    /// The follower whose sequencer must be seen to have stopped before any other server is resumed.
+    deposed: Option<ServerKey>,
 }
 
 impl PauseRun<'_> {
@@ -95,6 +99,11 @@ impl PauseRun<'_> {
         self.report.members = observations.members().cloned().collect();
 
         let status = classify(observations);
+        if task.call == PauseCall::Resume {
+            self.check_deposed_has_stopped(observations)?;
+            self.deposed = deposed_sequencer(&ClusterView::new(observations), &status)
+                .map(ServerObservation::key);
+        }
         let plan = PausePlan::new(task.call, &task.selection, observations, &status)?;
         if task.is_dry_run {
             self.report.calls.clear();
@@ -132,6 +141,22 @@ impl PauseRun<'_> {
         self.report.has_deferred_resume = !deferred_calls.is_empty();
         self.report.calls.extend(deferred_calls);
         Ok(())
+    }
+
+    /// An op-node that no longer responds may still be sequencing.
+    fn check_deposed_has_stopped(&self, observations: &Observations) -> Result<(), Obstacle> {
+        let Some(key) = &self.deposed else {
+            return Ok(());
+        };
+        if observations
+            .find(key)
+            .and_then(ServerObservation::is_sequencing)
+            == Some(false)
+        {
+            return Ok(());
+        }
+        let reason = format!("{} is not seen to have stopped its sequencer", key.as_str());
+        Err(Obstacle::Unsafe(reason))
     }
 
     /// Checks that the URL of `server` is neither a load balancer nor a second way to a server that
@@ -255,6 +280,7 @@ mod tests {
             task,
             report: PauseReport::default(),
             duplicates: Vec::new(),
+            deposed: None,
         };
         for _ in 0..2 {
             run.run_round(&cluster.0).unwrap();

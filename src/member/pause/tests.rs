@@ -3,6 +3,7 @@
 use super::decision::{PausePlan, Treatment};
 use super::{Selection, find_selection};
 use crate::rpc::PauseCall::{self, Pause, Resume};
+use crate::status::next_step::Action;
 use crate::status::observation::{ChainProgress, Identity, LogRelation, NoResponse};
 use crate::status::tests::builder::{ALL, Cluster, HEAD, ids};
 
@@ -31,6 +32,23 @@ fn only(ids: &[&str]) -> Selection {
 
 fn all_paused() -> Cluster {
     Cluster::healthy().with_members_file().paused(&ALL)
+}
+
+/// Returns a paused cluster in which `a` has been elected, and `b` has not stopped its sequencer.
+fn after_election() -> Cluster {
+    all_paused().halted().sequencing("b", Some(true))
+}
+
+#[test]
+fn former_leader_is_resumed_first() {
+    for cluster in [after_election(), after_election().unhealthy(&ALL)] {
+        let decision = decide(&cluster, Resume, &Selection::All);
+        assert_eq!(decision, "defer send defer if confirmed");
+        assert_eq!(decide(&cluster, Resume, &only(&["a"])), "defer");
+        cluster.assert_confirmed_step(Action::ResumeConductors {
+            servers: ids(&["b"]),
+        });
+    }
 }
 
 #[test]
@@ -70,7 +88,10 @@ fn resume_is_refused_if_it_could_fork_the_chain_or_lose_blocks() {
     let on_host = all_paused().halted().on_host("a");
     for cluster in [
         all_paused().sequencing("a", Some(false)),
-        all_paused().halted().sequencing("b", Some(true)),
+        after_election().progress(ChainProgress::Advancing),
+        after_election().behind("a", 5),
+        after_election().sequencing("c", Some(true)),
+        after_election().op_node("b", |op_node| op_node.is_conductor_enabled = Some(false)),
         all_paused().halted().progress(ChainProgress::Syncing),
         all_paused().halted().behind("a", 5),
         all_paused().overridden("b"),

@@ -157,7 +157,10 @@ fn is_effect_safe(
             awaits_no_start && holds_for_all(view, keys, |_| true)
         }
         SequencerEffect::Resumes(keys) => {
-            may_start && holds_for_all(view, keys, |server| can_resume(view, status, server))
+            let only_stops =
+                deposed_sequencer(view, status).is_some_and(|server| keys == [server.key()]);
+            (may_start || only_stops)
+                && holds_for_all(view, keys, |server| can_resume(view, status, server))
         }
         SequencerEffect::Starts(key) => {
             may_start
@@ -199,6 +202,30 @@ fn is_effect_safe(
             can_raft_commit(view) && !view.is_forked() && does_chain_survive_resume(view, status)
         }
     }
+}
+
+/// Returns the follower whose sequencer is still active after an election during a pause, if that
+/// has halted the chain.
+///
+/// No RPC method shows whether its op-node bypasses Raft, so no other sequencer may start yet.
+/// Resuming this server alone stops its sequencer. (op-conductor/conductor/service.go `action`)
+pub(crate) fn deposed_sequencer<'a>(
+    view: &ClusterView<'a>,
+    status: &ClusterStatus,
+) -> Option<&'a ServerObservation> {
+    let leader = view.responding_leader()?;
+    let [server] = view.publishers_outside_raft()[..] else {
+        return None;
+    };
+    let is_leader_waiting = leader.is_paused() == Some(true)
+        && leader.is_sequencing() == Some(false)
+        && !view.is_behind(leader);
+    let obeys_conductor =
+        !server.has_override() && server.op_node.status()?.is_conductor_enabled != Some(false);
+    let is_deposed = status.production == BlockProduction::Halted
+        && !view.is_forked()
+        && server.is_paused() == Some(true);
+    (is_deposed && obeys_conductor && is_leader_waiting).then_some(server)
 }
 
 /// Returns whether each of the servers meets `condition`, and is known to be at its address.

@@ -20,8 +20,8 @@ use failed_servers::{
     before_restoring_quorum, check_election, inspect_absent_server, repair_servers,
     update_raft_address,
 };
-pub(crate) use final_check::is_safe;
 use final_check::{can_raft_commit, can_start_sequencer};
+pub(crate) use final_check::{deposed_sequencer, is_safe};
 pub(crate) use leadership::successors;
 use leadership::{
     break_transfer_loop, repair_dependency, replace_idle_leader, replace_unhealthy_leader,
