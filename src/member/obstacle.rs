@@ -184,7 +184,8 @@ impl Obstacle {
             Obstacle::NotProducing | Obstacle::Unsafe(_) | Obstacle::NoStandby(_) => RUN_STATUS,
             Obstacle::MovedBack { .. } => {
                 "run `status` on the target's host, and check the log and the L1 endpoint of its \
-                 op-node. To choose another server, run `member transfer` with its id"
+                 op-node. Compare the clocks of both hosts. To choose another server, run \
+                 `member transfer` with its id"
             }
             Obstacle::BlocksNotPropagating(_) => {
                 "check that the leader's op-node has peers, and the right --p2p.sequencer.key or \

@@ -1,5 +1,7 @@
 //! The facts on which a change is decided, and the conclusions that several decisions share.
 
+use std::time::Duration;
+
 use super::{Confirmation, Obstacle, Risk};
 use crate::rpc::MemberCall;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
@@ -10,6 +12,9 @@ use crate::status::observation::{
 };
 use crate::status::problem::{FailoverImpact, ProblemCause};
 use crate::status::takeover::{Takeover, Unready, check_takeover};
+
+/// The longest time for which a transfer halts the chain in order to wait for the target's clock.
+const MAX_CLOCK_DELAY: Duration = Duration::from_secs(10);
 
 /// What to do next.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -117,6 +122,24 @@ impl<'a> Situation<'a> {
         let is_producing = self.status.production == BlockProduction::Producing
             && op_node.is_sequencing == Some(true);
         is_producing.then_some(op_node.unsafe_head.number)
+    }
+
+    /// Returns how much longer the server `id` is given for its first block. If the leader's clock is
+    /// ahead, a successor builds nothing until its own clock has reached the time of the head.
+    pub(super) fn clock_delay(&self, id: &str) -> Duration {
+        let lead = || {
+            let head = self.leader.op_node.status()?.unsafe_head;
+            let age = self.member(id).ok()?.op_node.status()?.age_seconds(&head)?;
+            Some(Duration::from_secs(age.min(0).unsigned_abs()))
+        };
+        lead()
+            .filter(|lead| *lead <= MAX_CLOCK_DELAY)
+            .unwrap_or_default()
+    }
+
+    /// Returns whether the leader's clock has not yet reached the time of its head.
+    pub(super) fn is_waiting_for_clock(&self) -> bool {
+        !self.clock_delay(&self.leader.id).is_zero()
     }
 
     /// Returns what the operator must confirm before a call that can start a sequencer.

@@ -11,7 +11,7 @@ use crate::status::observation::{
 };
 use crate::status::observe::Candidate;
 use crate::status::problem::{Problem, ProblemCause};
-use crate::status::tests::builder::{ALL, Cluster, HEAD, block, ids, voter};
+use crate::status::tests::builder::{ALL, Cluster, HEAD, NOW, block, ids, voter};
 
 /// Returns the methods of the remaining calls, or else the id of the obstacle.
 fn decide_with(
@@ -845,5 +845,15 @@ fn hint_names_only_the_flags_and_commands_that_apply_to_the_request() {
     ] {
         let hint = obstacle.hint(&request);
         assert_eq!(hint.contains(name), expected, "{request:?}: {hint}");
+    }
+}
+
+#[test]
+fn target_may_wait_up_to_ten_seconds_for_the_time_of_the_head() {
+    for (lead, expected) in [(-3, 0), (7, 7), (10, 10), (11, 0)] {
+        let cluster = visible().op_node("b", |op_node| op_node.clock = Some(NOW - lead));
+        let status = cluster.status();
+        let situation = Situation::new(&cluster.0, &status, &[]).unwrap();
+        assert_eq!(situation.clock_delay("b").as_secs(), expected);
     }
 }

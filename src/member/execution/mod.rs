@@ -516,7 +516,10 @@ impl Run<'_> {
             if !self.is_same_cluster(&observations) {
                 return;
             }
-            if Instant::now() >= deadline || status.production == BlockProduction::Halted {
+            // A target that waits for the time of the head looks halted.
+            let is_halted =
+                status.production == BlockProduction::Halted && !situation.is_waiting_for_clock();
+            if Instant::now() >= deadline || is_halted {
                 self.move_back(&situation);
                 return;
             }
@@ -588,6 +591,10 @@ impl Run<'_> {
         });
 
         self.update_goal(situation, &call);
+        let clock_delay = match &call {
+            MemberCall::Transfer { id, .. } => situation.clock_delay(id),
+            _ => Duration::ZERO,
+        };
         let record = CallRecord {
             leader: situation.leader.id.clone(),
             call,
@@ -604,7 +611,8 @@ impl Run<'_> {
         });
         if interrupts_chain && let Some(block_time) = observations.chain.block_time {
             let takeover_time = block_time.min(MAX_BLOCK_WAIT) * TAKEOVER_BLOCK_COUNT;
-            self.takeover_deadline = Some(Instant::now() + takeover_time.max(MIN_TAKEOVER_TIME));
+            self.takeover_deadline =
+                Some(Instant::now() + clock_delay + takeover_time.max(MIN_TAKEOVER_TIME));
         }
         if result != Err(MemberCallError::AddressUnreachable) {
             self.step_started = Instant::now();
