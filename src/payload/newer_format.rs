@@ -12,8 +12,8 @@ use crate::report::{Finding, FindingId};
 pub(super) const MIN_HARD_FORK_BLOCKS: u64 = 16;
 
 /// The next step for an operator whose chain has a newer format.
-pub(crate) const UPGRADE_HINT: &str =
-    "upgrade op-conductor-init to a release that supports the chain's latest hard fork";
+pub(crate) const UPGRADE_HINT: &str = "upgrade op-conductor-init to a release that supports the chain's latest hard fork. \
+     op-conductor may need an upgrade too";
 
 /// The next step if too few blocks have a wrong hash to tell a hard fork from corruption.
 pub(crate) const POSSIBLE_HARD_FORK_HINT: &str = "if the chain has had a hard fork, repair \

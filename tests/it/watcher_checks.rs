@@ -47,6 +47,13 @@ impl Host {
         }
     }
 
+    fn with_valid_head(change: impl FnOnce(&mut World)) -> Host {
+        Host::new(|world| {
+            world.stores_real_head_hash = true;
+            change(world);
+        })
+    }
+
     fn command(&self, line: &str) -> Command {
         command(self.dir.path(), &Vec::from_iter(line.split(' ')))
     }
@@ -159,7 +166,7 @@ fn fail_power(world: &mut World) {
 
 #[test]
 fn check_of_a_sound_cluster_passes_and_asks_for_no_block() {
-    let host = Host::new(|_| {});
+    let host = Host::with_valid_head(|_| {});
     let _watcher = host.start_watcher();
     let report = host.wait_for("state", "protected").expect_exit(0).json();
     assert_ne!(report["assumptions"], json!([]));
@@ -199,7 +206,7 @@ fn first_check_uses_the_survey_of_the_start() {
 
 #[test]
 fn unreachable_member_is_named_with_its_address_until_it_responds() {
-    let host = Host::new(|_| {});
+    let host = Host::with_valid_head(|_| {});
     host.cluster.state().gateway(Process::Conductor(2)).outage = Some(Failure::Disconnect);
     let mut watcher = host.start_watcher();
     let address = host.conductor_url(2).replace("http://", "");
@@ -216,7 +223,7 @@ fn unreachable_member_is_named_with_its_address_until_it_responds() {
 
 #[test]
 fn follower_without_a_proxy_needs_the_members_file() {
-    let host = Host::new(|world| world.servers[2].conductor.has_proxy = false);
+    let host = Host::with_valid_head(|world| world.servers[2].conductor.has_proxy = false);
     let watcher = host.start_watcher();
     host.wait_for("reason", "op_node_unknown");
     drop(watcher);
@@ -228,7 +235,7 @@ fn follower_without_a_proxy_needs_the_members_file() {
 
 #[test]
 fn gateway_that_hides_the_list_of_apis_is_asked_for_a_block() {
-    let host = Host::new(|_| {});
+    let host = Host::with_valid_head(|_| {});
     let gateway = Process::Conductor(2);
     host.cluster.state().gateway(gateway).blocked_methods =
         vec!["rpc_modules", "optimism_outputAtBlock"];
@@ -251,6 +258,13 @@ fn fault_that_would_prevent_a_replay_is_reported_beforehand() {
     });
     assert_saves_only("conductor_paused", |world| {
         world.servers[2].conductor.is_paused = true;
+    });
+}
+
+#[test]
+fn head_that_fails_its_hash_check_is_not_protected() {
+    assert_saves_only("head_hash_mismatch", |world| {
+        world.stores_real_head_hash = false;
     });
 }
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 
 use super::event::{Event, Reporter, Update};
-use super::self_check::{SelfCheck, unwritable};
+use super::self_check::{SelfCheck, WRONG_HASH_ID, unwritable};
 use crate::replay::Obstacle;
 use crate::state::watcher_record::{Activity, CHECK_INTERVAL, Protection, WatcherRecord};
 
@@ -81,7 +81,11 @@ impl Recorder<'_> {
             },
         };
         // A real stall outranks the rehearsal of one.
-        if let (Protection::Protected, Activity::Waiting(reason)) = (protection, &record.activity) {
+        if let Activity::Waiting(reason) = &record.activity
+            && protection
+                .reason()
+                .is_none_or(|reason| reason.id() == WRONG_HASH_ID)
+        {
             record.protection = Protection::SavesOnly(reason.clone());
         }
         let protection = match record.write(self.saved_dir) {

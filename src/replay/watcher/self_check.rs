@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::event::error_chain;
 use crate::durable::IoError;
+use crate::payload::Block;
 use crate::raft::Index;
 use crate::replay::decision::{find_doubt, find_intervention, find_unseen_member};
 use crate::replay::history::History;
@@ -16,6 +17,8 @@ use crate::state::saved_blocks::{Amount, COPY_LIMIT, SavedBlocks, UNFLUSHED_BLOC
 use crate::state::watcher_record::{Protection, Reason};
 use crate::status::observe::{Rehearsal, Survey};
 
+/// The id of the one reason that does not keep the watcher from attempting a replay.
+pub(super) const WRONG_HASH_ID: &str = "head_hash_mismatch";
 /// The least space that a file takes on a volume.
 const MIN_FILE_LEN: u64 = 4096;
 
@@ -34,6 +37,9 @@ struct LogEnd {
     chain: Option<RaftChain>,
     /// The length of the latest block, or 0 if there is none.
     block_len: u64,
+    /// Whether that block fails its hash check. After a hard fork, this tool may lack the new rule,
+    /// or op-conductor may have dropped the new fields.
+    has_wrong_hash: bool,
 }
 
 impl<'a> SelfCheck<'a> {
@@ -63,8 +69,8 @@ impl<'a> SelfCheck<'a> {
         // The client is asked before the log is read, so that the log cannot seem to be behind.
         let client_head = self.replay.node.client_head();
         let client_number = client_head.as_ref().map_or(0, |head| head.number);
-        let chain = match self.check_saving(client_number) {
-            Ok(chain) => chain,
+        let end = match self.check_saving(client_number) {
+            Ok(end) => end,
             Err(reason) => return Protection::CannotSave(reason),
         };
         let history = match History::read(self.saved_dir) {
@@ -75,7 +81,8 @@ impl<'a> SelfCheck<'a> {
                 return Protection::SavesOnly(reason);
             }
         };
-        let obstacle = chain
+        let obstacle = end
+            .chain
             .as_ref()
             .and_then(find_newer_format)
             .or(client_head.err())
@@ -84,12 +91,17 @@ impl<'a> SelfCheck<'a> {
             .or_else(|| history?.stand_down_obstacle());
         match obstacle {
             Some(obstacle) => Protection::SavesOnly(self.describe(&obstacle)),
+            None if end.has_wrong_hash => Protection::SavesOnly(Reason::new(
+                WRONG_HASH_ID,
+                "the latest block in the Raft log does not match its hash, so op-node may reject it",
+                "after a hard fork, upgrade op-conductor and op-conductor-init. Otherwise run `verify`",
+            )),
             None => Protection::Protected,
         }
     }
 
-    /// Checks that the latest blocks can be read and would fit, and returns their chain.
-    fn check_saving(&mut self, client_number: u64) -> Result<Option<RaftChain>, Reason> {
+    /// Checks that the latest blocks can be read and would fit.
+    fn check_saving(&mut self, client_number: u64) -> Result<LogEnd, Reason> {
         let end = self.read_log_end().map_err(|error| {
             let hint = "run the watcher as op-conductor's user, on <raft.storage.dir>/<server id>. \
                         If the log is corrupt, run `verify`";
@@ -110,7 +122,7 @@ impl<'a> SelfCheck<'a> {
             ));
         }
         check_capacity(self.saved_dir, end.block_len)?;
-        Ok(end.chain)
+        Ok(end)
     }
 
     fn read_log_end(&self) -> Result<LogEnd, raft_chain::Error> {
@@ -121,13 +133,20 @@ impl<'a> SelfCheck<'a> {
             tail_start(dir)?
         };
         let chain = RaftChain::read(dir, start)?;
-        let mut block_len = 0;
+        let mut head = None;
         if let Some(chain) = &chain {
             let trace = chain.trace(chain.head.number, Amount::UNLIMITED)?;
-            let head = BlockReader::new(chain, trace).next_block()?;
-            block_len = head.map_or(0, |block| block.bytes.len() as u64);
+            head = BlockReader::new(chain, trace).next_block()?;
         }
-        Ok(LogEnd { chain, block_len })
+        Ok(LogEnd {
+            chain,
+            block_len: head.as_ref().map_or(0, |head| head.bytes.len() as u64),
+            has_wrong_hash: head.is_some_and(|head| {
+                Block::decode(&head.bytes)
+                    .and_then(Block::check_hash)
+                    .is_err()
+            }),
+        })
     }
 
     /// Describes `obstacle`, together with the addresses that were tried.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use op_conductor_init::payload::{Envelope, EnvelopeError};
 use op_conductor_init::raft::codec::{encode_configuration, encode_log, encode_peers};
 use op_conductor_init::raft::{
     self, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LOG_FILE, LOGS_BUCKET, Log, LogType,
@@ -121,7 +122,8 @@ fn configuration(world: &World, server: usize) -> Configuration {
 fn encode_log_store(world: &World, log: &ServerLog, members: &Configuration) -> Vec<u8> {
     let mut db = new_store(PAGE_SIZE);
     let mut tx = db.begin().unwrap();
-    for entry in log.entries.iter().chain(&log.uncommitted) {
+    let mut entries = log.entries.iter().chain(&log.uncommitted).peekable();
+    while let Some(entry) = entries.next() {
         let (kind, data) = match entry.content {
             Content::Configuration => {
                 let mut data = Vec::new();
@@ -129,7 +131,13 @@ fn encode_log_store(world: &World, log: &ServerLog, members: &Configuration) -> 
                 (LogType::Configuration, Some(data))
             }
             Content::Noop => (LogType::Noop, None),
-            Content::Command(block) => (LogType::Command, Some(world.encode_envelope(block))),
+            Content::Command(block) => {
+                let mut envelope = world.encode_envelope(block);
+                if world.stores_real_head_hash && entries.peek().is_none() {
+                    set_real_hash(&mut envelope);
+                }
+                (LogType::Command, Some(envelope))
+            }
         };
         let index = Index(entry.index);
         let mut value = Vec::new();
@@ -141,6 +149,13 @@ fn encode_log_store(world: &World, log: &ServerLog, members: &Configuration) -> 
     }
     tx.commit().unwrap();
     db.into_storage()
+}
+
+fn set_real_hash(envelope: &mut [u8]) {
+    let result = Envelope::decode(envelope).unwrap().check_hash();
+    if let Err(EnvelopeError::Hash { computed, .. }) = result {
+        envelope[BLOCK_HASH..][..32].copy_from_slice(&computed.0);
+    }
 }
 
 fn encode_stable_store(log: &ServerLog) -> Vec<u8> {

@@ -71,6 +71,9 @@ pub(crate) struct World {
     pub(crate) transfer_kind: TransferKind,
     /// The value of `--raft.trailing-logs`, if the world [keeps logs](World::keep_logs).
     pub(super) trailing_logs: Option<u64>,
+    /// Whether the last block in each log file has the hash of its content, and not the simulated
+    /// one. It then passes a hash check, but cannot be replayed.
+    pub(crate) stores_real_head_hash: bool,
     /// The time since the genesis block.
     pub(crate) now_ms: u64,
     /// The time of the genesis block, in seconds since the Unix epoch.
@@ -95,6 +98,7 @@ impl World {
             health_interval_ms: 1_000,
             transfer_kind: TransferKind::LongestLog,
             trailing_logs: None,
+            stores_real_head_hash: false,
             now_ms: head_number * block_time_ms,
             genesis_time: 0,
             max_producer_count: 0,
