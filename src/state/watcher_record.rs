@@ -28,6 +28,9 @@ pub(crate) struct WatcherRecord {
     pub checked_at: Timestamp,
     pub protection: Protection,
     pub activity: Activity<Reason>,
+    /// Whether op-node has for some time received new blocks only from the watcher.
+    #[serde(default)]
+    pub replaces_gossip: bool,
 }
 
 /// The part of its work that the watcher could do in a stall.
@@ -85,6 +88,11 @@ impl Reason {
 }
 
 impl WatcherRecord {
+    /// Returns whether the record still counts at the time `now`.
+    pub(crate) fn is_recent(&self, now: Timestamp) -> bool {
+        now.as_second().abs_diff(self.checked_at.as_second()) <= MAX_RECORD_AGE.as_secs()
+    }
+
     /// Replaces the record in `dir` atomically. It is synced, as a block would be, because some
     /// file systems report an error only then.
     pub(crate) fn write(&self, dir: &Path) -> Result<(), IoError> {

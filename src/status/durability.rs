@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::cluster_status::{BlockProduction, ClusterStatus};
 use crate::host::FileError;
 use crate::state::log_tail::ReplacedBlocks;
-use crate::state::watcher_record::{Activity, MAX_RECORD_AGE, Protection, Reason, WatcherRecord};
+use crate::state::watcher_record::{Activity, Protection, Reason, WatcherRecord};
 
 /// The time for which replaced blocks are reported.
 const MAX_REPLACEMENT_AGE: Duration = Duration::from_secs(15 * 60);
@@ -208,7 +208,7 @@ impl WatcherStatus {
             Err(ref cause) => return WatcherStatus::without_record(&observation, cause),
         };
         let age_seconds = now.as_second() - record.checked_at.as_second();
-        let is_recent = age_seconds.unsigned_abs() <= MAX_RECORD_AGE.as_secs();
+        let is_recent = record.is_recent(now);
         let (state, reason) = match (record.protection, paused_voter) {
             _ if !is_recent => {
                 let dir = observation.dir.display();
@@ -309,6 +309,7 @@ mod tests {
                     checked_at: time(1000),
                     protection: Protection::Protected,
                     activity: Activity::Replaying,
+                    replaces_gossip: false,
                 }),
             };
             let status = WatcherStatus::new(observation, None, time(now));

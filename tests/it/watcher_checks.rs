@@ -365,6 +365,24 @@ fn record_protects_only_the_server_that_it_names() {
 }
 
 #[test]
+fn follower_that_gets_blocks_only_from_its_watcher_is_reported() {
+    let host = Host::new(|world| world.servers[1].node.partition = 1);
+    let _watcher = host.start_watcher();
+    let deadline = Instant::now() + TIMEOUT;
+    let wait_for_report = |is_expected| loop {
+        let cluster = host.remote_status("saved").to_string();
+        if cluster.contains("gossip_missing") == is_expected {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{cluster}");
+        sleep(Duration::from_secs(3));
+    };
+    wait_for_report(true);
+    host.cluster.state().world.servers[1].node.partition = 0;
+    wait_for_report(false);
+}
+
+#[test]
 fn status_says_whether_a_halt_needs_an_operator() {
     let host = Host::new(|world| {
         fail_power(world);

@@ -23,7 +23,7 @@ use crate::raft::Server;
 use crate::status::observation::Observations;
 use crate::status::observe::{
     CheckRequest, ObservedClusters, SavedBlocksPath, StatusTimeouts, involves_local_host,
-    observe_clusters, observe_durability, observe_local,
+    observe_block_sources, observe_clusters, observe_durability, observe_local,
 };
 use crate::verify::Report;
 
@@ -125,6 +125,7 @@ impl RunningClusterCheck<'_> {
             ObservedClusters::Named(mut observations) => {
                 if !observations.is_empty() {
                     self.set_expected_members(&mut observations)?;
+                    observe_block_sources(&mut observations, saved, timeouts.files);
                 }
                 let member_flags = targets.member_flags.as_deref();
                 let report = ClusterReport::new(targets.name.clone(), *observations, member_flags);
@@ -134,6 +135,7 @@ impl RunningClusterCheck<'_> {
                 for cluster in &mut clusters {
                     if let Ok(observations) = &mut cluster.observations {
                         self.set_expected_members(observations)?;
+                        observe_block_sources(observations, saved, timeouts.files);
                     }
                 }
                 Ok(ClusterReport::from_local_clusters(clusters))

@@ -4,7 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
+
+use super::gossip::BlockSupply;
 use crate::replay::{BlockRange, Obstacle};
+use crate::rpc::responses::BlockInfo;
 use crate::state::watcher_record::{Activity, Protection, Reason};
 
 /// The time after a replay in which the leader is expected to start its sequencer.
@@ -75,6 +79,7 @@ impl Topic {
 pub(super) enum Update {
     Activity(Activity<Obstacle>),
     ReadFailed,
+    ReplacesGossip(bool),
 }
 
 /// Passes events on, but each topic only once in a stall, and derives the watcher's activity from
@@ -88,6 +93,8 @@ pub(super) struct EventLog<'a> {
     is_pass_active: bool,
     /// The end of the latest replay of this stall.
     replayed_at: Option<Instant>,
+    supply: BlockSupply,
+    replaces_gossip: bool,
 }
 
 impl EventLog<'_> {
@@ -99,6 +106,8 @@ impl EventLog<'_> {
             activity: Activity::Idle,
             is_pass_active: false,
             replayed_at: None,
+            supply: BlockSupply::default(),
+            replaces_gossip: false,
         }
     }
 
@@ -174,7 +183,22 @@ impl EventLog<'_> {
         }
     }
 
+    /// Records that blocks of a producing leader were replayed on top of `old_head`.
+    pub(super) fn note_catch_up(&mut self, old_head: &BlockInfo) {
+        let replaces_gossip = self.supply.record(old_head, Timestamp::now().as_second());
+        self.set_replaces_gossip(replaces_gossip);
+    }
+
+    fn set_replaces_gossip(&mut self, replaces_gossip: bool) {
+        if replaces_gossip != self.replaces_gossip {
+            _ = self.updates.send(Update::ReplacesGossip(replaces_gossip));
+            self.replaces_gossip = replaces_gossip;
+        }
+    }
+
     pub(super) fn end_stall(&mut self) {
+        self.supply = BlockSupply::default();
+        self.set_replaces_gossip(false);
         self.topics.clear();
         self.replayed_at = None;
         self.set_activity(Activity::Idle);

@@ -7,6 +7,7 @@
 //! Outside a stall, the watcher only asks the execution client for its head, and checks itself.
 
 mod event;
+mod gossip;
 mod recorder;
 mod saving;
 mod self_check;
@@ -88,6 +89,7 @@ pub(crate) fn watch(replay: &Replay, saved_dir: &Path, report: Reporter<'_>) -> 
         saved_dir,
         report,
         activity: Activity::Idle,
+        replaces_gossip: false,
     };
     thread::scope(move |scope| {
         // Without this thread the watcher still works, and the missing record is reported.
@@ -340,6 +342,9 @@ impl Watcher<'_> {
         outcome: Outcome,
     ) -> Result<(), Obstacle> {
         self.stall.record_replayed(outcome.client_head);
+        if plan.assurance == Assurance::CatchUp && outcome.imported.is_some() {
+            self.log.note_catch_up(&situation.client_head);
+        }
         match outcome.imported {
             Some(head) if situation.is_client_at_raft_head() => {
                 self.log.add(&Event::ReplayedClientHead(head));

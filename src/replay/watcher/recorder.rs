@@ -25,6 +25,7 @@ pub(super) struct Recorder<'a> {
     /// The result that the watcher's log has last shown.
     pub logged: Protection,
     pub activity: Activity<Obstacle>,
+    pub replaces_gossip: bool,
 }
 
 impl Recorder<'_> {
@@ -65,6 +66,7 @@ impl Recorder<'_> {
         match update {
             Update::Activity(activity) => self.activity = activity,
             Update::ReadFailed => self.check.has_read_failed = true,
+            Update::ReplacesGossip(replaces_gossip) => self.replaces_gossip = replaces_gossip,
         }
     }
 
@@ -79,6 +81,7 @@ impl Recorder<'_> {
                 Activity::Replaying => Activity::Replaying,
                 Activity::Waiting(obstacle) => Activity::Waiting(self.check.describe(obstacle)),
             },
+            replaces_gossip: self.replaces_gossip,
         };
         // A real stall outranks the rehearsal of one.
         if let Activity::Waiting(reason) = &record.activity

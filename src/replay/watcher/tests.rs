@@ -179,6 +179,7 @@ fn record_shows_the_latest_activity() {
             report: &|_| {},
             logged: Protection::Protected,
             activity: Activity::Idle,
+            replaces_gossip: false,
         };
         recorder.run(&updates);
 

@@ -343,6 +343,8 @@ fn is_catching_up(view: &ClusterView<'_>) -> bool {
     chain.is_head_old() && chain.pace == Pace::Faster
 }
 
+/// Reports the followers that get blocks only from their watchers.
+///
 /// Points to the leader if one follower is seen to lag and the others probably do, because they
 /// then share a cause. Unhealthy followers alone are no evidence, because a failed block builder
 /// makes them unhealthy too.
@@ -356,6 +358,11 @@ fn check_block_gossip(
     };
     if production != BlockProduction::Producing || view.is_forked() || is_catching_up(view) {
         return;
+    }
+    for server in view.servers() {
+        if server.depends_on_watcher && !view.is_leader(server) {
+            problems.add(ProblemCause::GossipMissing, server);
+        }
     }
     let followers: Vec<_> = view
         .voters()

@@ -221,6 +221,8 @@ pub(crate) enum Dependency {
     Peers,
     /// The leader's block signing key, and its op-node's peer-to-peer connections.
     BlockGossip,
+    /// The peers of a follower's op-node, and whether the leader publishes its blocks.
+    BlockReception,
     /// The connection of a lagging op-node to its execution client (the JWT secret) and its peers.
     BlockImport,
     /// The speed of the leader's execution client and block builder.

@@ -271,6 +271,10 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::BlocksNotPropagating => {
             repair_dependency(view, status, &affected, Dependency::BlockGossip)
         }
+        ProblemCause::GossipMissing => vec![Action::CheckDependency {
+            servers,
+            dependency: Dependency::BlockReception,
+        }],
         ProblemCause::OpNodeBehind { .. } => match isolated_server_with_head(view, status) {
             Some((source, dependency)) => repair_dependency(view, status, &[source], dependency),
             None => repair_dependency(view, status, &affected, Dependency::BlockImport),

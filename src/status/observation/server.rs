@@ -54,6 +54,8 @@ pub(crate) struct ServerObservation {
     pub is_absent_here: bool,
     /// Whether the local Raft log has got a block since the first sample.
     pub has_log_grown: bool,
+    /// Whether the server's watcher reports that op-node gets new blocks from no other source.
+    pub depends_on_watcher: bool,
 }
 
 impl ServerObservation {
@@ -82,6 +84,7 @@ impl ServerObservation {
             local: None,
             is_absent_here: false,
             has_log_grown: false,
+            depends_on_watcher: false,
         }
     }
 

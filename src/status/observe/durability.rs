@@ -9,11 +9,13 @@ use super::state_probe::ProbeRequest;
 use crate::host::threads::{join, map_concurrently};
 use crate::host::{FileError, list_directory_with_timeout, read_file_with_timeout};
 use crate::state::saved_blocks::SavedBlocks;
-use crate::state::watcher_record::{RECORD_FILE, WatcherRecord};
+use crate::state::watcher_record::{Activity, RECORD_FILE, WatcherRecord};
 use crate::status::durability::{
     Durability, NoRecord, RecentReplacement, SearchedLog, WatcherObservation, WatcherStatus,
 };
-use crate::status::observation::{LocalServer, Observations, ServerObservation, StateCondition};
+use crate::status::observation::{
+    ChainProgress, LocalServer, Observations, ServerObservation, StateCondition,
+};
 
 /// A directory that the user has named. It is that of one watcher, or it has one for each server id.
 #[derive(Debug)]
@@ -96,6 +98,25 @@ pub(crate) fn observe_durability(
         }
     }
     durability
+}
+
+/// Marks the servers whose op-nodes follow an advancing chain only through their watchers.
+pub(crate) fn observe_block_sources(
+    observations: &mut Observations,
+    named: Option<&SavedBlocksPath>,
+    timeout: Duration,
+) {
+    if observations.chain.progress != ChainProgress::Advancing {
+        return;
+    }
+    for server in &mut observations.servers {
+        let record = observe_server_watcher(server, named, timeout).record;
+        server.depends_on_watcher = record.is_ok_and(|record| {
+            record.replaces_gossip
+                && record.activity == Activity::Replaying
+                && record.is_recent(Timestamp::now())
+        });
+    }
 }
 
 /// Reads the record of the watcher that keeps the blocks of `server` in `dir`.

@@ -32,7 +32,9 @@ use std::time::Duration;
 pub(crate) use clusters::{ObservedClusters, involves_local_host, observe_clusters};
 pub(crate) use confirmed_urls::ConfirmedUrls;
 pub(crate) use connection::{Candidate, Connection, NoCluster, ServerUrls};
-pub(crate) use durability::{SavedBlocksPath, observe_durability, observe_watcher};
+pub(crate) use durability::{
+    SavedBlocksPath, observe_block_sources, observe_durability, observe_watcher,
+};
 pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_local};
 pub(crate) use local_server::run_beside;
 pub(crate) use network::NetworkView;

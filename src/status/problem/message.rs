@@ -215,6 +215,9 @@ impl fmt::Display for Problem {
             ProblemCause::BlocksNotPropagating => {
                 write!(f, "no follower is seen to receive the blocks of {ids}")
             }
+            ProblemCause::GossipMissing => {
+                write!(f, "the op-node of {ids} gets blocks only from its watcher")
+            }
             ProblemCause::OpNodeBehind { blocks, seconds } => {
                 write!(
                     f,

@@ -159,6 +159,8 @@ pub(crate) enum ProblemCause {
     },
     /// The leader produces blocks, but no follower is seen to receive them.
     BlocksNotPropagating,
+    /// A follower gets the leader's blocks only from its watcher.
+    GossipMissing,
     /// An op-node lags behind the chain.
     OpNodeBehind {
         blocks: u64,
@@ -276,6 +278,7 @@ impl ProblemCause {
             ProblemCause::TooFewPeers { .. } => "too_few_peers",
             ProblemCause::SafeHeadStalled { .. } => "safe_head_stalled",
             ProblemCause::BlocksNotPropagating => "blocks_not_propagating",
+            ProblemCause::GossipMissing => "gossip_missing",
             ProblemCause::OpNodeBehind { .. } => "op_node_behind",
             ProblemCause::LeadershipRotating => "leadership_rotating",
             ProblemCause::TransferStuck => "transfer_stuck",
@@ -321,6 +324,7 @@ impl ProblemCause {
             | ProblemCause::RaftPortUnreachable
             | ProblemCause::P2pDisabled
             | ProblemCause::TooFewPeers { .. }
+            | ProblemCause::GossipMissing
             | ProblemCause::LeaderNotSequencing
             | ProblemCause::TransferLoop
             | ProblemCause::TransferStuck
@@ -428,6 +432,7 @@ impl ProblemCause {
             | ProblemCause::TooFewPeers { .. }
             | ProblemCause::ExecutionClientSyncing
             | ProblemCause::RecentBlockMissing
+            | ProblemCause::GossipMissing
             | ProblemCause::OpNodeBehind { .. } => Scope::Server,
             ProblemCause::ServerUnhealthy
             | ProblemCause::MembershipMismatch

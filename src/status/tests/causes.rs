@@ -191,3 +191,11 @@ fn full_disk_of_a_follower_explains_a_halt_only_if_the_quorum_needs_it() {
         .down("b")
         .assert_step(Action::FreeSpace { server: key("c") });
 }
+
+#[test]
+fn follower_that_depends_on_its_watcher_leads_to_no_transfer() {
+    Cluster::healthy()
+        .server("b", |server| server.depends_on_watcher = true)
+        .assert_state(State::Degraded, &["gossip_missing"])
+        .assert_step(check(&["b"], Dependency::BlockReception));
+}

@@ -973,6 +973,10 @@ fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedSt
              the other op-nodes log its blocks as invalid, follow {DISCARD_BLOCKS}. If they have \
              stayed behind after an outage, run `replay` on their hosts instead"
         ),
+        Dependency::BlockReception => format!(
+            "Check the peers of op-node on {ids}. If other nodes receive no blocks either, the \
+             leader does not publish them, so check its block signing key, its peers and its clock"
+        ),
         Dependency::BlockImport => format!(
             "Read the log of op-node on {ids}, and check its peers and the JWT secret that it \
              shares with the execution client. If it is importing blocks, wait. If it logs them as \

@@ -15,6 +15,7 @@ fn record(protection: Protection, activity: Activity<Reason>) -> WatcherRecord {
         checked_at: Timestamp::UNIX_EPOCH,
         protection,
         activity,
+        replaces_gossip: false,
     }
 }
 
