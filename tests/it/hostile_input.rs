@@ -48,7 +48,7 @@ fn encode_voters(ids: &[&str]) -> Vec<u8> {
 }
 
 /// Returns a log store with `entry_count` entries: a configuration, two payloads, and then random
-/// commands of about `len` bytes.
+/// entries of about `len` bytes.
 fn sample_log(page_size: usize, entry_count: u64, len: usize) -> Vec<u8> {
     let mut random = SplitMix(entry_count);
 
@@ -60,10 +60,16 @@ fn sample_log(page_size: usize, entry_count: u64, len: usize) -> Vec<u8> {
     )];
     for index in 2..=entry_count {
         let len = len / 2 + random.index(len);
+        // A longer command would be a corrupt block.
+        let kind = if len < 540 {
+            LogType::Command
+        } else {
+            LogType::Barrier
+        };
         values.push(match index {
             2 => encoded_entry(index, 1, LogType::Command, PAYLOADS[0]),
             3 => encoded_entry(index, 1, LogType::Command, PAYLOADS[1]),
-            _ => encoded_entry(index, 1 + index / 100, LogType::Command, &random.bytes(len)),
+            _ => encoded_entry(index, 1 + index / 100, kind, &random.bytes(len)),
         });
     }
     log_store(page_size, &values)
