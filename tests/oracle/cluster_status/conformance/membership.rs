@@ -141,6 +141,7 @@ fn compare_lost_quorums(pair: &mut Pair) {
     assert!(!pair.remove("s1", [0; 2]));
     pair.wait_until_alike();
     pair.restart_conductor(2, &[]);
+    pair.wait_until_first_server_sequences();
     pair.wait_until_alike();
 
     println!("==== a transfer to a voter with a mistyped id");
@@ -179,6 +180,19 @@ impl Pair {
 
     fn call_leader(&self, method: &str, params: &[Value; 2]) -> bool {
         self.compare_call(Conductor(0), method, params.each_ref())
+    }
+
+    /// Only s0 can win the election after the lost quorum, but it passes leadership to s2 if its first
+    /// attempt to start the sequencer fails. That depends on timing, and is not simulated.
+    fn wait_until_first_server_sequences(&self) {
+        let [first, other] = [0, 2].map(|server| self.real.devnet.conductor_url(server));
+        let params = json!(["s0", self.raft_addresses(0)[0]]);
+        wait_until("the sequencer of s0", || {
+            if rpc::returns_true(&other, "conductor_leader") {
+                rpc::call_with(&other, "conductor_transferLeaderToServer", &params);
+            }
+            rpc::returns_true(&first, "admin_sequencerActive")
+        });
     }
 
     /// Returns the versions that the refusals of a wrong version name.
