@@ -164,6 +164,7 @@ fn two_hosts_generate_into_one_directory_concurrently() {
             let output_dir = mount_point.join(&state_name);
             run_json(&[
                 "generate",
+                "--lock-timeout=1m",
                 "--server-ids",
                 "a,b",
                 "--nodes",
