@@ -86,7 +86,7 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         name: "start check, full log",
-        arguments: "generate --if-absent $full_flags --output-dir full",
+        arguments: "generate --if-absent --only a $full_flags --output-dir full",
         server: Server::Stopped,
         baseline: "exec cat full/a/raft-log.db",
     },
