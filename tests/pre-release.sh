@@ -75,6 +75,7 @@ build_profiles() {
     need iptables
     need curl
     need jq
+    need mkfs.ext4 e2fsprogs
     oracle/build.sh op-conductor:v0.9.4 op-node op-geth op-batcher payments
     select_tests oracle "$PROFILE_TESTS"
     printf '%s\n' "${SELECTED_TESTS[@]}" >"$SCRATCH/profiles"

@@ -15,6 +15,7 @@ impl LocalCluster {
         for host in hosts {
             self.shut_down(host);
         }
+        self.devnet.discard_unsynced_writes(hosts);
     }
 
     /// Stops the programs on `host` one after another.

@@ -34,7 +34,7 @@ pub(super) fn check_unattended_replay(cluster: &mut LocalCluster) {
     cluster.cut_power(&hosts);
     for (host, copy) in hosts.iter().zip(copies) {
         cluster.devnet.delete_client_data(host);
-        fs::rename(copy, cluster.devnet.path().join(host)).unwrap();
+        fs::rename(copy, cluster.devnet.client_data_dir(host)).unwrap();
     }
     let highest_kept = cluster.boot(&hosts);
     assert!(
@@ -68,7 +68,7 @@ fn copy_client_data(cluster: &LocalCluster, host: &str) -> PathBuf {
     devnet.send_signal(host, "op-geth", Signal::STOP);
     Command::new("cp")
         .arg("-a")
-        .arg(devnet.path().join(host))
+        .arg(devnet.client_data_dir(host))
         .arg(&copy)
         .capture()
         .expect_exit(0);

@@ -18,6 +18,7 @@ impl Drop for Watcher {
 
 impl Watcher {
     /// Starts the watcher of the server on `host`, with the URLs of its op-conductor's flags.
+    /// If the cluster has a config.toml, the watcher gets it, as in the checklist.
     pub(super) fn start(cluster: &LocalCluster, host: &str) -> Watcher {
         let devnet = &cluster.devnet;
         let mut command = cluster.binary(&["replay", "--watch"]);
@@ -26,7 +27,7 @@ impl Watcher {
             .args(["--node-rpc", &rpc::node_url(host)])
             .args(["--execution-rpc", &devnet.conductor_execution_url(host)])
             .stdout(File::create(devnet.log_path(host, "watcher")).unwrap());
-        if devnet.profile.has_separate_raft_address {
+        if devnet.path().join("config.toml").exists() {
             command.args(["--members", "config.toml"]);
         } else {
             command.args(["--conductor-rpc", &rpc::conductor_url(host)]);

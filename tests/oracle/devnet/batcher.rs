@@ -28,7 +28,7 @@ impl Devnet {
             "--l1-eth-rpc={l1_url} --l2-eth-rpc={clients} --rollup-rpc={nodes} \
              --private-key={PRIVATE_KEY} --rpc.addr={host} --rpc.port=8548 \
              --data-availability-type=calldata --throttle.unsafe-da-bytes-lower-threshold=0 \
-             --max-channel-duration=4 --poll-interval=2s --num-confirmations=1 \
+             --max-channel-duration=3 --poll-interval=2s --num-confirmations=1 \
              --txmgr.receipt-query-interval=2s"
         );
         self.start_program(&host, "op-batcher", &split_flags(&flags));

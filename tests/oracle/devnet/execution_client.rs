@@ -45,7 +45,7 @@ impl Devnet {
         let mut flags = StackConfig {
             listen: host,
             files: &self.path_string("."),
-            data: &self.path_string(host),
+            data: &self.client_data_dir(host),
             peer_port: execution_peer_port(self.server_index(host)),
         }
         .execution_client_arguments();
@@ -61,6 +61,7 @@ impl Devnet {
             let address = format!("{}:{}", self.host(peer), execution_peer_port(peer));
             peers.push(format!("enode://{}@{address}", RETH_PEER_IDS[peer]));
         }
+        // One account sends all payments. By default, op-reth refuses its 17th pooled transaction.
         split_flags(&format!(
             "node {storage} --config=reth.toml --ipcdisable \
              --http --http.addr={host} --http.api=eth,net,web3,admin,debug \
@@ -68,6 +69,7 @@ impl Devnet {
              --addr={host} --port={port} --p2p-secret-key-hex={key:064x} \
              --disable-discovery --nat=none --netrestrict=127.0.0.0/8 --no-persist-peers \
              --bootnodes={peers} --trusted-peers={peers} --engine.cross-block-cache-size=16 \
+             --txpool.max-account-slots=5000 --rollup.max-uncompressed-block-size=2500000 \
              --engine.persistence-threshold={persistence_threshold}",
             storage = self.reth_storage_flags(host),
             jwt = self.path_string("jwt"),
@@ -83,13 +85,18 @@ impl Devnet {
             "--chain={} --datadir={} --db.growth-step=4MB --db.max-size=1GB \
              --log.file.max-files=0 --color=never",
             self.path_string("l2.json"),
-            self.path_string(host)
+            self.client_data_dir(host)
         )
+    }
+
+    /// Returns the directory with the database of the execution client on `host`.
+    pub(crate) fn client_data_dir(&self, host: &str) -> String {
+        self.path_string(&format!("{host}/data"))
     }
 
     /// Deletes the database of the stopped execution client on `host`.
     pub(crate) fn delete_client_data(&self, host: &str) {
-        fs::remove_dir_all(self.path().join(host)).unwrap();
+        fs::remove_dir_all(self.client_data_dir(host)).unwrap();
     }
 
     /// Starts rollup-boost on `host`, if the profile has it. No block builder runs, so the

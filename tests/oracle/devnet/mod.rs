@@ -5,6 +5,7 @@
 
 mod batcher;
 pub(crate) mod block_monitor;
+mod disk;
 pub(crate) mod execution_client;
 pub(crate) mod guide_runner;
 pub(crate) mod namespace;
@@ -23,6 +24,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use self::disk::Disk;
 use self::profile::{Profile, SyncMode};
 
 /// The time within which a program starts, even on a busy host.
@@ -51,6 +53,8 @@ const SENDER: &str = "0xf39fd6e51aad88f6f4ce6ab8827279cfffb92266";
 pub(crate) struct Devnet {
     /// The settings with which programs start. A change does not affect running programs.
     pub(crate) profile: Profile,
+    /// The disks by their mount points in `dir`. They must be dropped before that directory.
+    disks: BTreeMap<String, Disk>,
     dir: TempDir,
     /// The running programs, by host and program name.
     processes: BTreeMap<(String, String), RunningProgram>,
@@ -85,10 +89,14 @@ impl Devnet {
         assert_eq!(std::process::id(), 1, "a devnet needs `run_in_namespace`");
         let mut devnet = Devnet {
             profile,
+            disks: BTreeMap::new(),
             dir: tempfile::tempdir().unwrap(),
             processes: BTreeMap::new(),
             traffic_token: Arc::default(),
         };
+        if profile.loses_page_cache {
+            devnet.mount_disks();
+        }
 
         let genesis = Genesis::now();
         fs::write(
@@ -96,17 +104,18 @@ impl Devnet {
             batcher::fund_account(&genesis.l1),
         )
         .unwrap();
-        fs::write(devnet.path().join("l2.json"), &genesis.l2).unwrap();
+        let karst_time = devnet.write_l2_genesis(&genesis);
         fs::write(devnet.path().join("jwt"), b"11".repeat(32)).unwrap();
 
         devnet.start_l1();
         for server in SERVERS {
             let host = devnet.host(server);
             devnet.start_execution_client(&host);
+            devnet.sync_new_database(&host);
             devnet.start_rollup_boost(&host);
         }
         devnet.connect_execution_clients();
-        devnet.write_rollup_config(&genesis);
+        devnet.write_rollup_config(&genesis, karst_time);
         devnet.start_transactions(0);
         devnet
     }
@@ -127,23 +136,39 @@ impl Devnet {
         );
 
         let shared_dir = self.path_string(".");
-        let flags = StackConfig {
+        let mut flags = StackConfig {
             listen: &host,
             files: &shared_dir,
             data: &data_dir,
             peer_port: 0,
         }
         .l1_arguments();
+        let period = self.profile.l1_block_time_secs.to_string();
+        set_flag(&mut flags, "--dev.period", &period);
         self.start_program(&host, "op-geth", &flags);
     }
 
+    /// Writes `l2.json`, and returns the time of the Karst upgrade, if the profile has it.
+    fn write_l2_genesis(&self, genesis: &Genesis) -> Option<u64> {
+        let mut l2: Value = serde_json::from_slice(&genesis.l2).unwrap();
+        if let Some(number) = self.profile.karst_block {
+            let genesis_time = rpc::parse_quantity(&l2["timestamp"]).unwrap();
+            l2["config"]["karstTime"] = json!(genesis_time + number * self.profile.block_time_secs);
+        }
+        fs::write(self.path().join("l2.json"), l2.to_string()).unwrap();
+        l2["config"]["karstTime"].as_u64()
+    }
+
     /// Writes `rollup.json` to the shared directory and to each server's home directory.
-    fn write_rollup_config(&self, genesis: &Genesis) {
+    fn write_rollup_config(&self, genesis: &Genesis, karst_time: Option<u64>) {
         let l1_hash = genesis_hash(&self.l1_host());
         let l2_hash = genesis_hash(&self.host(0));
         let mut config: Value =
             serde_json::from_slice(&genesis.rollup(&l1_hash, &l2_hash)).unwrap();
         config["block_time"] = self.profile.block_time_secs.into();
+        if let Some(time) = karst_time {
+            config["karst_time"] = time.into();
+        }
 
         let config = config.to_string();
         for server in SERVERS {
@@ -297,15 +322,13 @@ impl Devnet {
 
         let poll_interval = format!("{}s", self.profile.l1_poll_interval_secs);
         set_flag(&mut flags, "--l1.http-poll-interval", &poll_interval);
+        let confirmations = self.profile.l1_confirmations.to_string();
+        set_flag(&mut flags, "--sequencer.l1-confs", &confirmations);
         if self.profile.sync_mode == SyncMode::ExecutionLayer {
             set_flag(&mut flags, "--syncmode", "execution-layer");
         }
         if self.profile.has_rollup_boost {
             set_flag(&mut flags, "--l2", &rpc::rollup_boost_url(host));
-        }
-        if self.profile.has_batcher {
-            // As on a real chain, the safe head stays well behind the unsafe head.
-            set_flag(&mut flags, "--verifier.l1-confs", "4");
         }
         flags
     }

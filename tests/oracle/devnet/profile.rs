@@ -31,7 +31,16 @@ pub(crate) struct Profile {
     pub(crate) has_separate_raft_address: bool,
     /// Whether op-conductor runs with `--paused`.
     pub(crate) starts_paused: bool,
+    /// Whether the service manager stops op-node when its execution client exits.
+    pub(crate) stops_node_with_client: bool,
+    /// Whether a power cut loses unsynced writes. Otherwise, it only kills the programs.
+    pub(crate) loses_page_cache: bool,
+    /// The first block of the Karst upgrade, which op-geth does not support.
+    pub(crate) karst_block: Option<u64>,
     pub(crate) block_time_secs: u64,
+    pub(crate) l1_block_time_secs: u64,
+    /// The value of op-node's `--sequencer.l1-confs`.
+    pub(crate) l1_confirmations: u64,
     pub(crate) l1_poll_interval_secs: u64,
     /// The value of op-conductor's `--healthcheck.unsafe-interval`.
     pub(crate) unsafe_interval_secs: u64,
@@ -46,7 +55,12 @@ impl Profile {
         has_batcher: false,
         has_separate_raft_address: false,
         starts_paused: false,
+        stops_node_with_client: false,
+        loses_page_cache: false,
+        karst_block: None,
         block_time_secs: 1,
+        l1_block_time_secs: 2,
+        l1_confirmations: 0,
         l1_poll_interval_secs: 1,
         unsafe_interval_secs: 30,
     };

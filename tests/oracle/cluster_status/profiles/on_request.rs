@@ -7,20 +7,25 @@ use super::{check_profile, repeated_status, reth_settings, run_alone, scenarios}
 use crate::cluster_status::conformance::standbys::{compare_op_reth, compare_standbys};
 use crate::devnet::profile::{Client, Profile, SyncMode};
 
-/// The usual block time, op-node's default for polling the L1, and the unsafe interval of deploy/.
+/// The usual block times, op-node's defaults for the L1, and the unsafe interval of deploy/.
 const PRODUCTION: Profile = Profile {
     block_time_secs: 2,
+    l1_block_time_secs: 12,
+    l1_confirmations: 4,
     l1_poll_interval_secs: 12,
     unsafe_interval_secs: 10,
     ..Profile::DEFAULT
 };
 
-/// op-reth with the default persistence threshold of v1.10.2.
+/// The set-up of docs/guides/checklist.md, with the recommended settings. It needs op-reth v2.
 const OP_RETH: Profile = Profile {
     client: Client::Reth {
-        persistence_threshold: 2,
+        persistence_threshold: 0,
     },
     has_batcher: true,
+    stops_node_with_client: true,
+    loses_page_cache: true,
+    karst_block: Some(25),
     ..PRODUCTION
 };
 

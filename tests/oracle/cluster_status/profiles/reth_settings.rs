@@ -21,6 +21,7 @@ pub(super) fn check_all(op_reth: Profile) {
             persistence_threshold: 50,
         },
         unsafe_interval_secs: 300,
+        stops_node_with_client: false,
         ..op_reth
     };
     let short_interval = Profile {
@@ -31,6 +32,10 @@ pub(super) fn check_all(op_reth: Profile) {
         client: Client::Reth {
             persistence_threshold: 0,
         },
+        ..unprotected
+    };
+    let bound_node = Profile {
+        stops_node_with_client: true,
         ..unprotected
     };
     let cases: [(Profile, Scenario); 5] = [
@@ -44,8 +49,8 @@ pub(super) fn check_all(op_reth: Profile) {
             ("persistence threshold 0", crash_without_loss),
         ),
         (
-            unprotected,
-            ("op-node stops with its client", crash_with_op_node),
+            bound_node,
+            ("op-node stops with its client", leader_client_crash),
         ),
         (op_reth, ("rollback", roll_back_follower)),
     ];
@@ -62,18 +67,6 @@ pub(super) fn check_all(op_reth: Profile) {
 fn crash_without_loss(deployment: &mut Deployment) {
     let leader = kill_leader_client(deployment);
     restart_client(deployment, &leader);
-    heal_or_follow_steps(deployment);
-}
-
-fn crash_with_op_node(deployment: &mut Deployment) {
-    let leader = kill_leader_client(deployment);
-    deployment.cluster.devnet.stop_program(&leader, "op-node");
-    restart_client(deployment, &leader);
-    // op-node must stay down until op-conductor has noticed it.
-    deployment.wait_until("a failover", |deployment| {
-        deployment.cluster.leader() != leader
-    });
-    deployment.cluster.start_node(&leader);
     heal_or_follow_steps(deployment);
 }
 

@@ -6,6 +6,7 @@ use std::slice::from_ref;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
+use serde_json::json;
 
 use super::Scenario;
 use super::deployment::Deployment;
@@ -20,6 +21,7 @@ pub(super) const FIRST_START: Scenario = ("first start", first_start);
 pub(super) const ALL: &[Scenario] = &[
     ("failover", failover),
     ("new empty server", new_empty_server),
+    ("pause and resume", pause_and_resume),
     ("handover", handover),
     ("recovery", recovery),
     // The runbook ends with this, because the recovered log lacks the blocks in the clients' memory.
@@ -53,6 +55,25 @@ fn first_start(deployment: &mut Deployment) {
             status.is_some_and(|status| status["safe_l2"]["number"] != 0)
         });
     }
+    if let Some(number) = deployment.profile().karst_block {
+        wait_for_upgrade_block(deployment, number);
+    }
+}
+
+/// Waits for the first block of an upgrade, and asserts that it has upgrade transactions.
+fn wait_for_upgrade_block(deployment: &mut Deployment, number: u64) {
+    const DEPOSIT_TYPE: &str = "0x7e";
+
+    deployment.wait_until("the upgrade", |deployment| {
+        deployment.ledger.is_on_all_clients(number)
+    });
+    // In other blocks of the devnet, only the first transaction is a deposit.
+    let second_transaction = rpc::call_with(
+        &deployment.cluster.devnet.execution_url(0),
+        "eth_getTransactionByBlockNumberAndIndex",
+        &json!([format!("{number:#x}"), "0x1"]),
+    );
+    assert_eq!(second_transaction.unwrap()["type"], DEPOSIT_TYPE);
 }
 
 /// Gives every server time to get new blocks, and then follows the steps that are still printed.
@@ -107,6 +128,7 @@ fn new_empty_server(deployment: &mut Deployment) {
     deployment.cluster.devnet.delete_client_data(&host);
 
     assert_eq!(deployment.boot(from_ref(&host)), 0);
+    deployment.cluster.devnet.sync_new_database(&host);
     deployment.resume_after_start(&host);
     let published = deployment.ledger.highest_number();
     let address = deployment.cluster.raft_address(&host);
@@ -118,6 +140,13 @@ fn new_empty_server(deployment: &mut Deployment) {
         "the promotion came early"
     );
     deployment.run(&format!("member transfer {id} --members config.toml"));
+}
+
+/// Pauses all servers, under which the chain continues, and resumes them.
+fn pause_and_resume(deployment: &mut Deployment) {
+    deployment.run("member pause --all --members config.toml");
+    deployment.wait_for_blocks(2);
+    deployment.run("member resume --all --members config.toml");
 }
 
 /// Hands the chain over to an op-node without op-conductor, and back to the cluster.
@@ -188,12 +217,15 @@ fn recovery(deployment: &mut Deployment) {
     }
 }
 
-/// Kills the leader's execution client, which restarts at once under its running op-node.
+/// Kills the leader's execution client, which restarts at once.
 ///
-/// op-node can then replace the blocks that the client has lost. No command can prevent that, but
-/// `status` must report it.
+/// If op-node keeps running, it can replace the blocks that the client has lost. No command can
+/// prevent that, but `status` must report it.
 pub(super) fn leader_client_crash(deployment: &mut Deployment) {
     let leader = kill_leader_client(deployment);
+    if deployment.profile().stops_node_with_client {
+        return restart_client_and_node(deployment, &leader);
+    }
     restart_client(deployment, &leader);
     heal_or_follow_steps(deployment);
 
@@ -205,6 +237,17 @@ pub(super) fn leader_client_crash(deployment: &mut Deployment) {
             .report(Viewpoint::ServerWithMembersFile(&leader));
         assert!(!report.replaced_blocks.unwrap().is_empty());
     }
+}
+
+/// Restarts the leader's client, and keeps its op-node stopped until another server leads.
+fn restart_client_and_node(deployment: &mut Deployment, leader: &str) {
+    deployment.cluster.devnet.stop_program(leader, "op-node");
+    restart_client(deployment, leader);
+    deployment.wait_until("a failover", |deployment| {
+        deployment.cluster.leader() != leader
+    });
+    deployment.cluster.start_node(leader);
+    heal_or_follow_steps(deployment);
 }
 
 /// Kills the leader's execution client while it has blocks to lose, and returns its host.
