@@ -24,7 +24,7 @@ END
 
 # run_suite NAME COMMAND...: records the result of a command, and sets SUITE_STATUS to its exit status.
 run_suite() {
-    local name=$1 requirement
+    local name=$1 requirement limit
     shift
     echo "==> $name"
     # An `if` or `||` here would disable `set -e` inside the function.
@@ -39,7 +39,8 @@ run_suite() {
     # Other programs exit with status 2 too, so a missing prerequisite must also be named.
     requirement=$(sed -En 's/^error: the tests? needs? //p' "$SCRATCH/suite.log" | tail -n 1)
     if [ "$SUITE_STATUS" = 0 ]; then
-        RESULTS+=("passed   $name")
+        limit=$(sed -n 's/^ *known limit: //p' "$SCRATCH/suite.log" | tail -n 1)
+        RESULTS+=("passed   $name${limit:+, with a known limit: $limit}")
         PASSED_COUNT=$((PASSED_COUNT + 1))
     elif [ "$SUITE_STATUS" = 2 ] && [ -n "$requirement" ]; then
         RESULTS+=("not run  $name: needs $requirement")

@@ -77,12 +77,17 @@ impl Ledger {
     /// Returns the numbers at which a client now has another block than was recorded, and forgets
     /// the checked blocks. The highest one stays, because its hash covers its ancestors.
     pub(super) fn take_replaced_numbers(&self) -> BTreeSet<u64> {
+        self.take_replaced_numbers_on(&self.hosts)
+    }
+
+    /// Does the same as [`Ledger::take_replaced_numbers`], but queries only the clients on `hosts`.
+    pub(super) fn take_replaced_numbers_on(&self, hosts: &[String]) -> BTreeSet<u64> {
         let highest_number = self.highest_number();
         let recorded = self.blocks.lock().unwrap().clone();
         let mut replaced = BTreeSet::new();
         for block in recorded.into_keys() {
             let tag = format!("{:#x}", block.number);
-            for host in &self.hosts {
+            for host in hosts {
                 if wait_for("a published block", || query_block(host, &tag)) != block {
                     replaced.insert(block.number);
                 }

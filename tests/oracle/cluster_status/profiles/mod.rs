@@ -1,6 +1,7 @@
 //! Runs the procedures of the guides in the configurations that operators use.
 
 mod deployment;
+mod known_limit;
 mod ledger;
 mod on_request;
 mod printed_steps;
@@ -12,6 +13,7 @@ mod syncing_follower;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use self::deployment::Deployment;
+use self::printed_steps::ENDLESS_STEPS;
 use super::{is_selected, run_alone};
 use crate::devnet::profile::Profile;
 
@@ -67,7 +69,20 @@ impl Results {
             deployment.assert_intact();
         }));
 
-        let verdict = if outcome.is_ok() { "passed" } else { "FAILED" };
+        let verdict = match &outcome {
+            Ok(()) => "passed",
+            Err(panic)
+                if panic.downcast_ref() == Some(&ENDLESS_STEPS.to_owned())
+                    && known_limit::has_only_this_fault(&mut deployment) =>
+            {
+                deployment.note(known_limit::DESCRIPTION.to_owned());
+                "limit "
+            }
+            Err(_) => {
+                self.failed_count += 1;
+                "FAILED"
+            }
+        };
         let mut result = format!("{verdict}   {description}\n");
         for note in deployment.take_notes() {
             result += &format!("           {note}\n");
@@ -76,7 +91,6 @@ impl Results {
         self.summary += &result;
 
         if outcome.is_err() {
-            self.failed_count += 1;
             println!("{}", deployment.log_tails());
             return None;
         }

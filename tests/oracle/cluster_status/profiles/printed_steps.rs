@@ -20,6 +20,9 @@ const STEP_INTERVAL: Duration = Duration::from_secs(3);
 /// The time after which the operator concludes that a sync or a start makes no progress.
 const MAX_WAIT: Duration = Duration::from_secs(45);
 
+/// The message of the panic if the printed steps do not make the cluster healthy.
+pub(super) const ENDLESS_STEPS: &str = "the steps do not end";
+
 impl Deployment {
     /// Follows the printed steps until the cluster is healthy, and notes each of them.
     pub(super) fn follow_printed_steps(&mut self) {
@@ -31,7 +34,7 @@ impl Deployment {
             if report.is_healthy() && report.fault_tolerance == Some(1) {
                 return;
             }
-            assert!(start.elapsed() < 4 * TIMEOUT, "the steps do not end");
+            assert!(start.elapsed() < 4 * TIMEOUT, "{ENDLESS_STEPS}");
             let text = report.step["text"].as_str().unwrap_or_default();
             let is_wait = text.starts_with("Wait") || text.contains("wait if");
             if !is_wait || last_step.elapsed() > MAX_WAIT {
