@@ -350,6 +350,31 @@ watcher_accepts_the_default_port_and_a_members_file() {
     wait_until watcher_has_state 2 protected
 }
 
+# op_node_has_state HOST STATE
+op_node_has_state() {
+    expect_equal "$2" "$(on_host "$1" systemctl show --value --property=ActiveState op-node)"
+}
+
+op_node_stops_with_its_client_until_another_server_leads() {
+    local commands host leader published
+    commands=$(code_blocks docs/guides/systemd.md "Stop op-node with its client" sh)
+    for host in "${HOSTS[@]}"; do
+        on_host "$host" sh -ec "${commands//op-reth/op-geth}"
+    done
+    wait_until_healthy
+    leader=$(rpc 1 conductor_leaderWithID | jq -r '.id | ltrimstr("sequencer-")')
+    published=$(block "$leader" latest)
+
+    on_host "$leader" systemctl kill --signal=KILL op-geth
+    wait_until op_node_has_state "$leader" inactive
+    wait_until op_node_has_state "$leader" active
+    expect_equal false "$(rpc "$leader" conductor_leader)"
+
+    connect_op_nodes
+    LOST_BLOCK=$published expect_lost_block_is_back
+    wait_until_healthy
+}
+
 watchers_replay_the_blocks_after_a_power_cut() {
     local host log
     cut_power
@@ -418,6 +443,7 @@ for scenario in \
     rolling_restart_restarts_every_unit \
     check_unit_fails_while_the_watcher_has_no_record \
     watcher_accepts_the_default_port_and_a_members_file \
+    op_node_stops_with_its_client_until_another_server_leads \
     watchers_replay_the_blocks_after_a_power_cut \
     operator_replays_the_blocks_while_the_watchers_are_stopped \
     status_names_a_unit_that_keeps_failing; do
