@@ -404,3 +404,14 @@ fn first_guesses_suggest_the_command() {
         assert!(output.text().contains(suggestion), "{output}");
     }
 }
+
+#[test]
+fn rpc_methods_appear_only_on_request() {
+    let site = Site::start(Layout::SeparateHosts);
+    for (arguments, has_method) in [("b --dry-run", true), ("b", false), ("c -v", true)] {
+        let line = format!("member transfer {arguments} --members config.toml --timeout 10s");
+        let output = site.run(&line, 0);
+        let method = "conductor_transferLeaderToServer";
+        assert_eq!(output.text().contains(method), has_method, "{output}");
+    }
+}

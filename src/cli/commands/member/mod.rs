@@ -21,6 +21,7 @@ use crate::cli::render::cluster_status::describe_voting_mismatch;
 use crate::cli::render::json::member::ChangeOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::prompt::{confirm, report_cancellation};
+use crate::cli::render::verbosity::Verbosity;
 use crate::cluster::{check_address, check_id};
 use crate::member::execution::{self, Event, Task};
 use crate::member::{ListedVoting, Obstacle, Request, Risk};
@@ -172,6 +173,10 @@ struct ChangeOptions {
     /// Confirm the removal of a running server and, in a halt, that no other sequencer is active
     #[arg(long, short)]
     yes: bool,
+
+    /// Show each RPC call that changes the cluster
+    #[arg(long)]
+    verbose: bool,
 }
 
 fn risk_parser() -> impl TypedValueParser<Value = Risk> {
@@ -281,7 +286,7 @@ impl ChangeOptions {
         let format = &self.format;
         let (mut connection, voting) = self.cluster.connect()?;
         let mut task = Task {
-            request,
+            request: request.clone(),
             urls,
             voting,
             allowed: self.allow.clone(),
@@ -289,7 +294,13 @@ impl ChangeOptions {
             is_dry_run: self.dry_run,
             wait: self.wait,
         };
-        let mut on_event = |event: Event<'_>| notice(text::describe_event(event));
+        let verbosity = if self.verbose {
+            Verbosity::Verbose
+        } else {
+            Verbosity::Normal
+        };
+        let mut on_event =
+            move |event: Event<'_>| notice(text::describe_event(event, &request, verbosity));
         let mut report =
             execution::run(&mut connection, &task, &mut on_event).map_err(to_failure)?;
         // The answer can take long, so all checks are repeated afterwards.

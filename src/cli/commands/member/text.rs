@@ -1,14 +1,14 @@
 //! The members of a cluster, and the result of a change, as text.
 
 use crate::cli::render::text::{ResultWord, paragraph, result_line, table, wrap};
+use crate::cli::render::verbosity::Verbosity;
 use crate::member::execution::{CallRecord, Event, Report, Task, Unchecked};
 use crate::member::{Confirmation, Obstacle, Request};
 use crate::raft::Suffrage;
 use crate::rpc::MemberCall;
 use crate::text::one_line;
 
-const REMINDER: &str = "Update what else lists the servers: op-batcher, op-proposer, config.toml, \
-                        and state.env or cluster.yaml.";
+const REMINDER: &str = "If op-batcher, op-proposer, config.toml or your deployment lists the servers, update that list.";
 
 pub(super) fn render_members(report: &Report) -> String {
     let rows = report.members.iter().map(|member| {
@@ -69,8 +69,9 @@ pub(super) fn render(task: &Task, report: &Report, summary: &str) -> String {
         Some(_) => ResultWord::Failed,
     };
     let mut text = result_line(word, &one_line(summary).to_string());
-    if task.is_dry_run && !report.calls.is_empty() {
-        text += "These calls would be sent:\n";
+    if !report.calls.is_empty() && (task.is_dry_run || report.obstacle.is_some()) {
+        let verb = if task.is_dry_run { "would be" } else { "were" };
+        text += &format!("These calls {verb} sent:\n");
         for record in &report.calls {
             text += &format!("  {}\n", describe_call(record));
         }
@@ -140,11 +141,23 @@ fn describe_call(record: &CallRecord) -> String {
     one_line(&text).to_string()
 }
 
-pub(super) fn describe_event(event: Event<'_>) -> String {
+/// Describes what a call does, for a reader who does not know op-conductor's RPC.
+fn describe_purpose(call: &MemberCall, request: &Request) -> String {
+    one_line(&match (call, request) {
+        (MemberCall::Transfer { id, .. }, _) => format!("transferring leadership to {id}"),
+        (MemberCall::Remove { id }, _) => format!("removing {id}"),
+        (_, Request::SetAddress(server)) => format!("changing the address of {}", server.id),
+        (MemberCall::AddNonvoter { id, .. }, _) => format!("adding {id} as a nonvoter"),
+        (MemberCall::AddVoter { id, .. }, _) => format!("promoting {id} to a voter"),
+    })
+}
+
+pub(super) fn describe_event(event: Event<'_>, request: &Request, verbosity: Verbosity) -> String {
     match event {
         Event::Sent(record) => match record.result {
             Some(Err(error)) => format!("{}: {error}", describe_call(record)),
-            _ => describe_call(record),
+            _ if verbosity == Verbosity::Verbose => describe_call(record),
+            _ => describe_purpose(&record.call, request),
         },
         Event::Waiting(Obstacle::NotProducing) => "waiting for a new block".to_owned(),
         Event::Waiting(Obstacle::BlocksNotPropagating(_)) => {
