@@ -65,6 +65,13 @@ pub(crate) struct ClusterStatus {
 }
 
 impl ClusterStatus {
+    /// Returns the most relevant problem. A halt is a symptom, so any other problem precedes it.
+    pub(crate) fn main_problem(&self) -> Option<&Problem> {
+        self.problems
+            .iter()
+            .min_by_key(|problem| matches!(problem.cause, ProblemCause::ChainHalted { .. }))
+    }
+
     /// Returns whether the chain is producing blocks, and every problem concerns only these servers.
     pub(crate) fn is_degraded_only_by(&self, ids: &[&str]) -> bool {
         self.state == State::Degraded

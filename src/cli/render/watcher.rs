@@ -6,8 +6,8 @@ use crate::state::watcher_record::{Activity, Reason};
 use crate::status::durability::{ASSUMPTIONS, WatcherState, WatcherStatus};
 
 /// The [`ASSUMPTIONS`] in words.
-const ASSUMPTIONS_TEXT: &str = "every server returns with a watcher, L1 has no outage or reorg, \
-    the execution client has written the blocks from before this Raft log began, and \
+pub(super) const ASSUMPTIONS_TEXT: &str = "every server returns with a watcher, L1 has no outage \
+    or reorg, the execution client has written the blocks from before this Raft log began, and \
     no server uses --paused, execution-layer sync or op-geth's default storage";
 
 /// Returns the state with its reason and remedy, or with its assumptions.

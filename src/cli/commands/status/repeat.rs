@@ -13,7 +13,9 @@ use crate::cli::render::cluster_status::{
     ClusterReport, Situation, describe_awaited, describe_failed_check,
 };
 use crate::cli::render::output::{LineStream, PipeReader, notice, stdout_reader};
+use crate::status::cluster_status::ClusterStatus;
 use crate::status::observe::{CheckRequest, StatusTimeouts};
+use crate::status::problem::Problem;
 use crate::status::timeline::{Awaited, Goal, Wait};
 
 /// The pause between two checks.
@@ -53,10 +55,10 @@ impl RepeatedCheck<'_> {
             if worst_verdict(&reports) == Verdict::Passed || started.elapsed() >= wait.time_left {
                 return self.check.write(&reports);
             }
-            if let Some(message) = reports.first().map(describe_failed_check)
-                && progress.is_new(message.clone())
+            if let Some(report) = reports.first()
+                && progress.is_new(failure_topic(report))
             {
-                notice(message);
+                notice(describe_failed_check(report));
             }
             goal.has_previous_check_failed = true;
             sleep(REPEAT_INTERVAL);
@@ -132,9 +134,18 @@ fn print_lines(lines: &[&str]) -> Result<PipeReader, Failure> {
 /// Returns what a message about `awaited` is about, without numbers that change in every sample.
 fn topic(awaited: &Awaited) -> String {
     match awaited {
-        Awaited::Confirmation(problem) => format!("{} {:?}", problem.id(), problem.servers),
+        Awaited::Confirmation(problem) => problem_topic(problem),
         _ => format!("{awaited:?}"),
     }
+}
+
+fn failure_topic(report: &ClusterReport) -> String {
+    let problem = report.status().and_then(ClusterStatus::main_problem);
+    format!("{:?} {:?}", report.state(), problem.map(problem_topic))
+}
+
+fn problem_topic(problem: &Problem) -> String {
+    format!("{} {:?}", problem.id(), problem.servers)
 }
 
 /// The topics about which a message has been printed. Several clusters are checked concurrently.

@@ -234,7 +234,7 @@ impl ClusterReport {
         }
     }
 
-    fn state(&self) -> State {
+    pub(crate) fn state(&self) -> State {
         self.status().map_or(State::Unknown, |status| status.state)
     }
 }

@@ -1,7 +1,7 @@
 //! The messages of `status --wait` and `status --watch` between two reports.
 
-use super::ClusterReport;
 use super::text::state_word;
+use super::{CheckOutcome, ClusterReport};
 use crate::state::log_tail::ReplacedBlocks;
 use crate::status::cluster_status::{ClassifiedServer, ClusterStatus, NotChecked, State};
 use crate::status::durability::WatcherStatus;
@@ -47,12 +47,15 @@ fn describe_period(period: HealthyPeriod) -> String {
 /// Returns the line that says why `--wait` continues after a check.
 pub(crate) fn describe_failed_check(report: &ClusterReport) -> String {
     let state = report.state();
-    let hint = if state == State::Standby {
-        ". If that is intended, add --allow-standby"
-    } else {
-        ""
-    };
-    format!("waiting, because the state is {}{hint}", state_word(state))
+    let mut line = format!("waiting, because the state is {}", state_word(state));
+    if state == State::Standby {
+        line += ". If that is intended, add --allow-standby";
+    } else if let Some(problem) = report.status().and_then(ClusterStatus::main_problem) {
+        line += &format!(": {problem}");
+    } else if let CheckOutcome::Unchecked { reason } = &report.outcome {
+        line += &format!(": {reason}");
+    }
+    line
 }
 
 /// The part of a report whose change is worth a new report. Block numbers and ages are left out.

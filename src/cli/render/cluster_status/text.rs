@@ -549,7 +549,7 @@ fn describe_check(not_checked: &NotChecked) -> String {
              assumes that it does not)"
                 .to_owned()
         }
-        OptionalCheck::RaftLog => "whether blocks are committed to Raft".to_owned(),
+        OptionalCheck::RaftLog => "the Raft logs, which cannot be read from here".to_owned(),
     }
 }
 

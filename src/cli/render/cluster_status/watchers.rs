@@ -3,7 +3,7 @@
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::wrap;
 use crate::cli::render::verbosity::Verbosity;
-use crate::cli::render::watcher::{describe_reason, describe_watcher, state_words};
+use crate::cli::render::watcher::{ASSUMPTIONS_TEXT, describe_reason, state_words};
 use crate::state::watcher_record::{Activity, Reason};
 use crate::status::cluster_status::ClusterStatus;
 use crate::status::durability::{Durability, HaltOutlook, WatcherState, WatcherStatus};
@@ -22,7 +22,8 @@ pub(super) fn watcher_lines(
     else {
         return String::new();
     };
-    let summary = summarize(first, durability.halt_outlook(first, status));
+    let outlook = durability.halt_outlook(first, status);
+    let summary = summarize(first, outlook);
     let servers: Vec<&String> = watchers
         .iter()
         .filter(|watcher| summarize(watcher, durability.halt_outlook(watcher, status)) == summary)
@@ -35,10 +36,22 @@ pub(super) fn watcher_lines(
     };
 
     if verbosity != Verbosity::Verbose {
-        return wrap("", 2, &format!("{line}; see -v"));
+        let has_no_details = first.state == WatcherState::Protected && outlook.is_none();
+        let pointer = if has_no_details { "" } else { "; see -v" };
+        return wrap("", 2, &format!("{line}{pointer}"));
     }
     let mut text = wrap("", 2, &line);
     text.extend(watchers.iter().map(detail_lines));
+    if watchers
+        .iter()
+        .any(|watcher| watcher.state == WatcherState::Protected)
+    {
+        text += &wrap(
+            "  ",
+            2,
+            &format!("The protection assumes that {ASSUMPTIONS_TEXT}."),
+        );
+    }
     text
 }
 
@@ -73,7 +86,7 @@ fn summarize(watcher: &WatcherStatus, outlook: Option<HaltOutlook>) -> String {
             format!("{state} (not running, cannot write, or release 0.7.0)")
         }
         (None, Some(reason)) => format!("{state} ({})", reason.id()),
-        (None, None) => format!("{state}, if its assumptions hold"),
+        (None, None) => state.to_owned(),
     }
 }
 
@@ -86,7 +99,10 @@ fn awaited_reason(watcher: &WatcherStatus) -> Option<&Reason> {
 }
 
 fn detail_lines(watcher: &WatcherStatus) -> String {
-    let mut line = format!("{}: {}", watcher.server, describe_watcher(watcher));
+    let mut line = format!("{}: {}", watcher.server, state_words(watcher.state));
+    if let Some(reason) = &watcher.reason {
+        line += &format!(": {}", describe_reason(reason));
+    }
     if let Some(reason) = awaited_reason(watcher)
         && watcher.reason.as_ref() != Some(reason)
     {
