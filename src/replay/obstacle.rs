@@ -29,7 +29,7 @@ pub(crate) enum Obstacle {
     CorruptBlock { number: u64 },
     #[error("this tool needs an upgrade for the format of the latest blocks")]
     NewerFormat,
-    #[error("op-node has accepted block {number}, but the execution client has not imported it")]
+    #[error("the execution client has not imported block {number}")]
     NotImported { number: u64 },
     #[error("block {number} exceeds the size limit for a request to op-node (HTTP status 413)")]
     BlockTooLarge { number: u64 },
