@@ -22,7 +22,7 @@ pub(super) type Reporter<'a> = &'a (dyn Fn(&Event) + Sync);
 pub(crate) enum Event {
     /// The watcher has made its first survey. While the reason lasts, it can only save blocks.
     Started(Option<Reason>),
-    /// The result of the self-check has changed.
+    /// The result of the self-check has changed, or a fault has outlasted the startup.
     Checked(Protection),
     Saved(BlockRange),
     Waiting(Obstacle),

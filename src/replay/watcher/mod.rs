@@ -12,6 +12,7 @@ mod recorder;
 mod saving;
 mod self_check;
 mod stall;
+mod startup;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,8 @@ use event::{EventLog, Reporter};
 use recorder::Recorder;
 use self_check::SelfCheck;
 use stall::{Motion, StallDetector};
+use startup::STARTUP_PERIOD;
+pub(crate) use startup::is_part_of_startup;
 
 use super::decision::{Assurance, Plan, decide, find_intervention};
 use super::history::{History, StandDownReason, block_time};
@@ -90,6 +93,7 @@ pub(crate) fn watch(replay: &Replay, saved_dir: &Path, report: Reporter<'_>) -> 
         report,
         activity: Activity::Idle,
         replaces_gossip: false,
+        startup_end: Some(watcher.started + STARTUP_PERIOD),
     };
     thread::scope(move |scope| {
         // Without this thread the watcher still works, and the missing record is reported.

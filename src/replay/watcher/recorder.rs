@@ -26,6 +26,8 @@ pub(super) struct Recorder<'a> {
     pub logged: Protection,
     pub activity: Activity<Obstacle>,
     pub replaces_gossip: bool,
+    /// The time until which the log omits the hints about starting programs, unless it has passed.
+    pub startup_end: Option<Instant>,
 }
 
 impl Recorder<'_> {
@@ -95,7 +97,13 @@ impl Recorder<'_> {
             Ok(()) => record.protection,
             Err(error) => Protection::CannotSave(unwritable(&error)),
         };
-        if protection != self.logged {
+        // A fault that has outlasted the startup is logged again, this time with its hint.
+        let has_startup_ended = self
+            .startup_end
+            .take_if(|end| *end <= Instant::now())
+            .is_some();
+        let needs_hint = has_startup_ended && matches!(protection, Protection::SavesOnly(_));
+        if protection != self.logged || needs_hint {
             (self.report)(&Event::Checked(protection.clone()));
             self.logged = protection;
         }

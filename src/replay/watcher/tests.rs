@@ -180,11 +180,37 @@ fn record_shows_the_latest_activity() {
             logged: Protection::Protected,
             activity: Activity::Idle,
             replaces_gossip: false,
+            startup_end: None,
         };
         recorder.run(&updates);
 
         let bytes = fs::read(watcher.saved_dir.join(RECORD_FILE)).unwrap();
         let record: WatcherRecord = serde_json::from_slice(&bytes).unwrap();
         assert_eq!(record.activity, Activity::Replaying);
+    });
+}
+
+#[test]
+fn fault_is_logged_again_once_it_has_outlasted_the_startup() {
+    with_watcher(4, 4, |watcher| {
+        for (time_left, line_count) in [(STARTUP_PERIOD * 60, 0), (Duration::ZERO, 1)] {
+            let mut check = SelfCheck::new(watcher.replay, watcher.saved_dir);
+            let logged = check.run();
+            assert!(matches!(logged, Protection::SavesOnly(_)), "{logged:?}");
+            let (sender, lines) = mpsc::channel();
+            let recorder = Recorder {
+                check,
+                server: "a".to_owned(),
+                saved_dir: watcher.saved_dir,
+                report: &|event| sender.send(event.clone()).unwrap(),
+                logged,
+                activity: Activity::Idle,
+                replaces_gossip: false,
+                startup_end: Some(Instant::now() + time_left),
+            };
+            let (_, updates) = mpsc::channel();
+            recorder.run(&updates);
+            assert_eq!(lines.try_iter().count(), line_count);
+        }
     });
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use jiff::Timestamp;
@@ -15,10 +16,10 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::replay::EventJson;
 use crate::cli::render::output::{LineStream, error_if_quiet};
 use crate::cli::render::watcher::describe_reason;
-use crate::replay::watcher::{self, Event, Task};
+use crate::replay::watcher::{self, Event, Task, is_part_of_startup};
 use crate::replay::{Obstacle, Replay};
 use crate::state::ServerDirs;
-use crate::state::watcher_record::Protection;
+use crate::state::watcher_record::{Protection, Reason};
 use crate::text::one_line;
 
 /// Runs the watcher. This returns only if the arguments cannot work.
@@ -40,8 +41,9 @@ pub(super) fn run(replay: &Replay, format: Format) -> Result<Verdict, Failure> {
             .map_err(Failure::new)?;
     }
 
+    let started = Instant::now();
     watcher::watch(replay, saved_dir, &|event| {
-        let message = one_line(&describe(event, replay, saved_dir));
+        let message = one_line(&describe(event, replay, saved_dir, started.elapsed()));
         // The blocks matter more than the log, so a failure to write it is ignored.
         _ = print_event(event, &message, format);
     })
@@ -64,7 +66,7 @@ fn print_event(event: &Event, message: &str, format: Format) -> Result<(), Failu
     Ok(())
 }
 
-fn describe(event: &Event, replay: &Replay, saved_dir: &Path) -> String {
+fn describe(event: &Event, replay: &Replay, saved_dir: &Path, uptime: Duration) -> String {
     match event {
         Event::Started(reason) => {
             let mut message = format!(
@@ -73,18 +75,19 @@ fn describe(event: &Event, replay: &Replay, saved_dir: &Path) -> String {
                 replay.node.op_node_address()
             );
             if let Some(reason) = reason {
-                message += &format!("; saves only: {}", describe_reason(reason));
+                message += &format!("; {}", saves_only(reason, uptime));
             }
             message
         }
         Event::Checked(Protection::Protected) => "self-check passed".to_owned(),
-        Event::Checked(Protection::SavesOnly(reason)) => {
-            format!("saves only: {}", describe_reason(reason))
-        }
+        Event::Checked(Protection::SavesOnly(reason)) => saves_only(reason, uptime),
         Event::Checked(Protection::CannotSave(reason)) => {
             format!("cannot save: {}", describe_reason(reason))
         }
         Event::Saved(blocks) => format!("saved {blocks} in {}", saved_dir.display()),
+        Event::Waiting(obstacle) if is_part_of_startup(obstacle.id(), uptime) => {
+            format!("not replaying yet: {obstacle}")
+        }
         Event::Waiting(obstacle) => with_hint("not replaying", obstacle),
         Event::StoodDown(obstacle) => with_hint("standing down until the chain advances", obstacle),
         Event::Reset => "resetting op-node to the head of its execution client".to_owned(),
@@ -110,6 +113,14 @@ fn describe(event: &Event, replay: &Replay, saved_dir: &Path) -> String {
             };
             format!("{effect}: {message}")
         }
+    }
+}
+
+fn saves_only(reason: &Reason, uptime: Duration) -> String {
+    if is_part_of_startup(reason.id(), uptime) {
+        format!("saves only for now: {}", reason.message)
+    } else {
+        format!("saves only: {}", describe_reason(reason))
     }
 }
 
