@@ -60,7 +60,7 @@ pub(crate) fn find_replaced_blocks(dir: &Path) -> Result<Option<ReplacedBlocks>,
     let mut entries = Entries::open(dir, start)?;
     let mut branch = Branch::default();
     let mut next_index = None;
-    let mut replaced = None;
+    let mut replaced: Option<ReplacedBlocks> = None;
     while let Some(entry) = entries.next_log_up_to(last)? {
         // The entries before a gap were superseded by a snapshot, and may be uncommitted.
         if next_index != Some(entry.index.0) {
@@ -74,11 +74,19 @@ pub(crate) fn find_replaced_blocks(dir: &Path) -> Result<Option<ReplacedBlocks>,
                 Some(time) => time.as_second(),
                 None => i64::try_from(block.timestamp).unwrap_or(i64::MAX),
             };
-            replaced = Some(ReplacedBlocks {
+            let mut latest = ReplacedBlocks {
                 first: block.number,
                 last,
                 replaced_at,
-            });
+            };
+            // One crash of a client can make op-node go back twice.
+            if let Some(earlier) = replaced
+                && latest.first <= earlier.last.saturating_add(1)
+            {
+                latest.first = latest.first.min(earlier.first);
+                latest.last = latest.last.max(earlier.last);
+            }
+            replaced = Some(latest);
         }
     }
     Ok(replaced)
@@ -132,6 +140,17 @@ mod tests {
         ] {
             let new_branch = (first..=new_head).map(|number| fork(first, number));
             assert_eq!(find_in((4..=9).map(block).chain(new_branch)), expected);
+        }
+    }
+
+    #[test]
+    fn replacements_are_joined_only_if_no_block_lies_between_them() {
+        for (second, expected) in [(7, (6, 12)), (10, (6, 12)), (11, (11, 12))] {
+            let blocks = (4..=9)
+                .map(block)
+                .chain((6..=12).map(|number| fork(6, number)))
+                .chain([block(second)]);
+            assert_eq!(find_in(blocks), Some(expected));
         }
     }
 
