@@ -183,6 +183,9 @@ pub(crate) enum CallError {
     Filtered,
     /// op-node's execution client does not have the requested block.
     BlockNotFound,
+    /// The client has the block, but no proof for it. Before Isthmus, op-node needs that proof,
+    /// and by default op-reth provides it only for its head. (op-node/node/api.go OutputAtBlock)
+    OutputUnavailable,
     Other,
 }
 
@@ -204,6 +207,10 @@ impl CallError {
             CallError::MethodNotFound
         } else if message.starts_with(BLOCK_REF_MESSAGE) && message.ends_with("not found") {
             CallError::BlockNotFound
+        } else if message.starts_with("failed to get L2 output at block")
+            && message.contains("proof window")
+        {
+            CallError::OutputUnavailable
         } else if is_filter_message(message) {
             CallError::Filtered
         } else {

@@ -277,9 +277,10 @@ fn proxied_backend<T>(status: Option<T>, error: Option<CallError>) -> Backend<T>
             None,
             Some(CallError::UnknownMethod | CallError::MethodNotFound | CallError::Filtered),
         ) => Backend::NotVisible,
-        (None, Some(CallError::BlockNotFound | CallError::Other)) => {
-            Backend::Failed(NoResponse::BackendError)
-        }
+        (
+            None,
+            Some(CallError::BlockNotFound | CallError::OutputUnavailable | CallError::Other),
+        ) => Backend::Failed(NoResponse::BackendError),
         (None, None) => Backend::Failed(NoResponse::InvalidResponse),
     }
 }

@@ -212,7 +212,9 @@ impl Sampler<'_> {
             };
             match response.error(query) {
                 Some(CallError::BlockNotFound) => return BlockLookup::NotFound,
-                Some(CallError::NotLeader) => return BlockLookup::Found,
+                Some(CallError::NotLeader | CallError::OutputUnavailable) => {
+                    return BlockLookup::Found;
+                }
                 Some(CallError::Other) => lookup = BlockLookup::Failed,
                 _ if response.result::<OutputAtBlock>(query).is_some() => {
                     return BlockLookup::Found;
@@ -268,6 +270,9 @@ mod tests {
     const SHORT_TIMEOUT: Duration = Duration::from_millis(100);
     const NOT_LEADER: &str = "refusing to proxy request to non-leader sequencer";
     const MISSING: Reply = Reply::Error("failed to get L2 block ref with sync status: not found");
+    const NO_PROOF: Reply = Reply::Error(
+        "failed to get L2 output at block 0x01:7: distance to target block exceeds maximum proof window",
+    );
     const FAILED: Reply = Reply::Error("connection refused");
 
     static NETWORK: LazyLock<NetworkView> =
@@ -353,6 +358,7 @@ mod tests {
             (MISSING, Reply::Block, BlockLookup::NotFound),
             (Reply::Disconnect, MISSING, BlockLookup::NotFound),
             (FAILED, Reply::Error(NOT_LEADER), BlockLookup::Found),
+            (NO_PROOF, Reply::Disconnect, BlockLookup::Found),
             (FAILED, Reply::Disconnect, BlockLookup::Failed),
             (Reply::Null, Reply::Null, BlockLookup::Unanswered),
         ] {
