@@ -56,7 +56,7 @@ impl FormatOption {
 #[derive(Debug, Args)]
 pub(crate) struct LockTimeoutOption {
     /// Maximum time to wait if a running server or another command has locked the state
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = values::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = values::parse_duration)]
     lock_timeout: Duration,
 }
 

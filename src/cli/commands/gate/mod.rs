@@ -153,7 +153,7 @@ pub(crate) struct Options {
     read_only: bool,
 
     /// Keep the tested release running and committing blocks for this long, to catch late crashes
-    #[arg(long, value_name = "TIME", value_parser = values::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = values::parse_duration)]
     soak: Option<Duration>,
 
     /// Optional checks to run: all, none, or a list such as failover,crash. Run
@@ -187,11 +187,11 @@ pub(crate) struct Options {
     fail_on: FailOn,
 
     /// Timeout for each expected event
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = values::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = values::parse_duration)]
     timeout: Duration,
 
     /// Number of targets to test in parallel
-    #[arg(long, value_name = "NUMBER", default_value = "1")]
+    #[arg(long, value_name = "N", default_value = "1")]
     parallel: NonZeroUsize,
 
     /// Keep the containers and their network for inspection

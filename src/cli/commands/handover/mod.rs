@@ -97,7 +97,7 @@ pub(crate) struct Options {
     rpc_header: Vec<Secret>,
 
     /// Time to wait for the new sequencer before the old sequencer is restarted
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = values::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = values::parse_duration)]
     timeout: Duration,
 
     /// Run all checks and list the planned RPC calls without changing anything

@@ -52,7 +52,7 @@ pub(crate) struct Options {
 
     /// Maximum number of entries to show. With --most 1, a search by block number is fast even in
     /// a long log
-    #[arg(long, value_name = "NUMBER", default_value_t = 100)]
+    #[arg(long, value_name = "N", default_value_t = 100)]
     most: u64,
 
     #[command(flatten)]

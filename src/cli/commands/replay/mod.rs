@@ -85,7 +85,7 @@ pub(crate) struct Options {
     dry_run: bool,
 
     /// Time in which the execution client must import each block
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = values::parse_timeout)]
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = values::parse_timeout)]
     timeout: Duration,
 
     #[command(flatten)]

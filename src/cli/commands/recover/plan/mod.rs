@@ -130,7 +130,7 @@ pub(crate) struct Options {
     /// With this flag, --execution-rpc only checks the execution client against that block
     #[arg(
         long,
-        value_name = "WHICH",
+        value_name = "MODE",
         value_enum,
         conflicts_with = "unsafe_head",
         help_heading = "Unsafe head"
