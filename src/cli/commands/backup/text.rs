@@ -3,7 +3,9 @@
 use crate::backup::{NewBackup, NodeEntry};
 use crate::cli::args::standard_streams::STREAM_PATH;
 use crate::cli::render::copied_state::CopyFindings;
-use crate::cli::render::text::{format_bytes, narrow_table, or_dash, pluralize, result_line};
+use crate::cli::render::text::{
+    format_bytes, head_or_none, narrow_table, or_dash, pluralize, result_line,
+};
 use crate::state::Validity;
 
 /// Renders the result, the servers, the size and the findings of a new backup.
@@ -65,7 +67,7 @@ fn server_row(node: &NodeEntry) -> Vec<String> {
         node.id.clone(),
         node.info.current_term.to_string(),
         or_dash(node.info.highest_index()),
-        or_dash(node.info.unsafe_head.as_ref().map(|head| head.number)),
+        head_or_none(node.info.unsafe_head.as_ref().map(|head| head.number)),
         node.info.snapshots.len().to_string(),
         copied_while.to_owned(),
     ]

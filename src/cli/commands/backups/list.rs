@@ -14,7 +14,8 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
 use crate::cli::render::output::{error_if_quiet, print, print_json};
 use crate::cli::render::text::{
-    ResultWord, format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line,
+    ResultWord, format_bytes, head_or_none, narrow_table, or_dash, paragraph, pluralize,
+    result_line,
 };
 
 /// List the backups in a directory
@@ -139,6 +140,11 @@ fn backup_row(backup: &BackupInfo, now: Timestamp) -> Vec<String> {
         None if backup.nodes.is_empty() => "-".to_owned(),
         None => backup.nodes.len().to_string(),
     };
+    let head = if backup.nodes.is_empty() {
+        "-".to_owned()
+    } else {
+        head_or_none(unsafe_heads.map(|head| head.number).max())
+    };
     vec![
         backup.name.clone(),
         or_dash(
@@ -147,7 +153,7 @@ fn backup_row(backup: &BackupInfo, now: Timestamp) -> Vec<String> {
                 .map(|created| format_age(now.duration_since(created).as_secs())),
         ),
         server_count,
-        or_dash(unsafe_heads.map(|head| head.number).max()),
+        head,
         or_dash(backup.size.map(format_bytes)),
     ]
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::InspectedServer;
 use super::server_text::{corruption_warning, findings_line, role_name, vote_text};
-use crate::cli::render::text::{index_range, narrow_table, or_dash, or_unreadable, paragraph};
+use crate::cli::render::text::{head_or_none, index_range, narrow_table, or_unreadable, paragraph};
 use crate::cli::render::verbosity::Verbosity;
 use crate::generate::stored_role;
 use crate::raft::StableState;
@@ -49,13 +49,17 @@ pub(super) fn render(
 }
 
 fn server_row(node: &Node) -> Vec<String> {
+    let head = match (node.head, node.known_log()) {
+        (None, None) => "unreadable".to_owned(),
+        (head, _) => head_or_none(head.map(|stored| stored.head.number)),
+    };
     vec![
         node.id.clone(),
         role_name(&stored_role(node)),
         or_unreadable(node.known_stable().map(StableState::term)),
         or_unreadable(node.known_log().map(index_range)),
         or_unreadable(node.known_last().map(|(_, term)| term)),
-        or_dash(node.head.map(|stored| stored.head.number)),
+        head,
     ]
 }
 

@@ -8,7 +8,8 @@ use crate::cli::render::findings::findings_text;
 use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::shell::{CLIENTS_NOTE, plan_command};
 use crate::cli::render::text::{
-    ResultWord, format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line,
+    ResultWord, format_bytes, head_or_none, narrow_table, or_dash, paragraph, pluralize,
+    result_line,
 };
 use crate::cluster::CLUSTER_FILE;
 use crate::payload::Head;
@@ -253,7 +254,7 @@ fn node_row(
             info.current_term.to_string(),
             or_dash(info.highest_index()),
             info.last_term.to_string(),
-            or_dash(info.unsafe_head.as_ref().map(|head| head.number)),
+            head_or_none(info.unsafe_head.as_ref().map(|head| head.number)),
         ]),
         None => row.push(placeholder.to_owned()),
     }

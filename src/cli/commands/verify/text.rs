@@ -8,7 +8,7 @@ use super::summary::{Headline, ServerRow, ServerStatus, quorum_text, server_rows
 use crate::cli::render::findings::{AbridgedFindings, all_findings_text, most_severe};
 use crate::cli::render::output::set_quiet_summary;
 use crate::cli::render::text::{
-    format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line, wrap,
+    format_bytes, head_or_none, narrow_table, or_dash, paragraph, pluralize, result_line, wrap,
 };
 use crate::cli::render::verbosity::Verbosity;
 use crate::durable::parent;
@@ -242,10 +242,9 @@ fn table_cells(row: &ServerRow<'_>, non_member_label: &str) -> Vec<String> {
         None => non_member_label.to_owned(),
     };
     let head = match row.node {
-        Some(node) if node.known_log().is_some() => node.head.map_or_else(
-            || "none".to_owned(),
-            |stored| stored.head.number.to_string(),
-        ),
+        Some(node) if node.known_log().is_some() => {
+            head_or_none(node.head.map(|stored| stored.head.number))
+        }
         _ => "-".to_owned(),
     };
     vec![

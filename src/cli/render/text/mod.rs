@@ -132,6 +132,11 @@ pub(crate) fn or_dash(value: Option<impl Display>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
+/// Formats the number of an unsafe head, or "none" if the state has no block.
+pub(crate) fn head_or_none(number: Option<u64>) -> String {
+    number.map_or_else(|| "none".to_owned(), |number| number.to_string())
+}
+
 /// Formats a value, or "unreadable" if it could not be read.
 pub(crate) fn or_unreadable(value: Option<impl Display>) -> String {
     value.map_or_else(|| "unreadable".to_owned(), |value| value.to_string())

@@ -9,6 +9,7 @@ pub(super) fn inputs_summary(file: &PlanFile) -> String {
     let heads = file.inputs.iter().map(|input| {
         let head = match &input.facts.head {
             Some(head) => format!("block {}", head.number),
+            None if !input.facts.damage.is_empty() => "no readable block".to_owned(),
             None => "no block".to_owned(),
         };
         (input.facts.id.clone(), head)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::cli::render::text::{narrow_table, or_dash};
+use crate::cli::render::text::{head_or_none, narrow_table, or_dash};
 use crate::raft::{Server, Suffrage};
 use crate::recover::{ClientFit, Input, ObservedClient, Origin, PlanFile, PlannedInput};
 
@@ -36,13 +36,17 @@ fn input_row(input: &PlannedInput, inputs: &[Input]) -> Vec<String> {
         Some(reason) => format!("no ({reason})"),
         None => "yes".to_owned(),
     };
+    let head = match &facts.head {
+        None if !facts.damage.is_empty() => "unreadable".to_owned(),
+        head => head_or_none(head.as_ref().map(|head| head.number)),
+    };
     vec![
         facts.id.clone(),
         origin,
         facts.current_term.to_string(),
         or_dash(facts.last.map(|last| last.index)),
         or_dash(facts.last.map(|last| last.term)),
-        or_dash(facts.head.as_ref().map(|head| head.number)),
+        head,
         usable,
     ]
 }
