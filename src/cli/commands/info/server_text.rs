@@ -7,7 +7,8 @@ use crate::cli::render::json::info::EntrySummary;
 use crate::cli::render::json::server::truncate_members;
 use crate::cli::render::server_lists::ids_with_noun;
 use crate::cli::render::text::{
-    ResultWord, format_bytes, narrow_table, or_unreadable, pluralize, result_line, wrap_lines,
+    ResultWord, format_bytes, narrow_table, or_unreadable, paragraph, pluralize, result_line,
+    wrap_lines,
 };
 use crate::cli::render::verbosity::Verbosity;
 use crate::generate::{StoredRole, stored_role, voted_for};
@@ -18,6 +19,9 @@ use crate::state::{Node, PageWriter, Store};
 
 /// The column at which the values of fields start. A block hash then ends at column 80.
 const LABEL_WIDTH: usize = 14;
+
+const FOLLOWER_NOTE: &str = "The last entry lists this server as a nonvoter, so that it starts no \
+                             election. The initial leader replaces that entry.";
 
 /// Renders the fields of a server, its members and its last log entries.
 pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
@@ -46,6 +50,9 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
             );
         }
         text += &entry_table(last_entries, verbosity);
+        if matches!(stored_role(node), StoredRole::Follower { .. }) {
+            text += &format!("\n{}", paragraph(FOLLOWER_NOTE));
+        }
     }
     text + &findings_line(servers)
 }
