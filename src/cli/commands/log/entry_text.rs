@@ -1,8 +1,10 @@
 //! Renders log entries as table rows and short descriptions, and decodes their payloads.
 
+use std::io::{self, IsTerminal};
+
 use serde_json::Value;
 
-use crate::cli::render::text::format_bytes;
+use crate::cli::render::text::{format_bytes, wrap};
 use crate::payload::{Envelope, Head};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, Index, Log, LogType, Suffrage};
@@ -51,14 +53,21 @@ impl EntryTable {
             }
             _ => String::new(),
         };
-        let row = format!(
-            "{:>index_width$}  {:>4}  {:<7}  {:>7}  {time:<19}  {content}",
+        let columns = format!(
+            "{:>index_width$}  {:>4}  {:<7}  {:>7}  {time:<19}  ",
             log.index,
             log.term,
             kind,
             format_bytes(data.len() as u64)
         );
-        row.trim_end().to_owned()
+        // A terminal would break a long row inside a server id. Other readers get one line for each
+        // entry.
+        if log.kind == LogType::Configuration && io::stdout().is_terminal() {
+            return wrap(&columns, columns.len(), &content)
+                .trim_end()
+                .to_owned();
+        }
+        (columns + &content).trim_end().to_owned()
     }
 }
 
