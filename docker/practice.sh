@@ -49,7 +49,8 @@ enter_project() {
 
 # The container gets no variable or settings file of the caller.
 op_conductor_init() {
-    docker compose --progress quiet run --rm op-conductor-init "$@"
+    docker compose --progress quiet run --rm --env OP_CONDUCTOR_INIT_CLUSTER=/config.toml \
+        --env OP_CONDUCTOR_INIT_STATUS_SAVED_BLOCKS=raft-state-replay op-conductor-init "$@"
 }
 
 build_programs() {
@@ -76,7 +77,7 @@ start_servers() {
     connect_all_servers
     op_conductor_init generate --quiet --members /config.toml --initial-leader sequencer-1 --execution-rpc http://op-reth-1:8545
     docker compose --progress quiet up --detach
-    op_conductor_init status --members /config.toml --wait 10m
+    op_conductor_init status --wait 10m
 }
 
 start_cluster() {
@@ -115,8 +116,8 @@ remove_cluster() {
 cut_power_of_cluster() {
     local services
     echo "Checking that the cluster is healthy"
-    if ! op_conductor_init status --members /config.toml --wait 1m >/dev/null 2>&1; then
-        refuse "the practice cluster is not healthy" "run: docker/test.sh op-conductor-init status --members /config.toml"
+    if ! op_conductor_init status --wait 1m >/dev/null 2>&1; then
+        refuse "the practice cluster is not healthy" "run: docker/test.sh op-conductor-init status"
     fi
     mapfile -t services < <(docker compose ps --services --status running | grep -E '^(sequencer|replay)-')
     echo "Cutting the power after the next few blocks"

@@ -119,6 +119,10 @@ has_unsafe_head() {
     rpc "$1:8545" optimism_syncStatus | jq -e '.unsafe_l2.number > 0'
 }
 
+status_on_a_server_recommends_replay() {
+    expect_contains "op-conductor-init replay" "$(docker compose exec sequencer-1 op-conductor-init status)"
+}
+
 drill_replays_the_blocks_without_the_watchers() {
     local output lost_block node
     output=$(expect_status 1 follow_drill "A power cut" 2)
@@ -128,6 +132,7 @@ drill_replays_the_blocks_without_the_watchers() {
     for node in "${OP_NODES[@]}"; do
         in_practice_cluster wait_until has_unsafe_head "$node"
     done
+    in_practice_cluster wait_until status_on_a_server_recommends_replay
     follow_drill "A power cut" 3
     in_practice_cluster expect_chain_continues "$lost_block"
 }

@@ -28,6 +28,8 @@ create_project() {
     build_image tool 'ENTRYPOINT ["/op-conductor-init"]'
     # Like the published image, this one has a default command and no entry point.
     add_program "$SCRATCH/images/conductor" op-conductor "$ORACLE_BIN/op-conductor-v0.9.4"
+    # The drills run the tool beside op-conductor, as on a sequencer host.
+    add_program "$SCRATCH/images/conductor" bin/op-conductor-init "$PROGRAM"
     build_image conductor 'CMD ["/op-conductor"]'
     add_program "$SCRATCH/images/stack" op-node "$ORACLE_BIN/op-node"
     add_program "$SCRATCH/images/stack" op-geth "$ORACLE_BIN/op-geth"

@@ -29,10 +29,14 @@ const UPGRADE_GUIDE: &str = include_str!("../../../docs/guides/upgrade-testing.m
 const IN_CONTAINER: &str = "unshare --pid --fork --mount-proc op-conductor-init";
 
 /// Each text in the guides that depends on the deployment, and its replacement in this test.
-const REPLACEMENTS: [(&str, &str); 15] = [
+const REPLACEMENTS: [(&str, &str); 16] = [
     ("sudo ", ""),
+    ("docker/test.sh compose exec sequencer-1 ", ""),
+    (
+        "docker/test.sh ",
+        "OP_CONDUCTOR_INIT_CLUSTER=config.toml docker compose run --rm ",
+    ),
     ("docker compose run --rm op-conductor-init", IN_CONTAINER),
-    ("docker/test.sh op-conductor-init", IN_CONTAINER),
     ("deploy/kubernetes/tools/run.sh", IN_CONTAINER),
     ("op-conductor-{0,1,2}.op-conductor", "seq-{1,2,3}.example"),
     (
