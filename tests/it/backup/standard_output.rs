@@ -153,7 +153,7 @@ fn stream_that_also_receives_the_report_is_refused() {
 #[ignore = "extended: needs script"]
 fn terminal_is_refused() {
     let (_dir, state, _) = cluster_with_snapshots();
-    let line = format!("{PROGRAM} backup {} -", state.display());
+    let line = format!("'{PROGRAM}' backup {} -", state.display());
     let screen = launcher("script")
         .args(["-qec", &line, "/dev/null"])
         .capture()

@@ -31,7 +31,7 @@ fn run_on_terminal(dir: &Path, line: &str, input: &str) -> RunOutput {
 #[ignore = "extended: needs script from util-linux"]
 fn long_document_is_paged_if_the_pager_works() {
     for (pager, is_paged) in [("sed s/^/paged:/", true), ("", false), ("./missing", false)] {
-        let line = format!("PAGER='{pager}' {PROGRAM} explain runbooks/chain-halted");
+        let line = format!("PAGER='{pager}' '{PROGRAM}' explain runbooks/chain-halted");
         let output = run_on_terminal(temp_dir().path(), &line, "")
             .expect_exit(0)
             .expect_in_stdout("leader");
@@ -45,7 +45,7 @@ fn long_command_is_folded_before_a_flag() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
     let line =
-        format!("{PROGRAM} recover plan state --allow RECOVER-001 --output recovery-plan.json");
+        format!("'{PROGRAM}' recover plan state --allow RECOVER-001 --output recovery-plan.json");
     let output = run_on_terminal(dir.path(), &line, "").expect_exit(0);
     output.expect_in_stdout("--only a \\\r\n         --execution-rpc");
 }
@@ -54,7 +54,7 @@ fn long_command_is_folded_before_a_flag() {
 #[ignore = "extended: needs script from util-linux"]
 fn declined_removal_is_not_reported_as_a_refusal() {
     let site = Site::start(Layout::SeparateHosts);
-    let line = format!("{PROGRAM} member remove c --members config.toml --timeout 10s");
+    let line = format!("'{PROGRAM}' member remove c --members config.toml --timeout 10s");
     let output = run_on_terminal(site.dir.path(), &line, "n\n")
         .expect_exit(1)
         .expect_in_stdout("cancelled");

@@ -365,7 +365,7 @@ fn interrupt_at_the_prompt_leaves_nothing_behind() {
     let backup = fixture.back_up(&fixture.newer);
     let before = read_file_tree(&fixture.state);
     let command = format!(
-        "{PROGRAM} restore --backup-dir {} --state-dir {}",
+        "'{PROGRAM}' restore --backup-dir {} --state-dir {}",
         backup.display(),
         fixture.state.display()
     );

@@ -64,7 +64,7 @@ fn restore_without_a_terminal_needs_force() {
 /// instead. The `stdout` of the result is everything that the terminal showed.
 fn restore_on_terminal(fixture: &Fixture, input: &str, flags: &str) -> RunOutput {
     let line = format!(
-        "{PROGRAM} restore --backup-dir {} --state-dir {} {flags}",
+        "'{PROGRAM}' restore --backup-dir {} --state-dir {} {flags}",
         fixture.backup.display(),
         fixture.state.display()
     );
