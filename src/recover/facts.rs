@@ -41,7 +41,7 @@ pub struct ServerFacts {
     /// Whether the server was running when its state was read.
     pub running: bool,
     /// Evidence that the state was rolled back, which means that the server once had newer state.
-    // The crate reads this field with `rollback_evidence`.
+    /// See [`ServerFacts::rollback_evidence`].
     pub set_back: Option<String>,
     /// The hexadecimal SHA-256 of the log entries, the stable store's values and the snapshot
     /// metadata. Opening a database does not change it.
@@ -159,9 +159,9 @@ impl ServerFacts {
         self.damage.iter().any(|damage| damage.id == id.code())
     }
 
-    /// Returns the evidence that the server once had newer state. The released name is
+    /// Returns the evidence that the server once had newer state. This method reads
     /// [`ServerFacts::set_back`].
-    pub(super) fn rollback_evidence(&self) -> Option<&str> {
+    pub fn rollback_evidence(&self) -> Option<&str> {
         self.set_back.as_deref()
     }
 

@@ -30,7 +30,7 @@
 //! | `set_back` | rolled back |
 //! | `Ran`, `GoneOn` | the state has been used |
 
-// Outside the definitions of those names, the crate uses private accessors with the usual terms.
+// Outside the definitions of those names, the crate uses accessors with the usual terms.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

@@ -88,8 +88,7 @@ pub struct Salvaged {
     // The crate reads this field with `corruption`.
     pub damage: Vec<Finding>,
     /// The possible losses of entries, terms or votes. If any of them is an error, `nothing_lost`
-    /// is false.
-    // The crate reads this field with `possible_losses`.
+    /// is false. See [`Salvaged::possible_losses`].
     pub doubts: Vec<Finding>,
     /// The interrupted replacements of earlier commands that were finished or rolled back first.
     pub recovered: Vec<Recovery>,
@@ -117,9 +116,9 @@ impl Salvaged {
         &self.damage
     }
 
-    /// Returns the possible losses of entries, terms or votes. The released name is
-    /// [`Salvaged::doubts`].
-    pub(crate) fn possible_losses(&self) -> &[Finding] {
+    /// Returns the possible losses of entries, terms or votes. If any of them is an error,
+    /// [`Salvaged::nothing_lost`] is false. This method reads [`Salvaged::doubts`].
+    pub fn possible_losses(&self) -> &[Finding] {
         &self.doubts
     }
 

@@ -28,13 +28,12 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// Ids of the servers that can win the next election. `None` unless several were checked.
     pub winners: Option<Vec<String>>,
-    /// The terms in each server's log, in the order of `nodes`.
-    // The crate reads this field with `term_histories`.
+    /// The terms in each server's log, in the order of `nodes`. See [`Report::term_histories`].
     pub courses: Vec<TermHistory>,
     /// The op-conductor release that the payloads were checked against.
     pub release: Option<Release>,
-    /// The predicted behavior of op-conductor when it starts on this state.
-    // The crate reads this field with `forecast`.
+    /// The predicted behavior of op-conductor when it starts on this state. See
+    /// [`Report::forecast`].
     pub outlook: StartupForecast,
 }
 
@@ -157,15 +156,15 @@ impl Report {
         self.add(comparison.findings);
     }
 
-    /// Returns the predicted behavior of op-conductor when it starts on this state. The released
-    /// name is [`Report::outlook`].
-    pub(crate) fn forecast(&self) -> &StartupForecast {
+    /// Returns the predicted behavior of op-conductor when it starts on this state. This method
+    /// reads [`Report::outlook`].
+    pub fn forecast(&self) -> &StartupForecast {
         &self.outlook
     }
 
-    /// Returns the terms in each server's log, in the order of `nodes`. The released name is
+    /// Returns the terms in each server's log, in the order of `nodes`. This method reads
     /// [`Report::courses`].
-    pub(crate) fn term_histories(&self) -> &[TermHistory] {
+    pub fn term_histories(&self) -> &[TermHistory] {
         &self.courses
     }
 

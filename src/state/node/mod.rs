@@ -52,17 +52,17 @@ pub struct Node {
 /// Whether a server will start an election, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Candidacy {
-    /// Whether the server requests votes when it hears from no leader.
-    // The crate reads this field with `starts_elections`.
+    /// Whether the server requests votes when it hears from no leader. See
+    /// [`Candidacy::starts_elections`].
     pub will: bool,
     /// The explanation, for display.
     pub reason: String,
 }
 
 impl Candidacy {
-    /// Returns whether the server requests votes when it hears from no leader. The released name is
+    /// Returns whether the server requests votes when it hears from no leader. This method reads
     /// [`Candidacy::will`].
-    pub(crate) fn starts_elections(&self) -> bool {
+    pub fn starts_elections(&self) -> bool {
         self.will
     }
 

@@ -23,22 +23,21 @@ use crate::verify::vote_records::{past_leaders, stored_vote};
 #[non_exhaustive]
 pub enum Lead {
     /// The checked servers can elect a leader on their own. The list has the ids of all possible
-    /// winners, including those that would need votes from unchecked servers.
-    // The crate tests for this variant with `elects_checked_server`.
+    /// winners, including those that would need votes from unchecked servers. See
+    /// [`Lead::elects_checked_server`].
     One(Vec<String>),
     /// Leadership keeps changing. At the addresses of the listed members, every leader reaches
-    /// itself, receives its own heartbeat and steps down.
-    // The crate tests for this variant with `lacks_stable_leader`.
+    /// itself, receives its own heartbeat and steps down. See [`Lead::lacks_stable_leader`].
     Turns(Vec<String>),
     /// A checked server can win, but only with the votes of servers that were not checked. The most
-    /// likely winner comes first.
-    // The crate tests for this variant with `needs_unchecked_voters`.
+    /// likely winner comes first. See [`Lead::needs_unchecked_voters`].
     Votes(Vec<VotesNeeded>),
-    /// No checked server can win, but one of the listed voters, which were not checked, may.
+    /// No checked server can win, but one of the listed voters, which were not checked, may. See
+    /// [`Lead::needs_unchecked_voters`].
     // The crate tests for this variant with `unchecked_candidates`.
     Elsewhere(Vec<String>),
     /// No leader can be elected. No voter that can start has a log at least as up-to-date as the
-    /// logs of a quorum that it can reach.
+    /// logs of a quorum that it can reach. See [`Lead::lacks_stable_leader`].
     // The crate tests for this variant with `is_impossible`.
     Nobody,
 }
@@ -56,15 +55,15 @@ pub struct VotesNeeded {
 }
 
 impl Lead {
-    /// Returns whether the checked servers can elect a leader on their own. The released name is
+    /// Returns whether the checked servers can elect a leader on their own. This method tests for
     /// [`Lead::One`].
-    pub(crate) fn elects_checked_server(&self) -> bool {
+    pub fn elects_checked_server(&self) -> bool {
         matches!(self, Lead::One(_))
     }
 
-    /// Returns whether a leader can be elected only with the votes of unchecked servers. The
-    /// released name is [`Lead::Votes`] or [`Lead::Elsewhere`].
-    pub(crate) fn needs_unchecked_voters(&self) -> bool {
+    /// Returns whether a leader can be elected only with the votes of unchecked servers. This
+    /// method tests for [`Lead::Votes`] or [`Lead::Elsewhere`].
+    pub fn needs_unchecked_voters(&self) -> bool {
         matches!(self, Lead::Votes(_) | Lead::Elsewhere(_))
     }
 
@@ -74,9 +73,9 @@ impl Lead {
         *self == Lead::Nobody
     }
 
-    /// Returns whether no leader is elected, or every leader steps down again. The released name is
-    /// [`Lead::Nobody`] or [`Lead::Turns`].
-    pub(crate) fn lacks_stable_leader(&self) -> bool {
+    /// Returns whether no leader is elected, or every leader steps down again. This method tests
+    /// for [`Lead::Nobody`] or [`Lead::Turns`].
+    pub fn lacks_stable_leader(&self) -> bool {
         matches!(self, Lead::Nobody | Lead::Turns(_))
     }
 

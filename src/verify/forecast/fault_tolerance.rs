@@ -12,19 +12,18 @@ use crate::verify::node_queries::usable_voters;
 #[non_exhaustive]
 pub struct FaultTolerance {
     /// How many checked voters can be lost while the others still elect a leader that can sequence.
-    // The crate reads this field with `StartupForecast::fault_tolerance`.
+    /// See [`fault_tolerance`](super::StartupForecast::fault_tolerance).
     pub spare: usize,
-    /// The number of votes that a leader needs, including its own.
-    // The crate reads this field with `StartupForecast::quorum`.
+    /// The number of votes that a leader needs, including its own. See
+    /// [`quorum`](super::StartupForecast::quorum).
     pub quorum: usize,
-    /// The number of voters.
-    // The crate reads this field with `StartupForecast::voter_count`.
+    /// The number of voters. See [`voter_count`](super::StartupForecast::voter_count).
     pub voters: usize,
-    /// The id of the server that must win the first election, because no other server can.
-    // The crate reads this field with `StartupForecast::required_first_leader`.
+    /// The id of the server that must win the first election, because no other server can. See
+    /// [`required_first_leader`](super::StartupForecast::required_first_leader).
     pub first: Option<String>,
-    /// Entries that fewer than a quorum have, and that depend on one server.
-    // The crate reads this field with `StartupForecast::under_replicated_entries`.
+    /// Entries that fewer than a quorum have, and that depend on one server. See
+    /// [`under_replicated_entries`](super::StartupForecast::under_replicated_entries).
     pub only_on: Option<UnderReplicatedEntries>,
 }
 

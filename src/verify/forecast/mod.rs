@@ -32,26 +32,23 @@ use crate::state::Node;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StartupForecast {
-    /// Whether only one server was checked, as on its own host. The others may run elsewhere.
-    // The crate reads this field with `is_single_server`.
+    /// Whether only one server was checked, as on its own host. The others may run elsewhere. See
+    /// [`StartupForecast::is_single_server`].
     pub is_of_one: bool,
-    /// For each checked server, whether it can start.
-    // The crate reads this field with `server_starts`.
+    /// For each checked server, whether it can start. See [`StartupForecast::server_starts`].
     pub start: Vec<ServerStart>,
-    /// The members that the other members cannot reach.
-    // The crate reads this field with `unreachable_members`.
+    /// The members that the other members cannot reach. See
+    /// [`StartupForecast::unreachable_members`].
     pub reach: Vec<UnreachableMember>,
-    /// The outcome of the first election.
-    // The crate reads this field with `election`.
+    /// The outcome of the first election. See [`StartupForecast::election`].
     pub lead: Lead,
-    /// Whether the elected leader produces blocks.
-    // The crate reads this field with `sequencing`.
+    /// Whether the elected leader produces blocks. See [`StartupForecast::sequencing`].
     pub sequence: Sequence,
-    /// The lowest unsafe head of the possible leaders, if their block numbers differ.
-    // The crate reads this field with `lowest_head`.
+    /// The lowest unsafe head of the possible leaders, if their block numbers differ. See
+    /// [`StartupForecast::lowest_head`].
     pub lowest: Option<Head>,
-    /// How many more servers can fail.
-    // The crate reads its fields with accessors of the forecast, such as `fault_tolerance`.
+    /// How many more servers can fail. Each field has an accessor, such as
+    /// [`StartupForecast::fault_tolerance`].
     pub one_lost: FaultTolerance,
     /// Whether there is a finding of severity error.
     pub has_errors: bool,
@@ -170,68 +167,68 @@ impl StartupForecast {
         forecast
     }
 
-    /// Returns whether only one server was checked. The others may run on other hosts. The released
-    /// name is [`StartupForecast::is_of_one`].
-    pub(crate) fn is_single_server(&self) -> bool {
+    /// Returns whether only one server was checked. The others may run on other hosts. This method
+    /// reads [`StartupForecast::is_of_one`].
+    pub fn is_single_server(&self) -> bool {
         self.is_of_one
     }
 
-    /// Returns the members that the other members cannot reach. The released name is
+    /// Returns the members that the other members cannot reach. This method reads
     /// [`StartupForecast::reach`].
-    pub(crate) fn unreachable_members(&self) -> &[UnreachableMember] {
+    pub fn unreachable_members(&self) -> &[UnreachableMember] {
         &self.reach
     }
 
-    /// Returns the outcome of the first election. The released name is [`StartupForecast::lead`].
-    pub(crate) fn election(&self) -> &Lead {
+    /// Returns the outcome of the first election. This method reads [`StartupForecast::lead`].
+    pub fn election(&self) -> &Lead {
         &self.lead
     }
 
-    /// Returns for each checked server whether it can start. The released name is
+    /// Returns for each checked server whether it can start. This method reads
     /// [`StartupForecast::start`].
-    pub(crate) fn server_starts(&self) -> &[ServerStart] {
+    pub fn server_starts(&self) -> &[ServerStart] {
         &self.start
     }
 
-    /// Returns whether the elected leader produces blocks, and on which unsafe head. The released
-    /// name is [`StartupForecast::sequence`].
-    pub(crate) fn sequencing(&self) -> &Sequence {
+    /// Returns whether the elected leader produces blocks, and on which unsafe head. This method
+    /// reads [`StartupForecast::sequence`].
+    pub fn sequencing(&self) -> &Sequence {
         &self.sequence
     }
 
-    /// Returns the lowest unsafe head of the possible leaders, if their block numbers differ. The
-    /// released name is [`StartupForecast::lowest`].
-    pub(crate) fn lowest_head(&self) -> Option<Head> {
+    /// Returns the lowest unsafe head of the possible leaders, if their block numbers differ. This
+    /// method reads [`StartupForecast::lowest`].
+    pub fn lowest_head(&self) -> Option<Head> {
         self.lowest
     }
 
-    /// Returns the number of votes that a leader needs, including its own. The released name is
+    /// Returns the number of votes that a leader needs, including its own. This method reads
     /// [`FaultTolerance::quorum`].
-    pub(crate) fn quorum(&self) -> usize {
+    pub fn quorum(&self) -> usize {
         self.one_lost.quorum
     }
 
-    /// Returns the number of voters, which is 0 if no configuration could be read. The released
-    /// name is [`FaultTolerance::voters`].
-    pub(crate) fn voter_count(&self) -> usize {
+    /// Returns the number of voters, which is 0 if no configuration could be read. This method
+    /// reads [`FaultTolerance::voters`].
+    pub fn voter_count(&self) -> usize {
         self.one_lost.voters
     }
 
-    /// Returns the entries that are lost if one particular server fails. The released name is
+    /// Returns the entries that are lost if one particular server fails. This method reads
     /// [`FaultTolerance::only_on`].
-    pub(crate) fn under_replicated_entries(&self) -> Option<&UnderReplicatedEntries> {
+    pub fn under_replicated_entries(&self) -> Option<&UnderReplicatedEntries> {
         self.one_lost.only_on.as_ref()
     }
 
     /// Returns the id of the server that must win the first election, because no other server can.
-    /// The released name is [`FaultTolerance::first`].
-    pub(crate) fn required_first_leader(&self) -> Option<&str> {
+    /// This method reads [`FaultTolerance::first`].
+    pub fn required_first_leader(&self) -> Option<&str> {
         self.one_lost.first.as_deref()
     }
 
-    /// Returns how many more voters can fail while the cluster still produces blocks. The released
-    /// name is [`FaultTolerance::spare`].
-    pub(crate) fn fault_tolerance(&self) -> usize {
+    /// Returns how many of the checked voters can fail while the cluster still produces blocks.
+    /// This method reads [`FaultTolerance::spare`].
+    pub fn fault_tolerance(&self) -> usize {
         self.one_lost.spare
     }
 

@@ -22,8 +22,7 @@ pub struct UnreachableMember {
     pub address: String,
     /// A description of the problem with the address.
     pub reason: String,
-    /// The address that was probably intended.
-    // The crate reads this field with `intended_address`.
+    /// The address that was probably intended. See [`UnreachableMember::intended_address`].
     pub meant: Option<String>,
     /// Whether a server that dials this address reaches itself. A leader then receives its own
     /// heartbeat and steps down.
@@ -63,9 +62,9 @@ impl UnreachableMember {
         self.is_taken
     }
 
-    /// Returns the address that was probably intended. The released name is
+    /// Returns the address that was probably intended. This method reads
     /// [`UnreachableMember::meant`].
-    pub(crate) fn intended_address(&self) -> Option<&str> {
+    pub fn intended_address(&self) -> Option<&str> {
         self.meant.as_deref()
     }
 

@@ -20,7 +20,7 @@ use crate::verify::node_queries::{highest_head, most_up_to_date, unsafe_head};
 #[non_exhaustive]
 pub enum Sequence {
     /// The leader produces blocks, provided that its execution client is at `head` or its parent.
-    // The crate tests for this variant with `produces_blocks`.
+    /// See [`Sequence::produces_blocks`].
     On {
         /// The stored unsafe head, on which the next block is built.
         head: Head,
@@ -103,9 +103,10 @@ impl Sequence {
         }
     }
 
-    /// Returns whether the leader is expected to produce blocks on the stored unsafe head. The
-    /// released name is [`Sequence::On`].
-    pub(crate) fn produces_blocks(&self) -> bool {
+    /// Returns whether an elected leader would produce blocks, provided that its execution client
+    /// is at the stored unsafe head or its parent. [`Lead`](crate::verify::Lead) says whether a
+    /// leader is elected. This method tests for [`Sequence::On`].
+    pub fn produces_blocks(&self) -> bool {
         matches!(self, Sequence::On { .. })
     }
 
