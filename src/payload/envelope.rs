@@ -44,7 +44,7 @@ pub enum HashMatch {
 /// The reason why bytes are not a valid envelope, or do not match their block hash.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages document the variants")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum EnvelopeError {
     #[error(transparent)]
     NotAPayload(#[from] NotAPayload),
@@ -55,17 +55,20 @@ pub enum EnvelopeError {
          block root"
     )]
     BeforeEcotone(Version),
+    /// The block's content does not match its block hash.
     #[error("block {number} has the hash {claimed}, but its content hashes to {computed}")]
     Hash {
         number: u64,
         claimed: Hash,
         computed: Hash,
     },
+    /// The payload's fixed-size part is longer than in any layout that this release knows.
     #[error(
         "block {number} has a longer layout than this release of op-conductor-init knows (its \
          fixed-size part has {fixed_len} bytes)"
     )]
     NewerLayout { number: u64, fixed_len: usize },
+    /// The payload declares a wrong length for its fixed-size part.
     #[error("block {number} declares a wrong length for its fixed-size part")]
     CorruptLayout { number: u64 },
 }
@@ -73,10 +76,12 @@ pub enum EnvelopeError {
 /// An error in the variable part of a payload.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages document the variants")]
+#[expect(missing_docs, reason = "the messages explain the fields")]
 pub enum PayloadError {
+    /// The SSZ offsets of the named `list` are invalid.
     #[error("the offsets of the {list} are invalid")]
     Offset { list: &'static str },
+    /// The block has more than `most` of the items that `what` names.
     #[error("the block has {found} {what}, but the maximum is {most}")]
     TooMany {
         what: &'static str,

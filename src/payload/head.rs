@@ -83,21 +83,26 @@ pub struct Head {
 
 /// The reason why bytes are not an execution payload envelope.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "the messages document the variants")]
+#[expect(missing_docs, reason = "the messages explain the fields")]
 pub enum NotAPayload {
+    /// The data is too short for an execution payload of any version.
     #[error("the data is too short for an execution payload ({len} bytes, minimum {MIN_LEN})")]
     Short { len: usize },
+    /// The declared length of the fixed-size part matches no known payload version.
     #[error(
         "the data is not an execution payload, because its fixed-size part has {found} bytes \
          instead of 508, 512, 528 or 560 (read at offset 468)"
     )]
     FixedLen { found: u32 },
+    /// The payload is truncated to `len` bytes, but its `version` needs at least `end`.
     #[error("the execution payload is truncated ({len} bytes, but {version} needs at least {end})")]
     Cut {
         len: usize,
         version: Version,
         end: usize,
     },
+    /// The payload starts with a version byte, an early format that no current op-conductor release
+    /// can read.
     #[error(
         "the execution payload starts with a version byte, a format that op-conductor used before \
          2024-01-20 and that no current release can read"

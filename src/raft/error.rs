@@ -6,10 +6,12 @@ const MAX_MESSAGE_CHARS: usize = 200;
 /// Reasons why a log key, a log entry, a stable value or snapshot metadata cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum Error {
+    /// A log key does not have 8 bytes.
     #[error("the key has {len} bytes instead of 8")]
     KeyLen { len: usize },
+    /// A log entry cannot be decoded.
     #[error("cannot decode the Raft log entry: {0}")]
     Log(DecodeError),
     #[error("cannot decode the Raft configuration: {0}")]
@@ -18,6 +20,7 @@ pub enum Error {
     SnapshotMeta(DecodeError),
     #[error("meta.json has the unsupported version {version} (expected 0 or 1)")]
     SnapshotVersion { version: i64 },
+    /// A number in the stable store does not have 8 bytes.
     #[error("the value of {key} has {len} bytes instead of 8")]
     StableLen { key: &'static str, len: usize },
 }

@@ -19,19 +19,22 @@ pub enum BlockId {
 /// The reason why a text is not a valid [`BlockId`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what the variants are")]
+#[expect(missing_docs, reason = "the messages explain the fields")]
 pub enum BlockIdError {
+    /// The text is not `latest`, a block number or a block hash.
     #[error(
         "expected latest, a block number (decimal, or hexadecimal with 0x) or a block hash (0x \
          and 64 digits)"
     )]
     Unknown,
+    /// The tag is `safe`, `finalized` or `earliest`, whose block is older than the unsafe head.
     #[error(
         "the {tag} block is older than the unsafe head, and op-conductor does not start \
          sequencing if the execution client is ahead of the stored block. Pass latest, or the \
          number or hash of the block at which sequencing stopped"
     )]
     Behind { tag: String },
+    /// The tag is `pending`, whose block has no hash yet.
     #[error("the pending block has no hash yet. Pass latest, a block number or a block hash")]
     Pending,
 }

@@ -10,12 +10,14 @@ use crate::raft::{LOG_FILE, STABLE_FILE};
 /// A reason why a server directory could not be read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the error messages describe the variants")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum Error {
     #[error(transparent)]
     Io(#[from] IoError),
+    /// The database at `path` cannot be read.
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
+    /// The entries of a log cannot be read.
     #[error(transparent)]
     Entries(#[from] entries::Error),
     /// A running server committed during every attempt to read the database.

@@ -19,19 +19,22 @@ const MAX_TITLE_CHARS: usize = 80;
 /// The reason why a file cannot be used as text input.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the error messages document the variants")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum TextError {
     #[error("the file is compressed. Decompress it first with {program}")]
     Compressed { program: &'static str },
     #[error("the file is empty. Check whether the command that created it failed")]
     Empty,
+    /// The file is an HTML page, probably an error page from a proxy or another web server.
     #[error(
         "the file is an HTML page{}, probably an error page from a proxy or another web server",
         quote_title(title)
     )]
     Page { title: String },
+    /// The file contains a Git conflict marker.
     #[error("line {line} is a Git conflict marker. Resolve the merge conflict first")]
     Conflict { line: usize },
+    /// The file is neither UTF-8, nor UTF-16 with a byte order mark.
     #[error(
         "invalid text encoding at byte {offset} (expected UTF-8, or UTF-16 with a byte order mark)"
     )]

@@ -293,22 +293,29 @@ fn belongs_to_server(path: &str, id: &str) -> bool {
 /// The reason why a manifest is invalid.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the error messages describe the variants")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum ManifestError {
     #[error(transparent)]
     Json(#[from] serde_json::Error),
+    /// The manifest has a format version that only a newer release can read.
     #[error(transparent)]
     Newer(#[from] UnsupportedVersion),
+    /// A server is listed twice.
     #[error("a server is listed twice")]
     Twice,
+    /// A listed directory does not belong to any server.
     #[error("the directory {path:?} does not belong to any server")]
     Directory { path: String },
+    /// A listed file does not belong to any server.
     #[error("the file {path:?} does not belong to any server")]
     File { path: String },
+    /// A path is invalid or is listed twice.
     #[error("the path {path:?} is invalid or listed twice")]
     Path { path: String },
+    /// A file's checksum does not consist of 64 lowercase hexadecimal digits.
     #[error("the checksum of {path:?} must be 64 lowercase hexadecimal digits, but is {found:?}")]
     Hash { path: String, found: String },
+    /// A user id or group id is `u32::MAX`, which chown(2) interprets as "do not change".
     #[error("the user id and group id of {path:?} must be less than {}", u32::MAX)]
     Owner { path: String },
     #[error("the server {id:?} has no directory")]

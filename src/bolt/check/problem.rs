@@ -24,10 +24,11 @@ pub struct Problem {
 /// fail or lose data.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum ProblemKind {
     #[error("the file is empty")]
     Empty,
+    /// Both meta pages are invalid.
     #[error(
         "both meta pages are invalid (page 0: {first}; page 1: {second}){}",
         file_type_suffix(.format)
@@ -37,6 +38,8 @@ pub enum ProblemKind {
         second: MetaError,
         format: Option<&'static str>,
     },
+    /// A meta page that may be the newer one is corrupt, so bbolt uses transaction `live` and may
+    /// lose the last commit.
     #[error(
         "meta page {slot} is corrupt ({error}), so bbolt silently rolls back to transaction \
          {live} and may lose the last commit"
@@ -46,18 +49,22 @@ pub enum ProblemKind {
         error: MetaError,
         live: TxId,
     },
+    /// The older meta page is corrupt, which loses no data.
     #[error(
         "the older meta page, {slot}, is corrupt ({error}). No data is lost, but bbolt has no \
          meta page to fall back to"
     )]
     OlderMeta { slot: usize, error: MetaError },
+    /// Meta page 0 has a valid checksum but an invalid page size.
     #[error(
         "meta page 0 has a valid checksum but the invalid page size {found} (expected a power of \
          two from {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}), so bbolt reads all pages at wrong offsets"
     )]
     MetaPageSize { found: u32 },
+    /// The transaction id is about to overflow.
     #[error("the transaction id {txid} is about to overflow, so later transactions would be lost")]
     LastTxId { txid: TxId },
+    /// The header of a meta page has the wrong page id or flags.
     #[error(
         "meta page {slot} has a wrong header (page id {id}, flags {flags:#06x}). `bbolt check` \
          panics on it, but one of the next two commits will rewrite it"
@@ -65,19 +72,24 @@ pub enum ProblemKind {
     MetaHeader { slot: usize, id: PageId, flags: u16 },
     #[error("the file is truncated ({file_len} of {needed} bytes)")]
     Truncated { needed: u64, file_len: u64 },
+    /// The freelist page is corrupt.
     #[error("the freelist is corrupt ({0})")]
     Freelist(PageError),
+    /// The freelist contains a page id that is out of range.
     #[error(
         "the freelist contains the invalid page id {id} (expected at least 2 and less than \
          {high_water})"
     )]
     FreelistBounds { id: PageId, high_water: PageId },
+    /// The freelist contains the page more than once.
     #[error("the page is listed in the freelist more than once (\"already freed\")")]
     AlreadyFreed,
     #[error("the freelist is not sorted (page {next} follows page {previous})")]
     FreelistOrder { previous: PageId, next: PageId },
+    /// The page is in use, but is also in the freelist.
     #[error("the page is in use but is also listed in the freelist (\"reachable freed\")")]
     ReachableFreed,
+    /// Some pages are neither in use nor in the freelist.
     #[error(
         "{count} page(s) starting at page {first} are neither in use nor free (\"unreachable \
          unfreed\")"
@@ -92,38 +104,47 @@ pub enum ProblemKind {
     Cycle,
     #[error("the B+ tree is more than {MAX_DEPTH} levels deep")]
     TooDeep,
+    /// A page of a B+ tree is corrupt.
     #[error("{0}")]
     Page(PageError),
     #[error("the leaf page is empty, but a branch page still refers to it")]
     EmptyLeaf,
     #[error("key {index} is not greater than the previous key")]
     KeyOrder { index: usize },
+    /// A key is less than the key that the parent page stores for this page.
     #[error("key {index} is less than the key that the parent page stores for this page")]
     KeyBelowParent { index: usize },
+    /// The first key is greater than the key that the parent page stores for this page.
     #[error("key {index} is greater than the key that the parent page stores for this page")]
     KeyAboveParent { index: usize },
+    /// A key belongs on a later page, according to the parent page.
     #[error("key {index} belongs on a later page, according to the parent page")]
     KeyAboveNext { index: usize },
     #[error("key {index} is empty")]
     EmptyKey { index: usize },
     #[error("key {index} is too long ({len} bytes, maximum {MAX_KEY_LEN})")]
     KeyTooLong { index: usize, len: u64 },
+    /// An element has unknown flags.
     #[error(
         "element {index} has the unknown flags {flags:#x} (expected 0 for a value or 1 for a \
          bucket)"
     )]
     ElementFlags { index: usize, flags: u32 },
+    /// The value of an element is not a valid bucket.
     #[error("the bucket in element {index} is corrupt: {error}")]
     Bucket { index: usize, error: PageError },
+    /// An inline bucket contains another bucket, which bbolt never writes.
     #[error(
         "the inline bucket in element {index} contains another bucket, which bbolt never writes"
     )]
     InlineBucketInside { index: usize },
+    /// An inline bucket has the defect `inner`.
     #[error("the inline bucket in element {index} is corrupt: {inner}")]
     Inline {
         index: usize,
         inner: Box<ProblemKind>,
     },
+    /// The last leaf page has more elements than its header counts.
     #[error("the last leaf page has {actual} elements, but its header counts only {count}")]
     UncountedElements { count: usize, actual: usize },
 }

@@ -39,24 +39,29 @@ impl fmt::Display for SpecField {
 /// One error in the description of a cluster. Positions in a list count from 1.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages document the variants")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum SpecError {
+    /// The number of addresses differs from the number of server ids.
     #[error("the number of addresses ({addresses}) differs from the number of server ids ({ids})")]
     Lengths { ids: usize, addresses: usize },
+    /// The cluster has more than `most` servers.
     #[error("expected at most {most} servers, found {ids}")]
     TooMany { ids: usize, most: usize },
+    /// A server id is invalid.
     #[error("item {position} {item:?} {error}")]
     Id {
         position: usize,
         item: String,
         error: NameError,
     },
+    /// A Raft address is invalid.
     #[error("item {position} {item:?} {error}")]
     Address {
         position: usize,
         item: String,
         error: NameError,
     },
+    /// The other servers could not reach a server at the address `item`.
     #[error("item {position} {item:?} cannot be used: {reason}")]
     Unreached {
         position: usize,

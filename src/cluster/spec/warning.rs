@@ -7,7 +7,7 @@ use crate::raft::Configuration;
 /// A setting that is valid but probably unintended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages document the variants")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum SpecWarning {
     #[error(
         "{voters} voters give a fault tolerance of {}, which is no more than with {}. Use an odd \
@@ -16,6 +16,7 @@ pub enum SpecWarning {
         .voters.saturating_sub(1)
     )]
     EvenVoters { voters: usize },
+    /// A server has a wildcard address, such as `0.0.0.0`, to which other servers cannot connect.
     #[error(
         "the address {address:?} of {id:?} is a wildcard address, so other servers cannot connect \
          to it"
@@ -26,12 +27,14 @@ pub enum SpecWarning {
          cannot connect to it"
     )]
     Loopback { id: String, address: String },
+    /// The other servers could not reach a server at its address.
     #[error("the address {address:?} of {id:?} cannot be used: {reason}")]
     Unreached {
         id: String,
         address: String,
         reason: String,
     },
+    /// An address appears to have an RPC port instead of op-conductor's consensus port.
     #[error(
         "{usual}. A Raft address must use op-conductor's --consensus.port, which is 50050 by \
          default"

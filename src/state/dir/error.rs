@@ -13,7 +13,7 @@ use crate::state::corruption::describe_corruption;
 /// A reason why a server directory cannot be used, or its databases cannot be rewritten.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the error messages describe the variants")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum Error {
     #[error(transparent)]
     Io(#[from] IoError),
@@ -65,10 +65,13 @@ pub enum Error {
     /// The output directory already contains an entry with the name of a server.
     #[error("{} already exists", path.display())]
     Existing { path: PathBuf },
+    /// A directory cannot be locked, or files cannot be staged or moved into place.
     #[error(transparent)]
     Durable(#[from] durable::Error),
+    /// A server's state cannot be read.
     #[error(transparent)]
     Read(#[from] crate::state::Error),
+    /// The database at `path` cannot be read or written.
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
     /// The database is corrupt, so rewriting it could lose data.

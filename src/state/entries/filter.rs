@@ -56,7 +56,7 @@ pub struct Filter {
 /// A reason why a text is not a valid filter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the error messages describe the variants")]
+#[expect(missing_docs, reason = "the messages explain the fields")]
 pub enum FilterError {
     /// The text after `~` is not a positive number.
     #[error("expected a number after ~, such as ~10 for the last 10 entries")]

@@ -39,10 +39,11 @@ const MAX_FOLLOWED_ENTRIES: u64 = 10_000;
 /// A reason why entries could not be read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the error messages describe the variants")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum Error {
     #[error(transparent)]
     Io(#[from] IoError),
+    /// The database at `path` cannot be read.
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
     /// The entry at `index` cannot be decoded.

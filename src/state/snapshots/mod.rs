@@ -47,7 +47,7 @@ pub struct Snapshots {
 /// A reason why Raft ignores a snapshot directory.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the error messages describe the variants")]
+#[expect(missing_docs, reason = "names and messages explain the rest")]
 pub enum Ignored {
     #[error("the snapshot is still being written, or was never finished")]
     Unfinished,
@@ -55,6 +55,7 @@ pub enum Ignored {
     Unreadable(Arc<IoError>),
     #[error("{META_FILE} is larger than the limit of {limit} bytes")]
     TooLarge { limit: u64 },
+    /// The snapshot's `meta.json` cannot be decoded, or has an unsupported version.
     #[error(transparent)]
     Meta(#[from] raft::Error),
 }
