@@ -36,6 +36,35 @@ pub struct NewBackup {
 
 /// Creates a new backup in `backup_dir`. `state_dir` is a server's directory, or a directory that
 /// contains those of several servers.
+///
+/// # Example
+/// This backs up three servers to an archive, and restores them to a new directory.
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use op_conductor_init::backup::{self, BackupFormat};
+/// use op_conductor_init::restore::{self, RestoreOptions};
+/// # use op_conductor_init::cluster::{ClusterSpec, SpecText};
+/// # use op_conductor_init::{durable::Root, generate, plan::Plan};
+/// # let temp = tempfile::tempdir()?;
+/// # let state_dir = temp.path().join("raft-state");
+/// # let text = SpecText::new("n1:50050,n2:50050,n3:50050", "n1,n2,n3", "n1");
+/// # let spec = ClusterSpec::parse(&text)?;
+/// # let root = Root::open(&state_dir, None, Duration::ZERO)?;
+/// # generate::write(&Plan::new(&spec), root, &Default::default())?;
+/// # let backup_dir = temp.path().join("backups");
+/// # let destination = temp.path().join("restored");
+///
+/// let format = BackupFormat::Archive;
+/// let lock_timeout = Duration::from_secs(1);
+/// let archive = backup::backup(&state_dir, &backup_dir, format, lock_timeout, &())?;
+///
+/// let options = RestoreOptions::new(&archive.path, &destination);
+/// let restored = restore::prepare(&options, &())?.apply()?;
+/// assert_eq!(restored.plan.nodes.len(), 3);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub fn backup(
     state_dir: &Path,
     backup_dir: &Path,
