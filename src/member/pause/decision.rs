@@ -10,7 +10,6 @@ use crate::status::next_step::{Action, deposed_sequencer, is_leader_producing, i
 use crate::status::observation::{
     Identity, NoResponse, Observations, ServerKey, ServerObservation,
 };
-use crate::status::problem::ProblemCause;
 
 /// The decision for one op-conductor.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -168,17 +167,10 @@ fn decide_resume(
 
 /// Checks that no other sequencer, no override and no other branch is seen.
 fn check_raft_has_control(view: &ClusterView<'_>, status: &ClusterStatus) -> Result<(), Obstacle> {
-    let conflict = status.problems.iter().find(|problem| {
-        matches!(
-            problem.cause,
-            ProblemCause::LeaderOverride
-                | ProblemCause::ChainForked { .. }
-                | ProblemCause::RaftBypassed { .. }
-                | ProblemCause::RaftOnOtherBranch { .. }
-                // Leadership would rotate, which pushes the lost blocks out of the log.
-                | ProblemCause::RaftAheadOfChain { .. }
-        )
-    });
+    let conflict = status
+        .problems
+        .iter()
+        .find(|problem| problem.cause.forbids_resume());
     if let Some(problem) = conflict {
         return Err(Obstacle::Unsafe(problem.to_string()));
     }

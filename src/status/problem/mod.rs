@@ -374,6 +374,78 @@ impl ProblemCause {
         )
     }
 
+    /// Returns whether this problem alone makes `member resume` refuse every server. A resume must
+    /// also pass the final check, which looks for sequencers that Raft does not control.
+    pub(crate) fn forbids_resume(&self) -> bool {
+        match self {
+            ProblemCause::LeaderOverride
+            | ProblemCause::ChainForked { .. }
+            | ProblemCause::RaftBypassed { .. }
+            | ProblemCause::RaftOnOtherBranch { .. } => true,
+            // No sequencer can start while the op-nodes lack blocks of the log. After a resume,
+            // leadership would rotate, and the new entries would push those blocks out of the log.
+            ProblemCause::RaftAheadOfChain { .. } => true,
+            ProblemCause::MultipleSequencers
+            | ProblemCause::DatabasesDeleted
+            | ProblemCause::WrongUrl
+            | ProblemCause::OwnCluster
+            | ProblemCause::OtherCluster
+            | ProblemCause::ExternalSequencer
+            | ProblemCause::ConductorDisabled
+            | ProblemCause::WrongRaftAddress
+            | ProblemCause::RaftAddressChanged { .. }
+            | ProblemCause::VolumeUnresponsive
+            | ProblemCause::DiskFull
+            | ProblemCause::CorruptState { .. }
+            | ProblemCause::NoState
+            | ProblemCause::NotAMember
+            | ProblemCause::WaitingForLock { .. }
+            | ProblemCause::TransferLoop
+            | ProblemCause::ExecutionClientDown
+            | ProblemCause::ExecutionClientBehind
+            | ProblemCause::ExecutionClientSyncing
+            | ProblemCause::RecentBlockMissing
+            | ProblemCause::OpNodeDown
+            | ProblemCause::OpNodeWithoutHead
+            | ProblemCause::BackendUnresponsive
+            | ProblemCause::AdminApiMissing
+            | ProblemCause::UnitFailing { .. }
+            | ProblemCause::ConductorStopped
+            | ProblemCause::ConductorStarting
+            | ProblemCause::WaitingForInitialLeader
+            | ProblemCause::ServerDown
+            | ProblemCause::ConductorOfOtherUser
+            | ProblemCause::ConductorFrozen(_)
+            | ProblemCause::ServerUnreachable
+            | ProblemCause::RpcAddressUnknown
+            | ProblemCause::NoLeaderContact
+            | ProblemCause::RaftPortUnreachable
+            | ProblemCause::L1Stalled { .. }
+            | ProblemCause::NoUnsafeHead
+            | ProblemCause::LogBehindChain { .. }
+            | ProblemCause::ConductorPaused
+            | ProblemCause::CatchingUp { .. }
+            | ProblemCause::FallingBehind { .. }
+            | ProblemCause::P2pDisabled
+            | ProblemCause::TooFewPeers { .. }
+            | ProblemCause::SafeHeadStalled { .. }
+            | ProblemCause::BlocksNotPropagating
+            | ProblemCause::GossipMissing
+            | ProblemCause::OpNodeBehind { .. }
+            | ProblemCause::LeadershipRotating
+            | ProblemCause::TransferStuck
+            | ProblemCause::MultipleLeaders
+            | ProblemCause::NoLeader { .. }
+            | ProblemCause::FollowerSequencing
+            | ProblemCause::LeaderNotSequencing
+            | ProblemCause::ServerUnhealthy
+            | ProblemCause::MembershipMismatch
+            | ProblemCause::ProxyDisabled
+            | ProblemCause::Intermittent { .. }
+            | ProblemCause::ChainHalted { .. } => false,
+        }
+    }
+
     pub(crate) fn scope(&self) -> Scope {
         match self {
             ProblemCause::MultipleSequencers
