@@ -32,13 +32,26 @@ pub(super) struct Defect {
 }
 
 impl Defect {
+    // The descriptions by which checks recognize a defect.
+    pub(super) const PAUSED: &str = "is paused";
+    pub(super) const UNHEALTHY: &str = "is unhealthy";
+    pub(super) const NO_LEADER: &str = "has no leader";
+    pub(super) const WRONG_RAFT_ADDRESS: &str = "has a wrong Raft address";
+    pub(super) const FOLLOWER_PRODUCING: &str = "produces blocks as a follower";
+    pub(super) const LEADER_STOPPED: &str = "is stopped as the leader";
+    pub(super) const LEADER_NOT_PRODUCING: &str = "produces no blocks as the leader";
+    pub(super) const BEHIND: &str = "is behind";
+    pub(super) const NO_L1: &str = "has no L1";
+    pub(super) const CLIENT_SYNCING: &str = "has a syncing client";
+    pub(super) const OLD_HEAD: &str = "has an old head";
+
     pub(super) fn is_visible(&self) -> bool {
         self.evidence != Evidence::Hidden
     }
 
     /// Returns whether the defect shows that a node could not sequence, even if its head advances.
     pub(super) fn is_visibly_unready(&self) -> bool {
-        self.is_visible() && ["has no L1", "has a syncing client"].contains(&self.description)
+        self.is_visible() && [Defect::NO_L1, Defect::CLIENT_SYNCING].contains(&self.description)
     }
 }
 
@@ -59,7 +72,7 @@ pub(super) fn find_defects(world: &World, access: &Access) -> Vec<Defect> {
         ] {
             for (description, is_present, mut evidence) in facts {
                 // A nonvoter takes no part in a failover, so it matters only if it produces blocks.
-                if !member.is_voter && description != "produces blocks as a follower" {
+                if !member.is_voter && description != Defect::FOLLOWER_PRODUCING {
                     evidence = Evidence::Hidden;
                 }
                 if is_present {
@@ -110,14 +123,14 @@ fn conductor_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
             conductor.liveness != Liveness::Running,
             cause_if(is_membership_visible && access.leads_to(world, process)),
         ),
-        ("is paused", conductor.is_paused, pause_evidence),
+        (Defect::PAUSED, conductor.is_paused, pause_evidence),
         (
             "has an override",
             conductor.has_override,
             cause_if(answers("conductor_leaderOverridden")),
         ),
         (
-            "is unhealthy",
+            Defect::UNHEALTHY,
             conductor.health != Health::Healthy,
             cause_if(answers("conductor_sequencerHealthy")),
         ),
@@ -127,12 +140,12 @@ fn conductor_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
             cause_if(responds && is_membership_visible),
         ),
         (
-            "has no leader",
+            Defect::NO_LEADER,
             world.known_leader(server).is_none(),
             symptom_if(responds),
         ),
         (
-            "has a wrong Raft address",
+            Defect::WRONG_RAFT_ADDRESS,
             !world.clusters[0]
                 .member(server)
                 .unwrap()
@@ -215,22 +228,22 @@ fn node_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
             cause_if(answers("optimism_syncStatus")),
         ),
         (
-            "produces blocks as a follower",
+            Defect::FOLLOWER_PRODUCING,
             !is_leader && world.is_producing(server),
             symptom_if(shows_sequencer),
         ),
         (
-            "is stopped as the leader",
+            Defect::LEADER_STOPPED,
             is_leader && !node.is_active,
             symptom_if(shows_sequencer),
         ),
         (
-            "produces no blocks as the leader",
+            Defect::LEADER_NOT_PRODUCING,
             is_leader && !world.is_producing(server),
             symptom_if(shows_head && is_late),
         ),
         (
-            "is behind",
+            Defect::BEHIND,
             lag_ms(world, server, best) > LATE_MS,
             symptom_if(is_comparable),
         ),
@@ -240,12 +253,12 @@ fn node_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
             symptom_if(shows_branch),
         ),
         (
-            "has no L1",
+            Defect::NO_L1,
             node.is_l1_down,
             cause_if(shows_head && shows_l1_loss(world, server)),
         ),
         (
-            "has a syncing client",
+            Defect::CLIENT_SYNCING,
             node.is_client_syncing,
             cause_if(is_member && shows_client_sync(world, access, server)),
         ),
@@ -270,7 +283,7 @@ fn node_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
             cause_if(shows_client),
         ),
         (
-            "has an old head",
+            Defect::OLD_HEAD,
             age_ms > world.block_time_ms + 1_000,
             Evidence::Hidden,
         ),

@@ -85,13 +85,13 @@ pub(super) fn without_hidden_faults(world: &World, access: &Access) -> World {
     let mut seen = world.clone();
     if visible
         .iter()
-        .all(|defect| defect.description != "is behind")
+        .all(|defect| defect.description != Defect::BEHIND)
     {
         seen.blocks.publish_all();
     }
     for server in world.clusters[0].servers() {
         let is_visibly_unhealthy = visible.iter().any(|defect| {
-            defect.process == Process::Conductor(server) && defect.description == "is unhealthy"
+            defect.process == Process::Conductor(server) && defect.description == Defect::UNHEALTHY
         });
         let is_silent = world.liveness(Process::Node(server)) != Liveness::Running;
         let Server {

@@ -1,7 +1,7 @@
 //! Checks the step of a report: it does no harm, and it leads to the cause of a halt.
 
 use super::access::Access;
-use super::defects::find_defects;
+use super::defects::{Defect, find_defects};
 use super::faults::settle_ms;
 use super::harm::{Harm, find_harm};
 use super::operator::{Change, apply, conditions, read_changes, run_member_commands};
@@ -169,7 +169,7 @@ pub(super) fn does_any_transfer_help(world: &World, access: &Access) -> bool {
         return false;
     };
     let is_only_cause = find_defects(world, access).iter().all(|defect| {
-        defect.process == Process::Node(leader) || defect.description == "has an old head"
+        defect.process == Process::Node(leader) || defect.description == Defect::OLD_HEAD
     });
     // A restart of the node is as quick a remedy for an execution client that has lost blocks.
     let node = &world.servers[leader].node;

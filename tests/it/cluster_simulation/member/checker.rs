@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::execution::{Execution, SentChange};
 use super::task::{Command, Subject, Task};
 use crate::cluster_simulation::access::{Access, AccessFault, View};
-use crate::cluster_simulation::defects::{Evidence, find_defects};
+use crate::cluster_simulation::defects::{Defect, Evidence, find_defects};
 use crate::cluster_simulation::faults::{Fault, inject};
 use crate::cluster_simulation::harm::{Harm, find_harm};
 use crate::cluster_simulation::history::History;
@@ -239,7 +239,7 @@ impl Attempt<'_> {
         let is_unfit = defects.iter().any(|defect| {
             defect.process.server() == server
                 && defect.evidence == Evidence::Cause
-                && !(is_halted && defect.description == "is unhealthy")
+                && !(is_halted && defect.description == Defect::UNHEALTHY)
         });
         (is_unfit && !is_leader_paused).then_some("the new voter could not take over")
     }
@@ -447,10 +447,10 @@ pub(super) fn is_plainly_safe(world: &World, task: &Task, access: &Access) -> bo
         let server = defect.process.server();
         match defect.description {
             _ if !is_alive(server) => !world.servers[server].node.is_active,
-            "is paused" | "is stopped as the leader" | "produces no blocks as the leader" => {
+            Defect::PAUSED | Defect::LEADER_STOPPED | Defect::LEADER_NOT_PRODUCING => {
                 task.is_standby && is_paused(world, server)
             }
-            "has a wrong Raft address" | "has no leader" => {
+            Defect::WRONG_RAFT_ADDRESS | Defect::NO_LEADER => {
                 task.subject == Subject::Moved && server == task.server
             }
             _ => false,
