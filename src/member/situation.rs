@@ -127,14 +127,17 @@ impl<'a> Situation<'a> {
     /// Returns how much longer the server `id` is given for its first block. If the leader's clock is
     /// ahead, a successor builds nothing until its own clock has reached the time of the head.
     pub(super) fn clock_delay(&self, id: &str) -> Duration {
-        let lead = || {
-            let head = self.leader.op_node.status()?.unsafe_head;
-            let age = self.member(id).ok()?.op_node.status()?.age_seconds(&head)?;
-            Some(Duration::from_secs(age.min(0).unsigned_abs()))
-        };
-        lead()
-            .filter(|lead| *lead <= MAX_CLOCK_DELAY)
+        self.time_until_leader_head(id)
+            .filter(|delay| *delay <= MAX_CLOCK_DELAY)
             .unwrap_or_default()
+    }
+
+    /// Returns the time until the clock of the server `id` reaches the timestamp of the leader's
+    /// head, or zero if it already has. Returns `None` if the head or the clock is not visible.
+    fn time_until_leader_head(&self, id: &str) -> Option<Duration> {
+        let head = self.leader.op_node.status()?.unsafe_head;
+        let age = self.member(id).ok()?.op_node.status()?.age_seconds(&head)?;
+        Some(Duration::from_secs(age.min(0).unsigned_abs()))
     }
 
     /// Returns whether the leader's clock has not yet reached the time of its head.
