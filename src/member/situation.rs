@@ -255,9 +255,7 @@ impl<'a> Situation<'a> {
             .filter(|problem| problem.affects(voter))
             .any(|problem| match problem.cause {
                 ProblemCause::DiskFull | ProblemCause::VolumeUnresponsive => true,
-                ProblemCause::LogBehindChain { .. } => {
-                    self.view.is_advancing() && !voter.has_log_grown
-                }
+                ProblemCause::LogBehindChain { .. } => self.view.is_log_stalled(voter),
                 _ => false,
             })
     }

@@ -301,6 +301,13 @@ impl<'a> ClusterView<'a> {
         self.observations.chain.progress == ChainProgress::Advancing
     }
 
+    /// Returns whether the chain advances, but the Raft log of `server` has not been seen to grow.
+    /// This is meaningful only for a log that is known to be behind, because a log on another host
+    /// is never seen to grow, and neither is one that was read only once.
+    pub(crate) fn is_log_stalled(&self, server: &ServerObservation) -> bool {
+        self.is_advancing() && !server.has_log_grown
+    }
+
     pub(super) fn is_forked(&self) -> bool {
         self.observations.chain.branches == Branches::Diverged
     }

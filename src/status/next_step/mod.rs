@@ -160,7 +160,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             vec![action.unwrap_or(Action::FollowRunbook(Runbook::ManualStart))]
         }
         ProblemCause::LogBehindChain { .. }
-            if view.is_advancing() && affected.iter().all(|server| !server.has_log_grown) =>
+            if affected.iter().all(|server| view.is_log_stalled(server)) =>
         {
             Vec::from_iter(
                 servers
