@@ -211,11 +211,14 @@ fn relevance(view: &ClusterView<'_>, problem: &Problem) -> Relevance {
 
 /// Returns whether `problem` is a full disk, and the other running voters are not a quorum.
 fn blocks_commits(view: &ClusterView<'_>, problem: &Problem) -> bool {
+    if problem.cause != ProblemCause::DiskFull {
+        return false;
+    }
     let (full, others): (Vec<_>, Vec<_>) = view
         .voters()
         .filter(|voter| voter.response().is_some())
         .partition(|voter| problem.affects(voter));
-    problem.cause == ProblemCause::DiskFull && !full.is_empty() && others.len() < view.quorum()
+    !full.is_empty() && others.len() < view.quorum()
 }
 
 fn state(view: &ClusterView<'_>, production: BlockProduction, problems: &[Problem]) -> State {
