@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::address::RpcAddress;
 use super::error::{CallError, JsonError};
 use super::status_client::StatusClient;
+use crate::raft::Suffrage;
 
 /// A version that no configuration has. It is the highest integer that survives a gateway which
 /// reads numbers as floats.
@@ -36,6 +37,20 @@ pub(crate) enum MemberCall {
 }
 
 impl MemberCall {
+    /// The version with which op-conductor accepts a change to any configuration.
+    pub(crate) const ANY_VERSION: u64 = 0;
+
+    /// Returns the call that adds a server with this `suffrage`.
+    pub(crate) fn add_server(id: &str, address: &str, suffrage: Suffrage) -> MemberCall {
+        let id = id.to_owned();
+        let address = address.to_owned();
+        if suffrage == Suffrage::Voter {
+            MemberCall::AddVoter { id, address }
+        } else {
+            MemberCall::AddNonvoter { id, address }
+        }
+    }
+
     pub(crate) fn method(&self) -> &'static str {
         match self {
             MemberCall::AddNonvoter { .. } => "conductor_addServerAsNonvoter",
@@ -45,15 +60,20 @@ impl MemberCall {
         }
     }
 
-    /// Returns the parameters for the configuration `version`, where 0 stands for any.
-    pub(crate) fn params(&self, version: u64) -> Value {
+    /// Returns the parameters for the configuration `version`, which may be [`Self::ANY_VERSION`].
+    pub(crate) fn param_list(&self, version: u64) -> Vec<Value> {
         match self {
             MemberCall::AddNonvoter { id, address } | MemberCall::AddVoter { id, address } => {
-                json!([id, address, version])
+                vec![json!(id), json!(address), json!(version)]
             }
-            MemberCall::Remove { id } => json!([id, version]),
-            MemberCall::Transfer { id, address } => json!([id, address]),
+            MemberCall::Remove { id } => vec![json!(id), json!(version)],
+            MemberCall::Transfer { id, address } => vec![json!(id), json!(address)],
         }
+    }
+
+    /// Returns [`Self::param_list`] as a JSON array.
+    pub(crate) fn params(&self, version: u64) -> Value {
+        Value::Array(self.param_list(version))
     }
 }
 

@@ -16,6 +16,7 @@ use crate::host::Supervisor;
 use crate::payload::Hash;
 use crate::raft::Suffrage;
 use crate::replay::BlockRange;
+use crate::rpc::{MemberCall, PauseCall};
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{
     Action, ChosenStep, Dependency, KeepRunningReason, NO_OTHER_SEQUENCER, PauseReason, Runbook,
@@ -189,7 +190,7 @@ fn pause_call(servers: &[ServerKey]) -> ServerCall<'_> {
     ServerCall {
         receiver: Receiver::Conductor,
         servers,
-        method: "conductor_pause",
+        method: PauseCall::Pause.method(),
         params: Vec::new(),
     }
 }
@@ -206,7 +207,7 @@ fn resume_conductors(
     let call = ServerCall {
         receiver: Receiver::Conductor,
         servers,
-        method: "conductor_resume",
+        method: PauseCall::Resume.method(),
         params: Vec::new(),
     };
     call_step(ActionId::ResumeConductors, &text, &call, observations)
@@ -253,11 +254,20 @@ fn transfer_call<'a>(
     target: &ServerKey,
     target_address: &str,
 ) -> ServerCall<'a> {
+    let call = MemberCall::Transfer {
+        id: target.as_str().to_owned(),
+        address: target_address.to_owned(),
+    };
+    leader_call(leader, &call)
+}
+
+/// Addresses `call` to the op-conductor of `leader`, for any version of the configuration.
+fn leader_call<'a>(leader: &'a ServerKey, call: &MemberCall) -> ServerCall<'a> {
     ServerCall {
         receiver: Receiver::Conductor,
         servers: slice::from_ref(leader),
-        method: "conductor_transferLeaderToServer",
-        params: vec![target.as_str().into(), target_address.into()],
+        method: call.method(),
+        params: call.param_list(MemberCall::ANY_VERSION),
     }
 }
 
@@ -297,16 +307,8 @@ fn add_server_call<'a>(
     suffrage: Suffrage,
     address: &AnnouncedAddress,
 ) -> ServerCall<'a> {
-    ServerCall {
-        receiver: Receiver::Conductor,
-        servers: slice::from_ref(leader),
-        method: if suffrage == Suffrage::Voter {
-            "conductor_addServerAsVoter"
-        } else {
-            "conductor_addServerAsNonvoter"
-        },
-        params: vec![server.as_str().into(), address.as_str().into(), 0.into()],
-    }
+    let call = MemberCall::add_server(server.as_str(), address.as_str(), suffrage);
+    leader_call(leader, &call)
 }
 
 /// Returns the step that changes the Raft address of `server`, with `member_command` or else with

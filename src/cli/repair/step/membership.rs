@@ -1,19 +1,15 @@
 //! Steps that change the members of a running cluster. Only the leader accepts such a change.
 
-use serde_json::Value;
-
 use super::{DEFAULT_RPC_PORT, RepairStep, Starts};
 use crate::cli::render::actions::{ActionId, RpcCall};
 use crate::cli::render::server_lists::ids_with_noun;
 use crate::cli::render::shell::{conductor_flag, member_command};
 use crate::raft::Suffrage;
+use crate::rpc::MemberCall;
 use crate::text::one_line;
 
 /// Placeholder for the id of a server that no checked file names.
 pub(crate) const SERVER_ID_PLACEHOLDER: &str = "SERVER_ID";
-
-/// The configuration version with which op-conductor accepts a change to any configuration.
-const ANY_CONFIGURATION_VERSION: u64 = 0;
 
 /// The RPC address to which a membership change is sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,7 +74,7 @@ pub(crate) fn remove_server(id: &str, leader: &LeaderRpc) -> RepairStep {
     if matches!(leader, LeaderRpc::Candidates(addresses) if !addresses.is_empty()) {
         text += " Without a leader, follow `explain runbooks/disaster-recovery` instead.";
     }
-    let mut call = membership_call("conductor_removeServer", &[id], leader);
+    let mut call = membership_call(&MemberCall::Remove { id: id.to_owned() }, leader);
     let mut flags = cluster_flags(&call);
     // A mistyped id must fail, but the leader may have removed a known server already.
     if id != SERVER_ID_PLACEHOLDER {
@@ -104,12 +100,8 @@ pub(crate) fn add_server(
     purpose: AddPurpose,
     leader: &LeaderRpc,
 ) -> RepairStep {
-    let method = if suffrage == Suffrage::Voter {
-        "conductor_addServerAsVoter"
-    } else {
-        "conductor_addServerAsNonvoter"
-    };
-    let mut call = membership_call(method, &[id, address.or_placeholder()], leader);
+    let addition = MemberCall::add_server(id, address.or_placeholder(), suffrage);
+    let mut call = membership_call(&addition, leader);
     // `member set-address` needs the server to be running with its new address, which comes later.
     if purpose != AddPurpose::ChangeAddress {
         let mut flags = cluster_flags(&call);
@@ -179,11 +171,8 @@ pub(crate) fn match_expected_members() -> RepairStep {
     RepairStep::new(ActionId::MatchExpectedMembers, Starts::NoServer, text)
 }
 
-/// Builds the call for a membership change. The configuration version follows the `arguments`.
-fn membership_call(method: &'static str, arguments: &[&str], leader: &LeaderRpc) -> RpcCall {
-    let mut params: Vec<Value> = arguments.iter().copied().map(Value::from).collect();
-    params.push(ANY_CONFIGURATION_VERSION.into());
-
+/// Addresses `call` to the leader, for any version of the configuration.
+fn membership_call(call: &MemberCall, leader: &LeaderRpc) -> RpcCall {
     let addresses = match leader {
         LeaderRpc::Known(address) => vec![address.clone()],
         LeaderRpc::Candidates(addresses) if addresses.is_empty() => {
@@ -192,8 +181,8 @@ fn membership_call(method: &'static str, arguments: &[&str], leader: &LeaderRpc)
         LeaderRpc::Candidates(addresses) => addresses.clone(),
     };
     RpcCall {
-        method,
-        params,
+        method: call.method(),
+        params: call.param_list(MemberCall::ANY_VERSION),
         addresses,
         member_command: None,
     }
