@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::program_with_docker;
-use crate::common::{strict_schema, temp_dir};
+use crate::common::temp_dir;
 
 const HEAD_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
 /// A Dockerfile line that makes op-conductor exit at its start, because Raft rejects the setting.
@@ -37,15 +37,8 @@ fn gate(args: &[&str]) -> Command {
 
 /// Asserts the exit status of `gate` and the schema of its output, and returns that output.
 fn parse_report(output: &RunOutput, exit_code: i32) -> Value {
-    let report = output.json();
     assert_eq!(output.exit_code(), exit_code, "{output}");
-    let validator = jsonschema::validator_for(&strict_schema("gate")).unwrap();
-    let errors: Vec<String> = validator
-        .iter_errors(&report)
-        .map(|error| error.to_string())
-        .collect();
-    assert_eq!(errors, [""; 0], "{report:#}");
-    report
+    crate::gate::parse_report(output)
 }
 
 /// Runs [`gate`], asserts its exit status, and returns the report of the first target.
