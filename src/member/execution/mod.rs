@@ -724,4 +724,4 @@ impl Run<'_> {
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+mod tests;

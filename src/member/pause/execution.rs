@@ -258,9 +258,9 @@ fn agreed_state(responses: &[ConductorObservation]) -> Option<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member::execution::tests::mock_cluster::{LONG_TIMEOUT, MockCluster, repeat_until};
     use crate::status::observe::StatusTimeouts;
     use crate::status::tests::builder::{ALL, Cluster};
+    use crate::status::tests::mock_cluster::{LONG_TIMEOUT, MockCluster, repeat_until};
 
     fn resume(selection: Selection) -> PauseTask {
         PauseTask {

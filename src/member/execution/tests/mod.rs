@@ -1,6 +1,5 @@
 //! Tests of a run, on observations that are built in memory.
 
-pub(crate) mod mock_cluster;
 mod requests;
 
 use super::*;

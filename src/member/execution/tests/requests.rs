@@ -1,7 +1,7 @@
 //! Tests of the requests that a run sends before and after a call.
 
-use super::mock_cluster::{LONG_TIMEOUT, MockCluster, repeat_until};
 use super::*;
+use crate::status::tests::mock_cluster::{LONG_TIMEOUT, MockCluster, repeat_until};
 
 /// Passes a run to `test` whose requests go to `mock`.
 fn with_connected_run(mock: &MockCluster, task: &Task, test: impl FnOnce(&mut Run<'_>)) {
