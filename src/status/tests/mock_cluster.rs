@@ -28,6 +28,12 @@ pub(crate) struct MockState {
     pub is_paused: [bool; 3],
     pub is_unavailable: [bool; 3],
     pub missing_method: Option<&'static str>,
+    /// How many more responses of the leader deny its leadership.
+    pub leaderless_responses: usize,
+    /// Whether the execution client is down, which also fails the health check.
+    pub is_client_down: [bool; 3],
+    /// The number of proxied calls that each server has refused. A real follower logs each one.
+    pub refused_calls: [usize; 3],
 }
 
 impl MockState {
@@ -36,10 +42,14 @@ impl MockState {
             return Err(ErrorObject::unknown_method(method));
         }
         match method {
+            "conductor_leader" if server == self.leader && self.leaderless_responses > 0 => {
+                self.leaderless_responses -= 1;
+                Ok(json!(false))
+            }
             "conductor_leader" => Ok(json!(server == self.leader)),
             "conductor_leaderWithID" => Ok(encode_member(&self.members[self.leader])),
             "conductor_clusterMembership" => Ok(self.members.iter().map(encode_member).collect()),
-            "conductor_sequencerHealthy" => Ok(json!(true)),
+            "conductor_sequencerHealthy" => Ok(json!(!self.is_client_down[server])),
             "conductor_stopped" | "conductor_leaderOverridden" => Ok(json!(false)),
             "conductor_paused" => Ok(json!(self.is_paused[server])),
             "conductor_resume" => {
@@ -50,7 +60,14 @@ impl MockState {
             "conductor_removeServer" => Err("configuration changed since 9 (latest is 7)".into()),
             "conductor_addServerAsNonvoter" => Err("dial tcp: connection refused".into()),
             "conductor_transferLeaderToServer" => Ok(Value::Null),
+            "eth_getBlockByNumber" if self.is_client_down[server] => {
+                Err("connection refused".into())
+            }
+            "eth_getBlockByNumber" if params[0] != "latest" => {
+                Err("pruned history unavailable".into())
+            }
             _ if server != self.leader => {
+                self.refused_calls[server] += 1;
                 Err("refusing to proxy request to non-leader sequencer".into())
             }
             "optimism_syncStatus" => {
