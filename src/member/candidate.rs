@@ -36,7 +36,8 @@ impl Situation<'_> {
             }
         };
         if self.is_foreign(entry, response) {
-            // The leader is in this cluster, so its URL must be wrong, and not its state.
+            // The leader belongs to this cluster by definition. If its URL returns the state of
+            // another cluster, that URL leads to another server.
             if entry.id == self.leader.id {
                 return Err(wrong_server(entry, "a server of another cluster"));
             }
@@ -49,7 +50,9 @@ impl Situation<'_> {
             )));
         }
 
-        // Only members hear from the leader, and only the leader knows its own id.
+        // A response does not contain the server's own id, but its role can reveal a wrong URL. A
+        // server that responds as the leader must have the leader's id, and one that follows the
+        // leader must already be another member.
         let member = self.member(&entry.id).ok();
         if response.is_leader && entry.id != self.leader.id {
             return Err(wrong_server(entry, &self.leader.id));

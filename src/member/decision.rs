@@ -22,7 +22,8 @@ pub(crate) fn is_accepted(
     observations: &Observations,
     status: &ClusterStatus,
 ) -> bool {
-    // Without further flags, only a members file and this host lead to the server of a new entry.
+    // The printed command has no --server-rpc. It can query the server of a new entry only if that
+    // server is on this host, or is in the members file under its Raft id.
     let server = request.id().and_then(|id| observations.server(id));
     let candidate = server
         .filter(|server| server.local.is_some() || (server.is_listed && server.listed_as.is_none()))
@@ -80,7 +81,11 @@ impl Situation<'_> {
         }
     }
 
-    /// Checks the goal of a transfer, so that the repetition of a failed one does not succeed.
+    /// Returns [`Step::Done`] if the target of a transfer, which already leads, works as the
+    /// leader.
+    ///
+    /// A transfer can move leadership and still fail, because the target produces no blocks or they
+    /// reach no follower. Repeating the command must not report success then.
     fn check_new_leader(&self) -> Result<Step, Obstacle> {
         let mut problems = self.status.problems.iter();
         if problems.any(|problem| problem.cause == ProblemCause::BlocksNotPropagating) {
@@ -92,7 +97,9 @@ impl Situation<'_> {
     /// Returns the fault tolerance that `status` reports once the server `id` is removed and stopped.
     pub(super) fn fault_tolerance_without(&self, id: &str) -> Option<usize> {
         let mut removed_id = id.to_owned();
-        // In a dry run, the leader stands for the standby that will take its place.
+        // In a dry run, the server may still be the leader, and omitting it would leave a cluster
+        // without one. A real run first makes a standby the leader, which leaves a leader and one
+        // standby fewer. Omitting that standby gives the same counts.
         if id == self.leader.id
             && let Ok(MemberCall::Transfer { id: successor, .. }) = self.plan_any_transfer()
         {
@@ -119,7 +126,8 @@ impl Situation<'_> {
             });
         }
 
-        // Whatever is known to refuse the promotion is checked before the first change.
+        // A new voter is first added as a nonvoter. The promotion is checked before that call, as
+        // far as possible, so that a refusal leaves the membership unchanged.
         let id = entry.id.clone();
         let address = member.unwrap_or(entry).address.clone();
         let mut calls = Vec::new();
@@ -241,7 +249,8 @@ impl Situation<'_> {
                 return Err(Obstacle::AddressOfLeader(server.id.clone()));
             }
         } else {
-            // Nothing shows that the leader will reach the new address.
+            // The leader may be unable to reach the new address, so the other voters should be a
+            // quorum. If they are not, the change can still work, and the operator may allow it.
             match self.check_quorum(&server.id, QuorumChange::Disconnect) {
                 Err(Obstacle::QuorumLost { required, .. }) => {
                     let unseen = vec![server.id.clone()];

@@ -61,7 +61,8 @@ impl Baseline {
         if let Some(first) = self.head_after.filter(|first| head > *first) {
             return Some(first + 1);
         }
-        // A head also rises by the blocks of the former leader, which can seal one during the call.
+        // The former leader can seal one more block during the call, which raises the new leader's
+        // head too. Only a block above that one counts as new.
         let last_old_block = self.head_before.map(|number| number.saturating_add(1));
         (op_node.has_advanced && Some(head) > last_old_block).then_some(head)
     }
@@ -76,7 +77,9 @@ impl Baseline {
         if !self.was_producing() || self.find_new_block(situation).is_some() {
             return None;
         }
-        // `status` counts a stall from its own first sample, and so would confirm it too late.
+        // The observer measures a stall from its own first sample, and may not have confirmed this
+        // one yet. The leader's time is over, so the chain counts as stalled if no op-node has a
+        // new block.
         let mut observations = situation.view.observations.clone();
         let last_known_block = self.head_before.max(self.head_after);
         let highest = observations.highest_op_node();
@@ -105,7 +108,9 @@ impl Baseline {
         if op_nodes.any(|op_node| op_node.unsafe_head.number >= number) {
             return Propagation::Confirmed;
         }
-        // Through a proxy, only the lack of a block is certain, and only voters are asked.
+        // If a follower's op-node is not visible, its op-conductor is asked for the leader's head,
+        // provided that it is a voter. The observations record only that this block is missing, so
+        // such a follower can show a failure, but cannot confirm the arrival.
         followers.retain(|server| {
             let is_asked = server.is_voter() && server.client_sync == ClientSync::Current;
             server.op_node.status().is_some() || is_asked || situation.misses_blocks(server)

@@ -37,9 +37,12 @@ pub(super) enum QuorumChange {
     Disconnect,
 }
 
-/// Checks that no bare URL leads to another cluster, except that of the server `exempt_id`.
+/// Checks that no bare URL leads to another cluster, except that of the server `exempt_id`. A URL
+/// is bare if the user gave it directly, and not in a members file.
 ///
-/// A members file names the cluster. Of bare URLs, a majority may well be the wrong ones.
+/// If such URLs lead to two clusters, the observer chooses one from the responses. The user may
+/// have meant the other, even if fewer URLs lead there, so neither is changed. A members file
+/// leaves no such doubt, because it lists the servers of the intended cluster.
 pub(super) fn check_single_cluster(
     view: &ClusterView<'_>,
     exempt_id: Option<&str>,
@@ -98,8 +101,9 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Returns whether no op-conductor would start a sequencer, as on a standby site. Only Raft
-    /// matters then.
+    /// Returns whether the cluster is paused, as on a standby site: a quorum of the voters
+    /// responds, all that respond are paused, and the leader is not sequencing. A change then
+    /// starts no sequencer, so the op-nodes need not be ready.
     pub(super) fn is_paused(&self) -> bool {
         let voters = self.view.voters();
         let responding: Vec<_> = voters.filter(|voter| voter.response().is_some()).collect();
@@ -124,8 +128,11 @@ impl<'a> Situation<'a> {
         is_producing.then_some(op_node.unsafe_head.number)
     }
 
-    /// Returns how much longer the server `id` is given for its first block. If the leader's clock is
-    /// ahead, a successor builds nothing until its own clock has reached the time of the head.
+    /// Returns the extra time that the server `id` is given for its first block as the leader.
+    ///
+    /// If the leader's clock is ahead, a successor builds nothing until its own clock has reached
+    /// the timestamp of the head. The chain is halted meanwhile, so no extra time is given if that
+    /// would take longer than [`MAX_CLOCK_DELAY`].
     pub(super) fn clock_delay(&self, id: &str) -> Duration {
         self.time_until_leader_head(id)
             .filter(|delay| *delay <= MAX_CLOCK_DELAY)
@@ -212,8 +219,9 @@ impl<'a> Situation<'a> {
             QuorumChange::Disconnect => {}
         }
 
-        // Servers whose ids are assumed may be swapped, so one of their responses may be that of the
-        // changed server.
+        // URLs that were matched to members by elimination may be swapped. If the changed server
+        // has such a URL and seems to be out of contact, it may really be one of those that are in
+        // contact. One of them is therefore not counted as reachable.
         let changed = self.view.observations.server(changed_id);
         let mut may_be_swapped = changed.is_some_and(|server| {
             server.identity == Identity::Assumed && !self.is_in_contact(server)
@@ -247,8 +255,9 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Returns whether `voter` has a full disk, or a log that stands still while the chain advances.
-    /// It still answers heartbeats, but does not help to commit a block.
+    /// Returns whether `voter` has a full or unresponsive volume, or a log that is behind and does
+    /// not grow while the chain advances. Such a voter still answers heartbeats, but does not help
+    /// to commit a block.
     fn cannot_write(&self, voter: &ServerObservation) -> bool {
         let problems = self.status.problems.iter();
         problems

@@ -455,7 +455,7 @@ pub(super) fn led_by_b(cluster: Cluster, number: u64) -> Cluster {
 }
 
 #[test]
-fn active_sequencer_has_produced_no_block_while_the_chain_stands_still() {
+fn active_sequencer_has_produced_no_block_while_the_chain_is_halted() {
     let stalled = visible().halted().sequencing("a", Some(true));
     for (cluster, expected) in [(visible(), Some(HEAD)), (stalled, None)] {
         evaluate(&cluster, |situation| {

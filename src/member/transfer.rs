@@ -57,7 +57,8 @@ impl Situation<'_> {
         if !self.is_paused() {
             self.check_ready(target, Takeover::Transfer)?;
         }
-        // A problem of another server can keep even a sound one from starting.
+        // A target without a problem of its own may still be unable to start, as when the chain has
+        // forked. It must therefore also be a successor that `status` would choose.
         if !self.is_in_contact(target) || !(self.is_paused() || self.is_successor(target)) {
             self.refuse_unless_allowed(Obstacle::NotReady {
                 id: id.clone(),
@@ -70,14 +71,16 @@ impl Situation<'_> {
             target: target.key(),
             target_address: member.address.clone(),
         };
-        // Even a paused leader commits the blocks of a sequencer that is active already.
+        // In a paused cluster, a transfer starts no sequencer. But if the target's sequencer is
+        // already active, its op-conductor commits the blocks once it leads, even while paused.
         let is_harmless = self.is_paused() && target.is_sequencing() != Some(true);
         if !is_harmless && !is_safe(&self.view, self.status, &action) {
             if !self.is_safe_with_sound_op_node(target, &action) {
                 return Err(Obstacle::Unsafe(self.describe_problem(target)));
             }
-            // The target's proxy shows the blocks of its client, but not its L1. That is enough if the
-            // transfer can be undone, which requires a leader that is seen to produce blocks.
+            // The target's op-node is not visible. Its op-conductor shows whether the execution
+            // client has the recent blocks, but not whether op-node follows L1. That is enough if
+            // the transfer can be undone, which requires a leader that is seen to produce blocks.
             if target.client_sync != ClientSync::Current || self.produced_block().is_none() {
                 self.refuse_unless_allowed(Obstacle::OpNodeNotVisible(id.clone()))?;
             }

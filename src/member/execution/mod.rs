@@ -145,7 +145,8 @@ impl Report {
             Some(
                 Obstacle::NoLeader | Obstacle::UncertainIdentity(_) | Obstacle::SeveralClusters,
             ) => !self.calls.is_empty(),
-            // A gateway may still deliver the call.
+            // A gateway may still deliver an attempt that got no response, even if a later attempt
+            // was refused.
             Some(Obstacle::CallFailed { .. }) => self.calls.iter().any(is_unanswered),
             Some(_) => self.calls.last().is_some_and(is_unanswered),
         }
@@ -360,8 +361,9 @@ impl Run<'_> {
         }
     }
 
-    /// Returns whether `observations` show the cluster that was seen first. Each observation
-    /// identifies the cluster again.
+    /// Returns whether `observations` share a Raft address with the cluster that was seen first.
+    /// Each observation chooses its cluster from the servers that respond, so it can show another
+    /// cluster if the first one has stopped responding.
     fn is_same_cluster(&self, observations: &Observations) -> bool {
         observations.members().any(|member| {
             let mut known_members = self.known_members.iter();
@@ -502,8 +504,9 @@ impl Run<'_> {
         Ok(None)
     }
 
-    /// Watches the target of a transfer until it has produced a block, and moves leadership back if the
-    /// deadline comes first. These observations are cut short, so no result rests on them.
+    /// Watches the target of a transfer until it has produced a block, and moves leadership back if
+    /// the deadline comes first. These observations end at the deadline even if they are not
+    /// conclusive, so the result of the command is decided from a later, complete one.
     fn watch_takeover(&mut self) {
         let Some(deadline) = self.takeover_deadline.take() else {
             return;
@@ -516,7 +519,8 @@ impl Run<'_> {
             if !self.is_same_cluster(&observations) {
                 return;
             }
-            // A target that waits for the time of the head looks halted.
+            // If the former leader's clock was ahead, the target builds nothing until its own clock
+            // reaches the timestamp of the head. That looks like a halt, but ends by itself.
             let is_halted =
                 status.production == BlockProduction::Halted && !situation.is_waiting_for_clock();
             if Instant::now() >= deadline || is_halted {
@@ -553,7 +557,8 @@ impl Run<'_> {
         else {
             return false;
         };
-        // Slow responses of other servers can have made the observation several blocks old.
+        // If other servers have responded slowly, the observation can be several blocks old. The
+        // target may have produced a block since, so its head is read again.
         if self.query_head(situation) > situation.status.head.map(|head| head.number) {
             return false;
         }
@@ -628,7 +633,8 @@ impl Run<'_> {
             (Request::Remove { may_be_absent, .. }, MemberCall::Remove { .. }) => {
                 *may_be_absent = true;
             }
-            // A cluster of one has no other address by which it could be recognized.
+            // `is_same_cluster` recognizes the cluster by its Raft addresses. If the leader is the
+            // only member, this call replaces the only known address.
             (Request::SetAddress(entry), _) if entry.id == situation.leader.id => {
                 self.known_members.push(entry.clone());
             }

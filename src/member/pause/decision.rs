@@ -125,7 +125,8 @@ fn check_identity(server: &ServerObservation, selection: &Selection) -> Result<(
     }
     let is_selected = match server.identity {
         Identity::Confirmed => true,
-        // Two such servers may be swapped, which does not matter if both get the call.
+        // URLs that were matched to members by elimination may be swapped, which is harmless only
+        // if every server gets the call.
         Identity::Assumed => *selection == Selection::All,
         Identity::Guessed => false,
     };
@@ -150,7 +151,8 @@ fn decide_resume(
         return Ok(Treatment::Send);
     }
 
-    // Leadership must first move to the highest head, which needs all servers to be paused.
+    // If the leader lacks blocks, leadership must first move to the server with the highest head.
+    // All servers must stay paused until then, so the whole resume is refused.
     if let Some(leader) = view.leader.filter(|leader| view.is_behind(leader)) {
         let reason = format!("the leader {} lacks the latest blocks", leader.id);
         return Err(Obstacle::Unsafe(reason));

@@ -52,7 +52,8 @@ pub(crate) fn run(
             Err(_) => return Ok(run.report),
         }
         let has_further_round = match task.call {
-            // A complete observation also finds the servers that are slow.
+            // The single sample of the first round can miss a slow server. If that round has met an
+            // obstacle, one more follows with a complete observation.
             PauseCall::Pause => deadline.take().is_some() && run.report.obstacle().is_some(),
             PauseCall::Resume => {
                 let has_time = run.report.calls.len() > call_count || start.elapsed() < task.wait;
@@ -78,14 +79,18 @@ struct PauseRun<'a> {
 }
 
 impl PauseRun<'_> {
-    /// Returns whether an obstacle to a resume is expected to pass.
+    /// Returns whether a further round may resume a server that this round could not. A dry run
+    /// changes nothing, and a missing confirmation needs the operator, so neither is repeated.
     fn may_resume_later(&self) -> bool {
         if self.task.is_dry_run || matches!(self.report.refusal, Some(Obstacle::NotConfirmed(_))) {
             return false;
         }
         self.report.obstacles().any(|obstacle| match obstacle {
+            // A resume that is unsafe now can become safe once the calls to other servers have
+            // taken effect, as when the resumed leader starts its sequencer.
             Obstacle::Unsafe(_) => !self.report.calls.is_empty(),
-            // A server that is named may have been restarted a moment ago.
+            // An operator who names a server may have just restarted it, so that server is awaited.
+            // With --all, a server that is down does not delay the result.
             Obstacle::ServerUnreachable { .. } => self.task.selection != Selection::All,
             _ => false,
         })
@@ -143,7 +148,11 @@ impl PauseRun<'_> {
         Ok(())
     }
 
-    /// An op-node that no longer responds may still be sequencing.
+    /// Checks that the deposed sequencer of an earlier round, if any, reports that it has stopped.
+    ///
+    /// After an election during a pause, the former leader's sequencer is still active. That server
+    /// is resumed first, so that its op-conductor stops the sequencer. If its op-node then fails to
+    /// respond, it may still be sequencing, and resuming the leader could start a second sequencer.
     fn check_deposed_has_stopped(&self, observations: &Observations) -> Result<(), Obstacle> {
         let Some(key) = &self.deposed else {
             return Ok(());
