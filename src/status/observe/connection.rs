@@ -106,7 +106,8 @@ impl Connection {
 
     /// Watches the cluster until it is healthy or its problems have lasted, but not beyond `deadline`.
     pub(crate) fn observe(&mut self, deadline: Option<Instant>) -> Result<Observations, NoCluster> {
-        // A local op-conductor may have been starting at the last observation.
+        // The processes are discovered again, because a local op-conductor may have finished its
+        // start since the last observation.
         let processes = Processes::for_discovery();
         let Discovery { conductors, gaps } = processes.discover();
         self.conductors = conductors;
@@ -222,7 +223,8 @@ impl Connection {
                 .find(|process| is_served_by(&target, process, network));
             (target, process)
         } else {
-            // A host can run servers of several clusters under the same id.
+            // Without a URL, the server is found among the local processes by its id. Servers of
+            // several clusters can have the same id, so the match must be unique.
             let mut namesakes = running()
                 .filter(|process| process.id == id)
                 .filter(|process| self.targets.is_empty() || is_in_reach(process));
@@ -262,7 +264,9 @@ impl Connection {
         target.op_node = urls.op_node.clone().or(target.op_node);
         target.listings.extend(server.member.clone());
 
-        // The addresses that were derived from this server's Raft port must outlast a change of it.
+        // Without targets, the RPC addresses of the other members are derived from the distance
+        // between a local server's Raft and RPC ports. A new Raft port would change that distance,
+        // so the addresses that have responded become targets.
         if self.targets.is_empty() {
             self.targets = observations.servers.iter().filter_map(to_target).collect();
         }

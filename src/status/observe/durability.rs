@@ -151,8 +151,10 @@ fn observe_server_watcher(
     }
 }
 
-/// Returns the directory of a local server's watcher. The container of op-conductor need not mount
-/// it, so there its absence proves nothing.
+/// Returns the directory of a local server's watcher, or `None` if it is not visible.
+///
+/// If op-conductor runs in a container, that container need not mount the watcher's directory. A
+/// missing default directory then does not prove that there is no watcher.
 fn find_local_dir(local: &LocalServer, timeout: Duration) -> Option<PathBuf> {
     if local.saved_blocks_dir.is_some() {
         return local.saved_blocks_dir.clone();

@@ -4,7 +4,11 @@ use crate::host::threads::map_concurrently;
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{Backend, BlockRef, Observations, ServerObservation};
 
-/// Measures each lag again that only slow responses excuse. `query_head` reads a server's head.
+/// Sets `is_lag_confirmed` for each op-node that still lags in a second measurement. `query_head`
+/// reads a server's head.
+///
+/// If responses are slow, the heads of a sample are read at different times, so more lag is
+/// tolerated. That can hide a real lag, so an op-node that needs this allowance is measured again.
 pub(super) fn confirm_lag(
     observations: &mut Observations,
     query_head: impl Fn(&ServerObservation) -> Option<BlockRef> + Sync,
@@ -22,7 +26,8 @@ pub(super) fn confirm_lag(
         if view.excessive_lag_seconds(server).is_some() || !is_too_old(&view, head, highest_head) {
             return None;
         }
-        // In this order, a delay can only make the lag appear smaller.
+        // The highest head is read first, so that a delay between the two requests can only make
+        // the lag appear smaller.
         let highest_head = query_head(highest)?;
         Some(is_too_old(&view, query_head(server)?, highest_head))
     });

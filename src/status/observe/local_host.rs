@@ -230,8 +230,11 @@ fn is_twin(left: &LocalConductor, right: &LocalConductor) -> bool {
     left.process.id == right.process.id && left.process.netns_id != right.process.netns_id
 }
 
-/// Queries the members if an op-conductor runs here, which connects to them too, or if this host is
-/// one of theirs.
+/// Observes the cluster of `locals`, which must not be empty.
+///
+/// The state of a stopped server may be a copy that lists production servers. The members are
+/// therefore queried only if an op-conductor runs here, and so connects to them anyway, or if this
+/// host has the server's Raft address.
 fn observe_cluster(
     locals: &[LocalConductor],
     vantage: Vantage,

@@ -221,7 +221,8 @@ impl LocalConductor {
         };
         match extent {
             LogExtent::Tail => self.facts.log = self.probe(&request, timeout).log,
-            // After a timeout, the tail remains.
+            // If reading the entire log fails or times out, the earlier result for its tail is
+            // kept.
             LogExtent::Complete => {
                 let response = self.probe_entire_log(&request, timeout);
                 self.facts.log = response

@@ -38,8 +38,11 @@ pub(super) fn observe_targets(
     )
 }
 
-/// Runs `observe` with a sampler for the cluster of `targets`, including those of the
-/// `local_conductors` that belong to it.
+/// Runs `observe` with a sampler for the cluster of `targets`, and returns its result.
+///
+/// A target may be one of the `local_conductors`, which are the op-conductors of this host. Such a
+/// server is queried at the addresses in its own flags, and its files are read too. Local
+/// op-conductors that match no target are left out.
 pub(super) fn with_target_sampler<T>(
     targets: &[RpcTarget],
     local_conductors: &[ConductorProcess],
@@ -130,8 +133,9 @@ fn find_target(
         return Some(index);
     }
 
-    // The URL may lead through a gateway, so the Raft address decides. In a container, the same
-    // name can mean another server.
+    // No URL leads directly to the process, but one may do so through a gateway. The target is
+    // therefore found by its Raft address in the members file. In a container, the same name can
+    // mean another server, so it must resolve to the same endpoint there and here.
     let member = local
         .members
         .iter()

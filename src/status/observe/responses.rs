@@ -224,7 +224,8 @@ pub(super) struct ProxiedBackends {
 pub(super) fn decode_proxied(response: &Result<BatchResponse, NoResponse>) -> ProxiedBackends {
     let response = match response {
         Ok(response) => response,
-        // Either backend may be the one that hangs.
+        // The batch has calls for both op-node and the execution client. If it fails as a whole,
+        // either may be the cause, so both count as failed.
         Err(reason) => {
             // It is op-conductor that has refused the connection, and not a backend.
             let reason = match reason {
@@ -261,8 +262,9 @@ pub(super) fn decode_proxied(response: &Result<BatchResponse, NoResponse>) -> Pr
     }
 }
 
-/// Returns whether the execution client's latest block is below op-node's unsafe head. A gateway
-/// may send the calls of a batch in any order, so a single block proves nothing.
+/// Returns whether the execution client is more than one block below op-node's unsafe head. A
+/// gateway may send the calls of a batch in any order, and a block can arrive between them, so a
+/// difference of one block proves nothing.
 fn is_client_behind(response: &BatchResponse) -> Option<bool> {
     let head = response.result::<SyncStatus>(Query::SyncStatus)?.unsafe_l2;
     let latest: ExecutionBlock = response.result(Query::LatestBlock)?;

@@ -57,8 +57,9 @@ pub(super) struct Contact {
     /// The member's Raft address according to its flags or a members file, if that is another one.
     pub(super) announced_address: Option<AnnouncedAddress>,
     pub(super) has_wrong_url: bool,
-    /// The member's own RPC address, if the id is assumed although other members are reached at
-    /// theirs. The URL may then be a load balancer, so the member itself must be seen to be up.
+    /// The probable RPC address of a member whose URL was matched by elimination, although other
+    /// URLs match the addresses of their members. Such a URL may be a load balancer, so the member
+    /// itself must be seen to be up.
     pub(super) own_address: Option<RpcAddress>,
 }
 
@@ -131,7 +132,8 @@ impl Roster {
 
     /// Learns the membership and the leader's id from all responses of a sample.
     pub(super) fn learn(&mut self, responses: &[(Contact, ConductorResponse)]) {
-        // A guessed port may belong to any cluster.
+        // An address that the user did not name may lead to another cluster, because its port can
+        // be a guess. Its response counts only if it shares a member with the known ones, if any.
         let credible: Vec<&ConductorObservation> = responses
             .iter()
             .filter_map(|(contact, response)| {
@@ -142,7 +144,9 @@ impl Roster {
                 (is_credible && !response.members.is_empty()).then_some(response)
             })
             .collect();
-        // A leader has the votes of a quorum, which proves nothing if it is the only member.
+        // If the responses disagree, a leader's membership is preferred, because a quorum has
+        // elected that leader. A server that has bootstrapped itself leads with only its own vote,
+        // so a sole member gets no such preference.
         let best = credible.iter().max_by_key(|response| {
             let support = credible
                 .iter()
@@ -179,7 +183,8 @@ impl Roster {
             } else if response.is_leader && have_common_member(&self.members, &response.members) {
                 self.leader_ids[index].clone_from(&response.leader_id);
             } else if response.leader_id == self.leader_ids[index] {
-                // No follower names itself, so this URL leads to several servers.
+                // If this URL has responded as the leader n1, and now responds as a follower of n1,
+                // it leads to several servers. It therefore loses that id.
                 self.leader_ids[index] = None;
             }
         }
@@ -473,7 +478,8 @@ impl Roster {
                 match self.listed_member(listing) {
                     Some(member) if contact.id.as_ref() != Some(&member.id) => {
                         misdirected_ids.push(&member.id);
-                        // The entry's op-node may belong to either server.
+                        // The entry's op-conductor URL leads to another server than the entry
+                        // names. Its op-node URL may belong to either of them, and is not used.
                         if contact.local.is_none() {
                             contact.op_node = None;
                         }

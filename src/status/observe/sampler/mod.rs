@@ -218,7 +218,8 @@ impl<'a> Sampler<'a> {
 
     /// Queries the backends of a server, and probes its Raft port.
     fn observe_server(&self, contact: &Contact, response: &ConductorResponse) -> ServerSample {
-        // A load balancer may send the next request to another server.
+        // Only an op-conductor that acts as the leader returns the responses of its backends. A
+        // possible load balancer is not asked, because it may choose another server this time.
         let forwards_calls = contact.identity != Identity::Guessed
             && response
                 .as_ref()
@@ -234,7 +235,8 @@ impl<'a> Sampler<'a> {
                 ips: network.resolve(&address.host),
             });
         }
-        // The leader of another cluster may be a second sequencer of this chain.
+        // The leader of another cluster is asked too, because it may be a second sequencer of this
+        // chain.
         let proxy_address =
             if forwards_calls && (server.conductor.is_ok() || server.is_in_other_cluster()) {
                 contact.conductor.as_ref()
@@ -323,12 +325,14 @@ impl<'a> Sampler<'a> {
         };
         server.raft_endpoints = self.network.raft_endpoints(member);
 
-        // A host need not be able to reach its own advertised address, as behind NAT.
+        // From a member's host, the Raft ports of the other members are always probed. The host's
+        // own port is not, because behind NAT a host may be unable to reach its advertised address.
         let is_observer = contact.local.is_some() && contact.namespace().is_none();
         let is_peer = self.vantage != Vantage::Remote && !is_observer;
         if is_peer || server.conductor.is_err() || contact.own_address.is_some() {
             let port = self.poll_raft_port(server.raft_endpoints.clone());
-            // A firewall may refuse every host that is not a member's.
+            // A firewall may admit only the members to the Raft port. From any other host, a failed
+            // connection proves nothing, so only an open port is recorded.
             if port == PortState::Open || self.vantage != Vantage::Remote {
                 server.raft_port = port;
             }
@@ -337,7 +341,8 @@ impl<'a> Sampler<'a> {
         let Ok(response) = &server.conductor else {
             return;
         };
-        // A name and an IP address can stand for the same endpoint.
+        // A server that knows no leader and announces another Raft address may have moved. Both
+        // addresses are resolved first, because a name and an IP address can mean one endpoint.
         if response.leader_id.is_none()
             && let Some(announced) = &contact.announced_address
         {
@@ -543,7 +548,8 @@ impl<'a> Sampler<'a> {
         if let Some(output) = from_op_node {
             return Some(output.block_ref.hash);
         }
-        // Only a server that passed on its latest block forwards this call.
+        // An op-conductor answers this call only while it acts as the leader, so it is asked only
+        // if it has returned its client's latest block in this sample.
         server.execution_client.status()?;
         let query = Query::Block(number);
         let block: ExecutionBlock = self
@@ -560,9 +566,11 @@ impl<'a> Sampler<'a> {
     }
 }
 
-/// Adds what op-conductor reports about its backends. The op-node's own response is kept, because
-/// it has more facts. Its own failure may be the fault of this host, so op-conductor's result
-/// replaces it.
+/// Adds what op-conductor reports about its backends to `server`.
+///
+/// If op-node has responded directly, that response is kept, because it has more facts. If the
+/// direct request has failed, op-node may only be unreachable from this host, so op-conductor's
+/// result replaces the failure.
 fn add_proxied_backends(server: &mut ServerObservation, backends: ProxiedBackends) {
     server.proxy = backends.proxy;
     server.execution_client = backends.execution_client;
@@ -577,7 +585,8 @@ fn add_proxied_backends(server: &mut ServerObservation, backends: ProxiedBackend
             direct.is_sequencing = proxied.is_sequencing;
             direct.missing_apis.retain(|api| *api != NodeApi::Admin);
         }
-        // A follower's op-conductor does not show whether the response had a head.
+        // op-node has responded directly, but without a head. That result is kept, because a
+        // follower's op-conductor shows only whether its own call to op-node has succeeded.
         (
             Backend::Failed(NoResponse::NoHead { .. }),
             Backend::Reachable | Backend::Failed(NoResponse::BackendError),

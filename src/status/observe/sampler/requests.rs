@@ -80,7 +80,8 @@ impl Sampler<'_> {
         let state = self.silent_addresses.send(&destination, timeout, move || {
             let started = Instant::now();
             let state = probe_raft_port(&endpoints, timeout);
-            // The lack of a route is an answer too, if it comes quickly.
+            // A connection can fail at once, as when there is no route to the host. That delays no
+            // sample, so only a timeout marks the address as silent.
             let has_timed_out = state == PortState::Unreachable && started.elapsed() >= timeout;
             (!has_timed_out).then_some(state)
         });
