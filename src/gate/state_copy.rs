@@ -53,7 +53,9 @@ pub struct StateCopy {
     pub(crate) head_error: Option<String>,
     /// How the copy was built, if the latest backup holds no quorum.
     pub(crate) backup_use: Option<BackupUse>,
-    /// The same cluster with [`SampleBlock::OLDER`] as its head, if this state is the sample.
+    /// A second copy of the cluster with [`SampleBlock::OLDER`] as its head, for releases that
+    /// cannot decode [`SampleBlock::CURRENT`]. It exists only if `gate` tests its sample cluster,
+    /// and the user has given no head.
     pub(crate) older_sample: Option<Box<StateCopy>>,
 }
 
