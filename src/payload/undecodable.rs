@@ -18,7 +18,10 @@ pub(crate) fn has_block_len(command: &[u8]) -> bool {
     command.len() >= MIN_LEN
 }
 
-/// What the decoding of a log's blocks has shown.
+/// Records whether a log contains blocks, and where the last decodable one is.
+///
+/// An undecodable command before that block is corrupt. Those after it may instead have the
+/// encoding of a later hard fork, and a log without any block may belong to another program.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct DecodedBlocks {
     has_block: bool,
