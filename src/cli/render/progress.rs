@@ -160,8 +160,8 @@ impl Drop for ProgressBar {
     }
 }
 
-/// A thread that keeps a bar moving. While the position stands still or has passed the total, as
-/// during a sync, it shows the elapsed time instead of an estimate.
+/// A thread that keeps a bar moving. While the position does not advance or has passed the total,
+/// as during a sync, it shows the elapsed time instead of an estimate.
 #[derive(Debug)]
 struct Ticker {
     /// The thread ends when this is dropped.
