@@ -153,8 +153,8 @@ impl fmt::Display for Problem {
                 chain_block,
             } => write!(
                 f,
-                "the Raft log of {ids} has blocks up to {log_block}, but the op-nodes are at block \
-                 {chain_block}"
+                "the Raft log of {ids} has blocks up to {log_block}, but the highest op-node is \
+                 at block {chain_block}"
             ),
             ProblemCause::RaftOnOtherBranch { block, log_block } => write!(
                 f,

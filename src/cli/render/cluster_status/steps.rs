@@ -391,9 +391,9 @@ fn replay_blocks(
 ) -> RenderedStep {
     // op-node accepts the request for a block that its execution client then rejects.
     let text = format!(
-        "Replay blocks {first_block} to {last_block} to the op-node of {}, and then run `status` \
-         on each of the other hosts. If op-node has logged these blocks as invalid, follow \
-         {DISCARD_BLOCKS} instead",
+        "Read the log of op-node. If it calls the lost blocks invalid, follow {DISCARD_BLOCKS}. \
+         Otherwise replay blocks {first_block} to {last_block} to the op-node of {} before Raft \
+         drops them, and then run `status` on each of the other hosts",
         one_line(server.as_str())
     );
     let step = step(
