@@ -221,6 +221,9 @@ impl Settings {
         for setting in &self.from_file {
             names.extend(setting.name.strip_prefix("--"));
         }
+        if self.mentions(NETWORK_FLAG) {
+            names.push(NETWORK_FLAG);
+        }
         names
     }
 
@@ -315,21 +318,24 @@ impl Settings {
         let network = self
             .from_file
             .iter()
-            .rfind(|setting| setting.name.strip_prefix("--") == Some(NETWORK_FLAG));
+            .filter(|setting| canonical_name(&setting.name) == canonical_name(NETWORK_FLAG))
+            .max_by_key(|setting| is_flag(setting));
         for (index, release) in releases.iter().enumerate() {
             if self.rollup.is_some() && !release.flags.contains(ROLLUP_CONFIG_FLAG) {
                 selection.ignore("--rollup-config", IgnoreReason::Unsupported);
             }
             // A release may define a deprecated flag only to exit on it, which only a start shows.
             if release.hidden_flags.contains(NETWORK_FLAG)
-                && let Some(Setting {
-                    name,
-                    value: Value::Literal(value),
-                    ..
-                }) = network
+                && let Some(setting) = network
+                && let Value::Literal(value) = &setting.value
             {
-                let argument = format!("{name}={value}");
-                selection.releases[index].arguments.push(argument);
+                let assignment = format!("{}={value}", setting.name);
+                let settings = &mut selection.releases[index];
+                if is_flag(setting) {
+                    settings.arguments.push(assignment);
+                } else {
+                    settings.variables.push(assignment);
+                }
             }
         }
     }
@@ -341,8 +347,8 @@ impl Settings {
         }
         // If the file has no flag of another program, the chain's flags cannot be op-node's.
         let mut flags = self.from_file.iter().filter(|other| is_flag(other));
-        is_chain_flag(setting)
-            && flags.all(|flag| is_chain_flag(flag) || is_known_flag(flag, releases))
+        is_chain_flag(&setting.name)
+            && flags.all(|flag| is_chain_flag(&flag.name) || is_known_flag(flag, releases))
     }
 
     /// Returns the first flag of the file that is certainly op-conductor's, and that `release`, one
@@ -362,14 +368,25 @@ impl Settings {
     }
 
     /// Describes a flag that may belong to another program, or a variable that the newest release
-    /// would silently ignore although it is meant for it.
+    /// may silently ignore although it is meant for it.
     fn find_warning(&self, setting: &Setting, releases: &[Interface<'_>]) -> Option<String> {
         let Setting { name, line, .. } = setting;
         let newest = releases
             .last()
             .filter(|release| !release.flags.is_empty())?;
-        if newest.flag_of(setting).is_some() || self.is_verbatim(name) {
+        if self.is_verbatim(name) {
             return None;
+        }
+        if let Some(flag) = newest.flag_of(setting) {
+            // The chain's flags are hidden because op-conductor no longer needs their values.
+            let is_assumed =
+                !is_flag(setting) && newest.hidden_flags.contains(flag) && !is_chain_flag(flag);
+            return is_assumed.then(|| {
+                format!(
+                    "line {line} of the settings: the release hides --{flag}, and may no longer \
+                     read {name}"
+                )
+            });
         }
         if is_flag(setting) {
             return (!self.is_conductor_flag(setting, releases)).then(|| {
@@ -489,8 +506,8 @@ fn is_flag(setting: &Setting) -> bool {
 }
 
 /// Returns whether a flag selects the chain, or overrides the time of one of its forks.
-fn is_chain_flag(setting: &Setting) -> bool {
-    let name = setting.name.trim_start_matches('-');
+fn is_chain_flag(name: &str) -> bool {
+    let name = name.trim_start_matches('-');
     CHAIN_FLAGS.contains(&name) || name.starts_with("override.")
 }
 

@@ -130,6 +130,20 @@ fn network_is_passed_only_to_a_release_that_hides_it() {
 }
 
 #[test]
+fn variable_of_a_hidden_flag_is_passed_but_not_known_to_be_read() {
+    let mut release = Help::new(&["network", "raft.trailing-logs"]);
+    release.hidden_flags.clone_from(&release.flags);
+    for (variable, warning_count) in [
+        ("OP_CONDUCTOR_RAFT_TRAILING_LOGS=50000", 1),
+        ("OP_CONDUCTOR_NETWORK=op-mainnet", 0),
+    ] {
+        let selection = parse_settings(variable).select(&[release.interface()]);
+        assert_eq!(selection.releases[0].variables, [variable]);
+        assert_eq!(selection.warnings.len(), warning_count, "{variable}");
+    }
+}
+
+#[test]
 fn renamed_variable_is_a_warning_and_does_not_set_its_flag() {
     let mut renamed = Help::new(&["paused"]);
     renamed.variables = [("OP_CONDUCTOR_START_PAUSED".to_owned(), "paused".to_owned())].into();
