@@ -123,9 +123,9 @@ pub(crate) enum IgnoreReason {
 }
 
 impl IgnoreReason {
-    /// Returns whether most deployments have such settings, so that the user need not act.
+    /// Returns whether another value is tested in place of the setting.
     pub(super) fn is_routine(self) -> bool {
-        !matches!(self, IgnoreReason::NoValue | IgnoreReason::Unsupported)
+        matches!(self, IgnoreReason::SetByGate | IgnoreReason::Overridden)
     }
 }
 
