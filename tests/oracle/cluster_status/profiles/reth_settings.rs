@@ -6,7 +6,8 @@ use std::slice::from_ref;
 
 use super::deployment::Deployment;
 use super::scenarios::{
-    heal_or_follow_steps, kill_leader_client, leader_client_crash, restart_client,
+    accept_reported_replacements, heal_or_follow_steps, kill_leader_client, leader_client_crash,
+    restart_client,
 };
 use super::{Results, Scenario};
 use crate::cluster_status::cluster::client_head_number;
@@ -46,7 +47,7 @@ pub(super) fn check_all(op_reth: Profile) {
         ),
         (
             zero_threshold,
-            ("persistence threshold 0", crash_without_loss),
+            ("persistence threshold 0", crash_with_zero_threshold),
         ),
         (
             bound_node,
@@ -64,10 +65,12 @@ pub(super) fn check_all(op_reth: Profile) {
     results.finish();
 }
 
-fn crash_without_loss(deployment: &mut Deployment) {
+/// op-reth writes a block only after op-node has published it, so the last block can be lost.
+fn crash_with_zero_threshold(deployment: &mut Deployment) {
     let leader = kill_leader_client(deployment);
     restart_client(deployment, &leader);
     heal_or_follow_steps(deployment);
+    assert!(accept_reported_replacements(deployment, &leader) <= 1);
 }
 
 fn roll_back_follower(deployment: &mut Deployment) {

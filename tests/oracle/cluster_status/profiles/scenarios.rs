@@ -47,17 +47,21 @@ fn first_start(deployment: &mut Deployment) {
 
     if deployment.profile().has_batcher {
         deployment.cluster.devnet.start_batcher();
-        deployment.wait_until("the safe head to move", |deployment| {
-            let status = rpc::call(
-                &deployment.cluster.devnet.node_url(0),
-                "optimism_syncStatus",
-            );
-            status.is_some_and(|status| status["safe_l2"]["number"] != 0)
-        });
+        wait_for_safe_head(deployment, 1);
     }
     if let Some(number) = deployment.profile().karst_block {
         wait_for_upgrade_block(deployment, number);
     }
+}
+
+fn wait_for_safe_head(deployment: &mut Deployment, number: u64) {
+    deployment.wait_until("the safe head to move", |deployment| {
+        let status = rpc::call(
+            &deployment.cluster.devnet.node_url(0),
+            "optimism_syncStatus",
+        );
+        status.is_some_and(|status| status["safe_l2"]["number"].as_u64() >= Some(number))
+    });
 }
 
 /// Waits for the first block of an upgrade, and asserts that it has upgrade transactions.
@@ -228,15 +232,36 @@ pub(super) fn leader_client_crash(deployment: &mut Deployment) {
     }
     restart_client(deployment, &leader);
     heal_or_follow_steps(deployment);
+    if accept_reported_replacements(deployment, &leader) > 0 {
+        // After such reorgs, op-reth can stop including the payments. A restart rebuilds its pool.
+        rolling_restart(deployment);
+    }
+}
 
-    let replaced = deployment.ledger.take_replaced_numbers();
-    if !replaced.is_empty() {
+/// Waits until no more blocks are replaced, and asserts that `status` on `host` reports each
+/// replacement. Returns the number of blocks in the first one.
+///
+/// If op-batcher has already sent replaced blocks to L1, they return, and replace their successors.
+pub(super) fn accept_reported_replacements(deployment: &mut Deployment, host: &str) -> usize {
+    const MAX_REPLACEMENTS: usize = 5;
+
+    let mut first_count = None;
+    for _ in 0..=MAX_REPLACEMENTS {
+        let replaced = deployment.ledger.take_replaced_numbers();
+        if replaced.is_empty() {
+            return first_count.unwrap_or(0);
+        }
+        first_count.get_or_insert(replaced.len());
         deployment.note(format!("op-node REPLACED the blocks {replaced:?}"));
         let report = deployment
             .cluster
-            .report(Viewpoint::ServerWithMembersFile(&leader));
+            .report(Viewpoint::ServerWithMembersFile(host));
         assert!(!report.replaced_blocks.unwrap().is_empty());
+        if deployment.profile().has_batcher {
+            wait_for_safe_head(deployment, deployment.ledger.highest_number());
+        }
     }
+    panic!("op-node keeps replacing blocks");
 }
 
 /// Restarts the leader's client, and keeps its op-node stopped until another server leads.
