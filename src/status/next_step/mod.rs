@@ -105,6 +105,20 @@ pub(crate) fn is_leader_producing(view: &ClusterView<'_>, status: &ClusterStatus
         && !may_be_stuck
 }
 
+/// Returns whether there is no leader, and the voters with a valid Raft address are not a quorum.
+fn do_addresses_prevent_election(view: &ClusterView<'_>, status: &ClusterStatus) -> bool {
+    let valid = view.voters().filter(|voter| {
+        let mut problems = status.problems.iter();
+        !problems.any(|problem| {
+            matches!(
+                problem.cause,
+                ProblemCause::WrongRaftAddress | ProblemCause::RaftAddressChanged { .. }
+            ) && problem.affects(voter)
+        })
+    });
+    view.leader.is_none() && valid.count() < view.quorum()
+}
+
 /// Returns the actions that may solve a problem, with the best one first. There is none if a later
 /// problem has a more useful one.
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -146,6 +160,9 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             if view.leader.is_none() && view.voters().any(|server| server.response().is_none()) =>
         {
             Vec::new()
+        }
+        ProblemCause::WrongRaftAddress if do_addresses_prevent_election(view, status) => {
+            vec![Action::FollowRunbook(Runbook::RecoverAddresses)]
         }
         ProblemCause::WrongRaftAddress => vec![Action::FollowRunbook(Runbook::ChangeAddress)],
         ProblemCause::RaftAddressChanged { .. } => update_raft_address(view, &affected),

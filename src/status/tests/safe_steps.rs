@@ -207,3 +207,18 @@ fn wrong_address_of_a_nonvoter_does_not_block_a_failover() {
         .halted()
         .assert_confirmed_step(transfer_from_a_to("b"));
 }
+
+#[test]
+fn wrong_addresses_of_a_quorum_need_a_recovery_only_without_a_leader() {
+    let mut cluster = Cluster::healthy();
+    for id in ["b", "c"] {
+        cluster = cluster.server(id, |server| {
+            server.member.as_mut().unwrap().address = "0.0.0.0:50050".to_owned();
+        });
+    }
+    cluster.assert_step(Action::FollowRunbook(Runbook::ChangeAddress));
+    cluster
+        .halted()
+        .leader(None)
+        .assert_step(Action::FollowRunbook(Runbook::RecoverAddresses));
+}
