@@ -93,6 +93,10 @@ fn survives(world: &World, failure: Fault, failed: &[usize], survivors: &[usize]
         let is_transfer_excused = failure == Fault::NodeCrash && failed.len() > 1;
         if is_transfer_excused {
             future.transfer_kind = TransferKind::RoundRobin;
+            // That kind of transfer would itself fail on a voter that awaits replication.
+            for member in &mut future.clusters[0].members {
+                member.retry_at_ms = 0;
+            }
         }
         if !produces_steadily(&mut future) {
             return false;

@@ -356,6 +356,8 @@ impl WatchedCluster<'_> {
     }
 
     fn reorganize(&mut self) -> Result<(), Violation> {
+        // A watcher recognizes a reorg only if it has seen the earlier head.
+        self.wait_for_watchers(NOTICE_MS)?;
         let first = self.choose_first_removed();
         self.change(format!("L1 reorganizes, which orphans {first}"), |world| {
             stop_sequencers(world);

@@ -163,6 +163,24 @@ impl WatchedCluster<'_> {
         self.wait_until(limit_ms, has_post).map(drop)
     }
 
+    /// Lets time pass until each watcher has polled its client after its start, or for `limit_ms`.
+    pub(super) fn wait_for_watchers(&mut self, limit_ms: u64) -> Result<(), Violation> {
+        const POLL_MS: u64 = 1_000;
+
+        for _ in 0..limit_ms / POLL_MS {
+            let have_started = self.watchers.keys().all(|server| {
+                self.lines[server]
+                    .iter()
+                    .any(|line| line["event"] == "started")
+            });
+            self.pass(POLL_MS)?;
+            if have_started {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Makes a watcher run on each host on which op-node or op-conductor runs.
     fn follow_hosts(&mut self) {
         for server in self.access.servers.clone() {
