@@ -381,7 +381,9 @@ impl Watcher<'_> {
                 self.next_pass = Instant::now() + REFUSAL_INTERVAL;
                 Err(obstacle)
             }
-            Some(obstacle @ (Obstacle::OpNodeDown(_) | Obstacle::OpNodeStarting)) => {
+            Some(obstacle @ (Obstacle::OpNodeDown(_) | Obstacle::OpNodeStarting))
+                if outcome.imported.is_none() =>
+            {
                 self.next_pass = Instant::now() + RETRY_INTERVAL;
                 Err(obstacle)
             }

@@ -10,6 +10,7 @@ use crate::replay::tests::{info, power_failure, replay_to};
 use crate::state::raft_chain::tests::block;
 use crate::state::saved_blocks::Amount;
 use crate::state::watcher_record::{RECORD_FILE, WatcherRecord};
+use crate::status::observation::NoResponse;
 
 /// Passes a watcher to `test` whose polls make no pass, however long the test takes.
 fn with_watcher(client: u64, op_node: u64, test: impl FnOnce(&mut Watcher<'_>)) {
@@ -213,4 +214,33 @@ fn fault_is_logged_again_once_it_has_outlasted_the_startup() {
             assert_eq!(lines.try_iter().count(), line_count);
         }
     });
+}
+
+#[test]
+fn lost_request_delays_the_next_replay_only_if_no_block_was_imported() {
+    let mock = MockReplay::new(&[8], &[NO_HEAD, 8]);
+    let chain = mock.chain();
+    let situation = power_failure();
+    let plan = decide(&situation).unwrap();
+    let blocks = BlockRange { first: 8, last: 8 };
+    let posting = Posting {
+        replay: &mock.replay,
+        chain: &chain,
+        blocks,
+        accepts_doubt: true,
+        progress: &(),
+    };
+    for imported in [None, Some(blocks)] {
+        let trace = chain.trace(8, Amount::UNLIMITED).unwrap();
+        let mut outcome = posting.run(trace, info(block(7))).unwrap();
+        outcome.imported = imported;
+        outcome.obstacle = Some(Obstacle::OpNodeDown(NoResponse::Timeout));
+        collect_events(&mock.replay, |watcher| {
+            let planned = watcher.next_pass;
+            watcher
+                .note_outcome(&situation, &plan, outcome)
+                .unwrap_err();
+            assert_eq!(watcher.next_pass == planned, imported.is_some());
+        });
+    }
 }
