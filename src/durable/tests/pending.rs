@@ -124,6 +124,7 @@ fn malformed_journal_is_an_error_only_in_a_trusted_stage() {
     let stage = dir.path().join(".op-conductor-init-x");
     fs::create_dir(&stage).unwrap();
     fs::write(stage.join("journal.json"), "{").unwrap();
+    set_mode(&stage, 0o755);
     assert_untrusted_and_unknown(dir.path());
 
     set_mode(&stage, 0o700);

@@ -47,15 +47,15 @@ fn modes_do_not_depend_on_the_umask() {
         // Run every command that creates files.
         let script = format!(
             "umask {umask}; set -e; chmod -R u=rwX,go=rX state/*/snapshots
-            $0 generate {} --output-dir generated
-            $0 backup --state-dir state --backup-dir backups; mv backups/* backup
-            $0 backup --state-dir state --backup-dir backups --archive; mv backups/* backup.tar.zst
-            $0 restore --force --state-dir restored --backup-dir backup.tar.zst
-            $0 recover plan state/a state/b state/c --initial-leader a --output plan.json
-            $0 recover apply plan.json --output-dir recovered
-            $0 salvage --state-dir state/a --output-dir salvaged
-            $0 compact --state-dir state --output-dir compacted
-            $0 log export --state-dir state/a | $0 log import --state-dir imported/a -",
+            \"$0\" generate {} --output-dir generated
+            \"$0\" backup --state-dir state --backup-dir backups; mv backups/* backup
+            \"$0\" backup --state-dir state --backup-dir backups --archive; mv backups/* backup.tar.zst
+            \"$0\" restore --force --state-dir restored --backup-dir backup.tar.zst
+            \"$0\" recover plan state/a state/b state/c --initial-leader a --output plan.json
+            \"$0\" recover apply plan.json --output-dir recovered
+            \"$0\" salvage --state-dir state/a --output-dir salvaged
+            \"$0\" compact --state-dir state --output-dir compacted
+            \"$0\" log export --state-dir state/a | \"$0\" log import --state-dir imported/a -",
             THREE_SERVER_FLAGS.join(" ")
         );
         launcher("sh")

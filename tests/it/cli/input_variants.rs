@@ -76,6 +76,8 @@ impl Workspace {
         };
         fs::create_dir(workspace.path("bin")).unwrap();
         symlink(PROGRAM, workspace.path("bin/oci")).unwrap();
+        // The rows do not quote `$F`, and the path of the checkout can contain a space.
+        symlink(INPUT_FILES, workspace.path("files")).unwrap();
         workspace
             .bash(SETUP_SCRIPT, workspace.root.path())
             .capture_lossy()
@@ -100,10 +102,10 @@ impl Workspace {
             ("TZ", "UTC"),
             ("N", nodes),
             ("I", "n1,n2,n3"),
-            ("F", INPUT_FILES),
             ("R", &self.client_url),
         ]);
-        bash.env("S", self.path("state"))
+        bash.env("F", self.path("files"))
+            .env("S", self.path("state"))
             .env("L", self.path("log/n2"))
             .env("K", self.path("backups"));
         bash.env("B", self.path("backups/raft-backup-20261123-030000"));

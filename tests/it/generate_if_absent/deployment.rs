@@ -33,7 +33,7 @@ fn state_env_for(volume: &Volume, peers_file: &Path) -> String {
             text.contains(&format!("\n{VARIABLE_PREFIX}{name}='")),
             "{name} must be quoted, because a shell reads the file"
         );
-        text += &format!("{VARIABLE_PREFIX}{name}={value}\n");
+        text += &format!("{VARIABLE_PREFIX}{name}='{value}'\n");
     }
     text
 }

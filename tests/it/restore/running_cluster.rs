@@ -127,10 +127,11 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
     };
 
     // Commands that do not replace the member's state send no request.
+    fs::copy(V3_PAYLOAD_PATH, host.dir.join("head.ssz")).unwrap();
     let nodes = addresses.join(",");
     let generate = format!(
         "generate --nodes {nodes} --server-ids a,b,c --initial-leader a --unsafe-head \
-         {V3_PAYLOAD_PATH} --output-dir state"
+         head.ssz --output-dir state"
     );
     host.run(&generate).expect_exit(0);
     host.run("backup state backups").expect_exit(0);
@@ -216,9 +217,10 @@ fn count_library_connections(enabled_option: &str) -> usize {
         dir: temp.path(),
         rpc_port,
     };
+    fs::copy(V3_PAYLOAD_PATH, host.dir.join("head.ssz")).unwrap();
     host.run(&format!(
         "generate --nodes {} --server-ids a,b,c --initial-leader a --unsafe-head \
-         {V3_PAYLOAD_PATH} --output-dir state",
+         head.ssz --output-dir state",
         mock.addresses.join(",")
     ))
     .expect_exit(0);
