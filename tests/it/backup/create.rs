@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use op_conductor_init::backup::Error;
 use op_conductor_init::state::{StateDir, lock};
 
@@ -233,15 +234,15 @@ fn single_server_is_stored_in_a_directory_named_after_it() {
 #[test]
 fn backups_in_the_same_second_get_distinct_names() {
     let (_dir, state, backups) = cluster_with_snapshots();
-    let mut names: Vec<PathBuf> = (0..4).map(|_| back_up(&state, &backups, &[])).collect();
-    names.dedup();
-    assert_eq!(names.len(), 4);
-    assert!(
-        names
-            .iter()
-            .any(|name| name.to_str().unwrap().ends_with("-2")),
-        "{names:?}"
-    );
+    // On a busy host, two backups never begin in one second, so the next names are taken beforehand.
+    let now = Timestamp::now();
+    for seconds in 0..300 {
+        let name = (now + Duration::from_secs(seconds)).strftime("raft-backup-%Y%m%d-%H%M%S");
+        fs::create_dir_all(backups.join(name.to_string())).unwrap();
+    }
+    let first = back_up(&state, &backups, &[]);
+    assert!(first.to_str().unwrap().ends_with("-2"), "{first:?}");
+    assert_ne!(back_up(&state, &backups, &[]), first);
 }
 
 /// Cron starts the backups of all hosts in the same second, and they may be collected in one
