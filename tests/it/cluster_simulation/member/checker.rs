@@ -247,6 +247,14 @@ impl Attempt<'_> {
     /// Returns whether a transfer goes to a standby that visibly lacks L1 or is syncing. A failover
     /// may end the resulting halt. Moving leadership back needs no check.
     fn is_target_unready(&self, world: &World, transfer: &Call) -> bool {
+        // On a standby site, the new leader starts no sequencer, so only Raft must be ready.
+        let voters = world.clusters[0].voters();
+        if voters
+            .iter()
+            .all(|&voter| is_paused(world, voter) && !world.is_producing(voter))
+        {
+            return false;
+        }
         let first_leader = self.history.first().clusters[0].leader;
         find_defects(world, self.access).iter().any(|defect| {
             let server = defect.process.server();

@@ -11,7 +11,7 @@ use crate::cluster_simulation::run::{Run, Violation, elements};
 use crate::cluster_simulation::scenario::{Scenario, Setup, Timeline};
 use crate::cluster_simulation::situation::note_world;
 use crate::cluster_simulation::truth::produces_steadily;
-use crate::common::simulated_cluster::{Layout, Process, SimulatedCluster, World};
+use crate::common::simulated_cluster::{Layout, Liveness, Process, SimulatedCluster, World};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -197,8 +197,18 @@ impl PauseTask {
         if execution.exit_status.is_some() && is_unlisted {
             return Err(Violation::safety("call is not listed", execution.result()));
         }
+        let mut missed = self.missed_servers(history);
+        // If a server crashes in the tick of its call, no recorded moment shows the effect.
+        missed.retain(|&server| {
+            let conductor = Process::Conductor(server);
+            let was_called = execution
+                .changes
+                .iter()
+                .any(|change| change.call.process == conductor);
+            !was_called || history.last().liveness(conductor) == Liveness::Running
+        });
         if execution.exit_status == Some(0)
-            && let Some(server) = self.missed_servers(history).first()
+            && let Some(server) = missed.first()
         {
             return Err(Violation::safety("success is not true", server));
         }
