@@ -342,7 +342,11 @@ impl Roster {
                 .iter()
                 .flat_map(|target| &target.listings)
                 .any(|listing| self.members.iter().any(|member| member.id == listing.id));
-        if are_names_raft_ids {
+        // `member add` lists its new server beside bare URLs, which must still be paired.
+        let has_listed_leftover = leftovers
+            .iter()
+            .any(|&index| self.targets[index].is_listed());
+        if are_names_raft_ids && has_listed_leftover {
             for &index in leftovers {
                 if evidence[index].listed.is_none()
                     && let [listing] = self.targets[index].listings.as_slice()
@@ -756,6 +760,16 @@ mod tests {
         let roster = roster_from(targets_on([1, 11, 12]), &[leader.clone(), leader, follower]);
         assert_eq!(describe(&roster)[0], "n1=127.0.0.11:8547");
         assert_eq!(contacts(&roster)[2].conductor, own_address);
+    }
+
+    #[test]
+    fn forwarded_port_is_paired_although_another_server_is_listed() {
+        let leader = response(&SEPARATE_HOSTS, Some("n1"));
+        let mut targets = targets_on([1, 2, 3]);
+        targets[2].listings = vec![leader.members[2].clone()];
+        let contacts = contacts(&roster_from(targets, &[leader]));
+        assert_eq!(contacts[1].id.as_deref(), Some("n2"));
+        assert_eq!(contacts[1].identity, Identity::Assumed);
     }
 
     #[test]
