@@ -179,7 +179,12 @@ impl WatchedCluster<'_> {
             self.log(format!("the watchers need not recover: {excuse}"));
             return Ok(false);
         }
-        if !self.wait_until(RECOVERY_MS, |world| runs_everywhere(world, head))? {
+        // A lost request ends a replay, which continues only once the client has stalled again.
+        let limit_ms = match self.access.fault {
+            Some(AccessFault::Lossy) => 4 * RECOVERY_MS,
+            _ => RECOVERY_MS,
+        };
+        if !self.wait_until(limit_ms, |world| runs_everywhere(world, head))? {
             let detail = format!("not every server follows a chain with {head}");
             return Err(Violation::usefulness("no unattended recovery", detail));
         }
