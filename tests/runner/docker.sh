@@ -65,7 +65,7 @@ list_leftovers() {
     list_test_objects | while read -r name kind id; do
         name=${name#op-conductor-init/}
         name=${name#oci}
-        [ -e "/proc/${name%%-*}" ] || echo "$kind $id"
+        kill -0 "${name%%-*}" 2>/dev/null || [ -e "/proc/${name%%-*}" ] || echo "$kind $id"
     done
 }
 
