@@ -16,7 +16,7 @@ const MAX_EVIDENCE_AGE_MS: u64 = 7_000;
 const SAVED_AFTER_START_MS: u64 = 1_500;
 /// The same after the last new block of its client. It covers the longest stall and a poll.
 const SAVED_AFTER_STALL_MS: u64 = 8_000;
-/// The same for a block that arrives during a stall. It covers a pass and the pause after it.
+/// The time after a block's timestamp by which the watcher of a stalled client must have saved it.
 const SAVED_IN_STALL_MS: u64 = 3_000;
 /// The most posts of one block to one op-node, which are five attempts with one repetition each.
 const MAX_POSTS_OF_A_BLOCK: usize = 10;

@@ -238,8 +238,8 @@ pub(super) fn leader_client_crash(deployment: &mut Deployment) {
     }
 }
 
-/// Waits until no more blocks are replaced, and asserts that `status` on `host` reports each
-/// replacement. Returns the number of blocks in the first one.
+/// Waits until no more blocks are replaced, and asserts that `status` on `host` reports replaced
+/// blocks. Returns the number of blocks in the first replacement.
 ///
 /// If op-batcher has already sent replaced blocks to L1, they return, and replace their successors.
 pub(super) fn accept_reported_replacements(deployment: &mut Deployment, host: &str) -> usize {
