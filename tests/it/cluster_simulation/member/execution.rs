@@ -127,6 +127,8 @@ pub(crate) struct SentChange {
     pub(crate) before: World,
     /// Whether another operator changed the members while the call was on its way.
     pub(super) was_overtaken: bool,
+    /// Whether the interruption kept the process from executing the call.
+    pub(super) was_dropped: bool,
 }
 
 /// One run of `member`.
@@ -146,7 +148,7 @@ impl Execution {
         self.report["result"].as_str().unwrap_or("none")
     }
 
-    fn record(&mut self, call: &Call, world: &World, was_overtaken: bool) {
+    fn record(&mut self, call: &Call, world: &World, was_overtaken: bool, was_dropped: bool) {
         // A removal with an impossible version changes nothing, and its refusal names the version.
         let is_impossible = call.params[1].as_u64() > Some(u32::MAX.into());
         if call.method == "conductor_removeServer" && is_impossible {
@@ -156,6 +158,7 @@ impl Execution {
                 call: call.clone(),
                 before: world.clone(),
                 was_overtaken,
+                was_dropped,
             });
         }
     }
@@ -179,7 +182,15 @@ pub(crate) fn execute(
         let due = pending.take_if(|interruption| interruption.is_due(call));
         let interference = due.and_then(|interruption| interruption.strike(world));
         execution.was_interrupted |= due.is_some();
-        execution.record(call, world, world.clusters[0].members_index != version);
+        let was_overtaken = world.clusters[0].members_index != version;
+        let was_dropped = matches!(
+            interference,
+            Some(Interference::Fail {
+                takes_effect: false,
+                ..
+            })
+        );
+        execution.record(call, world, was_overtaken, was_dropped);
         interference
     });
 

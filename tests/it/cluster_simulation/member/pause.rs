@@ -204,7 +204,7 @@ impl PauseTask {
             let was_called = execution
                 .changes
                 .iter()
-                .any(|change| change.call.process == conductor);
+                .any(|change| change.call.process == conductor && !change.was_dropped);
             !was_called || history.last().liveness(conductor) == Liveness::Running
         });
         if execution.exit_status == Some(0)
