@@ -239,19 +239,19 @@ pub(super) fn leader_client_crash(deployment: &mut Deployment) {
 }
 
 /// Waits until no more blocks are replaced, and asserts that `status` on `host` reports replaced
-/// blocks. Returns the number of blocks in the first replacement.
+/// blocks. Returns their total number.
 ///
 /// If op-batcher has already sent replaced blocks to L1, they return, and replace their successors.
 pub(super) fn accept_reported_replacements(deployment: &mut Deployment, host: &str) -> usize {
     const MAX_REPLACEMENTS: usize = 5;
 
-    let mut first_count = None;
+    let mut count = 0;
     for _ in 0..=MAX_REPLACEMENTS {
         let replaced = deployment.ledger.take_replaced_numbers();
         if replaced.is_empty() {
-            return first_count.unwrap_or(0);
+            return count;
         }
-        first_count.get_or_insert(replaced.len());
+        count += replaced.len();
         deployment.note(format!("op-node REPLACED the blocks {replaced:?}"));
         let report = deployment
             .cluster
