@@ -230,9 +230,7 @@ impl Undo {
             let mark = destinations.targets.entry_name(id, COPY_MARK_FILE);
             let current_mark = replacement.root().locate_after_recovery(&mark);
             // A mark that the old state lacks shows that the interrupted undo found it outdated.
-            if has_entry(&current_mark)?
-                && read_mark(&current_mark) != read_mark(&kept.path.join(mark))
-            {
+            if has_entry(&current_mark)? && !is_same_mark(&current_mark, &kept.path.join(mark)) {
                 outdated_ids.push(id.clone());
             }
         }
@@ -305,10 +303,16 @@ fn verify_old_state(
     verify_stage(stage, destinations, progress)
 }
 
-/// Returns the content of a copy mark, or `None` if it is missing or unreadable.
-fn read_mark(path: &Path) -> Option<Vec<u8>> {
+/// Returns whether two copy marks can be read, and are equal.
+fn is_same_mark(current: &Path, old: &Path) -> bool {
     const MAX_MARK_LEN: u64 = 4096;
-    read_file(path, MAX_MARK_LEN).ok()
+    match (
+        read_file(current, MAX_MARK_LEN),
+        read_file(old, MAX_MARK_LEN),
+    ) {
+        (Ok(current), Ok(old)) => current == old,
+        _ => false,
+    }
 }
 
 /// Describes the verified servers as the manifest of a backup would.
@@ -347,4 +351,19 @@ fn has_entry(path: &Path) -> Result<bool, IoError> {
 
 fn is_same_directory(one: &Path, other: &Path) -> bool {
     matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreadable_mark_differs_from_a_missing_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let mark = dir.path().join(COPY_MARK_FILE);
+        assert!(!is_same_mark(dir.path(), &mark));
+
+        std::fs::write(&mark, "{}").unwrap();
+        assert!(is_same_mark(&mark, &mark));
+    }
 }
