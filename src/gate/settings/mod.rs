@@ -315,18 +315,17 @@ impl Settings {
 
     /// Adds the settings that select the chain to `selection`, for releases that are dropping them.
     fn select_chain(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
-        let network = self
-            .from_file
-            .iter()
-            .filter(|setting| canonical_name(&setting.name) == canonical_name(NETWORK_FLAG))
-            .max_by_key(|setting| is_flag(setting));
+        let network = self.from_file.iter().enumerate().find(|(index, setting)| {
+            canonical_name(&setting.name) == canonical_name(NETWORK_FLAG)
+                && !self.is_overridden(*index)
+        });
         for (index, release) in releases.iter().enumerate() {
             if self.rollup.is_some() && !release.flags.contains(ROLLUP_CONFIG_FLAG) {
                 selection.ignore("--rollup-config", IgnoreReason::Unsupported);
             }
             // A release may define a deprecated flag only to exit on it, which only a start shows.
             if release.hidden_flags.contains(NETWORK_FLAG)
-                && let Some(setting) = network
+                && let Some((_, setting)) = network
                 && let Value::Literal(value) = &setting.value
             {
                 let assignment = format!("{}={value}", setting.name);

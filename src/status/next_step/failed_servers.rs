@@ -105,12 +105,10 @@ fn repair_remote_servers(
         return Some(restore_quorum(view));
     }
     // A wrong address explains why the responding voters elect no leader without this one.
-    let has_wrong_address = status.problems.iter().any(|problem| {
-        matches!(
-            problem.cause,
-            ProblemCause::WrongRaftAddress | ProblemCause::RaftAddressChanged { .. }
-        )
-    });
+    let has_wrong_address = status
+        .problems
+        .iter()
+        .any(|problem| problem.cause.is_invalid_raft_address());
     if !has_wrong_address && let Some(action) = check_election(view) {
         return Some(action);
     }

@@ -109,12 +109,7 @@ pub(crate) fn is_leader_producing(view: &ClusterView<'_>, status: &ClusterStatus
 fn do_addresses_prevent_election(view: &ClusterView<'_>, status: &ClusterStatus) -> bool {
     let valid = view.voters().filter(|voter| {
         let mut problems = status.problems.iter();
-        !problems.any(|problem| {
-            matches!(
-                problem.cause,
-                ProblemCause::WrongRaftAddress | ProblemCause::RaftAddressChanged { .. }
-            ) && problem.affects(voter)
-        })
+        !problems.any(|problem| problem.cause.is_invalid_raft_address() && problem.affects(voter))
     });
     view.leader.is_none() && valid.count() < view.quorum()
 }

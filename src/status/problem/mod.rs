@@ -374,6 +374,14 @@ impl ProblemCause {
         )
     }
 
+    /// Returns whether the Raft address in the membership does not lead to the server.
+    pub(crate) fn is_invalid_raft_address(&self) -> bool {
+        matches!(
+            self,
+            ProblemCause::WrongRaftAddress | ProblemCause::RaftAddressChanged { .. }
+        )
+    }
+
     /// Returns whether this problem alone makes `member resume` refuse every server. A resume must
     /// also pass the final check, which looks for sequencers that Raft does not control.
     pub(crate) fn forbids_resume(&self) -> bool {
