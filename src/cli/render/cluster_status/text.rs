@@ -461,9 +461,20 @@ fn quorum_line(quorum: Quorum, status: &ClusterStatus, observations: &Observatio
     let tolerance = quorum
         .fault_tolerance
         .map_or_else(|| "unknown".to_owned(), |count| count.to_string());
+    // A paused or unhealthy voter is not ready, but still votes. Too few ready voters must therefore
+    // not read as a lost quorum.
+    let running_voters = status.servers.iter().filter(|server| {
+        server.membership == MemberKind::Voter && server.conductor.is_up() == Some(true)
+    });
+    let has_quorum = status.leader.is_some() && running_voters.count() >= quorum.required;
+    let remark = if has_quorum && quorum.ready < quorum.required && unchecked.is_empty() {
+        "but Raft has a leader".to_owned()
+    } else {
+        format!("{} required", quorum.required)
+    };
     let line = format!(
-        "Quorum: {} of {voters} ready{unchecked}, {} required. Fault tolerance: {tolerance}",
-        quorum.ready, quorum.required
+        "Quorum: {} of {voters} ready{unchecked}, {remark}. Fault tolerance: {tolerance}",
+        quorum.ready
     );
 
     let unseen_followers = assumed_ready(status, observations);
