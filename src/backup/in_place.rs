@@ -1,7 +1,7 @@
 //! Compares a directory that was verified as state with the manifest that it may have.
 //!
 //! In a backup, a mismatch is corruption. But operators also copy a backup into the storage
-//! directory by hand, and op-conductor then changes the files while the manifest stays.
+//! directory manually, and op-conductor then changes the files while the manifest stays.
 
 use std::path::Path;
 
@@ -112,7 +112,7 @@ fn has_advanced(backup: &Backup, report: &Report) -> bool {
 
 fn changed_copy_warning(mismatch: &str) -> Finding {
     let message = format!(
-        "either this backup is corrupt, or it was copied by hand and op-conductor has used it \
+        "either this backup is corrupt, or it was copied manually and op-conductor has used it \
          since ({mismatch})"
     );
     let hint = format!(

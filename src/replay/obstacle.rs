@@ -68,7 +68,7 @@ pub(crate) enum Obstacle {
     // The cluster.
     #[error("the members of the cluster are not known")]
     MembersUnknown,
-    #[error("op-conductor on {server} does not respond as a member of this cluster")]
+    #[error("op-conductor on {server} does not respond, or is not in this cluster")]
     MemberUnreachable { server: String },
     #[error("op-conductor on {server} is paused")]
     ConductorPaused { server: String },

@@ -211,7 +211,7 @@ fn unreachable_member_is_named_with_its_address_until_it_responds() {
     let mut watcher = host.start_watcher();
     let address = host.conductor_url(2).replace("http://", "");
     let message =
-        format!("op-conductor on c does not respond as a member of this cluster (tried {address})");
+        format!("op-conductor on c does not respond, or is not in this cluster (tried {address})");
     let report = host.wait_for("message", &message).expect_exit(0).json();
     assert_eq!(report["state"], "saves_only");
     assert!(report["hint"].as_str().unwrap().contains("--members"));

@@ -118,7 +118,7 @@ fn describe(event: &Event, replay: &Replay, saved_dir: &Path, uptime: Duration) 
 
 fn saves_only(reason: &Reason, uptime: Duration) -> String {
     if is_part_of_startup(reason.id(), uptime) {
-        format!("saves only for now: {}", reason.message)
+        format!("saves only (normal just after a boot): {}", reason.message)
     } else {
         format!("saves only: {}", describe_reason(reason))
     }
