@@ -164,7 +164,10 @@ impl World {
     /// Appends the empty entries of a long rotation, so that the logs of all servers that hear from
     /// the leader lose their blocks. The snapshots keep the unsafe head.
     pub(crate) fn push_blocks_out_of_logs(&mut self, cluster: usize) {
-        for _ in 0..2 * self.trailing_logs.unwrap() {
+        // Each new entry rewrites the log file while requests wait, so the log must stay short.
+        let trailing_logs = self.trailing_logs.unwrap().min(100);
+        self.trailing_logs = Some(trailing_logs);
+        for _ in 0..2 * trailing_logs {
             self.append_to_log(cluster, Content::Noop);
         }
     }
