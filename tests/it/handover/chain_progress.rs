@@ -305,7 +305,7 @@ fn quiet_rollback_names_the_blocks_that_it_abandons() {
     let mut args = network.handover_args();
     args.push("--quiet".to_owned());
     let stderr = run_until_timeout(&args).stderr;
-    let (_, parent) = *network.state().starts().last().unwrap();
+    let (_, parent) = *network.state().starts().last().expect(&stderr);
     assert!(
         stderr.contains(&format!("blocks {} to", parent + 1)) && stderr.contains("still publish"),
         "{stderr}"
