@@ -32,7 +32,7 @@ build_everything() {
 run_default_tiers() {
     cat <<'END'
 Running tiers 1 and 2: the tests of `cargo test`, then the round trip with real hashicorp/raft and op-conductor.
-This takes about 15 minutes from a fresh clone on two cores.
+This takes about 20 minutes on two cores, half of it for the first build.
 It needs Go and Docker. As root on Debian, it installs and starts them. Without them, run `cargo test`.
 END
     need_round_trip_prerequisites
