@@ -118,6 +118,11 @@ impl<'a> ClusterView<'a> {
             >= self.quorum()
     }
 
+    /// Returns whether the leader is known, and a quorum of the voters is seen to be up.
+    pub(crate) fn has_leader_with_quorum(&self) -> bool {
+        self.leader.is_some() && self.is_quorum_up()
+    }
+
     pub(super) fn is_leader(&self, server: &ServerObservation) -> bool {
         self.leader.is_some_and(|leader| leader.id == server.id)
     }

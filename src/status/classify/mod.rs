@@ -251,7 +251,7 @@ fn state_while_producing(view: &ClusterView<'_>, problems: &[Problem]) -> State 
     }
     // A leader needs a quorum to produce blocks. If fewer voters are in sight, the fault may well
     // lie with this host's view, as behind a forwarded port.
-    if view.leader.is_none() || !view.is_quorum_up() {
+    if !view.has_leader_with_quorum() {
         return State::Unknown;
     }
     if problems.is_empty() {

@@ -13,6 +13,7 @@ use crate::status::cluster_status::{
     BlockProduction, ClassifiedServer, ClusterStatus, ConductorState, MemberKind, NotChecked,
     OptionalCheck, Quorum, RaftRole, State,
 };
+use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{Identity, NoResponse, Observations, ServerObservation};
 use crate::status::problem::{Age, Problem, ProblemCause};
 
@@ -463,10 +464,7 @@ fn quorum_line(quorum: Quorum, status: &ClusterStatus, observations: &Observatio
         .map_or_else(|| "unknown".to_owned(), |count| count.to_string());
     // A paused or unhealthy voter is not ready, but still votes. Too few ready voters must therefore
     // not read as a lost quorum.
-    let running_voters = status.servers.iter().filter(|server| {
-        server.membership == MemberKind::Voter && server.conductor.is_up() == Some(true)
-    });
-    let has_quorum = status.leader.is_some() && running_voters.count() >= quorum.required;
+    let has_quorum = ClusterView::new(observations).has_leader_with_quorum();
     let remark = if has_quorum && quorum.ready < quorum.required && unchecked.is_empty() {
         "but Raft has a leader".to_owned()
     } else {
