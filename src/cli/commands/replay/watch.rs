@@ -118,7 +118,10 @@ fn describe(event: &Event, replay: &Replay, saved_dir: &Path, uptime: Duration) 
 
 fn saves_only(reason: &Reason, uptime: Duration) -> String {
     if is_part_of_startup(reason.id(), uptime) {
-        format!("saves only (normal just after a boot): {}", reason.message)
+        format!(
+            "saves only (normal if a server is still starting): {}",
+            reason.message
+        )
     } else {
         format!("saves only: {}", describe_reason(reason))
     }
