@@ -23,6 +23,8 @@ use crate::common::{CLUSTER_SLOTS, SplitMix, assert_no_docker_leftovers};
 
 const TIMEOUT: Duration = Duration::from_secs(40);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause between two copies of a server's files, for each of which Docker starts a process.
+const COPY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state to generate, and the op-conductor release to run on it.
 #[derive(Clone, Copy)]
@@ -292,7 +294,7 @@ pub(crate) async fn wait_for_stored_state(
             .await
             .is_some_and(|node| condition(&node))
         {
-            sleep(POLL_INTERVAL).await;
+            sleep(COPY_INTERVAL).await;
         }
     });
     if polling.await.is_err() {

@@ -31,6 +31,8 @@ use crate::state::{CheckLevel, Node, StateDir};
 const MAX_ACTIVE_FOLLOWER_RESPONSES: usize = 20;
 /// The time between two of those responses.
 const ACTIVE_FOLLOWER_INTERVAL: Duration = Duration::from_millis(500);
+/// The longest pause between two copies of a server's files while a check waits for them to change.
+const MAX_COPY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl CheckContext<'_> {
     /// Waits until the cluster has converged after `event`, and describes both.
@@ -292,11 +294,14 @@ impl CheckContext<'_> {
         failure: &str,
         condition: impl Fn(&Node) -> bool,
     ) -> CheckResult<Node> {
-        // A copy of a running server's files may be torn, so errors are retried.
-        let node = self
-            .poll(|| async { Ok(self.read_server(id).await.ok().filter(&condition)) })
-            .await?;
-        if let Some(node) = node {
+        let start = Instant::now();
+        let probe = || async {
+            // Docker starts a process for each copy, so frequent copies would slow the servers down.
+            sleep(start.elapsed().min(MAX_COPY_INTERVAL)).await;
+            // A copy of a running server's files may be torn, so errors are retried.
+            Ok(self.read_server(id).await.ok().filter(&condition))
+        };
+        if let Some(node) = self.poll(probe).await? {
             return Ok(node);
         }
 
