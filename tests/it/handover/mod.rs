@@ -147,7 +147,6 @@ fn cause_of_unwitnessed_rollback(error: &Error) -> &Cause {
     panic!("{error:?}");
 }
 
-/// Runs the program with the given arguments.
 /// Runs the program with a timeout that is long enough for a heavily loaded host.
 fn run_program(args: &[String]) -> RunOutput {
     program()
@@ -156,9 +155,13 @@ fn run_program(args: &[String]) -> RunOutput {
         .capture()
 }
 
-/// Runs the program with its default timeout, for a case in which it waits for that timeout.
+/// Runs the program for a case in which it waits for its timeout. A query gets a quarter of that
+/// time, which must be enough on a heavily loaded host.
 fn run_until_timeout(args: &[String]) -> RunOutput {
-    program().args(args).capture()
+    program()
+        .args(args)
+        .env("OP_CONDUCTOR_INIT_HANDOVER_TIMEOUT", "20s")
+        .capture()
 }
 
 /// Returns the `curl` commands in a message. Each has several lines, and ends with its filter.
