@@ -20,8 +20,11 @@ fn listing_matches_the_library() {
             cargo.env_remove(name);
         }
     }
-    // These arguments are those of `.ci/run`, so that the dependencies are not checked again.
+    // The directory and the arguments are those of `.ci/check-rust.sh`, so that the dependencies are
+    // checked only once.
+    let target_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("checks");
     let output = cargo
+        .env("CARGO_TARGET_DIR", &target_dir)
         .args(["doc", "--quiet", "--no-deps", "--features", "gate"])
         .args(["--package", "op-conductor-init", "--lib", "--examples"])
         .env(
@@ -37,7 +40,7 @@ fn listing_matches_the_library() {
         String::from_utf8_lossy(&output.stderr)
     );
 
-    let json = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("doc/op_conductor_init.json");
+    let json = target_dir.join("doc/op_conductor_init.json");
     let api = public_api::Builder::from_rustdoc_json(json)
         .omit_blanket_impls(true)
         .omit_auto_trait_impls(true)
