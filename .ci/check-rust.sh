@@ -15,7 +15,8 @@ check_rustdoc() {
 }
 
 if [ "${1:-}" = --low-priority ]; then
-    set_priority 19
+    # At the lowest priority, a slow host would leave these builds for the end, where they use only one core.
+    set_priority 10
 fi
 step "clippy" cargo clippy --quiet --all-targets --features gate -- -D warnings
 step "rustdoc" check_rustdoc
