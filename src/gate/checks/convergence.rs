@@ -295,13 +295,18 @@ impl CheckContext<'_> {
         condition: impl Fn(&Node) -> bool,
     ) -> CheckResult<Node> {
         let start = Instant::now();
-        let probe = || async {
-            // Docker starts a process for each copy, so frequent copies would slow the servers down.
-            sleep(start.elapsed().min(MAX_COPY_INTERVAL)).await;
-            // A copy of a running server's files may be torn, so errors are retried.
-            Ok(self.read_server(id).await.ok().filter(&condition))
-        };
-        if let Some(node) = self.poll(probe).await? {
+        let node = self
+            .poll(|| async {
+                // A copy of a running server's files may be torn, so errors are retried.
+                let node = self.read_server(id).await.ok().filter(&condition);
+                if node.is_none() {
+                    // Docker starts a process for each copy, which takes CPU time from the servers.
+                    sleep(start.elapsed().min(MAX_COPY_INTERVAL)).await;
+                }
+                Ok(node)
+            })
+            .await?;
+        if let Some(node) = node {
             return Ok(node);
         }
 
