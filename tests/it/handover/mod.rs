@@ -149,18 +149,19 @@ fn cause_of_unwitnessed_rollback(error: &Error) -> &Cause {
 
 /// Runs the program with a timeout that is long enough for a heavily loaded host.
 fn run_program(args: &[String]) -> RunOutput {
-    program()
-        .args(args)
-        .env("OP_CONDUCTOR_INIT_HANDOVER_TIMEOUT", "60s")
-        .capture()
+    run_with_timeout(args, "60s")
 }
 
 /// Runs the program for a case in which it waits for its timeout. A query gets a quarter of that
 /// time, which must be enough on a heavily loaded host.
 fn run_until_timeout(args: &[String]) -> RunOutput {
+    run_with_timeout(args, "20s")
+}
+
+fn run_with_timeout(args: &[String], timeout: &str) -> RunOutput {
     program()
         .args(args)
-        .env("OP_CONDUCTOR_INIT_HANDOVER_TIMEOUT", "20s")
+        .env("OP_CONDUCTOR_INIT_HANDOVER_TIMEOUT", timeout)
         .capture()
 }
 
