@@ -50,7 +50,7 @@ END
 run_extended_tier() {
     cat <<'END'
 Running tier 3: the op-node and op-geth stack, older releases, pods, FUSE, crash injection, shells, matrices and random runs.
-This takes up to an hour on two cores, and longer if tests/run.sh has not built the tests yet.
+This takes about an hour on two cores, and longer if tests/run.sh has not built the tests yet.
 It needs root, Go, Docker, FUSE and the programs listed in tests/README.md. On Debian, it installs what is missing.
 END
     need_extended_prerequisites
