@@ -57,8 +57,11 @@ impl Situation<'_> {
         if response.is_leader && entry.id != self.leader.id {
             return Err(wrong_server(entry, &self.leader.id));
         }
-        let is_follower =
-            !response.is_leader && response.leader_id.is_some() && !response.members.is_empty();
+        // A removed server also names the leader, even if it is empty, until the leader's last
+        // attempt to replicate to it has ended. That attempt can send an old snapshot, which would
+        // permanently replace the new membership on that server, so the addition must wait.
+        // (hashicorp/raft raft.go installSnapshot)
+        let is_follower = !response.is_leader && response.leader_id.is_some();
         if is_follower && member.is_none_or(|member| member.id == self.leader.id) {
             return Err(Obstacle::OtherFollower(id));
         }

@@ -248,8 +248,10 @@ impl Obstacle {
                  on its state, stop the server, and run `member remove` if it is a member here. \
                  Then move its directory away, and start it with --raft.bootstrap=false"
             }
-            Obstacle::WrongServer { .. } | Obstacle::OtherFollower(_) => {
-                "correct the id or the URL"
+            Obstacle::WrongServer { .. } => "correct the id or the URL",
+            Obstacle::OtherFollower(_) => {
+                "if the server has just been removed, repeat this command. Otherwise, correct the \
+                 id or the URL"
             }
             Obstacle::EmptyVoter(_) => "run `member remove` for it, and then `member add`",
             Obstacle::OpNodeNotVisible(_) => &format!(
@@ -260,6 +262,11 @@ impl Obstacle {
             Obstacle::NotReady { .. } | Obstacle::LacksLeaderHead { .. } => {
                 "repair or resume that server, or wait until its execution client has synced. Then \
                  repeat this command. To accept the risk, add --allow not_ready"
+            }
+            Obstacle::NotJoined(_) if matches!(request, Request::Add(_)) => {
+                "check that the Raft address is the server's --consensus.advertised, and that the \
+                 leader can reach it. Then repeat this command. If it still fails, run `member \
+                 remove`, and add the server again"
             }
             Obstacle::NotJoined(_)
             | Obstacle::CallFailed {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::common::command::run_in;
 use crate::common::output::RunOutput;
-use crate::common::simulated_cluster::{Layout, Process};
+use crate::common::simulated_cluster::{Call, Interference, Layout, Process};
 use crate::common::strict_schema;
 use crate::fixtures::site::Site;
 
@@ -263,6 +263,36 @@ fn add_looks_again_for_the_process_of_a_server_without_a_url() {
         format!("member add d={address} --conductor-rpc {url} --timeout 10s --wait 1s --json");
     let output = site.run(&line, 1).expect_in_stderr("waiting");
     assert_eq!(output.json()["reason"], "server_rpc_unknown");
+}
+
+#[test]
+fn removed_server_is_added_only_after_the_leader_has_stopped_contacting_it() {
+    let is_leader_query = |call: &Call| {
+        call.process == Process::Conductor(3) && call.method == "conductor_leaderWithID"
+    };
+    let site = Site::start(Layout::SeparateHosts);
+    // The server has just started, so the first heartbeat arrives after the first query.
+    let mut leader_ids = ["", "a", "a"].into_iter();
+    site.cluster.state().intercept(move |_, call, _| {
+        if !is_leader_query(call) {
+            return None;
+        }
+        let leader = json!({"id": leader_ids.next()?, "addr": "", "suffrage": 0});
+        Some(Interference::Reply(Ok(leader)))
+    });
+
+    let address = site.cluster.state().world.servers[3].raft_address.clone();
+    let line = format!(
+        "member add d={address} --nonvoter --conductor-rpc {} --server-rpc {} --timeout 10s",
+        site.cluster.url(Process::Conductor(0)),
+        site.cluster.url(Process::Conductor(3)),
+    );
+    site.run(&line, 0)
+        .expect_in_stderr("d still follows the leader");
+
+    let state = site.cluster.state();
+    let before_change = state.calls.iter().take_while(|call| !call.is_mutating());
+    assert!(before_change.filter(|call| is_leader_query(call)).count() > 3);
 }
 
 #[test]

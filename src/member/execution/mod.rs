@@ -19,9 +19,14 @@ use crate::status::observe::{Candidate, Connection, NoCluster, ServerUrls};
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The pause between two queries for the block after which leadership is transferred.
 const BLOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The time for which a removed server can still name the leader, which makes a last attempt to reach
-/// it after a backoff of up to 10 s. (hashicorp/raft replication.go replicate)
-const REMOVAL_TIME: Duration = Duration::from_secs(20);
+/// The time for which a removed server can still name the leader, which makes up to three more
+/// attempts to reach it, each after a backoff of up to 10 s. (hashicorp/raft replication.go replicate)
+const REMOVAL_TIME: Duration = Duration::from_secs(35);
+/// The time within which the last of those attempts reaches a server that has become reachable.
+const LAST_ATTEMPT_TIME: Duration = Duration::from_secs(12);
+/// The time within which a heartbeat reaches a server that has just started. By default, the leader
+/// repeats a failed heartbeat after at most 0.7 s. (hashicorp/raft replication.go heartbeat)
+const FIRST_HEARTBEAT_TIME: Duration = Duration::from_secs(1);
 /// The longest wait for the block after which leadership is transferred.
 const MAX_BLOCK_WAIT: Duration = Duration::from_secs(12);
 /// The pause before a failed call is repeated.
@@ -176,6 +181,7 @@ pub(crate) fn run(
         known_members: Vec::new(),
         pending: None,
         takeover_deadline: None,
+        recheck_at: None,
         step_started: Instant::now(),
     };
     let mut awaited = None;
@@ -265,6 +271,8 @@ struct Run<'a> {
     pending: Option<Pending>,
     /// The time by which the target of a transfer must produce a block, until that has been watched.
     takeover_deadline: Option<Instant>,
+    /// The time at which a finished addition must be checked again.
+    recheck_at: Option<Instant>,
     step_started: Instant,
 }
 
@@ -314,7 +322,7 @@ impl Run<'_> {
             task.voting.check_addition(entry, &self.report.members)?;
         }
         let entry = self.request.new_entry();
-        let candidate = entry.map(|entry| self.connection.inspect(entry, &task.urls));
+        let candidate = entry.map(|entry| self.inspect(&situation, entry));
         if self.attach(&situation, candidate.as_ref()) {
             return Ok(Progress::Continue);
         }
@@ -335,10 +343,27 @@ impl Run<'_> {
         self.take_step(&situation, step)
     }
 
+    /// Queries the server of `entry`. If it is not a member and names no leader, it may have started
+    /// too recently to show whether the leader still contacts it, so it is queried a second time.
+    fn inspect(&self, situation: &Situation<'_>, entry: &Server) -> Candidate {
+        let candidate = self.connection.inspect(entry, &self.task.urls);
+        let response = candidate.response.as_ref();
+        let names_no_leader = response.is_ok_and(|response| response.leader_id.is_none());
+        if names_no_leader && situation.member(&entry.id).is_err() {
+            sleep(FIRST_HEARTBEAT_TIME);
+            return self.connection.inspect(entry, &self.task.urls);
+        }
+        candidate
+    }
+
     /// Sends the first call of `step`. A dry run records all of its calls instead.
     fn take_step(&mut self, situation: &Situation<'_>, step: Step) -> Result<Progress, Obstacle> {
         match step {
             Step::Done => {
+                if let Some(time) = self.recheck_at.take() {
+                    sleep(time.saturating_duration_since(Instant::now()));
+                    return Ok(Progress::Continue);
+                }
                 self.record_result(situation);
                 Ok(Progress::Done)
             }
@@ -626,12 +651,20 @@ impl Run<'_> {
 
     /// Adjusts what this run expects, so that later observations recognize the effect of `call`.
     fn update_goal(&mut self, situation: &Situation<'_>, call: &MemberCall) {
+        let last_result = self.report.calls.last().and_then(|record| record.result);
         match (&mut self.request, call) {
             (Request::Transfer(target), MemberCall::Transfer { id, .. }) => {
                 target.get_or_insert_with(|| id.clone());
             }
             (Request::Remove { may_be_absent, .. }, MemberCall::Remove { .. }) => {
                 *may_be_absent = true;
+            }
+            // If the leader could not reach the server until now, nothing has shown whether it still
+            // replicates to it from before a removal. An old snapshot could then revert the addition.
+            (Request::Add(_), _)
+                if last_result == Some(Err(MemberCallError::AddressUnreachable)) =>
+            {
+                self.recheck_at = Some(Instant::now() + LAST_ATTEMPT_TIME);
             }
             // `is_same_cluster` recognizes the cluster by its Raft addresses. If the leader is the
             // only member, this call replaces the only known address.

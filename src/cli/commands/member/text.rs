@@ -163,6 +163,10 @@ pub(super) fn describe_event(event: Event<'_>, request: &Request, verbosity: Ver
         Event::Waiting(Obstacle::BlocksNotPropagating(_)) => {
             "waiting for the new block to reach a follower".to_owned()
         }
+        Event::Waiting(Obstacle::OtherFollower(id)) => format!(
+            "waiting, because {} still follows the leader, as it may just after a removal",
+            one_line(id)
+        ),
         Event::Waiting(obstacle) => format!("waiting, because {}", one_line(&obstacle.to_string())),
     }
 }

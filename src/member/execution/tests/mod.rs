@@ -37,6 +37,7 @@ fn with_run(task: &Task, test: impl FnOnce(&mut Run<'_>)) {
         known_members: Vec::new(),
         pending: None,
         takeover_deadline: None,
+        recheck_at: None,
         step_started: Instant::now(),
     });
 }
@@ -172,6 +173,24 @@ fn call_is_tried_three_times_unless_the_leader_may_still_learn_the_address() {
             run.report.calls = vec![record(Err(cause)); count];
             let result = run.pause_before_retry(&transfer_call("b"));
             assert_eq!(result.is_ok(), may_retry, "{count} times {cause:?}");
+        });
+    }
+}
+
+#[test]
+fn addition_is_checked_again_if_the_server_has_only_just_become_reachable() {
+    for (cause, is_checked_again) in [(AddressUnreachable, true), (NotLeader, false)] {
+        with_run(&task(Request::Add(voter("d"))), |run| {
+            run.report.calls = vec![record(Err(cause))];
+            send(run, &visible(), add_nonvoter_call(voter("d")));
+            // The test need not wait for that time.
+            run.recheck_at = run.recheck_at.map(|_| Instant::now());
+            let mut is_done = || {
+                let progress =
+                    evaluate(&visible(), |situation| run.take_step(situation, Step::Done));
+                matches!(progress, Ok(Progress::Done))
+            };
+            assert_eq!([is_done(), is_done()], [!is_checked_again, true]);
         });
     }
 }
