@@ -198,6 +198,8 @@ fn response_causes(
         causes.push(ProblemCause::RaftAddressChanged { address });
     } else if has_no_leader_contact(view, response) {
         causes.push(ProblemCause::NoLeaderContact);
+    } else if has_outdated_membership(view, server) {
+        causes.push(ProblemCause::OutdatedMembership);
     }
     if response.is_stopped == Some(true) {
         causes.push(ProblemCause::ConductorStopped);
@@ -252,6 +254,11 @@ fn has_no_leader_contact(view: &ClusterView<'_>, response: &ConductorObservation
     !view.is_leadership_rotating()
         && !response.is_leader
         && response.leader_id.as_ref() != Some(&leader.id)
+}
+
+/// Returns whether the leader lists a responding server as a voter, but the server itself does not.
+fn has_outdated_membership(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    view.responding_leader().is_some() && server.is_voter() && !server.can_stand_for_election()
 }
 
 /// Returns which of a server's op-node and execution client fails.

@@ -246,6 +246,8 @@ pub(crate) enum Runbook {
     ReplayBlocks,
     /// "Add a server" and "Remove a server" in docs/guides/operations.md.
     ChangeMembership,
+    /// The row of `outdated_membership` in docs/reference/problems.md.
+    AddAgain,
     /// The row of `wrong_raft_address` in docs/reference/problems.md.
     ChangeAddress,
     /// `recover plan --set`, for a cluster that cannot elect a leader at its old addresses.

@@ -75,6 +75,7 @@ impl<'a> SequencerEffect<'a> {
                 Runbook::ReturnToRaft => SequencerEffect::StopsAllAndStarts,
                 Runbook::ChainHalted
                 | Runbook::ChangeMembership
+                | Runbook::AddAgain
                 | Runbook::ChangeAddress
                 | Runbook::RecoverAddresses
                 | Runbook::LeaveOtherCluster

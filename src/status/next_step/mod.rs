@@ -213,6 +213,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
                 leader: view.leader.map(ServerObservation::key),
             }]
         }
+        ProblemCause::OutdatedMembership => vec![Action::FollowRunbook(Runbook::AddAgain)],
         ProblemCause::RaftPortUnreachable => vec![Action::CheckRaftConnectivity {
             servers,
             leader: None,

@@ -140,6 +140,7 @@ impl fmt::Display for Problem {
             ProblemCause::ServerUnreachable => write!(f, "{ids} {is} unreachable"),
             ProblemCause::RpcAddressUnknown => write!(f, "the RPC address of {ids} is not known"),
             ProblemCause::NoLeaderContact => write!(f, "{ids} {has} no contact with the leader"),
+            ProblemCause::OutdatedMembership => write!(f, "{ids} {has} an outdated membership"),
             ProblemCause::RaftPortUnreachable => {
                 write!(f, "this host cannot connect to the Raft port of {ids}")
             }

@@ -107,6 +107,9 @@ pub(crate) enum ProblemCause {
     RpcAddressUnknown,
     /// The servers name no leader, or another one than the cluster has.
     NoLeaderContact,
+    /// The servers follow the leader as voters, but their own membership does not list them as
+    /// voters, so they would not stand for election.
+    OutdatedMembership,
     /// The server responds, but this member's host cannot connect to its Raft port.
     RaftPortUnreachable,
     /// The latest L1 block that op-node knows is old, or trails the origin of the unsafe head.
@@ -264,6 +267,7 @@ impl ProblemCause {
             ProblemCause::ServerUnreachable => "server_unreachable",
             ProblemCause::RpcAddressUnknown => "rpc_address_unknown",
             ProblemCause::NoLeaderContact => "no_leader_contact",
+            ProblemCause::OutdatedMembership => "outdated_membership",
             ProblemCause::RaftPortUnreachable => "raft_port_unreachable",
             ProblemCause::L1Stalled { .. } => "l1_stalled",
             ProblemCause::RaftAheadOfChain { .. } => "raft_ahead_of_chain",
@@ -321,6 +325,7 @@ impl ProblemCause {
             | ProblemCause::ServerUnreachable
             | ProblemCause::RpcAddressUnknown
             | ProblemCause::NoLeaderContact
+            | ProblemCause::OutdatedMembership
             | ProblemCause::RaftPortUnreachable
             | ProblemCause::P2pDisabled
             | ProblemCause::TooFewPeers { .. }
@@ -427,6 +432,7 @@ impl ProblemCause {
             | ProblemCause::ServerUnreachable
             | ProblemCause::RpcAddressUnknown
             | ProblemCause::NoLeaderContact
+            | ProblemCause::OutdatedMembership
             | ProblemCause::RaftPortUnreachable
             | ProblemCause::L1Stalled { .. }
             | ProblemCause::NoUnsafeHead
@@ -506,6 +512,7 @@ impl ProblemCause {
             | ProblemCause::ServerUnreachable
             | ProblemCause::RpcAddressUnknown
             | ProblemCause::NoLeaderContact
+            | ProblemCause::OutdatedMembership
             | ProblemCause::RaftPortUnreachable
             | ProblemCause::L1Stalled { .. }
             | ProblemCause::P2pDisabled

@@ -130,6 +130,20 @@ fn lost_quorum_leads_to_recovery_from_the_local_survivor() {
 }
 
 #[test]
+fn voter_that_does_not_list_itself_as_a_voter_is_no_standby() {
+    let removed = Cluster::healthy().conductors(&["c"], |response| response.members.truncate(2));
+    let unpromoted = Cluster::healthy().conductors(&["c"], |response| {
+        response.members[2].suffrage = Suffrage::Nonvoter;
+    });
+    for cluster in [removed, unpromoted] {
+        cluster
+            .assert_state(State::Degraded, &["outdated_membership"])
+            .assert_tolerance(Some(0))
+            .assert_step(Action::FollowRunbook(Runbook::AddAgain));
+    }
+}
+
+#[test]
 fn follower_without_raft_contact_is_no_reserve() {
     let cluster = Cluster::healthy().conductors(&["c"], |response| response.leader_id = None);
     cluster

@@ -160,6 +160,7 @@ fn is_true_of_server(
         "wrong_raft_address" => members.iter().any(|member| {
             !member.has_right_address() && [member.server, member.address_of].contains(&server)
         }),
+        "outdated_membership" => !world.has_latest_members(0, server),
         "no_leader_contact" => conductor.cluster != Some(0) || world.known_leader(server).is_none(),
         "multiple_leaders" => {
             world.claims_leadership(server) && others().any(|other| world.claims_leadership(other))

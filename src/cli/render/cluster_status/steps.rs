@@ -1041,6 +1041,10 @@ fn follow_runbook(runbook: Runbook) -> RenderedStep {
             "If the membership is wrong, follow the steps of `explain \"Add a server\"` or \
              `explain \"Remove a server\"`"
         }
+        Runbook::AddAgain => {
+            "Wait a minute, because the membership may still be on its way. If the problem remains, \
+             run `member remove` and then `member add` for that server"
+        }
         Runbook::ChangeAddress => {
             "Correct the address with `member set-address`, which needs no halt. \
              `status --verbose` shows the addresses, and `explain wrong_raft_address` has the \
