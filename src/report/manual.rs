@@ -26,6 +26,7 @@ pub(crate) static DOCUMENTS: &[Document] = documents![
     "guides/ci",
     "guides/docker-compose",
     "guides/existing-cluster",
+    "guides/failover-rehearsal",
     "guides/inspecting-state",
     "guides/install",
     "guides/kubernetes",
