@@ -5,12 +5,16 @@ use std::fmt;
 
 /// The flags that are retained, each with op-conductor's default value. All other flags are
 /// discarded, because they may hold secrets. (op-conductor/flags/flags.go, op-service/rpc/cli.go)
-const RETAINED_FLAGS: [(&str, &str); 17] = [
+const RETAINED_FLAGS: [(&str, &str); 19] = [
     ("raft.bootstrap", "false"),
     ("raft.server.id", ""),
     ("raft.storage.dir", ""),
     ("raft.round-robin-leader-transfer", "false"),
     ("consensus.advertised", ""),
+    // The default, 127.0.0.1, is left out. If the environment is hidden, it would appear to be the
+    // address of another member on the same host.
+    ("consensus.addr", ""),
+    ("consensus.port", "50050"),
     ("paused", "false"),
     ("rpc.addr", "0.0.0.0"),
     ("rpc.port", "8545"),

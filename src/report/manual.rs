@@ -38,6 +38,7 @@ pub(crate) static DOCUMENTS: &[Document] = documents![
     "guides/standby-site",
     "guides/systemd",
     "guides/upgrade-testing",
+    "runbooks/address-conflict",
     "runbooks/chain-halted",
     "runbooks/corrupt-database",
     "runbooks/disaster-recovery",

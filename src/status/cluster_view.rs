@@ -2,8 +2,8 @@
 
 use super::cluster_status::ConductorState;
 use super::observation::{
-    Branches, ChainProgress, ClientSync, NoResponse, Observations, PortState, ServerKey,
-    ServerObservation, TransferKind,
+    BackendHost, Branches, ChainProgress, ClientSync, NoResponse, Observations, PortState,
+    ServerKey, ServerObservation, TransferKind,
 };
 use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
 use crate::host::StartupStage;
@@ -67,11 +67,12 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns whether Raft has a leader, even if it is not known which response is the leader's.
-    /// An overridden leader does not claim its role, so its URL may have got another id.
+    /// An overridden leader does not claim its role, so its URL may have got another id. A local
+    /// server that has copied the leader's id hides the leader too.
     pub(super) fn has_leader(&self) -> bool {
-        let has_uncertain_ids = self
-            .servers()
-            .any(|server| matches!(server.key(), ServerKey::Url(_)));
+        let has_uncertain_ids = self.servers().any(|server| {
+            matches!(server.key(), ServerKey::Url(_)) || server.address_conflict.is_some()
+        });
         let is_leader_named = self
             .servers()
             .filter_map(|server| {
@@ -344,6 +345,28 @@ impl<'a> ClusterView<'a> {
                 || (op_node.is_on_other_branch && op_node.has_advanced)
         });
         server.is_sequencing() == Some(true) && (has_conductor || ignores_conductor)
+    }
+
+    /// Returns whether the active sequencer of a local follower may really be the leader's, because
+    /// its `--node.rpc` names another host and no response tells the two op-nodes apart.
+    pub(super) fn may_use_leaders_op_node(&self, server: &ServerObservation) -> bool {
+        let leader_node = self.leader.and_then(|leader| leader.op_node.status());
+        let (Some(op_node), Some(leader_node)) = (server.op_node.status(), leader_node) else {
+            return false;
+        };
+        let is_on_other_host = matches!(
+            server.op_node_host,
+            Some(BackendHost::Member(_) | BackendHost::Separate)
+        );
+        let mut peer_ids = op_node.peer_id.iter().zip(&leader_node.peer_id);
+        let are_distinct = op_node.is_on_other_branch
+            || op_node.is_conductor_enabled == Some(false)
+            || peer_ids.any(|(own_id, leader_id)| own_id != leader_id);
+        is_on_other_host
+            && !are_distinct
+            && !self.is_leader(server)
+            && op_node.is_sequencing == Some(true)
+            && leader_node.is_sequencing == Some(true)
     }
 
     /// Returns the servers other than the leader that can publish blocks.

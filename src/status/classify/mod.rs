@@ -6,6 +6,7 @@
 mod cluster_problems;
 mod log_problems;
 mod not_checked;
+pub(crate) mod notes;
 mod server_problems;
 pub(crate) mod takeover;
 mod transfers;

@@ -5,8 +5,8 @@ use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::status::cluster_status::{BlockProduction, ConductorState};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
-    Backend, ChainProgress, ClientSync, ConductorObservation, LocalServer, NoResponse, NodeApi,
-    PortState, ServerObservation, StateCondition, Vantage,
+    Backend, Branches, ChainProgress, ClientSync, ConductorObservation, LocalServer, NoResponse,
+    NodeApi, PortState, ServerObservation, StateCondition, Vantage,
 };
 use crate::status::problem::ProblemCause;
 
@@ -17,7 +17,13 @@ pub(super) fn find(
     problems: &mut ProblemList,
 ) {
     for server in view.servers() {
-        if server.has_wrong_url {
+        if let Some(conflict) = &server.address_conflict {
+            problems.add(ProblemCause::RaftAddressConflict(conflict.clone()), server);
+        }
+        if let Some(shared) = &server.shared_op_node {
+            problems.add(ProblemCause::SharedOpNode(shared.clone()), server);
+        }
+        if server.has_wrong_url && !is_in_conflict(view, server) {
             problems.add(ProblemCause::WrongUrl, server);
         }
         if server.conductor == Err(NoResponse::OwnCluster) {
@@ -36,6 +42,20 @@ pub(super) fn find(
             problems.add(cause, server);
         }
     }
+}
+
+/// Returns whether `server` is on either side of an address conflict, or another server has its
+/// op-node. Correct URLs then appear to lead to the wrong server.
+fn is_in_conflict(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    let mut conflicts = view
+        .servers()
+        .filter_map(|other| other.address_conflict.as_ref());
+    let mut shared_nodes = view
+        .servers()
+        .filter_map(|other| other.shared_op_node.as_ref());
+    server.address_conflict.is_some()
+        || conflicts.any(|conflict| conflict.owner == server.id)
+        || shared_nodes.any(|shared| shared.other_id() == server.id)
 }
 
 /// Returns the problems of an op-conductor whose URL matches no member.
@@ -104,6 +124,11 @@ fn server_causes(
         None => {
             causes.extend(backend_cause(view, server));
             causes.extend(silence_cause(view, server));
+            // In a migration, its rollback and a recovery, the sequencer runs without op-conductor
+            // on purpose, and must not be restarted.
+            if !may_be_sequencing(view, server) {
+                causes.extend(missing_flag_causes(server));
+            }
         }
     }
     causes
@@ -330,9 +355,18 @@ fn sequences_without_derivation(view: &ClusterView<'_>) -> bool {
     op_node.is_some_and(|node| node.is_before_derivation && node.is_sequencing == Some(true))
 }
 
-/// Returns what keeps a server's op-node from taking over. op-conductor may call such a server
-/// healthy, because it checks the flags only at its own start, and can tolerate hours of lag.
-fn op_node_causes(view: &ClusterView<'_>, server: &ServerObservation) -> Vec<ProblemCause> {
+/// Returns whether a server's op-node may be sequencing. One without an admin API does not tell, so
+/// it counts as stopped only if it follows the blocks of the leader.
+fn may_be_sequencing(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    let follows_leader = view.is_leader_sequencing() == Some(true)
+        && view.is_advancing()
+        && view.observations.chain.branches == Branches::Same;
+    server.is_sequencing().unwrap_or(!follows_leader)
+}
+
+/// Returns a cause for each flag that op-node lacks, and without which op-conductor exits at its
+/// start. (op-conductor/conductor/service.go initSequencerControl)
+pub(super) fn missing_flag_causes(server: &ServerObservation) -> Vec<ProblemCause> {
     let mut causes = Vec::new();
     let Some(op_node) = server.op_node.status() else {
         return causes;
@@ -343,6 +377,17 @@ fn op_node_causes(view: &ClusterView<'_>, server: &ServerObservation) -> Vec<Pro
     if op_node.missing_apis.contains(&NodeApi::Admin) {
         causes.push(ProblemCause::AdminApiMissing);
     }
+    causes
+}
+
+/// Returns what keeps a server's op-node from taking over. op-conductor may call such a server
+/// healthy, because it checks the flags only at its own start, and can tolerate hours of lag.
+fn op_node_causes(view: &ClusterView<'_>, server: &ServerObservation) -> Vec<ProblemCause> {
+    let mut causes = Vec::new();
+    let Some(op_node) = server.op_node.status() else {
+        return causes;
+    };
+    causes.extend(missing_flag_causes(server));
     // A health check that passes has used this API, so a gateway must be hiding it.
     if op_node.missing_apis.contains(&NodeApi::P2p) && server.is_healthy() == Some(false) {
         causes.push(ProblemCause::P2pDisabled);

@@ -213,6 +213,8 @@ pub(crate) enum Dependency {
     ConductorStartup,
     /// The flags that op-conductor requires of op-node.
     OpNodeFlags,
+    /// op-conductor's `--node.rpc`, which must lead to an op-node that no other server uses.
+    OpNodeUrl,
     /// The L1 chain, and op-node's connection to it.
     L1,
     /// op-batcher, without which the safe head does not advance.
@@ -250,6 +252,8 @@ pub(crate) enum Runbook {
     AddAgain,
     /// The row of `wrong_raft_address` in docs/reference/problems.md.
     ChangeAddress,
+    /// docs/runbooks/address-conflict.md.
+    AddressConflict,
     /// `recover plan --set`, for a cluster that cannot elect a leader at its old addresses.
     RecoverAddresses,
     /// Stop a server that is in another cluster, and follow docs/runbooks/replace-server.md.

@@ -77,6 +77,7 @@ impl<'a> SequencerEffect<'a> {
                 | Runbook::ChangeMembership
                 | Runbook::AddAgain
                 | Runbook::ChangeAddress
+                | Runbook::AddressConflict
                 | Runbook::RecoverAddresses
                 | Runbook::LeaveOtherCluster
                 | Runbook::ServerWithoutState

@@ -160,6 +160,12 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             vec![Action::FollowRunbook(Runbook::RecoverAddresses)]
         }
         ProblemCause::WrongRaftAddress => vec![Action::FollowRunbook(Runbook::ChangeAddress)],
+        ProblemCause::RaftAddressConflict(_) => {
+            vec![Action::FollowRunbook(Runbook::AddressConflict)]
+        }
+        ProblemCause::SharedOpNode(_) => {
+            repair_dependency(view, status, &affected, Dependency::OpNodeUrl)
+        }
         ProblemCause::RaftAddressChanged { .. } => update_raft_address(view, &affected),
         ProblemCause::RaftAheadOfChain { .. } => {
             let replay = affected.iter().find_map(|server| replay_blocks(server));
@@ -391,6 +397,16 @@ fn read_conductor_log(server: &ServerObservation) -> Action {
 
 /// Returns the ways to get back to a single sequencer, which is the leader's.
 fn stop_extra_sequencers(view: &ClusterView<'_>, sequencers: &[&ServerObservation]) -> Vec<Action> {
+    // A call to the leader's op-node would stop the only sequencer.
+    if let Some(server) = sequencers
+        .iter()
+        .find(|server| view.may_use_leaders_op_node(server))
+    {
+        return vec![Action::CheckDependency {
+            servers: vec![server.key()],
+            dependency: Dependency::OpNodeUrl,
+        }];
+    }
     let mut actions = Vec::new();
     if let Some(leader) = view.leader {
         // The one sequencer that was seen may be the only one. The leader's host shows whether the

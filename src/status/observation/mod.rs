@@ -16,8 +16,9 @@ pub(crate) use local::{
     LogComparison, LogObservation, LogRelation, StateCondition, TransferKind,
 };
 pub(crate) use server::{
-    AnnouncedAddress, Backend, ClientSync, ConductorObservation, Identity, NoResponse, NodeApi,
-    OpNodeObservation, PortState, ProxyState, Route, RpcEndpoint, ServerObservation,
+    AddressConflict, AnnouncedAddress, Backend, BackendHost, ClientSync, ConductorObservation,
+    Identity, NoResponse, NodeApi, OpNodeObservation, PortState, ProxyState, Route, RpcEndpoint,
+    ServerObservation, SharedOpNode,
 };
 
 use crate::raft::Server;

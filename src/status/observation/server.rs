@@ -27,6 +27,7 @@ pub(crate) struct ServerObservation {
     /// The server's Raft address according to its flags or a members file, if the server knows no
     /// leader and the membership has another address.
     pub announced_address: Option<AnnouncedAddress>,
+    pub address_conflict: Option<AddressConflict>,
     /// The address at which op-conductor was queried.
     pub rpc: RpcEndpoint,
     /// From a host that is not a member's, the Raft port is probed only if op-conductor does not
@@ -39,6 +40,11 @@ pub(crate) struct ServerObservation {
     pub op_node_rpc: Option<RpcEndpoint>,
     /// Why that address gave no result, even if op-conductor reaches the op-node.
     pub op_node_rpc_failure: Option<NoResponse>,
+    /// The host in the `--node.rpc` of a local server.
+    pub op_node_host: Option<BackendHost>,
+    pub shared_op_node: Option<SharedOpNode>,
+    /// The host in the `--execution.rpc` of a local server.
+    pub client_host: Option<BackendHost>,
     pub execution_client: Backend<()>,
     pub client_sync: ClientSync,
     /// The number of the leader's head, if that block did not reach the execution client in time.
@@ -70,6 +76,7 @@ impl ServerObservation {
             has_wrong_url: false,
             raft_endpoints: Vec::new(),
             announced_address: None,
+            address_conflict: None,
             rpc,
             raft_port: PortState::Unknown,
             conductor: Err(NoResponse::NotQueried),
@@ -77,6 +84,9 @@ impl ServerObservation {
             op_node: Backend::NotVisible,
             op_node_rpc: None,
             op_node_rpc_failure: None,
+            op_node_host: None,
+            shared_op_node: None,
+            client_host: None,
             execution_client: Backend::NotVisible,
             client_sync: ClientSync::Unknown,
             missing_leader_head: None,
@@ -191,7 +201,7 @@ pub(crate) enum ClientSync {
 }
 
 /// A Raft address at which a server is said to listen.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AnnouncedAddress {
     /// The `--consensus.advertised` of a local op-conductor.
     Advertised(String),
@@ -203,6 +213,43 @@ impl AnnouncedAddress {
     pub(crate) fn as_str(&self) -> &str {
         match self {
             AnnouncedAddress::Advertised(address) | AnnouncedAddress::Listed(address) => address,
+        }
+    }
+}
+
+/// A Raft address that is announced for one member, although the membership gives it to another.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct AddressConflict {
+    pub address: AnnouncedAddress,
+    /// The id of the member that has the address in the membership.
+    pub owner: String,
+}
+
+/// The host on which an op-conductor expects its op-node or its execution client.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum BackendHost {
+    /// The op-conductor's own host, which other members may share.
+    Own,
+    /// The host of the other member with this id.
+    Member(String),
+    /// A host that is not known to be a member's.
+    Separate,
+}
+
+/// The evidence that the `--node.rpc` of a server leads to the op-node of the member with this id.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SharedOpNode {
+    /// The op-node URLs of both servers resolve to one endpoint.
+    SameEndpoint(String),
+    /// The flag leads to an active sequencer on the host of the leader, which is sequencing too.
+    /// This is no proof, because that host could have two op-nodes.
+    OnLeaderHost(String),
+}
+
+impl SharedOpNode {
+    pub(crate) fn other_id(&self) -> &str {
+        match self {
+            SharedOpNode::SameEndpoint(id) | SharedOpNode::OnLeaderHost(id) => id,
         }
     }
 }

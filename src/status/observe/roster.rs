@@ -126,8 +126,19 @@ impl Roster {
         }
     }
 
+    pub(super) fn members(&self) -> &[Server] {
+        &self.members
+    }
+
     pub(super) fn has_user_targets(&self) -> bool {
         self.targets.iter().any(|target| target.local.is_none())
+    }
+
+    /// Returns the `raft_addr` that a members file has under the name `id`.
+    pub(super) fn listed_address(&self, id: &str) -> Option<&str> {
+        let mut listings = self.targets.iter().flat_map(|target| &target.listings);
+        let listing = listings.find(|listing| listing.id == id)?;
+        Some(&listing.address)
     }
 
     /// Learns the membership and the leader's id from all responses of a sample.

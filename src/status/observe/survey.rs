@@ -198,7 +198,10 @@ fn is_confirmed(server: &ServerObservation) -> bool {
             && response.is_paused.is_some()
             && response.is_stopped != Some(true)
     });
-    is_running_member && server.identity != Identity::Guessed && !server.has_wrong_url
+    is_running_member
+        && server.identity != Identity::Guessed
+        && !server.has_wrong_url
+        && server.shared_op_node.is_none()
 }
 
 fn has_later_block(

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{Problem, ProblemCause};
 use crate::host::Freeze;
-use crate::status::observation::ServerKey;
+use crate::status::observation::{AnnouncedAddress, ServerKey, SharedOpNode};
 use crate::text::one_line;
 
 impl fmt::Display for Problem {
@@ -59,6 +59,28 @@ impl fmt::Display for Problem {
                 "the membership lacks the new Raft address of {ids}, {}",
                 one_line(address)
             ),
+            ProblemCause::RaftAddressConflict(conflict) => {
+                let source = match conflict.address {
+                    AnnouncedAddress::Advertised(_) => "--consensus.advertised",
+                    AnnouncedAddress::Listed(_) => "raft_addr in the members file",
+                };
+                write!(
+                    f,
+                    "{ids} {has} the address {} ({source}), which the membership gives to {}",
+                    one_line(conflict.address.as_str()),
+                    one_line(&conflict.owner)
+                )
+            }
+            ProblemCause::SharedOpNode(SharedOpNode::SameEndpoint(other)) => write!(
+                f,
+                "the --node.rpc of {ids} leads to the same op-node as the URL for {}",
+                one_line(other)
+            ),
+            ProblemCause::SharedOpNode(SharedOpNode::OnLeaderHost(leader)) => write!(
+                f,
+                "the --node.rpc of {ids} leads to an active sequencer on the host of the leader, {}",
+                one_line(leader)
+            ),
             ProblemCause::VolumeUnresponsive => write!(f, "the volume of {ids} does not respond"),
             ProblemCause::DiskFull => write!(f, "the disk of {ids} is full"),
             ProblemCause::CorruptState { detail } => write!(
@@ -106,7 +128,10 @@ impl fmt::Display for Problem {
                 f,
                 "requests to the op-node or the execution client of {ids} time out"
             ),
-            ProblemCause::AdminApiMissing => write!(f, "the op-node of {ids} has no admin API"),
+            ProblemCause::AdminApiMissing => write!(
+                f,
+                "the op-node of {ids} has no admin API (--rpc.enable-admin)"
+            ),
             ProblemCause::UnitFailing { unit } => {
                 write!(f, "the unit {} of {ids} keeps failing", one_line(unit))
             }

@@ -5,7 +5,7 @@ mod message;
 
 pub(crate) use message::Age;
 
-use super::observation::{ServerKey, ServerObservation};
+use super::observation::{AddressConflict, ServerKey, ServerObservation, SharedOpNode};
 use crate::host::Freeze;
 
 /// A failed condition. Servers that fail it with the same evidence share one problem.
@@ -58,6 +58,9 @@ pub(crate) enum ProblemCause {
     ConductorDisabled,
     /// The Raft address is invalid, is a loopback address, or is also that of another member.
     WrongRaftAddress,
+    /// The server is said to have another member's Raft address. Its id, that address or the
+    /// membership is wrong.
+    RaftAddressConflict(AddressConflict),
     /// The server has this Raft address now, and the membership still has its old one.
     RaftAddressChanged {
         address: String,
@@ -70,6 +73,8 @@ pub(crate) enum ProblemCause {
     },
     NoState,
     NotAMember,
+    /// The server's `--node.rpc` leads to the op-node of another member.
+    SharedOpNode(SharedOpNode),
     /// op-conductor is waiting for the lock on its databases, which the process `holder` has.
     WaitingForLock {
         holder: Option<u32>,
@@ -242,11 +247,13 @@ impl ProblemCause {
             ProblemCause::ConductorDisabled => "conductor_disabled",
             ProblemCause::WrongRaftAddress => "wrong_raft_address",
             ProblemCause::RaftAddressChanged { .. } => "wrong_raft_address",
+            ProblemCause::RaftAddressConflict(_) => "raft_address_conflict",
             ProblemCause::VolumeUnresponsive => "volume_unresponsive",
             ProblemCause::DiskFull => "disk_full",
             ProblemCause::CorruptState { .. } => "corrupt_state",
             ProblemCause::NoState => "no_state",
             ProblemCause::NotAMember => "not_a_member",
+            ProblemCause::SharedOpNode(_) => "shared_op_node",
             ProblemCause::WaitingForLock { .. } => "waiting_for_lock",
             ProblemCause::TransferLoop => "transfer_loop",
             ProblemCause::ExecutionClientDown => "execution_client_down",
@@ -348,12 +355,14 @@ impl ProblemCause {
             ProblemCause::L1Stalled { .. }
             | ProblemCause::LeaderOverride
             | ProblemCause::ConductorDisabled
+            | ProblemCause::SharedOpNode(_)
             | ProblemCause::ConductorPaused
             | ProblemCause::FollowerSequencing => FailoverImpact::KeepsLeadership,
             ProblemCause::MultipleSequencers
             | ProblemCause::WrongUrl
             | ProblemCause::ChainForked { .. }
             | ProblemCause::WrongRaftAddress
+            | ProblemCause::RaftAddressConflict(_)
             | ProblemCause::RaftAheadOfChain { .. }
             | ProblemCause::RaftOnOtherBranch { .. }
             | ProblemCause::RaftBypassed { .. }
@@ -405,7 +414,9 @@ impl ProblemCause {
             | ProblemCause::OtherCluster
             | ProblemCause::ExternalSequencer
             | ProblemCause::ConductorDisabled
+            | ProblemCause::SharedOpNode(_)
             | ProblemCause::WrongRaftAddress
+            | ProblemCause::RaftAddressConflict(_)
             | ProblemCause::RaftAddressChanged { .. }
             | ProblemCause::VolumeUnresponsive
             | ProblemCause::DiskFull
@@ -489,7 +500,9 @@ impl ProblemCause {
             ProblemCause::OwnCluster
             | ProblemCause::OtherCluster
             | ProblemCause::ConductorDisabled
+            | ProblemCause::SharedOpNode(_)
             | ProblemCause::WrongRaftAddress
+            | ProblemCause::RaftAddressConflict(_)
             | ProblemCause::VolumeUnresponsive
             | ProblemCause::DiskFull
             | ProblemCause::CorruptState { .. }

@@ -72,10 +72,16 @@ pub(crate) fn check(servers: &[&str], dependency: Dependency) -> Action {
 
 /// Returns the op-conductor of the server n1, which listens on port 8547 of `rpc_host`.
 pub(crate) fn listening_process(rpc_host: &str) -> ConductorProcess {
+    process_with_flags(&format!(
+        "--raft.server.id=n1 --rpc.port=8547 --rpc.addr={rpc_host}"
+    ))
+}
+
+/// Returns a listening op-conductor with `flags`, which are separated by spaces.
+pub(crate) fn process_with_flags(flags: &str) -> ConductorProcess {
     let proc_root = tempfile::tempdir().unwrap();
     let process_dir = proc_root.path().join("7");
-    let cmdline =
-        format!("op-conductor --raft.server.id=n1 --rpc.port=8547 --rpc.addr={rpc_host} ");
+    let cmdline = format!("op-conductor {flags} ");
     fs::create_dir(&process_dir).unwrap();
     fs::write(process_dir.join("comm"), "op-conductor\n").unwrap();
     fs::write(process_dir.join("cmdline"), cmdline.replace(' ', "\0")).unwrap();

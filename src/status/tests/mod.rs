@@ -10,5 +10,6 @@ mod random_cluster;
 mod safe_steps;
 mod sequencing;
 mod server_failures;
+mod settings;
 mod takeover;
 mod transfers;

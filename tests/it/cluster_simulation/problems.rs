@@ -160,6 +160,12 @@ fn is_true_of_server(
         "wrong_raft_address" => members.iter().any(|member| {
             !member.has_right_address() && [member.server, member.address_of].contains(&server)
         }),
+        "raft_address_conflict" => {
+            !members[server].has_right_address()
+                && members
+                    .iter()
+                    .any(|member| member.server != server && member.address_of == server)
+        }
         "outdated_membership" => !world.has_latest_members(0, server),
         "no_leader_contact" => conductor.cluster != Some(0) || world.known_leader(server).is_none(),
         "multiple_leaders" => {

@@ -956,8 +956,15 @@ fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedSt
             format!("Find out whether op-node or the execution client hangs on {ids}")
         }
         Dependency::OpNodeFlags => format!(
-            "Correct the flags of op-node on {ids}, which needs --conductor.enabled and \
-             --rpc.enable-admin, and no --p2p.disable. Restart it while it is not sequencing"
+            "Correct the flags of op-node on {ids}, which needs --conductor.enabled, \
+             --sequencer.enabled and --rpc.enable-admin, and no --p2p.disable. Restart it while it \
+             is not sequencing"
+        ),
+        Dependency::OpNodeUrl => format!(
+            "Check that the --node.rpc of op-conductor on {ids} leads to that server's own op-node, \
+             before you stop any sequencer. If the flag is wrong, correct it and restart \
+             op-conductor. Otherwise, check each node_rpc_url in config.toml, and run `status \
+             --members config.toml` from a host without op-conductor"
         ),
         Dependency::BlockBuilding => format!(
             "Check the load of the execution client on {ids}, and of its block builder if it has \
@@ -1049,6 +1056,12 @@ fn follow_runbook(runbook: Runbook) -> RenderedStep {
             "Correct the address with `member set-address`, which needs no halt. \
              `status --verbose` shows the addresses, and `explain wrong_raft_address` has the \
              details"
+        }
+        Runbook::AddressConflict => {
+            "Compare --raft.server.id and --consensus.advertised on every host with the addresses \
+             that `status --verbose` shows. If the flags are right, addresses were exchanged in \
+             `generate --nodes`, or in the members file. Keep the leader running, and \
+             follow `explain runbooks/address-conflict`"
         }
         Runbook::RecoverAddresses => {
             "Give the servers their old Raft addresses back if you can, because no leader can be \

@@ -14,6 +14,7 @@ use crate::status::cluster_status::{
     OptionalCheck, Quorum, RaftRole, State,
 };
 use crate::status::cluster_view::ClusterView;
+use crate::status::notes::find_notes;
 use crate::status::observation::{Identity, NoResponse, Observations, ServerObservation};
 use crate::status::problem::{Age, Problem, ProblemCause};
 
@@ -96,6 +97,9 @@ fn status_sections(
         + &connection_lines(status, observations, verbosity)
         + &op_node_lines(status, observations)
         + &voting_lines(&report.voting_mismatches);
+    for note in find_notes(observations, status) {
+        details += &wrap("Note: ", 2, &note.to_string());
+    }
     details.extend(
         status
             .quorum

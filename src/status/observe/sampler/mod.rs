@@ -1,6 +1,8 @@
 //! Takes one sample of a cluster: queries its servers, and then reads the local logs.
 
 mod absence;
+mod address_conflicts;
+mod backend_urls;
 mod clients;
 mod diagnosis;
 mod quiet;
@@ -9,6 +11,7 @@ mod requests;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use backend_urls::count_each_sequencer_once;
 pub(super) use clients::BlockLookup;
 use clients::ClientProbe;
 use requests::Destination;
@@ -151,6 +154,7 @@ impl<'a> Sampler<'a> {
                 proxied_config: None,
             }));
         }
+        self.compare_backend_urls(&mut samples);
         let servers = self.reconcile(samples);
         for (contact, server) in self.contacts.iter().zip(servers) {
             if contact.id.is_some() {
@@ -166,6 +170,7 @@ impl<'a> Sampler<'a> {
             self.observe_chain(&mut observations);
             confirm_lag(&mut observations, |server| self.query_head(server));
         }
+        count_each_sequencer_once(&mut observations);
         self.observe_local_servers(&mut observations, LogExtent::Tail);
         // Only the first sample uses the short timeout. A slow server gets more time in the next.
         self.request_timeout = self.request_timeout.max(self.timeouts.request);
@@ -252,6 +257,7 @@ impl<'a> Sampler<'a> {
             _ => proxied,
         };
         self.check_raft_address(contact, &mut server);
+        server.address_conflict = self.find_address_conflict(contact);
         server.is_absent_here = self.is_absent_here(contact, &server);
 
         let mut sample = ServerSample {

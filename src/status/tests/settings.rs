@@ -1,0 +1,102 @@
+//! Flags that are missing, or that were copied from another server.
+
+use super::builder::{Cluster, check, ids};
+use crate::status::cluster_status::State;
+use crate::status::next_step::{Action, Dependency, Runbook};
+use crate::status::notes::{Note, find_notes};
+use crate::status::observation::{AddressConflict, AnnouncedAddress, BackendHost, NodeApi};
+
+fn without_conductor_flag(cluster: Cluster) -> Cluster {
+    cluster.op_node("b", |op_node| op_node.is_conductor_enabled = Some(false))
+}
+
+fn without_admin_api(cluster: Cluster) -> Cluster {
+    cluster.op_node("b", |op_node| {
+        op_node.missing_apis = vec![NodeApi::Admin];
+        op_node.is_conductor_enabled = None;
+        op_node.is_sequencing = None;
+    })
+}
+
+#[test]
+fn address_conflict_is_not_blamed_on_the_urls() {
+    Cluster::healthy()
+        .server("b", |server| {
+            server.has_wrong_url = true;
+            server.address_conflict = Some(AddressConflict {
+                address: AnnouncedAddress::Listed("c:50050".to_owned()),
+                owner: "c".to_owned(),
+            });
+        })
+        .server("c", |server| server.has_wrong_url = true)
+        .assert_state(State::Degraded, &["raft_address_conflict"])
+        .assert_tolerance(Some(0))
+        .assert_step(Action::FollowRunbook(Runbook::AddressConflict));
+}
+
+#[test]
+fn sequencer_that_may_be_the_leaders_is_not_stopped() {
+    for (host, action) in [
+        (
+            BackendHost::Own,
+            Action::StopSequencers {
+                servers: ids(&["b"]),
+            },
+        ),
+        (BackendHost::Separate, check(&["b"], Dependency::OpNodeUrl)),
+    ] {
+        Cluster::healthy()
+            .on_host("b")
+            .sequencing("b", Some(true))
+            .server("b", |server| server.op_node_host = Some(host))
+            .assert_state(State::SplitBrain, &["multiple_sequencers"])
+            .assert_step(action);
+    }
+}
+
+#[test]
+fn execution_client_on_another_members_host_is_only_noted() {
+    for (host, note_count) in [
+        (BackendHost::Own, 0),
+        (BackendHost::Separate, 0),
+        (BackendHost::Member("a".to_owned()), 1),
+    ] {
+        let cluster = Cluster::healthy()
+            .on_host("b")
+            .server("b", |server| server.client_host = Some(host));
+        cluster.assert_state(State::Healthy, &[]);
+        assert_eq!(find_notes(&cluster.0, &cluster.status()).len(), note_count);
+    }
+}
+
+#[test]
+fn missing_flag_is_reported_after_op_conductor_has_exited() {
+    let exited = Cluster::healthy().on_host("b").stopped("b");
+    for (cluster, id) in [
+        (without_conductor_flag(exited.clone()), "conductor_disabled"),
+        (without_admin_api(exited), "admin_api_missing"),
+    ] {
+        cluster
+            .assert_state(State::Degraded, &[id, "server_down"])
+            .assert_step(check(&["b"], Dependency::OpNodeFlags));
+        assert_eq!(find_notes(&cluster.0, &cluster.status()), []);
+    }
+}
+
+#[test]
+fn missing_flag_of_a_possible_sequencer_is_only_noted() {
+    let alone = Cluster::healthy()
+        .on_host("b")
+        .stopped("b")
+        .unreachable("a")
+        .unreachable("c")
+        .sequencing("b", Some(true));
+    for cluster in [
+        without_conductor_flag(alone.clone()),
+        without_admin_api(alone),
+    ] {
+        cluster.assert_state(State::Degraded, &["server_down", "server_unreachable"]);
+        let notes = find_notes(&cluster.0, &cluster.status());
+        assert!(matches!(notes[..], [Note::MissingFlag(_)]), "{notes:?}");
+    }
+}
