@@ -31,6 +31,11 @@ use crate::text::one_line;
 const MANUAL_START: &str = "the steps of `explain \"Start the sequencer manually\"`";
 const DISCARD_BLOCKS: &str = "the steps of `explain \"Discard invalid blocks\"`";
 const RESOLVE_FORK: &str = "the steps of `explain \"Resolve a fork\"`";
+const CHECK_STATE_PATH: &str = "Check that the state files are directly in \
+    <--raft.storage.dir>/<--raft.server.id>. If they were copied elsewhere before the first start, \
+    stop op-conductor and move them there";
+const OLD_VOLUME: &str =
+    "If the chain was reset, this is an old volume, so generate new state for all servers";
 
 /// Renders `step`, which was chosen for `status` and `observations`.
 pub(super) fn render(
@@ -425,7 +430,7 @@ fn find_missing_blocks(server: &ServerKey, first: u64, last: u64) -> RenderedSte
     let text = format!(
         "Find {}, which {} has neither in its Raft log nor among its saved blocks. Run `status` on \
          each of the other hosts, which may still have them, or let the execution clients sync \
-         from a replica. If no copy exists, give them up, and follow {MANUAL_START}",
+         from a replica. If no copy exists, give them up, and follow {MANUAL_START}. {OLD_VOLUME}",
         BlockRange { first, last },
         one_line(server.as_str())
     );
@@ -495,7 +500,8 @@ fn abandon_raft_branch(
     observations: &Observations,
 ) -> RenderedStep {
     let choice = format!(
-        "Decide whether to keep the branch of Raft or that of the op-nodes. See {RESOLVE_FORK}."
+        "Decide whether to keep the branch of Raft or that of the op-nodes. See {RESOLVE_FORK}. \
+         {OLD_VOLUME}."
     );
     let condition =
         format!("you discard Raft's branch, with its committed blocks up to {log_block}");
@@ -1073,12 +1079,14 @@ fn follow_runbook(runbook: Runbook) -> RenderedStep {
              op-conductor, remove its --raft.bootstrap, and follow \
              `explain runbooks/replace-server`"
         }
-        Runbook::ServerWithoutState => {
-            "Follow `explain \"Add a server\"` if the server is new. If it has \
+        Runbook::ServerWithoutState => &format!(
+            "{CHECK_STATE_PATH}. If the server is new, follow `explain \"Add a server\"`. If it has \
              lost its state, follow `explain runbooks/replace-server` or, if the cluster has no \
              leader, `explain runbooks/disaster-recovery`"
-        }
-        Runbook::DisasterRecovery => "Follow `explain runbooks/disaster-recovery`",
+        ),
+        Runbook::DisasterRecovery => &format!(
+            "{CHECK_STATE_PATH}. If the state is lost, follow `explain runbooks/disaster-recovery`"
+        ),
     };
     manual_step(ActionId::FollowRunbook, text)
 }
