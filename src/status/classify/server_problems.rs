@@ -342,17 +342,10 @@ fn is_client_syncing(view: &ClusterView<'_>, server: &ServerObservation) -> bool
     match server.client_sync {
         ClientSync::BehindOpNode => op_node.is_before_derivation || keeps_up,
         ClientSync::Current | ClientSync::Unknown => {
-            op_node.is_before_derivation && keeps_up && !sequences_without_derivation(view)
+            op_node.is_before_derivation && keeps_up && !view.sequences_without_derivation()
         }
         ClientSync::BehindChain => false,
     }
-}
-
-/// Returns whether the active sequencer does not derive, as with `--l2.follow.source`. Its standbys
-/// then need not derive either.
-fn sequences_without_derivation(view: &ClusterView<'_>) -> bool {
-    let op_node = view.leader.and_then(|leader| leader.op_node.status());
-    op_node.is_some_and(|node| node.is_before_derivation && node.is_sequencing == Some(true))
 }
 
 /// Returns whether a server's op-node may be sequencing. One without an admin API does not tell, so

@@ -14,6 +14,7 @@ mod leadership;
 mod syncing;
 #[cfg(test)]
 mod tests;
+mod waiting;
 
 pub(crate) use action::{Action, Dependency, KeepRunningReason, PauseReason, Runbook};
 use failed_servers::{
@@ -28,6 +29,7 @@ use leadership::{
     restart_sequencing, transfer,
 };
 use syncing::{bypass_or_await_sync, supply_first_block};
+pub(crate) use waiting::{WaitReason, reason_to_wait};
 
 use super::classify::classify;
 use super::cluster_status::{BlockProduction, ClusterStatus, State};

@@ -20,8 +20,8 @@ use crate::host::{
 use crate::raft::{SNAPSHOTS_DIR, Server};
 use crate::rpc::{RpcAddress, is_loopback};
 use crate::status::observation::{
-    BlockRef, DeletedDatabase, DeletedDatabases, DeletedState, HealthCheckSettings, LocalServer,
-    StateCondition, TransferKind,
+    BlockRef, ConductorObservation, DeletedDatabase, DeletedDatabases, DeletedState,
+    HealthCheckSettings, LocalServer, StateCondition, TransferKind,
 };
 
 /// A volume with less free space than this counts as full.
@@ -193,8 +193,14 @@ impl LocalConductor {
     }
 
     /// Records that op-conductor has responded. It may have finished its start since its process
-    /// was inspected.
-    pub(super) fn mark_listening(&mut self) {
+    /// was inspected, and the leader may have sent it the state that it lacked.
+    pub(super) fn record_response(&mut self, response: &ConductorObservation) {
+        if self.facts.state == StateCondition::Missing
+            && self.process.pid.is_some()
+            && !response.members.is_empty()
+        {
+            self.facts.state = StateCondition::Unknown;
+        }
         if matches!(
             self.facts.stage,
             StartupStage::Starting | StartupStage::NotListening
@@ -399,5 +405,30 @@ fn health_check_settings(process: &ConductorProcess) -> HealthCheckSettings {
         min_peer_count: flags
             .get("healthcheck.min-peer-count")
             .and_then(|value| value.parse().ok()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::tests::builder::{listening_process, voter};
+
+    #[test]
+    fn state_is_missing_only_until_the_server_has_joined() {
+        let mut local = LocalConductor {
+            process: listening_process("127.0.0.1"),
+            members: Vec::new(),
+            facts: LocalServer::new(StartupStage::Listening),
+            network: Arc::new(NetworkView::from_system(Duration::ZERO)),
+            member_endpoints: Vec::new(),
+        };
+        local.facts.state = StateCondition::Missing;
+        let mut response = ConductorObservation::default();
+        local.record_response(&response);
+        assert_eq!(local.facts.state, StateCondition::Missing);
+
+        response.members.push(voter("n1"));
+        local.record_response(&response);
+        assert_eq!(local.facts.state, StateCondition::Unknown);
     }
 }

@@ -21,26 +21,25 @@
 mod goal;
 mod history;
 mod leader_changes;
+mod log_growth;
 mod pace;
 mod progress;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(crate) use goal::{Goal, HealthyPeriod, PeriodSource, Wait};
 use history::{LostRequests, ProblemHistory};
 use leader_changes::{LeaderTracker, named_leaders};
+use log_growth::LogTracker;
 use pace::PaceTracker;
 use progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
 
 use super::classify::classify;
 use super::cluster_status::{BlockProduction, ClusterStatus};
 use super::cluster_view::ClusterView;
-use super::observation::{
-    Backend, BlockRef, ChainProgress, Observations, Pace, ServerKey, ServerObservation,
-};
+use super::observation::{Backend, ChainProgress, Observations, Pace, ServerObservation};
 use super::problem::{Problem, ProblemCause};
 
 /// The time for which a failure can be an accident of sampling, such as a lost request.
@@ -101,8 +100,7 @@ pub(super) struct Timeline {
     leader_named_at: Option<Duration>,
     problems: ProblemHistory,
     lost_requests: LostRequests,
-    /// The last block of each local Raft log, when the log was first read.
-    first_log_heads: BTreeMap<ServerKey, Option<BlockRef>>,
+    logs: LogTracker,
     sample_count: usize,
     has_seen_cluster: bool,
     /// The root cause of the latest sample that had problems.
@@ -126,7 +124,7 @@ impl Timeline {
             leader_named_at: None,
             problems: ProblemHistory::default(),
             lost_requests: LostRequests::default(),
-            first_log_heads: BTreeMap::new(),
+            logs: LogTracker::default(),
             sample_count: 0,
             has_seen_cluster: false,
             last_problem: None,
@@ -144,7 +142,7 @@ impl Timeline {
         self.sample_count += 1;
         self.has_seen_cluster |= !observations.is_empty();
         self.add_chain_progress(observations, now);
-        self.add_log_growth(observations);
+        self.add_log_growth(observations, now);
         if sample.has_open_requests {
             return Decision::SampleAgain(Awaited::Evidence);
         }
@@ -224,14 +222,22 @@ impl Timeline {
         observations.leader_changes = self.leaders.record(leaders);
     }
 
-    /// Notes for each local server whether its Raft log has got a block since the first sample.
-    fn add_log_growth(&mut self, observations: &mut Observations) {
+    /// Notes which local Raft logs have grown, and withdraws a stall that they contradict.
+    fn add_log_growth(&mut self, observations: &mut Observations, now: Duration) {
         for server in &mut observations.servers {
-            let key = server.key();
             if let Some(log) = server.local.as_ref().and_then(|local| local.log) {
-                let first = self.first_log_heads.entry(key).or_insert(log.last_block);
-                server.has_log_grown = *first != log.last_block;
+                server.has_log_grown = self.logs.record(server.key(), log.last_block, now);
             }
+        }
+        // After its start, op-node can commit blocks while it still reports its old head. A growing
+        // log does not prove that the chain advances, because a follower may be catching up.
+        let view = ClusterView::new(observations);
+        let stall_window = block_time(observations) + self.failover;
+        if view.is_stalled()
+            && view.is_leader_sequencing() == Some(true)
+            && self.logs.has_risen_within(stall_window, now)
+        {
+            observations.chain.progress = ChainProgress::Undecided;
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Awaited, Decision, Goal, PeriodSource, Sample, Timeline, Wait};
 use crate::status::classify::classify;
 use crate::status::cluster_status::State;
-use crate::status::observation::{Backend, ChainProgress, NoResponse, PortState};
+use crate::status::observation::{Backend, ChainProgress, LogRelation, NoResponse, PortState};
 use crate::status::problem::Problem;
 use crate::status::tests::builder::{ALL, Cluster, HEAD, NOW};
 
@@ -311,5 +311,26 @@ fn wait_demands_a_new_block_only_of_followers_and_only_after_genesis() {
     ] {
         let awaited = wait.missing_proof(&cluster.0, Some(HEAD - 1), Duration::ZERO);
         assert_eq!(awaited, expected);
+    }
+}
+
+#[test]
+fn growing_log_disproves_a_halt_only_within_the_stall_window() {
+    for (growth_seconds, state, problem_ids) in [
+        (100, State::Unknown, &[][..]),
+        (6, State::Halted, &["raft_ahead_of_chain", "chain_halted"]),
+    ] {
+        let outcome = check(Goal::default(), &ALL, |at| {
+            let seconds = Duration::from_secs_f64(at).as_secs().min(growth_seconds);
+            Cluster::healthy().on_host("a").behind("a", 20).log(
+                "a",
+                Some(HEAD + seconds / 2),
+                LogRelation::Ahead,
+            )
+        });
+        assert_eq!(
+            (outcome.state, &outcome.problem_ids[..]),
+            (state, problem_ids)
+        );
     }
 }

@@ -20,6 +20,7 @@ use crate::rpc::{MemberCall, PauseCall};
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{
     Action, ChosenStep, Dependency, KeepRunningReason, NO_OTHER_SEQUENCER, PauseReason, Runbook,
+    WaitReason, reason_to_wait,
 };
 use crate::status::observation::{
     AnnouncedAddress, ChainProgress, NoResponse, Observations, ServerKey, ServerObservation,
@@ -46,11 +47,29 @@ pub(super) fn render(
 ) -> RenderedStep {
     let member_command =
         member_flags.and_then(|flags| commands::member(step, status, observations, flags));
-    let rendered = render_action(&step.action, status, observations, member_command);
-    if !step.needs_confirmation {
-        return rendered;
+    let mut rendered = render_action(&step.action, status, observations, member_command);
+    if step.needs_confirmation {
+        rendered =
+            require_confirmation(rendered, ConditionId::NoOtherSequencer, NO_OTHER_SEQUENCER);
     }
-    require_confirmation(rendered, ConditionId::NoOtherSequencer, NO_OTHER_SEQUENCER)
+    if let Some(reason) = reason_to_wait(observations, &step.action) {
+        let instruction = lowercase_initial(&rendered.text);
+        rendered.text = format!("{}. Otherwise, {instruction}", describe_wait(reason));
+    }
+    rendered
+}
+
+fn describe_wait(reason: WaitReason) -> &'static str {
+    match reason {
+        WaitReason::OldHead => {
+            "Wait if the leader's op-node has just started, because it then reports an old head"
+        }
+        WaitReason::ReplicationBackoff => {
+            "Wait with `status --wait 1m` if op-conductor has just started, because the leader can \
+             take 10 seconds to send it entries"
+        }
+        WaitReason::Joining => "Wait if `member add` is still running",
+    }
 }
 
 /// Returns `step` with a `condition` that the operator must confirm first, in both text and JSON.

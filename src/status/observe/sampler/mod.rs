@@ -512,8 +512,8 @@ impl<'a> Sampler<'a> {
             };
             let op_node_head = server.op_node.status().map(|op_node| op_node.unsafe_head);
             let head = server.client_head.or(op_node_head).or(highest_head);
-            if server.response().is_some() {
-                local.mark_listening();
+            if let Some(response) = server.response() {
+                local.record_response(response);
             }
             local.read_log(head, extent, self.timeouts.files);
             server.local = Some(local.facts.clone());
