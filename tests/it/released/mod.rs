@@ -135,8 +135,17 @@ fn gate_accepts_the_flags_added_in_0_7_0() {
 
 #[test]
 fn watcher_records_of_0_8_0_are_read() {
+    assert_watcher_records_are_read("0.8.0");
+}
+
+#[test]
+fn watcher_records_of_0_9_0_are_read() {
+    assert_watcher_records_are_read("0.9.0");
+}
+
+fn assert_watcher_records_are_read(version: &str) {
     let dir = crate::common::temp_dir();
-    replay::unpack_named_directories(&read_archive("0.8.0"), dir.path(), "watched");
+    replay::unpack_named_directories(&read_archive(version), dir.path(), "watched");
     for (saved_dir, reason) in [
         ("watched/raft-replay/a", "not_imported"),
         ("watched/paused", "conductor_paused"),
@@ -163,6 +172,11 @@ fn watcher_continues_with_the_directories_of_0_7_0() {
 #[test]
 fn watcher_continues_with_the_directories_of_0_8_0() {
     assert_watchers_continue("0.8.0");
+}
+
+#[test]
+fn watcher_continues_with_the_directories_of_0_9_0() {
+    assert_watchers_continue("0.9.0");
 }
 
 /// A watcher that overlooked the saved block 101 would save it again, and one that overlooked block

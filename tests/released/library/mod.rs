@@ -29,6 +29,8 @@ mod errors_0_4_0;
 mod files_0_1_0;
 #[path = "0.7.0/fixed_types.rs"]
 mod fixed_types_0_7_0;
+#[path = "0.9.0/forecast.rs"]
+mod forecast_0_9_0;
 #[path = "0.1.0/generate.rs"]
 mod generate_0_1_0;
 #[path = "0.2.0/generate.rs"]
@@ -69,7 +71,7 @@ mod witnesses_0_7_0;
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 31] = [
+pub(crate) const PROGRAMS: [(&str, Main); 32] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -101,4 +103,5 @@ pub(crate) const PROGRAMS: [(&str, Main); 31] = [
     ("0.7.0/refusals.rs", refusals_0_7_0::main),
     ("0.7.0/witnesses.rs", witnesses_0_7_0::main),
     ("0.8.0/block_layouts.rs", block_layouts_0_8_0::main),
+    ("0.9.0/forecast.rs", forecast_0_9_0::main),
 ];
