@@ -7,17 +7,18 @@ use crate::cli::render::text::MAX_COLUMNS;
 const MIN_SEGMENT_LEN: usize = 6;
 
 /// Indents a command, and folds each line that is longer than [`MAX_COLUMNS`]. A line is broken
-/// before a flag if possible, or else at a space, or else within an argument.
+/// before a flag if possible, or else between two other arguments. An argument is never broken,
+/// so that the reader can recognize and copy a path or a host name.
 pub(crate) fn fold_command(command: &str, indent: usize) -> String {
     let mut text = String::new();
     for line in command.lines() {
         // Such a line is JSON inside single quotes that an earlier line has opened.
         let is_quoted_json = line.trim_start().starts_with('"');
         let mut rest = format!("{:indent$}{line}", "");
-        while !is_quoted_json && let Some(break_point) = find_break_point(&rest, indent) {
-            let (head, tail) = break_point.split(&rest, indent);
-            text += &format!("{head}\\\n");
-            rest = tail;
+        while !is_quoted_json && let Some(offset) = find_break_point(&rest, indent) {
+            let (head, tail) = rest.split_at(offset);
+            text += &format!("{head} \\\n");
+            rest = format!("{:indent$} {tail}", "");
         }
         text += &format!("{rest}\n");
     }
@@ -41,74 +42,53 @@ pub(crate) fn fold_own_commands(text: &str) -> String {
     lines.join("\n")
 }
 
-/// A byte offset at which a line can be broken.
-#[derive(Clone, Copy)]
-enum BreakPoint {
-    /// At a space between two arguments.
-    Space(usize),
-    /// Within an argument, outside quotes.
-    Unquoted(usize),
-    /// Within single quotes, which must be closed before the break and reopened after it.
-    Quoted(usize),
-}
-
-impl BreakPoint {
-    /// Returns the text before the backslash, and the continuation line. The continuation of an
-    /// argument is not indented, because the spaces would split the argument.
-    fn split(self, line: &str, indent: usize) -> (String, String) {
-        match self {
-            BreakPoint::Space(offset) => (
-                format!("{} ", &line[..offset]),
-                format!("{:indent$} {}", "", &line[offset..]),
-            ),
-            BreakPoint::Unquoted(offset) => (line[..offset].to_owned(), line[offset..].to_owned()),
-            BreakPoint::Quoted(offset) => (
-                format!("{}'", &line[..offset]),
-                format!("'{}", &line[offset..]),
-            ),
-        }
-    }
-}
-
-/// Returns the best place to break a line, or `None` if the line fits or cannot be broken.
-fn find_break_point(line: &str, indent: usize) -> Option<BreakPoint> {
+/// Returns the byte offset of the best space at which to break a line, or `None` if the line fits or
+/// cannot be broken.
+fn find_break_point(line: &str, indent: usize) -> Option<usize> {
     // The scan below does not understand the escapes inside `$'...'`.
     if line.chars().count() <= MAX_COLUMNS || line.contains("$'") {
         return None;
     }
+    // A break before the line's own continuation mark would only add an empty line.
+    let line = line.strip_suffix(" \\").unwrap_or(line);
 
     let mut before_flag = None;
     let mut at_space = None;
-    let mut within_argument = None;
     let mut is_quoted = false;
-    for (offset, character) in line.char_indices().take(MAX_COLUMNS - 1) {
+    for (column, (offset, character)) in line.char_indices().enumerate() {
+        // If the first argument is too long for a line, the break follows that argument.
+        if column >= MAX_COLUMNS - 1 && at_space.is_some() {
+            break;
+        }
         let is_escaped = !is_quoted && line[..offset].ends_with('\\');
         if is_escaped {
             continue;
         }
-        // A break any earlier would not shorten the line.
-        if offset > 1 {
-            within_argument = Some(if is_quoted {
-                BreakPoint::Quoted(offset)
-            } else {
-                BreakPoint::Unquoted(offset)
-            });
-        }
         if character == '\'' {
             is_quoted = !is_quoted;
         } else if character == ' ' && !is_quoted && offset > indent + MIN_SEGMENT_LEN {
-            at_space = Some(BreakPoint::Space(offset));
+            at_space = Some(offset);
             if line[offset..].starts_with(" --") {
                 before_flag = at_space;
             }
         }
     }
-    before_flag.or(at_space).or(within_argument)
+    before_flag.or(at_space)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn argument_that_is_too_long_for_a_line_stays_whole() {
+        for argument in ["x".repeat(100), format!("'{}'", "x ".repeat(50))] {
+            assert_eq!(
+                fold_command(&format!("tool plan {argument} --flag x"), 0),
+                format!("tool plan \\\n  {argument} \\\n  --flag x\n")
+            );
+        }
+    }
 
     #[test]
     fn long_command_is_broken_before_a_flag() {

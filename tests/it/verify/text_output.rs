@@ -161,7 +161,12 @@ fn kubernetes_names_fit_in_80_columns() {
     }
     fs::write(cluster.path().join(ids[1]).join(STABLE_FILE), "").unwrap();
     let text = run_in(cluster.path(), &["verify", ".", "--verbose"]).stdout;
-    assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+    for line in text.lines() {
+        let content = line.trim_start().trim_end_matches(" \\");
+        let is_single_argument = !content.contains(' ');
+        assert!(line.len() <= 80 || is_single_argument, "{text}");
+        assert!(!content.ends_with('\\'), "a word is folded:\n{text}");
+    }
     assert!(
         addresses.iter().all(|address| text.contains(address)),
         "{text}"
