@@ -49,7 +49,7 @@ impl Host {
 
     fn with_valid_head(change: impl FnOnce(&mut World)) -> Host {
         Host::new(|world| {
-            world.stores_real_head_hash = true;
+            world.use_real_hashes();
             change(world);
         })
     }
@@ -263,9 +263,8 @@ fn fault_that_would_prevent_a_replay_is_reported_beforehand() {
 
 #[test]
 fn head_that_fails_its_hash_check_is_not_protected() {
-    assert_saves_only("head_hash_mismatch", |world| {
-        world.stores_real_head_hash = false;
-    });
+    // By default, a simulated block has a placeholder as its hash.
+    assert_saves_only("head_hash_mismatch", |_| {});
 }
 
 #[test]
@@ -399,7 +398,6 @@ fn status_says_whether_a_halt_needs_an_operator() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn server_that_starts_paused_is_not_protected() {
     let host = Host::new(|_| {});
     for (is_paused, reason) in [("false", Value::Null), ("true", json!("starts_paused"))] {
@@ -412,7 +410,6 @@ fn server_that_starts_paused_is_not_protected() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn bootstrap_flag_is_only_a_warning_of_status() {
     let host = Host::new(|_| {});
     let [without, with] = ["false", "true"].map(|value| {
@@ -434,7 +431,6 @@ fn metrics_serve_the_alerts() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn status_reports_only_blocks_that_were_just_replaced() {
     let mut host = Host::new(|_| {});
     let state = identical_servers(&[7, 8, 9, 6].map(|number| (2, block(number))));
@@ -454,7 +450,6 @@ fn status_reports_only_blocks_that_were_just_replaced() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn log_that_was_not_searched_does_not_rule_out_replaced_blocks() {
     let mut host = Host::new(|_| {});
     let state = identical_servers(&[]);

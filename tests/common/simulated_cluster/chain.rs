@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// A block. Its time is its number multiplied by the block time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Block {
     pub(crate) number: u64,
     /// The index of the [`Segment`] that contains the block.
@@ -16,6 +16,7 @@ impl Block {
         Block { number, segment: 0 }
     }
 
+    /// Returns a placeholder that identifies the block, and is not the hash of its content.
     pub(crate) fn hash(self) -> String {
         format!("0x{:04x}{:060x}", self.segment + 1, self.number)
     }

@@ -30,10 +30,10 @@ impl World {
     /// Returns the block in an envelope of `admin_postUnsafePayload`, if its hash is right.
     pub(crate) fn posted_block(&self, envelope: &Value) -> Option<Block> {
         let payload = &envelope["executionPayload"];
-        let block = self.blocks.find(payload["blockHash"].as_str()?)?;
+        let block = self.block_with_hash(payload["blockHash"].as_str()?)?;
         let parent = self.blocks.ancestor(block, block.number.checked_sub(1)?)?;
         let is_intact = payload["blockNumber"] == format!("{:#x}", block.number)
-            && payload["parentHash"] == parent.hash();
+            && payload["parentHash"] == self.block_hash(parent);
         is_intact.then_some(block)
     }
 

@@ -91,6 +91,7 @@ impl World {
     /// Stops keeping logs, which makes a copy of the world cheaper to advance.
     pub(crate) fn forget_logs(&mut self) {
         self.trailing_logs = None;
+        self.real_hashes.first_number = None;
         for raft in &mut self.clusters {
             raft.log = None;
         }

@@ -8,6 +8,7 @@
 mod chain;
 mod conductor;
 mod engine;
+mod envelope;
 mod gateway;
 mod log;
 mod membership;
@@ -318,6 +319,7 @@ impl State {
         }
         let now = Timestamp::now().as_second() + self.clock_offset_seconds;
         self.world.genesis_time += now - self.world.unix_time(self.world.now_ms);
+        self.world.real_hashes.by_block.get_mut().clear();
     }
 
     fn respond(&mut self, process: Process, request: &Request) -> Response {

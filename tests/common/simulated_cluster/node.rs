@@ -375,7 +375,7 @@ impl World {
             if self.is_starting(server) {
                 return Err("no prestate, cannot determine if sequencer start is safe".into());
             }
-            if *hash != node.head.hash() {
+            if hash.as_str().and_then(|hash| self.block_with_hash(hash)) != Some(node.head) {
                 return Err("block hash does not match".into());
             }
         }
@@ -402,7 +402,8 @@ impl World {
             return Err("sequencer not running".into());
         }
         node.is_active = false;
-        Ok(json!(node.head.hash()))
+        let head = node.head;
+        Ok(json!(self.block_hash(head)))
     }
 
     pub(super) fn call_node(&mut self, server: usize, method: &str, params: &Value) -> RpcResult {
@@ -559,11 +560,11 @@ impl World {
 
     fn block_ref(&self, block: Block) -> Value {
         let parent_hash = match block.number.checked_sub(1) {
-            Some(number) => self.blocks.ancestor(block, number).unwrap().hash(),
+            Some(number) => self.block_hash(self.blocks.ancestor(block, number).unwrap()),
             None => format!("0x{:064x}", 0),
         };
         json!({
-            "hash": block.hash(),
+            "hash": self.block_hash(block),
             "number": block.number,
             "parentHash": parent_hash,
             "timestamp": self.unix_time(block.number * self.block_time_ms),

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use op_conductor_init::payload::{Envelope, EnvelopeError};
 use op_conductor_init::raft::codec::{encode_configuration, encode_log, encode_peers};
 use op_conductor_init::raft::{
     self, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LOG_FILE, LOGS_BUCKET, Log, LogType,
@@ -12,20 +11,12 @@ use op_conductor_init::raft::{
 };
 use tempfile::TempDir;
 
-use super::chain::Block;
 use super::log::{Content, Entry, ServerLog};
 use super::world::World;
 use crate::common::bolt_corruption::new_store;
-use crate::common::state::V3_PAYLOAD;
 use crate::common::temp_dir;
 
 const PAGE_SIZE: usize = 4096;
-
-// The positions of fields in an SSZ envelope. The payload follows the parent beacon block root.
-const PARENT_HASH: usize = 32;
-const BLOCK_NUMBER: usize = PARENT_HASH + 404;
-const TIMESTAMP: usize = PARENT_HASH + 428;
-const BLOCK_HASH: usize = PARENT_HASH + 472;
 
 /// The disks of all servers. Each server has a storage directory of its own.
 pub(super) struct StateDirs {
@@ -88,21 +79,6 @@ impl StateDirs {
     }
 }
 
-impl World {
-    /// Returns the SSZ envelope of a block. It has the simulated hash, which is not that of its
-    /// content.
-    pub(crate) fn encode_envelope(&self, block: Block) -> Vec<u8> {
-        let parent = self.blocks.ancestor(block, block.number - 1).unwrap();
-        let timestamp = self.unix_time(block.number * self.block_time_ms);
-        let mut bytes = V3_PAYLOAD.to_vec();
-        const_hex::decode_to_slice(parent.hash(), &mut bytes[PARENT_HASH..][..32]).unwrap();
-        const_hex::decode_to_slice(block.hash(), &mut bytes[BLOCK_HASH..][..32]).unwrap();
-        bytes[BLOCK_NUMBER..][..8].copy_from_slice(&block.number.to_le_bytes());
-        bytes[TIMESTAMP..][..8].copy_from_slice(&timestamp.to_le_bytes());
-        bytes
-    }
-}
-
 fn configuration(world: &World, server: usize) -> Configuration {
     let cluster = world.servers[server].conductor.cluster.unwrap();
     let members = world.clusters[cluster].members.iter();
@@ -122,8 +98,7 @@ fn configuration(world: &World, server: usize) -> Configuration {
 fn encode_log_store(world: &World, log: &ServerLog, members: &Configuration) -> Vec<u8> {
     let mut db = new_store(PAGE_SIZE);
     let mut tx = db.begin().unwrap();
-    let mut entries = log.entries.iter().chain(&log.uncommitted).peekable();
-    while let Some(entry) = entries.next() {
+    for entry in log.entries.iter().chain(&log.uncommitted) {
         let (kind, data) = match entry.content {
             Content::Configuration => {
                 let mut data = Vec::new();
@@ -131,13 +106,7 @@ fn encode_log_store(world: &World, log: &ServerLog, members: &Configuration) -> 
                 (LogType::Configuration, Some(data))
             }
             Content::Noop => (LogType::Noop, None),
-            Content::Command(block) => {
-                let mut envelope = world.encode_envelope(block);
-                if world.stores_real_head_hash && entries.peek().is_none() {
-                    set_real_hash(&mut envelope);
-                }
-                (LogType::Command, Some(envelope))
-            }
+            Content::Command(block) => (LogType::Command, Some(world.encode_envelope(block))),
         };
         let index = Index(entry.index);
         let mut value = Vec::new();
@@ -149,13 +118,6 @@ fn encode_log_store(world: &World, log: &ServerLog, members: &Configuration) -> 
     }
     tx.commit().unwrap();
     db.into_storage()
-}
-
-fn set_real_hash(envelope: &mut [u8]) {
-    let result = Envelope::decode(envelope).unwrap().check_hash();
-    if let Err(EnvelopeError::Hash { computed, .. }) = result {
-        envelope[BLOCK_HASH..][..32].copy_from_slice(&computed.0);
-    }
 }
 
 fn encode_stable_store(log: &ServerLog) -> Vec<u8> {

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::chain::{Block, BlockTree};
 use super::conductor::{Conductor, TransferKind};
+use super::envelope::RealHashes;
 use super::log::Content;
 use super::node::Node;
 use super::raft::{Member, Raft};
@@ -71,9 +72,7 @@ pub(crate) struct World {
     pub(crate) transfer_kind: TransferKind,
     /// The value of `--raft.trailing-logs`, if the world [keeps logs](World::keep_logs).
     pub(super) trailing_logs: Option<u64>,
-    /// Whether the last block in each log file has the hash of its content, and not the simulated
-    /// one. It then passes a hash check, but cannot be replayed.
-    pub(crate) stores_real_head_hash: bool,
+    pub(super) real_hashes: RealHashes,
     /// The time since the genesis block.
     pub(crate) now_ms: u64,
     /// The time of the genesis block, in seconds since the Unix epoch.
@@ -98,7 +97,7 @@ impl World {
             health_interval_ms: 1_000,
             transfer_kind: TransferKind::LongestLog,
             trailing_logs: None,
-            stores_real_head_hash: false,
+            real_hashes: RealHashes::default(),
             now_ms: head_number * block_time_ms,
             genesis_time: 0,
             max_producer_count: 0,

@@ -7,7 +7,7 @@ mod watchers;
 
 use checker::{is_paused_voter, readable_blocks};
 use incidents::{INCIDENTS, Incident};
-use watchers::WatchedCluster;
+use watchers::{WatchedCluster, read_protection};
 
 use super::access::AccessFault;
 use super::faults::generate_world;
@@ -23,6 +23,8 @@ use crate::common::simulated_cluster::{
 const TRAILING_LOGS: u64 = 48;
 /// The time from the start of the watchers to the incident.
 const WARM_UP_MS: u64 = 2_500;
+/// The time in which the watchers of a sound cluster must pass their self-check.
+const SELF_CHECK_MS: u64 = 20_000;
 /// The time from the start of the last program in which the chain must run on every server.
 const RECOVERY_MS: u64 = 30_000;
 /// The time for which the watchers run in a world that they need not repair.
@@ -130,6 +132,7 @@ fn generate_scenario(run: &mut Run, incident: Incident) -> Scenario {
         run.log(format!("after {delay_ms} ms:"));
         scenario.add_episode(run, delay_ms);
     }
+    scenario.world.use_real_hashes();
     scenario
 }
 
@@ -137,6 +140,9 @@ impl WatchedCluster<'_> {
     /// Causes the incident, and checks that the watchers or an operator can end it.
     fn follow(&mut self, incident: Incident) -> Result<Outcome, Violation> {
         self.pass(WARM_UP_MS)?;
+        if self.is_faultless {
+            self.check_protection()?;
+        }
         self.cause(incident)?;
 
         // Faults that pass get the time to do so. Crash loops end wherever they are by then.
@@ -165,6 +171,24 @@ impl WatchedCluster<'_> {
         }
         self.pass(OBSERVATION_MS)?;
         self.replay_after_compaction()
+    }
+
+    /// Waits until every watcher has recorded that its server is protected.
+    fn check_protection(&mut self) -> Result<(), Violation> {
+        for server in self.access.servers.clone() {
+            let state_dir = self.cluster.state_dir(server);
+            if !self.wait_until(SELF_CHECK_MS, |_| {
+                read_protection(&state_dir) == "protected"
+            })? {
+                let detail = format!("n{server}: {}", read_protection(&state_dir));
+                return Err(Violation::usefulness(
+                    "sound server is not protected",
+                    detail,
+                ));
+            }
+        }
+        self.run.count("watcher", "protected before the incident");
+        Ok(())
     }
 
     /// Waits until the chain runs on every server. Returns `false` at once if the watchers need not

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::path::Path;
 use std::process::{Child, Command, Output};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -290,5 +291,15 @@ impl WatchedCluster<'_> {
             command.args(["--conductor-rpc", &self.access.conductor_urls[position]]);
         }
         command
+    }
+}
+
+/// Returns the result of the latest self-check of the watcher of `state_dir`, or null if there is none.
+pub(super) fn read_protection(state_dir: &Path) -> Value {
+    let saved_root = state_dir.parent().unwrap().with_file_name("raft-replay");
+    let saved_dir = saved_root.join(state_dir.file_name().unwrap());
+    match fs::read(saved_dir.join("check.json")) {
+        Ok(bytes) => serde_json::from_slice::<Value>(&bytes).unwrap()["protection"].take(),
+        Err(_) => Value::Null,
     }
 }
