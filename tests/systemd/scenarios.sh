@@ -205,7 +205,10 @@ follow_step() {
     command=$(jq -r '.command // .rpc.member_command // empty' <<<"$2")
     if [ -n "$command" ]; then
         # A server that first started after the election has no cluster.json, which would name its address.
-        command=${command//=ADDRESS/=seq-$1.example:50050}
+        if [[ $command = *=ADDRESS* ]]; then
+            on_host "$1" test ! -e "$STATE_DIR/cluster.json"
+            command=${command//=ADDRESS/=seq-$1.example:50050}
+        fi
         # Corrupt state names no other server, so the operator replaces this placeholder.
         on_host "$1" sh -ec "${command//LEADER/seq-1.example}"
     else
