@@ -24,7 +24,8 @@ pub(crate) fn temp_dir() -> TempDir {
     if has_free_space && let Ok(dir) = tempfile::tempdir_in(MEMORY_DIR) {
         return dir;
     }
-    tempfile::tempdir().unwrap()
+    // The program resolves links in some paths that it prints, and on macOS, TMPDIR is behind one.
+    tempfile::tempdir_in(std::env::temp_dir().canonicalize().unwrap()).unwrap()
 }
 
 /// Creates a file that the current user cannot read.

@@ -5,6 +5,8 @@
 //! All tests run as threads of one process, so no test may change the state of the process. Set the
 //! working directory, environment variables, umask and limits on the child process instead. The
 //! only exception is the limit on open files, which the helpers raise.
+//!
+//! The modules that are marked for Linux need several loopback addresses, which macOS lacks.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
@@ -53,6 +55,7 @@ mod log;
 mod manual;
 #[cfg(target_os = "linux")]
 mod member;
+#[cfg(target_os = "linux")]
 mod member_draft;
 #[cfg(target_os = "linux")]
 mod member_pause;
@@ -63,6 +66,7 @@ mod public_api;
 mod recover;
 mod released;
 mod replace;
+#[cfg(target_os = "linux")]
 mod replay;
 mod restore;
 mod salvage;
@@ -79,4 +83,5 @@ mod undo;
 mod unsupported_stores;
 mod verdicts;
 mod verify;
+#[cfg(target_os = "linux")]
 mod watcher_checks;

@@ -46,6 +46,10 @@ need() {
     has_program "$program" || missing "$program" "install it and put it on the PATH"
 }
 
+need_linux() {
+    [ "$(uname -s)" = Linux ] || missing "Linux" "on this system, run \`cargo test\`, which needs only Rust"
+}
+
 need_rust() {
     has_program cargo || missing "Rust" "install it with rustup (https://rustup.rs)"
     cargo --version || missing "the Rust version of rust-toolchain.toml" "run: rustup toolchain install"
@@ -82,6 +86,7 @@ need_promtool() {
 }
 
 need_round_trip_prerequisites() {
+    need_linux
     need_rust
     need_go
     need setsid util-linux
@@ -89,6 +94,7 @@ need_round_trip_prerequisites() {
 }
 
 need_extended_prerequisites() {
+    need_linux
     is_root || missing "root, for mounts, namespaces and file owners" "run the script as root"
     need_round_trip_prerequisites
     need_fuse

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -41,7 +40,7 @@ fn stopped_cluster_is_copied_byte_for_byte_with_valid_checksums() {
     }
 
     // The standard tool accepts the checksum list.
-    let sums = Command::new("sha256sum")
+    let sums = super::checksum_command()
         .args(["--strict", "--quiet", "-c", "SHA256SUMS"])
         .current_dir(&directory)
         .output()

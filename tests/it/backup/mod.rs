@@ -124,6 +124,16 @@ fn verify_backup(backup: &Path) -> Verification {
     }
 }
 
+/// Returns the system's command for SHA-256 checksums. Older versions of macOS lack `sha256sum`.
+fn checksum_command() -> Command {
+    if cfg!(target_os = "macos") {
+        let mut command = Command::new("shasum");
+        command.args(["-a", "256"]);
+        return command;
+    }
+    Command::new("sha256sum")
+}
+
 /// Recomputes every hash in the `SHA256SUMS` of a backup, so that an edited file matches again.
 pub(crate) fn update_checksums(backup: &Path) {
     let path = backup.join("SHA256SUMS");
@@ -131,7 +141,7 @@ pub(crate) fn update_checksums(backup: &Path) {
     let files = old_sums
         .lines()
         .map(|line| line.split_once("  ").unwrap().1);
-    let output = Command::new("sha256sum")
+    let output = checksum_command()
         .args(files)
         .current_dir(backup)
         .output()
