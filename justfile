@@ -30,7 +30,7 @@ test-package DIST="dist":
 test-install *FLAGS:
     tests/package/install.sh {{FLAGS}}
 
-# Run all checks and all tests, as CI does (as root).
+# Run the merge check, as CI does (as root).
 ci:
     .ci/run
 
@@ -74,7 +74,7 @@ review *ARGS:
 fmt:
     cargo fmt
 
-# Run the benchmarks in about a minute, or only some, as in `just bench entry/encode`.
+# Run the benchmarks in about a minute, or only some, as in `just bench log/encode`.
 bench *ARGS:
     cargo bench -- {{ARGS}}
 
@@ -197,7 +197,7 @@ attack ROUNDS="200":
     #!/usr/bin/env bash
     set -euo pipefail
     cargo build
-    export PROGRAM="$PWD/${CARGO_TARGET_DIR:-target}/debug/op-conductor-init"
+    export PROGRAM="${CARGO_TARGET_DIR:-target}/debug/op-conductor-init"
     python3 tests/attack/kill.py {{ROUNDS}}
     for attack in twice mounts guard share full_disk fault; do python3 "tests/attack/$attack.py"; done
 
@@ -206,9 +206,10 @@ release-fixture VERSION:
     #!/usr/bin/env bash
     set -euo pipefail
     cargo build --features gate
+    program="$(realpath "${CARGO_TARGET_DIR:-target}/debug/op-conductor-init")"
     cd tests/vectors/releases
     test -e {{VERSION}}.commands || cp "$(ls -v [0-9]*.commands | tail -1)" {{VERSION}}.commands
-    ../../released/make.py "../../../${CARGO_TARGET_DIR:-target}/debug/op-conductor-init" {{VERSION}}
+    ../../released/make.py "$program" {{VERSION}}
 
 # Check that the library is compatible with the last release, or with another revision (needs cargo-semver-checks).
 semver BASELINE="":
