@@ -10,13 +10,13 @@ concurrency:
   cancel-in-progress: true
 jobs:
   tests:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: stable
+          go-version: "1.26"
           cache-dependency-path: oracle/**/go.sum
       - uses: Swatinem/rust-cache@v2
       # The extended tests need root for mounts, namespaces and file owners. The script installs the programs that they use.
@@ -27,7 +27,7 @@ jobs:
   # Each change of a pull request, made wrong in one place at a time: the tests notice.
   mutants:
     if: github.event_name == 'pull_request'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
@@ -46,13 +46,13 @@ jobs:
           path: mutants.out
   # What docs/ci gives to others.
   templates:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-go@v6
         with:
-          go-version: stable
+          go-version: "1.26"
       - uses: Swatinem/rust-cache@v2
       - run: cargo build --features gate
       - run: tests/templates.sh
@@ -61,7 +61,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        runner: [ubuntu-latest, macos-latest]
+        runner: [ubuntu-24.04, macos-15]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:
@@ -69,7 +69,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo test --no-fail-fast
   dependencies:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v6
       - uses: EmbarkStudios/cargo-deny-action@v2

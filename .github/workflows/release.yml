@@ -10,9 +10,9 @@ jobs:
     strategy:
       matrix:
         include:
-          - runner: ubuntu-latest
+          - runner: ubuntu-24.04
             targets: x86_64-unknown-linux-gnu aarch64-unknown-linux-gnu
-          - runner: macos-latest
+          - runner: macos-15
             targets: x86_64-apple-darwin aarch64-apple-darwin
     runs-on: ${{ matrix.runner }}
     env:
@@ -37,7 +37,7 @@ jobs:
       - uses: actions/setup-go@v6
         if: runner.os == 'Linux'
         with:
-          go-version: stable
+          go-version: "1.26"
           cache-dependency-path: oracle/**/go.sum
       - name: Test the packages
         if: runner.os == 'Linux'
@@ -49,7 +49,7 @@ jobs:
           name: packages-${{ runner.os }}
           path: dist
   install:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v6
         with:
@@ -59,7 +59,7 @@ jobs:
         run: tests/package/install.sh
   release:
     needs: [packages, install]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     permissions:
       contents: write
       packages: write

@@ -12,7 +12,7 @@ concurrency:
   cancel-in-progress: true
 jobs:
   semver:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v6
