@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs clippy and rustdoc, and checks that the tests without the `gate` feature and the fuzz targets compile.
+# Runs clippy and rustdoc.
 # Usage: .ci/check-rust.sh [--low-priority]
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -20,7 +20,5 @@ if [ "${1:-}" = --low-priority ]; then
 fi
 step "clippy" cargo clippy --quiet --all-targets --features gate -- -D warnings
 step "rustdoc" check_rustdoc
-step "clippy without the gate feature" cargo clippy --quiet -- -D warnings
-step "the tests compile without the gate feature" cargo check --quiet --tests
-step "the fuzz targets compile" cargo check --quiet --manifest-path fuzz/.package/Cargo.toml --bins --examples
+step "clippy without the gate feature" cargo clippy --quiet --lib --bins --tests -- -D warnings
 finish_checks

@@ -5,9 +5,10 @@ cd "$(dirname "$0")/.."
 
 source tests/runner/steps.sh
 source tests/runner/prerequisites.sh
+source tests/runner/docker.sh
 source tests/runner/tiers.sh
 
-SUITES=(seeds compose systemd kubernetes semver profiles)
+SUITES=(deferred seeds state-simulation attack gate-defects templates fuzz-targets compose systemd kubernetes semver profiles)
 RESULTS=()
 NOT_RUN_COUNT=0
 
@@ -15,7 +16,9 @@ usage() {
     cat <<END
 Usage: tests/pre-release.sh [SUITE...]
 
-Runs the suites that .ci/run leaves out, or only some of them: ${SUITES[*]}.
+Runs the suites that .ci/run leaves out, or only some of them:
+${SUITES[*]}
+
 Most need root. Set OP_RETH and ROLLUP_BOOST to those programs to run their profiles.
 
 Exit status: 0 if everything passed, 1 if a suite failed, and otherwise 2 if one could not run.
@@ -31,6 +34,7 @@ run_suite() {
     set +e
     (
         set -e
+        trap stop_docker_daemon EXIT
         "$@"
     ) 2>&1 | tee "$SCRATCH/suite.log"
     SUITE_STATUS=${PIPESTATUS[0]}
@@ -55,6 +59,43 @@ run_recipe() {
     need_rust
     has_program just || missing "just" "run: cargo install just"
     just "$1"
+}
+
+simulate_state() {
+    is_root || missing "root, for file owners" "run the script as root"
+    need strace
+    run_recipe state-simulation
+}
+
+inject_faults() {
+    is_root || missing "root, for mounts" "run the script as root"
+    need python3
+    need strace
+    need mount
+    need mkfs.xfs xfsprogs
+    need mkfs.btrfs btrfs-progs
+    run_recipe attack
+}
+
+test_gate_defects() {
+    need_round_trip_prerequisites
+    run_recipe gate-defects
+}
+
+test_templates() {
+    need_round_trip_prerequisites
+    need git
+    need rsync
+    need jq
+    has_program gitlab-ci-local || has_program npm || missing "gitlab-ci-local or npm" "install Node.js 20 or newer"
+    run_recipe templates
+}
+
+compile_fuzz_targets() {
+    need_rust
+    # libFuzzer is written in C++.
+    need c++ g++
+    cargo check --quiet --manifest-path fuzz/.package/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-target}/checks" --bins --examples
 }
 
 test_kubernetes() {
@@ -105,22 +146,24 @@ run_profiles() {
 }
 
 for suite in "$@"; do
-    case $suite in
-    seeds | compose | systemd | kubernetes | semver | profiles) ;;
-    -h | --help)
+    if [[ $suite = -h || $suite = --help ]]; then
         usage
         exit
-        ;;
-    *)
+    elif ! printf '%s\n' "${SUITES[@]}" | grep -xF -- "$suite" >/dev/null; then
         usage >&2
         exit 2
-        ;;
-    esac
+    fi
 done
 
 for suite in "${@:-${SUITES[@]}}"; do
     case $suite in
+    deferred) run_suite deferred tests/run.sh --deferred ;;
     seeds) run_suite seeds tests/cluster-seeds.sh fixed ;;
+    state-simulation) run_suite state-simulation simulate_state ;;
+    attack) run_suite attack inject_faults ;;
+    gate-defects) run_suite gate-defects test_gate_defects ;;
+    templates) run_suite templates test_templates ;;
+    fuzz-targets) run_suite fuzz-targets compile_fuzz_targets ;;
     compose | systemd) run_suite "$suite" "tests/$suite/run.sh" ;;
     kubernetes) run_suite kubernetes test_kubernetes ;;
     semver) run_suite semver check_semver ;;

@@ -13,10 +13,11 @@ RAFT_VERSIONS=(1.6.1 1.7.1 1.7.3 1.8.0)
 
 usage() {
     cat <<'END'
-Usage: tests/run.sh [--extended]
+Usage: tests/run.sh [--extended | --merge-check | --deferred]
 
 Without an option, runs the tests of `cargo test` and the round trip with real hashicorp/raft and op-conductor.
 With --extended, runs all other tests, and must run as root.
+--merge-check runs the part of --extended that CI runs, and --deferred runs the rest.
 
 Exit status: 0 if everything passed, 1 if a step failed, 2 if a prerequisite is missing.
 END
@@ -47,21 +48,25 @@ END
     finish_tests tests
 }
 
+# run_extended_tier PART
 run_extended_tier() {
+    export TIER_3_PART=$1
     cat <<'END'
 Running tier 3: the op-node and op-geth stack, older releases, pods, FUSE, crash injection, shells, matrices and random runs.
-This takes about an hour on two cores, and longer if tests/run.sh has not built the tests yet.
+tests/README.md gives the time of each part. The whole tier takes more than an hour on two cores.
 It needs root, Go, Docker, FUSE and the programs listed in tests/README.md. On Debian, it installs what is missing.
 END
     need_extended_prerequisites
     step "remove Docker objects of interrupted runs" remove_leftovers
-    # The tests build two older releases of op-conductor on first use, which takes three to four minutes.
+    # The tests build older releases of op-conductor on first use, which takes about two minutes for each.
     build_everything "${RAFT_VERSIONS[@]}" op-conductor:v0.9.4 op-node op-geth payments payload
 
     export HOSTILE_COUNT=6000 SALVAGE_COUNT=168
     start_background_step "tests on a real chain" tests/runner/real-chain.sh
     step "tests that need root or other programs" run_ignored_tests
-    step "long random runs" run_long_random_tests
+    if [ "$TIER_3_PART" != merge-check ]; then
+        step "long random runs" run_long_random_tests
+    fi
     step "tests against the real programs" run_remaining_oracle_tests
     finish_background_step
     step "nothing left in Docker" check_no_leftovers
@@ -72,7 +77,8 @@ END
 
 case "$*" in
 "") run_default_tiers ;;
---extended) run_extended_tier ;;
+--extended) run_extended_tier all ;;
+--merge-check | --deferred) run_extended_tier "${1#--}" ;;
 -h | --help) usage ;;
 *)
     usage >&2

@@ -78,6 +78,7 @@ mod snapshot_command;
 mod stale_reports;
 mod state_simulation;
 mod status;
+mod suites;
 mod text_output;
 mod undo;
 mod unsupported_stores;

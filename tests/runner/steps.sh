@@ -16,14 +16,18 @@ BACKGROUND_PID=
 # The Docker daemon, if need_docker (docker.sh) had to start one.
 DOCKERD_PID=
 
-clean_up() {
-    if [ -n "$BACKGROUND_PID" ]; then
-        kill -- "-$BACKGROUND_PID" 2>/dev/null || true
-    fi
+stop_docker_daemon() {
     if [ -n "$DOCKERD_PID" ]; then
         kill "$DOCKERD_PID" 2>/dev/null || true
         wait "$DOCKERD_PID" 2>/dev/null || true
     fi
+}
+
+clean_up() {
+    if [ -n "$BACKGROUND_PID" ]; then
+        kill -- "-$BACKGROUND_PID" 2>/dev/null || true
+    fi
+    stop_docker_daemon
     rm -rf "$SCRATCH"
 }
 trap clean_up EXIT

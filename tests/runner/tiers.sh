@@ -9,6 +9,11 @@
 #
 # The only exceptions are MANUAL_TESTS and PROFILE_TESTS. Everything is built with the `gate` feature, so that it is
 # compiled only once.
+#
+# Tier 3 is split in the same way, into the tests of deferred.sh and those of the merge check. TIER_3_PART is `all`,
+# `merge-check` or `deferred`.
+
+source tests/runner/deferred.sh
 
 # The tests of tests/oracle that belong to tier 2, as prefixes of their names.
 ROUND_TRIP_TESTS=(
@@ -40,7 +45,7 @@ REAL_CHAIN_TESTS=(
 # The prefix of the tests that run the scenarios on each profile of the real stack.
 PROFILE_TESTS=cluster_status::profiles::on_request::
 
-# The tests of tests/it that tier 3 repeats with more random cases.
+# The tests of tests/it that tier 3 repeats with more random cases. The merge check does not repeat them.
 LONG_RANDOM_TESTS=(
     hostile_input::corrupt_files_
     hostile_input::corrupt_entries_
@@ -92,6 +97,21 @@ select_tests() {
     done
 }
 
+# skip_other_part TARGET DEFERRED_PREFIX...: sets PART_ARGUMENTS to the arguments that skip the tests outside TIER_3_PART.
+skip_other_part() {
+    local skipped=() deferred
+    select_tests "$@"
+    case $TIER_3_PART in
+    merge-check) skipped=("${SELECTED_TESTS[@]}") ;;
+    deferred)
+        deferred=$(printf '%s\n' "${SELECTED_TESTS[@]}")
+        select_tests "$1" ""
+        mapfile -t skipped < <(printf '%s\n' "${SELECTED_TESTS[@]}" | grep -vxF "$deferred")
+        ;;
+    esac
+    PART_ARGUMENTS=("${skipped[@]/#/--skip=}")
+}
+
 # Prints the Cargo arguments that select the targets of tier 1: all but round_trip and oracle. It finds test binaries
 # the way Cargo does, so a new one needs no entry here.
 tier_1_targets() {
@@ -121,24 +141,31 @@ run_round_trip_oracle_tests() {
 }
 
 run_real_chain_tests() {
+    skip_other_part oracle "${DEFERRED_ORACLE_TESTS[@]}"
     select_tests oracle "$PROFILE_TESTS"
     local skipped=("${SELECTED_TESTS[@]}")
     select_tests oracle "${REAL_CHAIN_TESTS[@]}"
-    run_tests --test oracle -- --include-ignored --exact "${SELECTED_TESTS[@]}" "${skipped[@]/#/--skip=}" --test-threads 1
+    run_tests --test oracle -- --include-ignored --exact "${SELECTED_TESTS[@]}" "${skipped[@]/#/--skip=}" \
+        "${PART_ARGUMENTS[@]}" --test-threads 1
 }
 
 run_remaining_oracle_tests() {
+    skip_other_part oracle "${DEFERRED_ORACLE_TESTS[@]}"
     select_tests oracle "${ROUND_TRIP_TESTS[@]}" "${REAL_CHAIN_TESTS[@]}"
     local skipped=("${SELECTED_TESTS[@]}" "${MANUAL_TESTS[@]}")
     # These tests often wait for containers or blocks, so one more than there are cores can run at a time.
-    run_tests --test oracle -- --include-ignored --exact "${skipped[@]/#/--skip=}" \
+    run_tests --test oracle -- --include-ignored --exact "${skipped[@]/#/--skip=}" "${PART_ARGUMENTS[@]}" \
         --test-threads "${RUST_TEST_THREADS:-$(($(nproc) + 1))}"
 }
 
 run_ignored_tests() {
-    local targets
-    mapfile -t targets < <(tier_1_targets)
-    run_tests "${targets[@]}" --test round_trip -- --ignored --exact "${MANUAL_TESTS[@]/#/--skip=}" \
+    local targets=(--test=it)
+    if [ "$TIER_3_PART" != deferred ]; then
+        mapfile -t targets < <(tier_1_targets)
+        targets+=(--test=round_trip)
+    fi
+    skip_other_part it "${DEFERRED_IT_TESTS[@]}"
+    run_tests "${targets[@]}" -- --ignored --exact "${MANUAL_TESTS[@]/#/--skip=}" "${PART_ARGUMENTS[@]}" \
         --test-threads "${RUST_TEST_THREADS:-$(($(nproc) + 1))}"
 }
 
