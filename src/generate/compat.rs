@@ -7,11 +7,8 @@ pub use super::Generated as Outcome;
 use super::{
     Error, UsedState, WriteOptions, check_server_in_plan, check_write, recover_interrupted,
 };
-#[doc(hidden)]
-pub use crate::cluster::{CLUSTER_FILE, ClusterFile};
 use crate::durable::{Recovery, Root};
-#[doc(hidden)]
-pub use crate::plan::{NodePlan, Plan, Role, StateFiles};
+use crate::plan::Plan;
 
 /// The former name of [`UsedState`].
 #[deprecated(since = "0.5.0", note = "renamed to `UsedState`")]
