@@ -5,8 +5,7 @@ kind: ConfigMap
 metadata:
   name: op-conductor-cluster
 data:
-  OP_CONDUCTOR_INIT_GENERATE_SERVER_IDS: op-conductor-0,op-conductor-1,op-conductor-2
-  OP_CONDUCTOR_INIT_GENERATE_NODES: op-conductor-0.op-conductor:50050,op-conductor-1.op-conductor:50050,op-conductor-2.op-conductor:50050
+  OP_CONDUCTOR_INIT_GENERATE_NODES: op-conductor-0=op-conductor-0.op-conductor:50050,op-conductor-1=op-conductor-1.op-conductor:50050,op-conductor-2=op-conductor-2.op-conductor:50050
   OP_CONDUCTOR_INIT_GENERATE_INITIAL_LEADER: op-conductor-0
   # All pods must use the same file. Otherwise, the servers would store different blocks at the same log index.
   OP_CONDUCTOR_INIT_GENERATE_UNSAFE_HEAD: /chain/head.json

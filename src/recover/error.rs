@@ -308,7 +308,7 @@ impl Error {
                  all members with --members FILE"
             }
             Error::NoConfiguration => {
-                "list all members with --members, or with --server-ids and --nodes"
+                "list all members with --members, or with --nodes ID=HOST:PORT,..."
             }
             Error::TwoClusters { .. } => {
                 "pass only the directories of one cluster, as in `recover plan DIR/a DIR/b`. If \

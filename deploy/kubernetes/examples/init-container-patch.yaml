@@ -25,8 +25,7 @@ spec:
             - --only=$(POD_NAME)
             - --output-dir=/data
             # These ids and addresses must equal those that conductor_clusterMembership returns.
-            - --server-ids=op-conductor-0,op-conductor-1,op-conductor-2
-            - --nodes=op-conductor-0.op-conductor:50050,op-conductor-1.op-conductor:50050,op-conductor-2.op-conductor:50050
+            - --nodes=op-conductor-0=op-conductor-0.op-conductor:50050,op-conductor-1=op-conductor-1.op-conductor:50050,op-conductor-2=op-conductor-2.op-conductor:50050
             # The initial leader has no effect on a cluster that has already run.
             - --initial-leader=op-conductor-0
             - --peer-rpc=http://op-conductor-0.op-conductor:8547

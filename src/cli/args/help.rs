@@ -44,7 +44,6 @@ Other commands:
 /// The flags that the short help shows as far as they fit, in order of importance.
 const COMMON_FLAGS: &[&str] = &[
     "nodes",
-    "server-ids",
     "initial-leader",
     "from",
     "to",

@@ -27,6 +27,7 @@ pub(crate) mod help_definition;
 mod input_file;
 pub(crate) mod members_file;
 pub(crate) mod nested_backups;
+pub(crate) mod node_pairs;
 pub(crate) mod normalize;
 pub(crate) mod op_cdtr;
 pub(crate) mod path_url;

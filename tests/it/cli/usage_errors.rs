@@ -49,7 +49,7 @@ fn invalid_flag_values_are_usage_errors() {
 #[test]
 fn missing_required_flags_are_listed() {
     let output = run_line(temp_dir().path(), "generate").expect_exit(2);
-    for flag in ["--nodes", "--server-ids", "--initial-leader"] {
+    for flag in ["--nodes", "--initial-leader"] {
         assert!(output.stderr.contains(flag), "{flag}");
     }
 }

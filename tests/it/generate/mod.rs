@@ -4,6 +4,7 @@ mod existing_state;
 mod flag_values;
 mod locking;
 mod members_file;
+mod node_pairs;
 mod output;
 mod raw_transactions;
 mod unsafe_head;

@@ -7,7 +7,7 @@ use super::state_source::TestedState;
 use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::commands::generate;
 use crate::cli::failure::Failure;
-use crate::cluster::{ClusterSpec, Election, SpecText};
+use crate::cluster::{Election, SpecText};
 use crate::gate::{SampleBlock, StateCopy};
 use crate::plan::Plan;
 
@@ -94,8 +94,7 @@ impl ClusterOptions {
         } else {
             (TestedState::Sample, SAMPLE_CLUSTER)
         };
-        let spec =
-            ClusterSpec::parse(&text).map_err(|errors| generate::spec_failure(&errors, None))?;
+        let spec = generate::parse_spec(&text)?;
 
         let head = head_options.load()?;
         let mut plan = Plan::new(&spec);

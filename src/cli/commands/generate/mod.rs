@@ -10,7 +10,8 @@ use anyhow::anyhow;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
-pub(super) use self::spec::spec_failure;
+pub(super) use self::spec::parse_spec;
+use self::spec::{MemberSource, spec_failure};
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
 use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::args::values;
@@ -27,17 +28,15 @@ use crate::plan::Plan;
 
 /// The usage lines. clap cannot express that one of two groups of flags is required.
 const USAGE: &str = "\
-op-conductor-init generate [OPTIONS] --nodes <LIST> --server-ids <LIST>
-                                  --initial-leader <ID>
+op-conductor-init generate [OPTIONS] --nodes <LIST> --initial-leader <ID>
        op-conductor-init generate [OPTIONS] --members <FILE>";
 
 const HELP: &str = "\
 Examples:
-  Generate the state of three servers, with sequencer-1 as the initial leader:
+  Generate the state of three servers, with seq-1 as the initial leader:
     op-conductor-init generate \\
-      --server-ids sequencer-1,sequencer-2,sequencer-3 \\
-      --nodes seq1.example:50050,seq2.example:50050,seq3.example:50050 \\
-      --initial-leader sequencer-1 --execution-rpc http://seq1.example:8545
+      --nodes seq-1=10.0.0.1:50050,seq-2=10.0.0.2:50050,seq-3=10.0.0.3:50050 \\
+      --initial-leader seq-1 --execution-rpc http://10.0.0.1:8545
 
   Generate one server's state in an init container, at every pod start:
     op-conductor-init generate --if-absent --only \"$POD_NAME\" \\
@@ -68,24 +67,13 @@ Exit status:
 #[derive(Debug, Args)]
 #[command(after_help = HELP, override_usage = USAGE)]
 pub(crate) struct Options {
-    /// Raft addresses of all servers, as comma-separated host:port pairs. Each address must be
-    /// reachable from the other servers
-    #[arg(
-        long,
-        value_name = "LIST",
-        required_unless_present = "members",
-        requires = "server_ids"
-    )]
+    /// All servers, as comma-separated ID=HOST:PORT pairs. ID is the server's --raft.server.id,
+    /// and HOST:PORT is the Raft address at which the other servers reach it
+    #[arg(long, value_name = "LIST", required_unless_present = "members")]
     nodes: Option<String>,
 
-    /// Comma-separated server ids, in the order of --nodes. Each id must match that server's
-    /// --raft.server.id
-    #[arg(
-        long,
-        value_name = "LIST",
-        required_unless_present = "members",
-        requires = "nodes"
-    )]
+    /// Comma-separated server ids in the order of --nodes, if that flag lists only addresses
+    #[arg(long, value_name = "LIST", requires = "nodes")]
     server_ids: Option<String>,
 
     /// File to read the servers from. It replaces --nodes and --server-ids, and can be a
@@ -228,14 +216,13 @@ impl Options {
         match error {
             Error::UnknownServer { id } => unknown_server_failure(&id),
             Error::Unreached(unsuitable_members) => {
-                // --nodes overrides the addresses in a members file, so the file is not blamed
-                // then.
-                let members_file = if self.nodes.is_some() {
-                    None
-                } else {
-                    self.members.as_deref()
+                // --nodes overrides the members in a file, so the file is not blamed then.
+                let source = match &self.members {
+                    Some(path) if self.nodes.is_none() => MemberSource::File(path),
+                    _ if self.server_ids.is_some() => MemberSource::Lists,
+                    _ => MemberSource::Pairs,
                 };
-                spec_failure(&unsuitable_members, members_file)
+                spec_failure(&unsuitable_members, source)
             }
             // The server had no state when it was inspected, so the conflict is with cluster.json
             // or with files that appeared since.
@@ -263,7 +250,7 @@ fn report_replacements(outcome: &Generated) {
 }
 
 fn unknown_server_failure(id: &str) -> Failure {
-    Failure::new(anyhow!("--only: {id:?} is not in --server-ids"))
+    Failure::new(anyhow!("--only: {id:?} is not one of the server ids"))
 }
 
 /// Converts a value of `--election` that clap has already validated.

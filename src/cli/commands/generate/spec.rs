@@ -7,6 +7,7 @@ use anyhow::anyhow;
 
 use super::Options;
 use crate::cli::args::members_file;
+use crate::cli::args::node_pairs::NodePairs;
 use crate::cli::failure::{Failure, Message};
 use crate::cluster::{
     ClusterSettings, ClusterSpec, Election, MembersFile, SpecErrors, SpecField, SpecText,
@@ -24,6 +25,17 @@ struct MergedSettings<'a> {
     network: Option<&'a str>,
 }
 
+/// The input that lists the ids and the addresses of the members.
+#[derive(Clone, Copy)]
+pub(super) enum MemberSource<'a> {
+    /// `--nodes` has `ID=HOST:PORT` pairs.
+    Pairs,
+    /// `--server-ids` has the ids, and `--nodes` has the addresses.
+    Lists,
+    /// The file of `--members` has both.
+    File(&'a Path),
+}
+
 impl Options {
     /// Returns the cluster to generate. Flags override the values in the `--members` file.
     pub(super) fn cluster_spec(&self) -> Result<ClusterSpec, Failure> {
@@ -36,7 +48,7 @@ impl Options {
             .settings()
             .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
         let settings = self.merge_settings(&file_settings)?;
-        if self.server_ids.is_some() {
+        if self.nodes.is_some() {
             self.spec_from_flags(&settings)
         } else {
             self.spec_from_file(&file, path, &settings)
@@ -70,16 +82,16 @@ impl Options {
 
     /// Returns the cluster whose members are given by `--nodes` and `--server-ids`.
     fn spec_from_flags(&self, settings: &MergedSettings<'_>) -> Result<ClusterSpec, Failure> {
-        let addresses = self.nodes.as_deref().unwrap_or_default();
+        let nodes = self.nodes.as_deref().unwrap_or_default();
         let ids = self.server_ids.as_deref().unwrap_or_default();
         let text = SpecText {
             nonvoters: self.nonvoters.as_deref().unwrap_or_default(),
             initial_term: settings.initial_term.0,
             network: settings.network,
             election: settings.election,
-            ..SpecText::new(addresses, ids, settings.initial_leader)
+            ..SpecText::new(nodes, ids, settings.initial_leader)
         };
-        ClusterSpec::parse(&text).map_err(|errors| spec_failure(&errors, None))
+        parse_spec(&text)
     }
 
     /// Returns the cluster whose members are listed in `file`, which was read from `path`.
@@ -110,23 +122,37 @@ impl Options {
             settings.initial_leader,
             settings.initial_term,
         )
-        .map_err(|errors| spec_failure(&errors, Some(path)))?;
+        .map_err(|errors| spec_failure(&errors, MemberSource::File(path)))?;
         Ok(spec
             .with_election(settings.election)
             .with_network(settings.network.or(list.network.as_deref())))
     }
 }
 
-/// Returns a failure with one line per error, which names the responsible flag.
-///
-/// If the members come from `members_path`, errors in their ids and addresses name that file.
-pub(crate) fn spec_failure(errors: &SpecErrors, members_path: Option<&Path>) -> Failure {
+/// Parses the flags that describe a cluster. `--nodes` can have pairs or only addresses.
+pub(crate) fn parse_spec(text: &SpecText<'_>) -> Result<ClusterSpec, Failure> {
+    let server_ids = Some(text.server_ids).filter(|ids| !ids.is_empty());
+    let Some(pairs) = NodePairs::parse(text.nodes, server_ids)? else {
+        return ClusterSpec::parse(text)
+            .map_err(|errors| spec_failure(&errors, MemberSource::Lists));
+    };
+    let lists = SpecText {
+        nodes: &pairs.addresses.join(","),
+        server_ids: &pairs.ids.join(","),
+        ..*text
+    };
+    ClusterSpec::parse(&lists).map_err(|errors| spec_failure(&errors, MemberSource::Pairs))
+}
+
+/// Returns a failure with one line per error, which names the responsible flag or file.
+pub(super) fn spec_failure(errors: &SpecErrors, source: MemberSource<'_>) -> Failure {
     let mut lines = Vec::new();
     for error in &errors.0 {
-        let origin = match (error.field(), members_path) {
-            (SpecField::Nodes | SpecField::ServerIds, Some(path)) => {
+        let origin = match (error.field(), source) {
+            (SpecField::Nodes | SpecField::ServerIds, MemberSource::File(path)) => {
                 format!("{MEMBERS_FLAG}: {}", path.display())
             }
+            (SpecField::ServerIds, MemberSource::Pairs) => SpecField::Nodes.to_string(),
             (field, _) => field.to_string(),
         };
         lines.push(format!("{origin}: {error}"));

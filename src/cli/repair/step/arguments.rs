@@ -9,8 +9,7 @@ use crate::text::flag_with_value;
 use crate::verify::User;
 
 /// The flags with which the operator lists members that no file names.
-pub(super) const MEMBER_PLACEHOLDERS: &str =
-    "--server-ids ID,ID,ID --nodes HOST:PORT,HOST:PORT,HOST:PORT";
+pub(super) const MEMBER_PLACEHOLDERS: &str = "--nodes ID=HOST:PORT,ID=HOST:PORT,ID=HOST:PORT";
 
 /// The arguments of the current `verify` command that a repeated check must keep.
 #[derive(Debug, Default)]

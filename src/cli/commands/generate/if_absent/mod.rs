@@ -122,7 +122,7 @@ impl Options {
             })),
             EmptyServerDecision::StartedTooEarly(node) => Err(started_too_early(&node.path)),
             EmptyServerDecision::NotAMember => Err(unknown_server_failure(id).hint(
-                "--server-ids must list all servers for the first start. To add a server to a \
+                "--nodes must list all servers for the first start. To add a server to a \
                  running cluster, pass --peer-rpc URL, and then run `member add`",
             )),
         }

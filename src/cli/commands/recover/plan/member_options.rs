@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::anyhow;
 
+use crate::cli::args::node_pairs::NodePairs;
 use crate::cli::args::{members_file, values};
 use crate::cli::failure::Failure;
 use crate::cluster::{MemberList, MembersError, MembersFile, check_address, check_new_id};
@@ -35,18 +36,13 @@ pub(super) struct MemberOptions {
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     nonvoters: Option<Vec<String>>,
 
-    /// Ids of all members, separated by commas, in the order of --nodes
+    /// All members, as comma-separated ID=HOST:PORT pairs
+    #[arg(long, value_name = "LIST", conflicts_with_all = ["set", "add", "remove", "members"], value_delimiter = ',')]
+    nodes: Option<Vec<String>>,
+
+    /// Comma-separated server ids in the order of --nodes, if that flag lists only addresses
     #[arg(long, value_name = "LIST", requires = "nodes", conflicts_with_all = ["set", "add", "remove", "members"], value_delimiter = ',')]
     server_ids: Option<Vec<String>>,
-
-    /// Addresses of all members as host:port, separated by commas
-    #[arg(
-        long,
-        value_name = "LIST",
-        requires = "server_ids",
-        value_delimiter = ','
-    )]
-    nodes: Option<Vec<String>>,
 
     /// File that lists all members: cluster.json, op-conductor-ops' config.toml, Raft's
     /// peers.json, or the response of conductor_clusterMembership. The op-nodes of a config.toml are
@@ -81,8 +77,8 @@ impl MemberOptions {
         file: Option<&(&Path, MembersFile)>,
         inputs: &[Input],
     ) -> Result<Members, Failure> {
-        let mut servers = if let (Some(ids), Some(addresses)) = (&self.server_ids, &self.nodes) {
-            voters_from_lists(ids, addresses)?
+        let mut servers = if let Some(nodes) = &self.nodes {
+            voters_from_flags(nodes, self.server_ids.as_deref())?
         } else if let Some((path, file)) = file {
             let list = self
                 .select_network(file, inputs)
@@ -118,7 +114,19 @@ impl MemberOptions {
     }
 }
 
-/// Pairs the values of `--server-ids` and `--nodes` into voters.
+/// Returns the servers of `--nodes` and `--server-ids` as voters.
+fn voters_from_flags(
+    nodes: &[String],
+    ids: Option<&[String]>,
+) -> Result<Vec<Arc<Server>>, Failure> {
+    let id_list = ids.map(|ids| ids.join(","));
+    match NodePairs::parse(&nodes.join(","), id_list.as_deref())? {
+        Some(pairs) => voters_from_lists(&pairs.ids, &pairs.addresses),
+        None => voters_from_lists(ids.unwrap_or_default(), nodes),
+    }
+}
+
+/// Returns a voter for each id and the address at the same position.
 fn voters_from_lists(ids: &[String], addresses: &[String]) -> Result<Vec<Arc<Server>>, Failure> {
     if ids.len() != addresses.len() {
         return Err(Failure::new(anyhow!(
