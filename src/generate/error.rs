@@ -88,6 +88,10 @@ impl Error {
             Error::Existing { run, .. } if run.is_empty() => {
                 "to replace these files, add --force. The old files are kept in .replaced-<time>"
             }
+            Error::Existing { run, .. } if !run.iter().any(UsedState::may_have_blocks) => {
+                "no unsafe head was found in the existing state. If the cluster has never produced \
+                 a block, stop all servers, add --force, and deploy the new state to every server"
+            }
             Error::Existing { .. } => {
                 "new state would not contain the blocks in the existing state. Choose another \
                  --output-dir, or back up the existing state before you replace it"

@@ -48,6 +48,11 @@ impl UsedState {
             }),
         }
     }
+
+    /// Returns whether the state has a block, or is unreadable.
+    pub(super) fn may_have_blocks(&self) -> bool {
+        self.block.is_some() || self.term.is_none()
+    }
 }
 
 impl fmt::Display for UsedState {

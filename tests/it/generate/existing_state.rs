@@ -8,8 +8,8 @@ use insta::assert_snapshot;
 
 use crate::common::journal::journal_identity;
 use crate::common::temp_dir;
-use crate::fixtures::cluster::Cluster;
-use crate::fixtures::command_line::{file_names, transcript};
+use crate::fixtures::cluster::{Cluster, block_chain, identical_servers, noops, zero_log_metas};
+use crate::fixtures::command_line::{file_names, run_line, transcript};
 use crate::fixtures::sample_state::run_generate;
 
 #[test]
@@ -113,4 +113,19 @@ fn existing_state_is_reported_with_the_available_options() {
     ];
     let text = transcript(cluster.path(), &lines);
     assert_snapshot!(text);
+}
+
+#[test]
+fn force_is_suggested_for_used_state_only_if_it_has_no_block() {
+    let unreadable = identical_servers(&noops(2, 1));
+    zero_log_metas(&unreadable, "b");
+    for (cluster, is_suggested) in [
+        (identical_servers(&noops(2, 1)), true),
+        (identical_servers(&block_chain(1)), false),
+        (unreadable, false),
+    ] {
+        let line = "generate --nodes a=a:1,b=b:1,c=c:1 --initial-leader a --output-dir .";
+        let output = run_line(cluster.path(), line).expect_exit(1);
+        assert_eq!(output.stderr.contains("--force"), is_suggested, "{output}");
+    }
 }
