@@ -5,8 +5,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::{Error, WriteOptions, build_databases};
-use crate::cluster::ClusterFile;
-use crate::durable::IoError;
+use crate::cluster::{CLUSTER_FILE, ClusterFile};
+use crate::durable::{IoError, Owner};
 use crate::plan::NodePlan;
 use crate::state::dir::{self, StateDir};
 use crate::state::{COPY_MARK_FILE, PathKind, StoredClusterFile, is_empty_dir, read_cluster_file};
@@ -93,6 +93,28 @@ pub(super) fn compare_cluster_file(
         }
         _ => Ok(Comparison::Different(vec![path.to_owned()])),
     }
+}
+
+/// Returns the paths in `root` that do not belong to `owner`, among cluster.json and the directories
+/// of the servers `ids`. A directory is also returned if only one of its databases differs.
+pub(crate) fn find_paths_of_other_owner(root: &Path, ids: &[&str], owner: Owner) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for id in ids {
+        let dir = StateDir::new(root.join(id));
+        let used_paths = [dir.path().to_owned(), dir.log_path(), dir.stable_path()];
+        if used_paths.iter().any(|path| has_other_owner(path, owner)) {
+            paths.push(dir.path().to_owned());
+        }
+    }
+    let cluster_file = root.join(CLUSTER_FILE);
+    if has_other_owner(&cluster_file, owner) {
+        paths.push(cluster_file);
+    }
+    paths
+}
+
+fn has_other_owner(path: &Path, owner: Owner) -> bool {
+    fs::metadata(path).is_ok_and(|metadata| Owner::from_metadata(&metadata) != owner)
 }
 
 /// Returns whether `path` is a regular file with exactly these bytes. A file of another size is not

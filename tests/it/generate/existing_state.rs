@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::fs::Permissions;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
 use insta::assert_snapshot;
 
@@ -127,5 +127,30 @@ fn force_is_suggested_for_used_state_only_if_it_has_no_block() {
         let line = "generate --nodes a=a:1,b=b:1,c=c:1 --initial-leader a --output-dir .";
         let output = run_line(cluster.path(), line).expect_exit(1);
         assert_eq!(output.stderr.contains("--force"), is_suggested, "{output}");
+    }
+}
+
+#[test]
+fn repeated_run_reports_files_that_lack_the_requested_owner() {
+    let dir = temp_dir();
+    run_generate(dir.path(), &[]).expect_exit(0);
+    let metadata = dir
+        .path()
+        .join("raft-state/sequencer-1")
+        .metadata()
+        .unwrap();
+    let current = format!("{}:{}", metadata.uid(), metadata.gid());
+    let other = format!("{}:{}", metadata.uid() + 1, metadata.gid());
+
+    for flags in [
+        &["--quiet"][..],
+        &["--force"],
+        &["--if-absent", "--only=sequencer-1"],
+    ] {
+        run_generate(dir.path(), &[flags, &["--owner", &other]].concat())
+            .expect_exit(0)
+            .expect_in_stderr(&format!("chown -R {other} ./raft-state/sequencer-1"));
+        let output = run_generate(dir.path(), &[flags, &["--owner", &current]].concat());
+        assert_eq!(output.expect_exit(0).stderr, "");
     }
 }

@@ -17,11 +17,12 @@ use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::args::values;
 use crate::cli::failure::Failure;
 use crate::cli::render::json::generate::GenerateOutput;
-use crate::cli::render::output::notice;
+use crate::cli::render::output::{notice, warn_even_if_quiet};
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_unchanged,
 };
-use crate::cluster::Election;
+use crate::cli::render::text::shell_quote_path;
+use crate::cluster::{ClusterSpec, Election};
 use crate::durable::{self, Presence, Root, presence};
 use crate::generate::{self, Error, Generated, WriteOptions};
 use crate::plan::Plan;
@@ -153,6 +154,7 @@ impl Options {
             && let Some(id) = &self.only
             && let Some(skipped) = self.check_if_absent(id, &spec)?
         {
+            self.warn_of_other_owner(&spec);
             return self.print_skipped(id, &skipped);
         }
 
@@ -174,6 +176,7 @@ impl Options {
             .write(&plan)
             .map_err(|error| self.generate_failure(error))?;
         report_replacements(&outcome);
+        self.warn_of_other_owner(&spec);
         self.print_result(&plan, Some(&outcome))
             .map_err(|failure| failure.after_success("the state was written"))
     }
@@ -201,6 +204,31 @@ impl Options {
             page_size: self.page_size,
             lock_timeout: self.lock_timeout.get(),
         }
+    }
+
+    /// Warns if files that were kept do not have the owner of `--owner`. op-conductor cannot open the
+    /// databases of another user.
+    fn warn_of_other_owner(&self, spec: &ClusterSpec) {
+        let Some(owner) = self.owner.get() else {
+            return;
+        };
+        let members = &spec.configuration().servers;
+        let ids = match &self.only {
+            Some(id) => vec![id.as_str()],
+            None => members.iter().map(|server| server.id.as_str()).collect(),
+        };
+        let paths = generate::find_paths_of_other_owner(&self.output_dir, &ids, owner);
+        if paths.is_empty() {
+            return;
+        }
+        let quoted: Vec<String> = paths.iter().map(|path| shell_quote_path(path)).collect();
+        warn_even_if_quiet(format_args!(
+            "warning: --owner applies only to new files, and existing files have another owner. To \
+             change it, run: chown -R {}:{} {}",
+            owner.uid,
+            owner.gid,
+            quoted.join(" ")
+        ));
     }
 
     /// Prints the result. A dry run has no `outcome`.
