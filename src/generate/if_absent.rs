@@ -3,7 +3,6 @@
 //! An init container runs that command at every start of its pod, so the server usually has state
 //! that has been used. Nothing here changes that state or creates files next to it.
 
-use std::collections::HashSet;
 use std::path::Path;
 
 use super::error::Error;
@@ -32,12 +31,7 @@ pub(crate) enum ExistingState {
     /// waiting for a leader.
     EmptyLog(Box<Node>),
     /// The state is valid, and belongs to this server.
-    Own {
-        node: Box<Node>,
-        /// Whether the state is unused, and was generated for other members or another initial
-        /// leader than the flags specify.
-        is_outdated: bool,
-    },
+    Own(Box<Node>),
     /// The first `generate` was interrupted. [`recover_interrupted`](super::recover_interrupted)
     /// completes it.
     Interrupted,
@@ -252,12 +246,7 @@ fn validate_state(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Existin
     configurations.check_membership(&node)?;
     configurations.check_address(&node)?;
     check_network(spec, root)?;
-
-    let is_outdated = node.is_freshly_generated() && !matches_spec(spec, &node, members);
-    Ok(ExistingState::Own {
-        node: Box::new(node),
-        is_outdated,
-    })
+    Ok(ExistingState::Own(Box::new(node)))
 }
 
 /// Refuses state that is unreadable or has a finding of severity error.
@@ -382,38 +371,6 @@ fn check_network(spec: &ClusterSpec, root: &Path) -> Result<(), Error> {
         ));
     }
     Ok(())
-}
-
-/// Returns whether generated state has the members and the initial leader of `spec`. With an open
-/// election, only the initial leader has a stored vote.
-fn matches_spec(spec: &ClusterSpec, node: &Node, members: &Configuration) -> bool {
-    let leader_address = canonical_address(&spec.leader().address);
-    let has_same_leader = node
-        .stable
-        .vote()
-        .is_none_or(|(_, candidate)| canonical_address(&candidate) == leader_address);
-    has_same_leader && member_set(members) == member_set(spec.configuration())
-}
-
-/// A member in a form that is equal for all spellings of its address.
-#[derive(PartialEq, Eq, Hash)]
-struct CanonicalMember<'a> {
-    id: &'a str,
-    address: String,
-    suffrage: Suffrage,
-}
-
-/// Returns the members as a set, for comparison in any order.
-fn member_set(members: &Configuration) -> HashSet<CanonicalMember<'_>> {
-    members
-        .servers
-        .iter()
-        .map(|server| CanonicalMember {
-            id: &server.id,
-            address: canonical_address(&server.address),
-            suffrage: server.suffrage,
-        })
-        .collect()
 }
 
 /// Returns the id of the server for which unused state was generated, if the state shows it.

@@ -125,6 +125,21 @@ impl HeadOptions {
         self.load_from(&source).map(Some)
     }
 
+    /// Reads the identity of the block in the file of `--unsafe-head`. Returns `None` for other
+    /// sources, because reading a stream or querying a client can block.
+    pub(crate) fn read_file_head(&self) -> Result<Option<Head>, Error> {
+        let Some(path) = &self.unsafe_head else {
+            return Ok(None);
+        };
+        let is_stream = path.as_os_str() == STREAM_PATH
+            || path.metadata().is_ok_and(|metadata| !metadata.is_file());
+        if is_stream {
+            return Ok(None);
+        }
+        let block = load(&Source::File(path.clone()), !self.no_hash_check)?;
+        Ok(Some(block.head))
+    }
+
     /// Fetches the identity of the latest block whatever `--block` selects, if an execution client
     /// was given.
     pub(crate) fn fetch_latest(&self) -> Result<Option<Head>, Failure> {

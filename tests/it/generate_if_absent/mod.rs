@@ -2,6 +2,7 @@
 //! never change used state, and never suggest a step that loses data.
 
 mod changed_addresses;
+mod changed_head;
 mod deployment;
 mod local_state;
 mod peers;

@@ -12,7 +12,7 @@ use super::{Options, unknown_server_failure};
 use crate::cli::args::secret::{self, Secret};
 use crate::cli::failure::Failure;
 use crate::cli::render::json::generate::{IfAbsentOutput, SkipReason};
-use crate::cli::render::output::notice;
+use crate::cli::render::output::{error_if_quiet, notice};
 use crate::cli::render::replacement_notices::report_interrupted_replacement;
 use crate::cluster::{ClusterSpec, check_id};
 use crate::durable::Root;
@@ -21,6 +21,8 @@ use crate::generate::{
     PeerLocations, inspect_existing_state,
 };
 use crate::head::Endpoint;
+use crate::payload::Head;
+use crate::report::with_sources;
 use crate::state::Node;
 
 #[derive(Debug, Args)]
@@ -82,8 +84,12 @@ impl Options {
         let members = spec.configuration();
 
         let empty_node = match self.inspect_server(id, spec)? {
-            ExistingState::Own { node, is_outdated } => {
-                let message = text::kept_message(&node, members, &self.init_container, is_outdated);
+            ExistingState::Own(node) => {
+                let changed = generate::find_changed_inputs(&node, spec, || self.head_to_compare());
+                if let Some(warning) = text::changed_inputs_warning(&changed) {
+                    error_if_quiet(format_args!("warning: {warning}"));
+                }
+                let message = text::kept_message(&node, members, &self.init_container, &changed);
                 return Ok(Some(SkippedServer {
                     reason: SkipReason::Kept,
                     node: Some(node),
@@ -126,6 +132,19 @@ impl Options {
                  running cluster, pass --peer-rpc URL, and then run `member add`",
             )),
         }
+    }
+
+    /// Returns the block in the file of `--unsafe-head`. A server that has its state does not need
+    /// that file, so an unreadable file only causes a note.
+    fn head_to_compare(&self) -> Option<Head> {
+        self.head.read_file_head().unwrap_or_else(|error| {
+            notice(format_args!(
+                "note: the state was not compared with {}: {}",
+                self.head.describe_source(),
+                with_sources(&error)
+            ));
+            None
+        })
     }
 
     /// Reports that the state of the server `id` was not generated.

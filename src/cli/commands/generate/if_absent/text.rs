@@ -5,7 +5,7 @@ use std::path::Path;
 use super::IfAbsentOptions;
 use crate::cli::render::text::{ResultWord, fields, paragraph, result_line, shell_quote};
 use crate::cluster::canonical_address;
-use crate::generate::Join;
+use crate::generate::{ChangedInput, Join};
 use crate::raft::Configuration;
 use crate::state::Node;
 
@@ -17,11 +17,15 @@ const FIRST_START_STILL_SET: &str = "--first-start is still set, although the cl
 /// The command that reverts the setting in deploy/kubernetes/first-start.yaml.
 const UNSET_FIRST_START: &str = r#"kubectl patch configmap op-conductor-first-start --patch '{"data":{"first-start":"false"}}'"#;
 
-const OUTDATED_STATE: &str = "This state was generated with other members or another initial \
-                              leader than the flags now specify. If no server of the cluster has \
-                              run yet, you can apply the new flags. Move cluster.json and the \
-                              directories of all servers elsewhere, then start the servers again \
-                              with --first-start.";
+const OLD_VOLUME: &str = "If you meant to create a new cluster, for example after a reset of the \
+                          chain, this volume still has the state of the old cluster. In that case, \
+                          start all servers on empty volumes.";
+
+const REGENERATE_ALL: &str = "Apply the change only if no server of the cluster has been used yet: \
+                              stop all servers, move cluster.json and the directories of all \
+                              servers elsewhere, and start the servers again with the same flags \
+                              and --first-start. Never generate only some of the servers again. If \
+                              a server has been used, or if the state is correct, keep the state.";
 
 const NEWER_FORMAT: &str = "The latest blocks have a format that is newer than this tool \
                             (PAY-012). This does not affect op-conductor, but you must upgrade \
@@ -128,13 +132,12 @@ pub(super) fn joining_message(join: &Join, id: &str, requested: &Configuration) 
 
 /// Returns the message for a server that keeps its own state.
 ///
-/// `requested` holds the members that the flags specify. `is_outdated` means that the state was
-/// generated with different flags.
+/// `requested` holds the members that the flags specify.
 pub(super) fn kept_message(
     node: &Node,
     requested: &Configuration,
     options: &IfAbsentOptions,
-    is_outdated: bool,
+    changed: &[ChangedInput],
 ) -> SkipMessage {
     let id = &node.id;
     let stored = node
@@ -149,11 +152,10 @@ pub(super) fn kept_message(
     if options.first_start && node.has_been_used() {
         notes.push(Note::Paragraph(FIRST_START_STILL_SET.to_owned()));
         notes.push(Note::Command(UNSET_FIRST_START));
+        notes.push(Note::Paragraph(OLD_VOLUME.to_owned()));
     }
     notes.extend(own_membership_note(id, &stored, requested));
-    if is_outdated {
-        notes.push(Note::Paragraph(OUTDATED_STATE.to_owned()));
-    }
+    notes.extend(changed_inputs_warning(changed).map(Note::Paragraph));
 
     SkipMessage {
         result_word: if notes.is_empty() {
@@ -163,6 +165,28 @@ pub(super) fn kept_message(
         },
         summary: format!("server {id} already has Raft state. Nothing changed."),
         notes,
+    }
+}
+
+/// Returns the warning that unused state was generated from other inputs, if any have `changed`.
+pub(super) fn changed_inputs_warning(changed: &[ChangedInput]) -> Option<String> {
+    if changed.is_empty() {
+        return None;
+    }
+    let differences: Vec<String> = changed.iter().map(describe_changed_input).collect();
+    Some(format!("{} {REGENERATE_ALL}", differences.join(" ")))
+}
+
+fn describe_changed_input(input: &ChangedInput) -> String {
+    match input {
+        ChangedInput::Members => "This state was generated with other members or another initial \
+                                  leader than the flags now specify."
+            .to_owned(),
+        ChangedInput::UnsafeHead(head) => format!(
+            "This state was not generated with block {} ({}), which the file of --unsafe-head now \
+             contains.",
+            head.number, head.hash
+        ),
     }
 }
 
@@ -190,18 +214,16 @@ fn own_membership_note(
     )))
 }
 
-/// Describes the origin of unused state, or the term, last index and unsafe head of used state.
+/// Describes the origin of unused state or the position of used state, and the unsafe head.
 fn describe_state(node: &Node) -> String {
-    if node.is_planned() {
-        let origin = if node.is_recovered() {
-            "recovered"
-        } else {
-            "generated"
-        };
-        return format!("{origin}, not used yet");
-    }
-    let (last_index, _) = node.last();
-    let mut text = format!("term {}, last index {last_index}", node.stable.term());
+    let mut text = if node.is_recovered() {
+        "recovered, not used yet".to_owned()
+    } else if node.is_planned() {
+        "generated, not used yet".to_owned()
+    } else {
+        let (last_index, _) = node.last();
+        format!("term {}, last index {last_index}", node.stable.term())
+    };
     if let Some(stored) = node.head {
         text += &format!(", unsafe head {}", stored.head.number);
     }
