@@ -103,6 +103,21 @@ fn systemd_unit_generates_the_state_once_from_its_variables() {
     assert!(read_files(&volume.data()) == state);
 }
 
+#[test]
+fn systemd_unit_names_windows_line_endings() {
+    let volume = Volume::new();
+    let config_dir = tempfile::tempdir().unwrap();
+    let text = state_env_for(&volume, &config_dir.path().join("peers"));
+    fs::write(
+        config_dir.path().join("state.env"),
+        text.replace('\n', "\r\n"),
+    )
+    .unwrap();
+    run_exec_start_pre(config_dir.path())
+        .expect_exit(2)
+        .expect_in_stderr("CRLF");
+}
+
 /// op-conductor logs the name and value of each unknown variable with its prefix
 /// (op-service/util.go, ValidateEnvVars).
 #[test]
