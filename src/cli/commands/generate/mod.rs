@@ -61,8 +61,9 @@ Exit status:
 /// Generate the initial Raft state for every server of a new cluster
 ///
 /// The command writes raft-log.db and raft-stable.db to <output-dir>/<server id>/ for each server,
-/// and a description of the cluster to <output-dir>/cluster.json. Start each op-conductor with
-/// --raft.storage.dir=<output-dir>, --raft.server.id=<server id> and --raft.bootstrap=false. The
+/// and a description of the cluster to <output-dir>/cluster.json. Give each host only the directory
+/// of its own server. Start each op-conductor with the parent of that directory as
+/// --raft.storage.dir, and with --raft.server.id=<server id> and --raft.bootstrap=false. The
 /// initial leader then wins the first election. The same flags always produce the same files, and
 /// either all files are written or none.
 #[derive(Debug, Args)]

@@ -39,7 +39,7 @@ pub(super) fn render(plan: &Plan<'_>, options: &Options, outcome: Option<&Genera
         server_table(plan, &outcome.nodes),
     ];
     sections.extend(unsafe_head(plan).as_ref().map(head_fields));
-    sections.push(next_steps(&startup_steps(plan)));
+    sections.push(next_steps(&startup_steps(plan, options)));
     sections.extend(diagnostics(plan, options));
     sections.extend(outcome.replaced.as_deref().map(undo_instructions));
     sections.join("\n")
@@ -158,10 +158,15 @@ fn change_name(change: Change) -> &'static str {
 }
 
 /// Returns the steps that start the cluster on the generated state.
-fn startup_steps(plan: &Plan<'_>) -> Vec<NextStep> {
-    let mut steps = vec![NextStep::new(
-        "Copy each server's directory into its --raft.storage.dir.",
-    )];
+fn startup_steps(plan: &Plan<'_>, options: &Options) -> Vec<NextStep> {
+    let mut steps = Vec::new();
+    // With --if-absent, the state is generated where the server runs.
+    if !options.init_container.if_absent {
+        steps.push(NextStep::new(
+            "Copy each server's directory to <--raft.storage.dir>/<server id> on its own host. \
+             Copy it only once, because a later copy resets the server.",
+        ));
+    }
     if let Some(head) = unsafe_head(plan) {
         steps.push(NextStep::new(format!(
             "Keep sequencing stopped. Every execution client must be at block {} or at its parent \
@@ -179,6 +184,12 @@ fn startup_steps(plan: &Plan<'_>) -> Vec<NextStep> {
     steps.push(
         NextStep::new("Start every op-conductor with --raft.bootstrap=false.").with_line(election),
     );
+    if plan.spec().configuration().voters().count() > 1 {
+        steps.push(
+            NextStep::new("When the cluster produces blocks, rehearse a failover:")
+                .with_command("op-conductor-init explain guides/failover-rehearsal".to_owned()),
+        );
+    }
     steps
 }
 
