@@ -366,7 +366,10 @@ impl<'a> ServerLog<'a> {
     pub(super) fn join_index(self, other: ServerLog<'_>) -> Option<Index> {
         let own_initial = self.initial_configuration()?;
         let other_initial = other.initial_configuration()?;
-        if own_initial.configuration == other_initial.configuration {
+        if own_initial
+            .configuration
+            .has_same_members(&other_initial.configuration)
+        {
             return None;
         }
 

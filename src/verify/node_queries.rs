@@ -196,15 +196,21 @@ pub(super) fn lagging_servers<'a>(
         .filter(move |node| Some(node.last()) != newest_entry || node.log_ends_below_snapshot())
 }
 
-/// Returns whether both logs start with the same entry, and that entry is a configuration.
+/// Returns whether both logs start at the same index and term, with a configuration of the same
+/// members.
 pub(super) fn start_with_same_configuration(node: &Node, other: &Node) -> bool {
-    other.log.first == node.log.first
-        && other.log.first_configuration == node.log.first_configuration
-        && other
-            .log
-            .first_configuration
-            .as_ref()
-            .is_some_and(|entry| Some((entry.index, entry.term)) == other.log.first)
+    let (Some(own), Some(others)) = (leading_configuration(node), leading_configuration(other))
+    else {
+        return false;
+    };
+    node.log.first == other.log.first && own.has_same_members(others)
+}
+
+/// Returns the members in the first entry of the log, if that entry is a configuration.
+fn leading_configuration(node: &Node) -> Option<&Configuration> {
+    let entry = node.log.first_configuration.as_ref()?;
+    let is_first_entry = node.log.first == Some((entry.index, entry.term));
+    is_first_entry.then_some(&*entry.configuration)
 }
 
 /// Returns whether `used` has entries that were appended after the recovery plan of `recovered`

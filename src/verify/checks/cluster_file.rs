@@ -62,7 +62,8 @@ fn predates_recovery(file: &ClusterFile, nodes: &[Node]) -> bool {
 }
 
 /// Reports servers whose first configuration differs from the members in `file`. One command wrote
-/// both, and a committed entry never changes.
+/// both, and a committed entry never changes. The order of the members is ignored, because each
+/// host may have generated its own state and file.
 fn check_initial_members(file: &ClusterFile, nodes: &[Node]) -> Vec<Finding> {
     let expected = Configuration {
         servers: file.servers.clone(),
@@ -74,7 +75,7 @@ fn check_initial_members(file: &ClusterFile, nodes: &[Node]) -> Vec<Finding> {
         if let Some(entry) = &node.log.first_configuration
             && entry.index == first_index
         {
-            if *entry.configuration == expected {
+            if entry.configuration.has_same_members(&expected) {
                 has_matching_server = true;
             } else {
                 differing.push(node);

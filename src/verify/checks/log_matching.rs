@@ -175,7 +175,7 @@ fn compare_chunk(
             let exact_hash = hash_entry(entry);
             let version = EntryVersion {
                 exact_hash,
-                content_hash: hash_as_noop(entry, node).unwrap_or(exact_hash),
+                content_hash: hash_generated_entry(entry, node).unwrap_or(exact_hash),
                 previous_term,
                 server,
             };
@@ -330,16 +330,32 @@ pub(super) fn read_content_hash(node: &Node, index: Index, term: Term) -> Option
     (entry.index == index && entry.term == term).then(|| content_hash(&entry, node))
 }
 
-/// Hashes an entry of `node`, treating both forms of the last generated entry as equal.
+/// Hashes an entry of `node`, treating the equivalent forms of a generated entry as equal.
+fn content_hash(entry: &Log<'_>, node: &Node) -> u64 {
+    hash_generated_entry(entry, node).unwrap_or_else(|| hash_entry(entry))
+}
+
+/// Returns the hash that all forms of `entry` share, if it is a generated entry with several forms.
+fn hash_generated_entry(entry: &Log<'_>, node: &Node) -> Option<u64> {
+    hash_as_noop(entry, node).or_else(|| hash_sorted_members(entry))
+}
+
+/// Returns a hash that ignores the order of the members, if `entry` is a generated configuration.
+/// Hosts that generate their own state may list the members in different orders.
+fn hash_sorted_members(entry: &Log<'_>) -> Option<u64> {
+    if entry.kind != LogType::Configuration || !entry.appended_at.is_zero() {
+        return None;
+    }
+    let mut servers = decode_configuration(entry.data.as_deref()?).ok()?.servers;
+    servers.sort_by(|left, right| left.id.cmp(&right.id));
+    Some(HASHER.hash_one((servers, entry.extensions.as_deref())))
+}
+
+/// Returns the hash of a Noop, if `entry` is a generated entry that has no effect.
 ///
 /// `generate` ends the initial leader's log with a repetition of the first configuration, and
 /// releases up to 0.3.0 ended it with a Noop. A server that was generated again can therefore have
 /// the other form than its peers, which makes no difference to Raft.
-fn content_hash(entry: &Log<'_>, node: &Node) -> u64 {
-    hash_as_noop(entry, node).unwrap_or_else(|| hash_entry(entry))
-}
-
-/// Returns the hash of a Noop, if `entry` is a generated entry that has no effect.
 fn hash_as_noop(entry: &Log<'_>, node: &Node) -> Option<u64> {
     let has_no_effect = match entry.kind {
         LogType::Noop => true,
@@ -362,7 +378,8 @@ fn repeats_first_configuration(entry: &Log<'_>, node: &Node) -> bool {
         return false;
     };
     let members = decode_configuration(entry.data.as_deref().unwrap_or_default());
-    entry.index > first.index && members.is_ok_and(|members| members == *first.configuration)
+    entry.index > first.index
+        && members.is_ok_and(|members| members.has_same_members(&first.configuration))
 }
 
 /// Hashes an entry's type, data and extensions. `AppendedAt` is left out, because a leader's clock

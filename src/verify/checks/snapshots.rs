@@ -101,7 +101,9 @@ fn check_term_in_other_logs(
 /// raft.go restoreSnapshot)
 fn check_members(log: ServerLog<'_>, snapshot: &SnapshotMeta) -> Option<Finding> {
     let entry = log.history.configuration_at(snapshot.configuration_index)?;
-    let has_same_members = *entry.configuration == snapshot.configuration;
+    let has_same_members = entry
+        .configuration
+        .has_same_members(&snapshot.configuration);
     // An entry of a later term cannot be the one that the snapshot was taken from.
     let is_from_later_term = entry.term > snapshot.term;
     if !log.is_known() || has_same_members || is_from_later_term {

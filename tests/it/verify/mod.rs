@@ -13,6 +13,7 @@ mod finding_limits;
 pub(crate) mod findings;
 mod fixture;
 mod html_report;
+mod member_order;
 mod membership;
 mod old_cluster_file;
 mod preflight;
