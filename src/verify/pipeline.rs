@@ -242,7 +242,7 @@ fn check_surroundings(
 ) -> Result<Vec<Finding>, Error> {
     let InputPath { path, servers, .. } = input;
     let mut findings = interruptions::check(path, servers);
-    findings.extend(layout::check_misplaced_state(path, servers));
+    findings.extend(layout::check_misplaced_state(path, servers, nodes));
     findings.extend(replaced_state::check(servers, nodes));
     findings.extend(cluster_file::check(path, servers, nodes, winners)?);
     Ok(findings)

@@ -170,6 +170,13 @@ pub(super) fn state_is_nested(servers: &[String]) -> Situation {
     ))
 }
 
+pub(super) fn state_may_be_misplaced(servers: &[String]) -> Situation {
+    let servers = join_with_and(servers);
+    Situation(format!(
+        "The state of {servers} may have been copied to the wrong directory."
+    ))
+}
+
 pub(super) fn snapshots_are_stale(servers: &[String]) -> Situation {
     let servers = join_with_and(servers);
     Situation(format!(

@@ -21,6 +21,7 @@ pub(super) fn find_lossless_repair(report: &Report) -> Option<Repair> {
         .or_else(|| finish_interrupted_command(report))
         .or_else(|| move_nested_state(report))
         .or_else(|| repair_files(report))
+        .or_else(|| move_misplaced_copy(report))
         .or_else(|| follow_expected_plan(report))
         .or_else(|| repair_host(report))
 }
@@ -72,6 +73,21 @@ fn move_nested_state(report: &Report) -> Option<Repair> {
         finding: FindingId::NestedDirectory,
         servers,
     })
+}
+
+/// Returns the repair for empty servers whose state may have been copied to the wrong place. If
+/// another server has run, such a copy is probably outdated, so the repair does not apply.
+fn move_misplaced_copy(report: &Report) -> Option<Repair> {
+    let finding = FindingId::FilesOutsideServerDirectory;
+    let servers = servers_with_finding(report, finding);
+    let is_unused = report
+        .nodes
+        .iter()
+        .all(|node| node.is_empty() || node.is_planned());
+    if servers.is_empty() || !is_unused {
+        return None;
+    }
+    Some(Repair::FixFiles { finding, servers })
 }
 
 /// Returns the repair for files that may be intact, but are inaccessible, oversized or misplaced.

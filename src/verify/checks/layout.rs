@@ -5,17 +5,35 @@
 
 use std::collections::HashSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::durable::parent;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
 use crate::state::dir::BACKUP_MARKER_FILES;
-use crate::state::{Node, ServerDirs, StateOrigin, has_state, is_empty_dir};
+use crate::state::{Node, ServerDirs, StateDir, StateOrigin, has_state, is_empty_dir};
 
 /// Reports Raft files that are one level too high or too low for op-conductor to find them.
-pub(crate) fn check_misplaced_state(path: &Path, servers: &ServerDirs) -> Vec<Finding> {
-    let mut findings = Vec::from_iter(stray_files_warning(&servers.stray_files()));
+pub(crate) fn check_misplaced_state(
+    path: &Path,
+    servers: &ServerDirs,
+    nodes: &[Node],
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut stray_files = servers.stray_files();
+    for dir in servers.dirs() {
+        let is_empty = nodes
+            .iter()
+            .any(|node| node.id == dir.id() && node.is_empty());
+        if is_empty && let Some(location) = find_misplaced_copy(servers.root(), dir) {
+            findings.push(misplaced_copy_warning(dir, &location));
+            // The advice for stray files is to move them away, but these may be the only state.
+            if location == servers.root() {
+                stray_files.clear();
+            }
+        }
+    }
+    findings.extend(stray_files_warning(&stray_files));
     for id in nested_server_ids(path, servers) {
         findings.push(nested_directory_warning(&id));
     }
@@ -37,6 +55,40 @@ pub(crate) fn check_unpacked_backups(origins: &[StateOrigin]) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Returns a directory whose Raft files may have been meant for the server directory `dir`.
+///
+/// `rsync -a raft-state/ID/ ROOT` puts the files into `root` itself. A copy of all of `raft-state`
+/// puts them into `raft-state/ID` below `root` or `dir`. Whether they are current is not checked.
+fn find_misplaced_copy(root: &Path, dir: &StateDir) -> Option<PathBuf> {
+    let mut candidates = vec![root.to_owned()];
+    for base in [root, dir.path()] {
+        let mut names = visible_names(base);
+        // `ID/ID` has a finding of its own.
+        names.retain(|name| name != dir.id());
+        names.sort();
+        candidates.extend(names.iter().map(|name| base.join(name).join(dir.id())));
+    }
+    candidates.into_iter().find(|path| contains_state(path))
+}
+
+fn misplaced_copy_warning(dir: &StateDir, location: &Path) -> Finding {
+    let location = location.display();
+    let destination = dir.path().display();
+    let message = format!(
+        "this server is empty, and op-conductor ignores the Raft files in {location} because it \
+         reads only {destination}"
+    );
+    let hint = format!(
+        "if the Raft files in {location} are this server's latest state, stop op-conductor, and \
+         move them into {destination} in place of the empty databases. Generated state is the \
+         latest only if the server has never received an entry from a leader. If the files are an \
+         old copy, move them out of the storage directory"
+    );
+    Finding::warning(FindingId::FilesOutsideServerDirectory, message)
+        .in_node(dir.id())
+        .hint(hint)
 }
 
 /// Returns the ids of the servers that have state in a nested directory such as `n1/n1`.

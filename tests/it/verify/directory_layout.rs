@@ -119,6 +119,43 @@ fn stray_databases_beside_server_directories_are_reported_and_left_alone() {
 }
 
 #[test]
+fn empty_server_is_pointed_to_its_misplaced_copy() {
+    let dir = temp_dir();
+    let generated = create_test_cluster(dir.path()).join("a");
+    for location in [".", "raft-state/a", "a/raft-state/a"] {
+        let host = Cluster::new();
+        host.empty_server("a", 0);
+        let copy = host.path().join(location);
+        fs::create_dir_all(&copy).unwrap();
+        copy_databases(&generated, &copy);
+
+        for path in [".", "a"] {
+            let report = json_report(host.path(), path, &[]);
+            let label = format!("{FILES_OUTSIDE_SERVER_DIRECTORY} a");
+            assert!(
+                finding_labels(&report, "warning").contains(&label),
+                "{report:#}"
+            );
+            let steps = steps_text(&report);
+            assert!(
+                steps.contains(location) && !steps.contains("recover"),
+                "{steps}"
+            );
+        }
+
+        // Beside servers that have run, the empty server has probably lost newer state.
+        for id in ["b", "c"] {
+            host.server(id, 2, ABC, &[(2, block(100))]);
+        }
+        let report = json_report(host.path(), ".", &[]);
+        let is_added_again = all_steps(&report)
+            .iter()
+            .any(|step| step["action"] == "add_server");
+        assert!(is_added_again, "{report:#}");
+    }
+}
+
+#[test]
 fn server_with_an_old_copy_in_its_directory_is_one_server() {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());

@@ -54,6 +54,11 @@ pub(super) fn plan_file_fix(
             situation::state_is_nested(servers),
             fix_each_and_verify(servers, context, step::move_state_up),
         ),
+        FindingId::FilesOutsideServerDirectory => {
+            let mut steps = follow_hints(finding, context);
+            steps.push(context.verify_again());
+            RepairPlan::new(situation::state_may_be_misplaced(servers), steps)
+        }
         FindingId::SnapshotsOfEarlierCluster => RepairPlan::new(
             situation::snapshots_are_stale(servers),
             fix_each_and_verify(servers, context, step::move_snapshots_aside),
