@@ -245,7 +245,7 @@ pub(super) fn rolled_back_servers<'a>(
 
 /// Returns the servers whose state is unused, but was written together with that of all servers
 /// that have run. This happens when the directories of all servers are copied to every host.
-fn servers_running_elsewhere(nodes: &[Node], findings: &[Finding]) -> Vec<String> {
+pub(super) fn servers_running_elsewhere(nodes: &[Node], findings: &[Finding]) -> Vec<String> {
     let used: Vec<&Node> = nodes.iter().filter(|node| node.has_been_used()).collect();
     let is_reported = findings.iter().any(|finding| {
         finding.is(FindingId::FreshServerInUsedCluster) && finding.severity == Severity::Error

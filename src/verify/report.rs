@@ -271,6 +271,11 @@ impl Report {
         benign_causes::find_causes(&self.nodes, &self.findings)
     }
 
+    /// Returns whether the errors may come from unused copies of servers that run on other hosts.
+    pub(crate) fn may_have_unused_copies(&self) -> bool {
+        !benign_causes::servers_running_elsewhere(&self.nodes, &self.findings).is_empty()
+    }
+
     /// Returns the number of findings of each severity.
     pub fn counts(&self) -> Counts {
         Counts {

@@ -14,6 +14,15 @@ use crate::verify::{NewestEntry, Report, UnreachableMember};
 pub(super) struct Situation(String);
 
 impl Situation {
+    /// Puts the harmless explanation first: all generated directories were copied to every host.
+    pub(super) fn unless_copies_are_unused(self) -> Situation {
+        Situation(format!(
+            "If the servers with unused state run on other hosts, only move their copies aside. \
+             The rest applies only if they ran on this host. {}",
+            self.0
+        ))
+    }
+
     /// Adds that the checked directories are on a full volume, which can accompany any situation.
     pub(super) fn on_full_volume(self) -> Situation {
         Situation(format!("The volume is full. {}", self.0))

@@ -84,8 +84,8 @@ fn unsafe_start_error(node: &Node, used: &Node) -> Finding {
         "{subject}, but server {other} has already run. If this server ran earlier, it has lost \
          votes and committed entries, and could help to elect a leader that lacks those entries"
     );
-    let hint = "start this server on this state only if the server has never run in this \
-                cluster";
+    let hint = "if this server runs on another host, move this unused copy out of the storage \
+                directory. Start the server on this state only if it has never run in this cluster";
     Finding::error(FindingId::FreshServerInUsedCluster, message).hint(hint)
 }
 

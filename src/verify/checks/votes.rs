@@ -25,11 +25,19 @@ pub(crate) fn check_lost_candidacies(logs: ServerLogs<'_>) -> Vec<Finding> {
         {
             continue;
         }
+        // The record of generated state has the last term of the plan, which is not the stored term.
+        let is_generated = logs
+            .find(record.id)
+            .is_some_and(|log| log.node.planned_term().is_some());
+        let evidence = if is_generated {
+            "this state has not seen an election since it was generated".to_owned()
+        } else {
+            format!("CurrentTerm is {}", record.term)
+        };
         let message = format!(
-            "CurrentTerm is {}, but {} voted for this server in term {lost_term}. Unless another \
-             server had this address at the time, this server was rolled back and could vote or \
-             become the leader twice in one term",
-            record.term,
+            "{evidence}, but {} voted for this server in term {lost_term}. Unless another server \
+             had this address at the time, this server was rolled back and could vote or become \
+             the leader twice in one term",
             voters.join(", ")
         );
         findings.push(

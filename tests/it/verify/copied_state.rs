@@ -164,6 +164,14 @@ fn unused_generated_directories_suggest_that_their_servers_run_elsewhere() {
         Cause::RunElsewhere { .. }
     ));
 
+    // The first line of `verify` and both kinds of backup give the same explanation.
+    let text = run_in(&state, &["verify", "."]).stdout;
+    assert!(text.lines().next().unwrap().contains("unused"), "{text}");
+    for destination in ["-", "backups"] {
+        let output = run_in(dir.path(), &["backup", "state", destination]);
+        assert!(output.single_line().contains("unused copy"), "{output}");
+    }
+
     // Without the unused directories, the remaining server is valid.
     for id in ["b", "c"] {
         fs::remove_dir_all(state.join(id)).unwrap();

@@ -218,7 +218,7 @@ impl Headline {
                 format!("{checked}, warnings found (--fail-on warning)")
             }
             ResultWord::Failed | ResultWord::Refused => {
-                error_summary(&rows, &checked) + quorum_suffix(repair)
+                error_summary(&rows, &checked) + quorum_suffix(report, repair)
             }
         };
         Headline { word, summary }
@@ -242,9 +242,11 @@ fn needs_recovery(repair: &Repair) -> bool {
 }
 
 /// Returns a sentence on the quorum with a leading space, or an empty string if it is unknown.
-fn quorum_suffix(repair: &Repair) -> &'static str {
+fn quorum_suffix(report: &Report, repair: &Repair) -> &'static str {
     if matches!(repair, Repair::Rejoin { .. }) {
         " The quorum is intact."
+    } else if report.may_have_unused_copies() {
+        " Some directories may be unused copies."
     } else if needs_recovery(repair) {
         " The cluster needs a recovery."
     } else {

@@ -75,6 +75,9 @@ pub(crate) fn plan_repair(
     let state_repair = plan_state_repair(&recommendation.repair, &context);
 
     let mut situation = state_repair.situation;
+    if matches!(recommendation.repair, Repair::Recover(_)) && report.may_have_unused_copies() {
+        situation = situation.unless_copies_are_unused();
+    }
     let mut steps = Vec::new();
     let is_volume_full = report
         .forecast()
