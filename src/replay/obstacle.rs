@@ -195,8 +195,9 @@ impl Obstacle {
                 "start op-conductor, or give its URL in --conductor-rpc or --members"
             }
             Obstacle::OpNodeUnknown { .. } => {
-                "start its op-node and its execution client. If op-conductor runs with \
-                 --rpc.enable-proxy=false, give the op-node URLs in --members"
+                "start its op-node and its execution client. If both are running, give the \
+                 op-node URLs in --members, because op-conductor has --rpc.enable-proxy=false or \
+                 hides their errors"
             }
             Obstacle::NotConfirmed => &format!("confirm that {NO_OTHER_SEQUENCER}, and add --yes"),
             Obstacle::MemberUnreachable { .. } => &format!(

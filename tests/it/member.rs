@@ -376,6 +376,16 @@ fn transfer_chooses_the_follower_whose_proxy_shows_a_current_client() {
 }
 
 #[test]
+fn follower_that_refuses_every_call_is_not_taken_for_ready() {
+    let site = site_without_stray_server();
+    site.cluster.state().world.servers[1].conductor.hides_errors = true;
+    let url = site.cluster.url(Process::Conductor(0));
+    let line = format!("member transfer b --conductor-rpc {url} --timeout 10s --json");
+    assert_eq!(site.run(&line, 1).json()["reason"], "op_node_not_visible");
+    site.member("transfer b --dry-run", 0);
+}
+
+#[test]
 fn client_that_a_gateway_hides_is_listed_as_not_checked() {
     let site = site_without_stray_server();
     for process in [Process::Conductor(1), Process::Node(1)] {

@@ -120,6 +120,20 @@ impl Host {
         )))
     }
 
+    /// Returns for each server the number of calls that make its op-conductor log a warning.
+    fn noisy_call_counts(&self) -> [usize; 3] {
+        let mut counts = [0; 3];
+        for call in &self.cluster.state().calls {
+            let is_forwarded =
+                !call.method.starts_with("conductor_") && call.method != "rpc_modules";
+            let is_refused = is_forwarded && matches!(call.process, Process::Conductor(1..));
+            if is_refused || call.method == "optimism_outputAtBlock" {
+                counts[call.process.server()] += 1;
+            }
+        }
+        counts
+    }
+
     fn write_members_file(&self) {
         let mut text = format!("[networks.test]\nsequencers = {IDS:?}\n");
         for (server, id) in IDS.iter().enumerate() {
@@ -165,23 +179,58 @@ fn fail_power(world: &mut World) {
 }
 
 #[test]
-fn check_of_a_sound_cluster_passes_and_asks_for_no_block() {
+fn check_of_a_sound_cluster_passes_and_asks_each_follower_for_one_block() {
     let host = Host::with_valid_head(|_| {});
     let _watcher = host.start_watcher();
     let report = host.wait_for("state", "protected").expect_exit(0).json();
     assert_ne!(report["assumptions"], json!([]));
     assert!(!host.dir.path().join("saved/b/watcher.json").exists());
 
-    for call in &host.cluster.state().calls {
-        assert_ne!(call.method, "optimism_outputAtBlock");
-        // A follower refuses every forwarded call, and logs a warning.
-        if let Process::Conductor(1..) = call.process {
-            assert!(
-                call.method.starts_with("conductor_") || call.method == "rpc_modules",
-                "{call:?}"
-            );
-        }
+    assert_eq!(host.noisy_call_counts(), [0, 1, 1]);
+}
+
+#[test]
+fn follower_that_returns_and_hides_errors_needs_the_members_file() {
+    // The pause makes the checks fail, so that they are repeated sooner.
+    let host = Host::with_valid_head(|world| world.servers[2].conductor.is_paused = true);
+    let watcher = host.start_watcher();
+    host.wait_for("reason", "conductor_paused");
+    host.cluster.state().world.crash(Process::Conductor(2));
+    host.wait_for("reason", "voter_unreachable");
+    {
+        let world = &mut host.cluster.state().world;
+        world.servers[2].conductor.hides_errors = true;
+        world.restart(Process::Conductor(2));
     }
+    let report = host.wait_for("reason", "op_node_unknown").json();
+    assert_eq!(report["state"], "saves_only");
+    assert!(report["hint"].as_str().unwrap().contains("--members"));
+    assert_eq!(host.noisy_call_counts(), [0, 1, 2]);
+    drop(watcher);
+
+    host.write_members_file();
+    let _watcher = host.start_watcher_with("--members=config.toml");
+    host.wait_for("state", "protected");
+}
+
+#[test]
+fn follower_that_hides_errors_leaves_the_replay_to_an_operator() {
+    let host = Host::new(|world| {
+        for server in &mut world.servers {
+            server.conductor.hides_errors = true;
+        }
+        fail_power(world);
+    });
+    let line = format!(
+        "replay --yes --dry-run --conductor-rpc={} --node-rpc={} --execution-rpc={}",
+        host.conductor_url(1),
+        host.cluster.url(Process::Node(1)),
+        host.cluster.url(Process::Client(1))
+    );
+    host.command(&line)
+        .arg(&host.state_dir)
+        .capture()
+        .expect_exit(0);
 }
 
 #[test]

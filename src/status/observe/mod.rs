@@ -14,6 +14,7 @@ mod local_server;
 mod network;
 mod op_node_urls;
 mod raft_log;
+mod refusal;
 mod rehearsal;
 mod remote;
 mod responses;

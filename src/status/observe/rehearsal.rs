@@ -1,14 +1,26 @@
 //! Predicts what the survey of a halted cluster would show, without disturbing a running one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
+use super::refusal::{ABSENT_BLOCK, RefusalTest};
 use super::sampler::{BlockLookup, Sampler};
 use super::survey::{ClusterAccess, Survey, SurveyedServer, identify_server, with_sampler};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::ServerObservation;
 
-/// A block that no chain has, so that a request for it costs the execution client nothing.
-const ABSENT_BLOCK: u64 = 1 << 40;
+/// The time after which a control request is repeated, because a restart between two rehearsals
+/// leaves no trace in op-conductor's responses.
+const CONTROL_INTERVAL: Duration = Duration::from_secs(600);
+
+/// A follower's answer to the control request.
+#[derive(Debug)]
+struct ControlAnswer {
+    passes_errors: bool,
+    /// The leader that the follower named. Every rollout changes the leader.
+    leader_id: Option<String>,
+    received_at: Instant,
+}
 
 /// Rehearses the surveys of one cluster.
 #[derive(Debug, Default)]
@@ -16,6 +28,8 @@ pub(crate) struct Rehearsal {
     /// The ids and the addresses of the servers behind a gateway that have answered a real request
     /// for a block. That request causes a warning, so it is not repeated.
     proven_servers: BTreeSet<(String, String)>,
+    /// The answers of the servers that have responded in every rehearsal since, by server id.
+    control_answers: BTreeMap<String, ControlAnswer>,
 }
 
 impl Rehearsal {
@@ -24,6 +38,12 @@ impl Rehearsal {
         with_sampler(access, |sampler| {
             let mut sampler = sampler.quiet();
             let observations = sampler.sample().observations;
+            // A server that does not respond may return with another release.
+            self.control_answers.retain(|id, _| {
+                observations
+                    .server(id)
+                    .is_some_and(|server| server.response().is_some())
+            });
             let mut servers: Vec<SurveyedServer> = Vec::new();
             let is_any_healthy = observations
                 .all_servers()
@@ -38,6 +58,7 @@ impl Rehearsal {
                     answers_block_request(&sampler, server)
                 } else {
                     self.can_query_blocks(&sampler, server)
+                        && self.shows_missing_blocks(&sampler, server)
                 };
                 if can_query {
                     surveyed.has_later_block = Some(false);
@@ -62,6 +83,42 @@ impl Rehearsal {
             self.proven_servers.insert(key);
         }
         is_proven
+    }
+
+    /// Returns whether `server` would report a missing block as a follower, which any server can be
+    /// in a halt. A leader cannot be tested, and passes unless it has failed as a follower.
+    fn shows_missing_blocks(&mut self, sampler: &Sampler<'_>, server: &ServerObservation) -> bool {
+        let has_direct_access =
+            server.op_node_rpc.is_some() && server.op_node_rpc_failure.is_none();
+        if has_direct_access {
+            return true;
+        }
+        let leader_id = server
+            .response()
+            .and_then(|response| response.leader_id.clone());
+        let earlier = self.control_answers.get(&server.id);
+        let is_current = earlier.is_some_and(|answer| {
+            answer.leader_id == leader_id && answer.received_at.elapsed() < CONTROL_INTERVAL
+        });
+        let has_passed = earlier.map(|answer| answer.passes_errors);
+        if is_current || server.responds_as_leader() || server.has_override() {
+            return has_passed != Some(false);
+        }
+
+        let contact = sampler.contact(server);
+        let passes_errors = match contact.map(|contact| sampler.test_refusals(contact)) {
+            Some(RefusalTest::PassesErrors) => true,
+            Some(RefusalTest::HidesErrors) => false,
+            Some(RefusalTest::AnsweredAsLeader) => return has_passed != Some(false),
+            Some(RefusalTest::Unanswered) | None => return false,
+        };
+        let answer = ControlAnswer {
+            passes_errors,
+            leader_id,
+            received_at: Instant::now(),
+        };
+        self.control_answers.insert(server.id.clone(), answer);
+        passes_errors
     }
 }
 

@@ -218,7 +218,8 @@ fn has_later_block(
     }
     // The execution client is asked too, because an op-node that has just started lags behind it.
     match sampler.look_up_block(server, raft_head.number.checked_add(1)?) {
-        BlockLookup::Found => Some(true),
+        // A lost control request must not turn a refusal into a doubt, which `--yes` would accept.
+        BlockLookup::Found | BlockLookup::PossiblyFound => Some(true),
         BlockLookup::NotFound => Some(false),
         BlockLookup::Failed | BlockLookup::TimedOut | BlockLookup::Unanswered => None,
     }

@@ -26,7 +26,7 @@ fn observe(mock: &MockCluster, failover: Duration) -> Observations {
 }
 
 #[test]
-fn healthy_follower_gets_one_call_that_it_logs() {
+fn healthy_follower_gets_two_calls_that_it_logs() {
     let mock = MockCluster::start();
     let observations = observe(&mock, LONG_TIMEOUT);
     assert_eq!(classify(&observations).state, State::Healthy);
@@ -34,7 +34,7 @@ fn healthy_follower_gets_one_call_that_it_logs() {
         observations.servers[0].execution_client,
         Backend::Responding(())
     );
-    assert_eq!(mock.state().refused_calls, [0, 1, 1]);
+    assert_eq!(mock.state().refused_calls, [0, 2, 2]);
 }
 
 #[test]

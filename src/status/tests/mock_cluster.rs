@@ -66,6 +66,10 @@ impl MockState {
             "eth_getBlockByNumber" if params[0] != "latest" => {
                 Err("pruned history unavailable".into())
             }
+            "optimism_outputAtBlock" if params[0] == "0x10000000000" => {
+                self.refused_calls[server] += 1;
+                Err("failed to get L2 block ref with sync status: not found".into())
+            }
             _ if server != self.leader => {
                 self.refused_calls[server] += 1;
                 Err("refusing to proxy request to non-leader sequencer".into())

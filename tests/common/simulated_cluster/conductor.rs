@@ -61,6 +61,9 @@ pub(crate) struct Conductor {
     pub(crate) has_override: bool,
     /// The value of `--rpc.enable-proxy`.
     pub(crate) has_proxy: bool,
+    /// Whether a follower also refuses a forwarded call that has failed, as in upstream's commit
+    /// 11a0f667.
+    pub(crate) hides_errors: bool,
     /// Whether rollup-boost reports that its builder is down.
     pub(crate) is_builder_down: bool,
     /// The result of the latest health check. Before the first one, it is `Healthy`.
@@ -86,6 +89,7 @@ impl Conductor {
             is_paused: false,
             has_override: false,
             has_proxy: true,
+            hides_errors: false,
             is_builder_down: false,
             health: Health::Healthy,
             started_at_ms: 0,
@@ -103,6 +107,7 @@ impl Conductor {
             catches_up_at_ms: self.catches_up_at_ms,
             partition: self.partition,
             has_proxy: self.has_proxy,
+            hides_errors: self.hides_errors,
             is_builder_down: self.is_builder_down,
             ..Conductor::new()
         };
@@ -355,16 +360,17 @@ impl World {
     /// Forwards a call, and only then checks for leadership. (op-conductor/rpc/node_proxy.go)
     fn forward(&mut self, server: usize, method: &str, params: &Value) -> RpcResult {
         let result = if method == "eth_getBlockByNumber" {
-            self.execution_block(server, &params[0])?
+            self.execution_block(server, &params[0])
         } else if NODE_PROXY_METHODS.contains(&method) {
-            self.call(Process::Node(server), method, params)?
+            self.call(Process::Node(server), method, params)
         } else {
             return Err(ErrorObject::unknown_method(method));
         };
-        if !self.claims_leadership(server) {
+        let may_refuse = result.is_ok() || self.servers[server].conductor.hides_errors;
+        if may_refuse && !self.claims_leadership(server) {
             return Err("refusing to proxy request to non-leader sequencer".into());
         }
-        Ok(result)
+        result
     }
 
     pub(crate) fn member_json(&self, member: &Member) -> Value {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 
 	"github.com/ethereum/go-ethereum/common"
@@ -50,11 +51,16 @@ func (n netAPI) PeerCount() hexutil.Uint64 { return hexutil.Uint64(n.s.peerCount
 func (minerAPI) SetMaxDASize(_, _ hexutil.Big) bool { return true }
 
 // OutputAtBlock returns the head under the requested number, like the growing chain of SyncStatus.
-func (o optimismAPI) OutputAtBlock(number hexutil.Uint64) eth.OutputResponse {
+// Stubs share no blocks, so only a number that no chain reaches gets op-node's error.
+func (o optimismAPI) OutputAtBlock(number hexutil.Uint64) (eth.OutputResponse, error) {
+	const absentBlock = 1 << 40
+	if number >= absentBlock {
+		return eth.OutputResponse{}, errors.New("failed to get L2 block ref with sync status: not found")
+	}
 	status := o.s.syncStatus()
 	block := status.UnsafeL2
 	block.Number = uint64(number)
-	return eth.OutputResponse{BlockRef: block, Status: &status}
+	return eth.OutputResponse{BlockRef: block, Status: &status}, nil
 }
 
 func (o optimismAPI) RollupConfig() jsonObject {

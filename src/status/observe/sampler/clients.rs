@@ -11,12 +11,17 @@ use std::time::{Duration, Instant};
 use super::Sampler;
 use crate::host::threads::map_concurrently;
 use crate::rpc::responses::OutputAtBlock;
-use crate::rpc::{CallError, Query};
+use crate::rpc::{CallError, Query, RpcAddress};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
     Backend, ClientSync, Identity, NoResponse, Observations, ServerObservation,
 };
+use crate::status::observe::refusal::{CONTROL_QUERIES, RefusalTest};
+use crate::status::observe::responses::ProxiedBackends;
+use crate::status::observe::roster::Contact;
 
+/// The most lookups at a server whose role keeps changing, as it does in a halt.
+const MAX_LOOKUP_ATTEMPTS: usize = 5;
 /// The pause before a missing block is requested again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// The time for which a fault is believed, before the follower is asked again.
@@ -28,11 +33,14 @@ const MAX_HEAD_DELAY: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::status::observe) enum BlockLookup {
     Found,
+    /// A follower has refused the call, and the control request has not shown what that means.
+    PossiblyFound,
     NotFound,
     /// The call has returned another error. A program may be down, or the client may be pruned.
     Failed,
     TimedOut,
-    /// The request has failed in another way, or the method is not available.
+    /// The request has failed in another way, the method is not available, or the follower refuses
+    /// every call.
     Unanswered,
 }
 
@@ -93,7 +101,9 @@ impl Sampler<'_> {
             BlockLookup::NotFound => Outcome::Sync(sync_without_block(server)),
             BlockLookup::Failed => self.find_failed_backend(server),
             BlockLookup::TimedOut => Outcome::TimedOut,
-            BlockLookup::Unanswered => Outcome::Sync(ClientSync::Unknown),
+            BlockLookup::PossiblyFound | BlockLookup::Unanswered => {
+                Outcome::Sync(ClientSync::Unknown)
+            }
         };
         let lifetime = match outcome {
             Outcome::Sync(ClientSync::Current | ClientSync::Unknown) | Outcome::TimedOut => {
@@ -156,7 +166,7 @@ impl Sampler<'_> {
                 self.find_failed_backend(server),
                 Outcome::ClientDown | Outcome::OpNodeDown
             ),
-            BlockLookup::Found | BlockLookup::Unanswered => false,
+            BlockLookup::Found | BlockLookup::PossiblyFound | BlockLookup::Unanswered => false,
         }
     }
 
@@ -181,8 +191,7 @@ impl Sampler<'_> {
     }
 
     /// Asks whether the execution client of `server` has a block with this number. This works
-    /// through a follower too, because op-conductor forwards the call before it checks for
-    /// leadership. (op-conductor/rpc/node_proxy.go OutputAtBlock)
+    /// through a follower too, if its op-conductor passes errors on.
     pub(in crate::status::observe) fn look_up_block(
         &self,
         server: &ServerObservation,
@@ -202,27 +211,70 @@ impl Sampler<'_> {
             addresses.reverse();
         }
 
-        let query = Query::OutputAtBlock(number);
         for address in addresses {
-            let response = match self.query(contact, address, &[query]) {
-                Ok(response) => response,
-                // The other address leads to the same op-node.
-                Err(NoResponse::Timeout) => return BlockLookup::TimedOut,
-                Err(_) => continue,
-            };
-            match response.error(query) {
-                Some(CallError::BlockNotFound) => return BlockLookup::NotFound,
-                Some(CallError::NotLeader | CallError::OutputUnavailable) => {
-                    return BlockLookup::Found;
-                }
-                Some(CallError::Other) => lookup = BlockLookup::Failed,
-                _ if response.result::<OutputAtBlock>(query).is_some() => {
-                    return BlockLookup::Found;
-                }
-                _ => {}
+            match self.look_up_block_at(contact, address, number) {
+                BlockLookup::Unanswered => {}
+                BlockLookup::Failed => lookup = BlockLookup::Failed,
+                // A timeout is final too, because the other address leads to the same op-node.
+                answer => return answer,
             }
         }
         lookup
+    }
+
+    fn look_up_block_at(
+        &self,
+        contact: &Contact,
+        address: &RpcAddress,
+        number: u64,
+    ) -> BlockLookup {
+        let query = Query::OutputAtBlock(number);
+        for _ in 0..MAX_LOOKUP_ATTEMPTS {
+            let response = match self.query(contact, address, &[query]) {
+                Ok(response) => response,
+                Err(NoResponse::Timeout) => return BlockLookup::TimedOut,
+                Err(_) => return BlockLookup::Unanswered,
+            };
+            return match response.error(query) {
+                Some(CallError::BlockNotFound) => BlockLookup::NotFound,
+                Some(CallError::OutputUnavailable) => BlockLookup::Found,
+                Some(CallError::Other) => BlockLookup::Failed,
+                Some(CallError::NotLeader) => match self.test_refusals(contact) {
+                    RefusalTest::PassesErrors => BlockLookup::Found,
+                    RefusalTest::HidesErrors => BlockLookup::Unanswered,
+                    RefusalTest::Unanswered => BlockLookup::PossiblyFound,
+                    RefusalTest::AnsweredAsLeader => continue,
+                },
+                _ if response.result::<OutputAtBlock>(query).is_some() => BlockLookup::Found,
+                _ => BlockLookup::Unanswered,
+            };
+        }
+        BlockLookup::PossiblyFound
+    }
+
+    /// Sends the control request to an op-conductor, which logs a warning for it.
+    pub(in crate::status::observe) fn test_refusals(&self, contact: &Contact) -> RefusalTest {
+        let address = contact.conductor.as_ref();
+        let response =
+            address.and_then(|address| self.query(contact, address, &CONTROL_QUERIES).ok());
+        RefusalTest::decode(response.as_ref(), contact.id.as_deref().unwrap_or_default())
+    }
+
+    /// Returns `backends` without the conclusions from refusals, if the follower hides errors. A
+    /// follower that has reported a failed backend evidently does not.
+    pub(super) fn discard_unproven_backends(
+        &self,
+        contact: &Contact,
+        mut backends: ProxiedBackends,
+    ) -> ProxiedBackends {
+        let has_refusal = backends.op_node == Backend::Reachable
+            || backends.execution_client == Backend::Reachable;
+        let has_error = backends.op_node.seems_down() || backends.execution_client.seems_down();
+        if has_refusal && !has_error && self.test_refusals(contact) == RefusalTest::HidesErrors {
+            backends.op_node = Backend::NotVisible;
+            backends.execution_client = Backend::NotVisible;
+        }
+        backends
     }
 }
 
@@ -258,9 +310,8 @@ mod tests {
     use super::*;
     use crate::http_server::{Response, serve};
     use crate::raft::Suffrage;
-    use crate::rpc::RpcAddress;
     use crate::status::observation::Vantage;
-    use crate::status::observe::roster::{Contact, Roster};
+    use crate::status::observe::roster::Roster;
     use crate::status::observe::{NetworkView, StatusTimeouts};
     use crate::status::tests::builder::{Cluster, HEAD, block};
 
@@ -269,7 +320,9 @@ mod tests {
     /// The timeout for a server that never responds.
     const SHORT_TIMEOUT: Duration = Duration::from_millis(100);
     const NOT_LEADER: &str = "refusing to proxy request to non-leader sequencer";
-    const MISSING: Reply = Reply::Error("failed to get L2 block ref with sync status: not found");
+    const NOT_FOUND: &str = "failed to get L2 block ref with sync status: not found";
+    const MISSING: Reply = Reply::Error(NOT_FOUND);
+    const REFUSED: Reply = Reply::Error(NOT_LEADER);
     const NO_PROOF: Reply = Reply::Error(
         "failed to get L2 output at block 0x01:7: distance to target block exceeds maximum proof window",
     );
@@ -286,6 +339,10 @@ mod tests {
         Error(&'static str),
         /// The reply of a follower's op-conductor that reaches only its execution client.
         OpNodeDown,
+        /// The reply to the control request, with the error "not found".
+        Control {
+            is_leader: bool,
+        },
         Disconnect,
         Hang,
     }
@@ -306,6 +363,12 @@ mod tests {
                     "eth_getBlockByNumber" => Err(NOT_LEADER.into()),
                     _ => Err("connection refused".into()),
                 }),
+                Reply::Control { is_leader } => {
+                    Response::json_rpc(request, |method, _| match method {
+                        "conductor_leader" => Ok(json!(is_leader)),
+                        _ => Err(NOT_FOUND.into()),
+                    })
+                }
                 Reply::Disconnect => Response::Disconnect,
                 Reply::Hang => Response::Hang,
             }
@@ -357,7 +420,7 @@ mod tests {
             (Reply::Block, MISSING, BlockLookup::Found),
             (MISSING, Reply::Block, BlockLookup::NotFound),
             (Reply::Disconnect, MISSING, BlockLookup::NotFound),
-            (FAILED, Reply::Error(NOT_LEADER), BlockLookup::Found),
+            (FAILED, Reply::Block, BlockLookup::Found),
             (NO_PROOF, Reply::Disconnect, BlockLookup::Found),
             (FAILED, Reply::Disconnect, BlockLookup::Failed),
             (Reply::Null, Reply::Null, BlockLookup::Unanswered),
@@ -366,6 +429,36 @@ mod tests {
             sampler.contacts[0].op_node = Some(serve_replies(&[direct]));
             let lookup = sampler.look_up_block(&server, HEAD);
             assert_eq!(lookup, expected, "{direct:?}, {proxied:?}");
+        }
+    }
+
+    #[test]
+    fn refusal_proves_a_block_only_if_the_follower_passes_errors_on() {
+        let server = server_b(&Cluster::healthy());
+        for (control, expected) in [
+            (Reply::Control { is_leader: false }, BlockLookup::Found),
+            (Reply::Control { is_leader: true }, BlockLookup::NotFound),
+            (REFUSED, BlockLookup::Unanswered),
+            (Reply::Disconnect, BlockLookup::PossiblyFound),
+        ] {
+            let sampler = sampler_with(&[REFUSED, control, MISSING]);
+            assert_eq!(
+                sampler.look_up_block(&server, HEAD),
+                expected,
+                "{control:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn refusal_proves_a_backend_only_if_the_follower_passes_errors_on() {
+        let server = server_b(&Cluster::healthy());
+        for (control, expected) in [
+            (Reply::Control { is_leader: false }, Backend::Reachable),
+            (REFUSED, Backend::NotVisible),
+        ] {
+            let backends = sampler_with(&[REFUSED, control]).query_follower_proxy(&server);
+            assert_eq!(backends.unwrap().op_node, expected, "{control:?}");
         }
     }
 

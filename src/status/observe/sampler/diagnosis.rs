@@ -127,7 +127,7 @@ impl Sampler<'_> {
             contact.conductor.as_ref()?,
             &FOLLOWER_PROXY_QUERIES,
         );
-        Some(decode_proxied(&response))
+        Some(self.discard_unproven_backends(contact, decode_proxied(&response)))
     }
 
     /// Asks an op-node for its own unsafe head by number, which it looks up in its execution client.

@@ -320,7 +320,7 @@ impl<'a> Sampler<'a> {
             contact.conductor.as_ref()?,
             &FOLLOWER_PROXY_QUERIES,
         );
-        Some(decode_proxied(&response))
+        Some(self.discard_unproven_backends(contact, decode_proxied(&response)))
     }
 
     /// Resolves and probes the Raft address of a member, and withdraws an identity that lacks
@@ -565,7 +565,7 @@ impl<'a> Sampler<'a> {
         (block.number() == Some(number)).then_some(block.hash)
     }
 
-    fn contact(&self, server: &ServerObservation) -> Option<&Contact> {
+    pub(super) fn contact(&self, server: &ServerObservation) -> Option<&Contact> {
         self.contacts
             .iter()
             .find(|contact| contact.id.as_ref() == Some(&server.id))
