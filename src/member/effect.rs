@@ -4,7 +4,7 @@ use super::situation::Situation;
 use crate::rpc::MemberCall;
 use crate::status::classify;
 use crate::status::cluster_status::BlockProduction;
-use crate::status::observation::{ChainProgress, ClientSync, ServerObservation};
+use crate::status::observation::ChainProgress;
 
 /// The chain at the time of a call, which tells later blocks from earlier ones.
 #[derive(Debug, Clone)]
@@ -14,31 +14,25 @@ pub(super) struct Baseline {
     /// The head of the first leader that was seen to sequence after the call. A sequencer starts on
     /// the last block in Raft, so all higher blocks are new.
     head_after: Option<u64>,
-    /// The members that were not seen to miss blocks before the call.
-    witness_ids: Vec<String>,
-}
-
-/// Whether the blocks of a new leader arrive at other servers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Propagation {
-    Confirmed,
-    /// The first block may still be on its way.
-    Pending,
-    Failed,
-    /// No follower is visible that should receive the blocks at once.
-    Unknown,
+    /// The members that were not seen to miss blocks before the call. There are none after a halt,
+    /// whose first blocks can be too old for gossip.
+    pub witness_ids: Vec<String>,
 }
 
 impl Baseline {
     pub(super) fn new(situation: &Situation<'_>, head_before: Option<u64>) -> Baseline {
-        let witnesses = situation
-            .view
-            .servers()
-            .filter(|server| server.member.is_some() && !situation.misses_blocks(server));
+        let mut witness_ids = Vec::new();
+        if head_before.is_some() {
+            let witnesses = situation
+                .view
+                .servers()
+                .filter(|server| server.member.is_some() && !situation.misses_blocks(server));
+            witness_ids.extend(witnesses.map(|server| server.id.clone()));
+        }
         Baseline {
             head_before,
             head_after: None,
-            witness_ids: witnesses.map(|server| server.id.clone()).collect(),
+            witness_ids,
         }
     }
 
@@ -92,46 +86,5 @@ impl Baseline {
         }
         let halted = Situation::new(&observations, &status, situation.allowed).ok()?;
         halted.plan_transfer(halted.member(former_id).ok()?).ok()
-    }
-
-    /// Returns whether the leader's block `number` has reached a follower.
-    pub(super) fn check_propagation(&self, situation: &Situation<'_>, number: u64) -> Propagation {
-        let mut followers: Vec<&ServerObservation> = situation
-            .view
-            .servers()
-            .filter(|server| server.id != situation.leader.id)
-            .filter(|server| self.witness_ids.contains(&server.id) && !server.has_failed_backend())
-            .collect();
-        let mut op_nodes = followers
-            .iter()
-            .filter_map(|server| server.op_node.status());
-        if op_nodes.any(|op_node| op_node.unsafe_head.number >= number) {
-            return Propagation::Confirmed;
-        }
-        // If a follower's op-node is not visible, its op-conductor is asked for the leader's head,
-        // provided that it is a voter. The observations record only that this block is missing, so
-        // such a follower can show a failure, but cannot confirm the arrival.
-        followers.retain(|server| {
-            let is_asked = server.is_voter() && server.client_sync == ClientSync::Current;
-            server.op_node.status().is_some() || is_asked || situation.misses_blocks(server)
-        });
-        let may_have_arrived = followers.iter().any(|server| {
-            server.op_node.status().is_none()
-                && server.missing_leader_head.is_none()
-                && !situation.misses_blocks(server)
-        });
-        // The first blocks after a halt can be too old for gossip, which rejects them after 60 s.
-        // (op-node/p2p/gossip.go BuildBlocksValidator)
-        if followers.is_empty() || may_have_arrived || !self.was_producing() {
-            return Propagation::Unknown;
-        }
-        if followers
-            .iter()
-            .all(|server| situation.misses_blocks(server))
-        {
-            Propagation::Failed
-        } else {
-            Propagation::Pending
-        }
     }
 }

@@ -13,6 +13,7 @@ mod decision;
 mod drain_forecast;
 mod effect;
 pub(crate) mod execution;
+mod gossip;
 mod obstacle;
 pub(crate) mod pause;
 mod situation;

@@ -130,10 +130,13 @@ pub(crate) enum Obstacle {
     TransferFailed { target: String, leader: String },
     #[error("{target} produced no block, so leadership was moved back to {leader}")]
     MovedBack { target: String, leader: String },
-    #[error(
-        "{0} is the leader, but its blocks reach no follower, so no other server can take over"
-    )]
+    #[error("{0} is the leader, but its blocks reach no follower by gossip")]
     BlocksNotPropagating(String),
+    #[error(
+        "the blocks of the leader {0} reach no follower by gossip, so the followers are too far \
+         behind to take over"
+    )]
+    NoFollowerAtHead(String),
 }
 
 impl Obstacle {
@@ -168,7 +171,9 @@ impl Obstacle {
             Obstacle::CallFailed { .. } => "call_failed",
             Obstacle::TransferFailed { .. } => "transfer_failed",
             Obstacle::MovedBack { .. } => "moved_back",
-            Obstacle::BlocksNotPropagating(_) => "blocks_not_propagating",
+            Obstacle::BlocksNotPropagating(_) | Obstacle::NoFollowerAtHead(_) => {
+                "blocks_not_propagating"
+            }
         }
     }
 
@@ -183,13 +188,20 @@ impl Obstacle {
             Obstacle::NothingResponds | Obstacle::NoLeader => NO_LEADER_HINT,
             Obstacle::NotProducing | Obstacle::Unsafe(_) | Obstacle::NoStandby(_) => RUN_STATUS,
             Obstacle::MovedBack { .. } => {
-                "run `status` on the target's host, and check the log and the L1 endpoint of its \
-                 op-node. Compare the clocks of both hosts. To choose another server, run \
-                 `member transfer` with its id"
+                "check that the --conductor.rpc of the target's op-node and the --node.rpc of its \
+                 op-conductor lead to each other. Run `status` on the target's host, and check the \
+                 log and the L1 endpoint of its op-node. Compare the clocks of both hosts. To \
+                 choose another server, run `member transfer` with its id"
             }
             Obstacle::BlocksNotPropagating(_) => {
                 "check that the leader's op-node has peers, and the right --p2p.sequencer.key or \
-                 remote signer. Then run `status`"
+                 remote signer. Do not give its settings to other servers. Before you restart it, \
+                 run `member transfer` with the id of a server whose settings are right"
+            }
+            Obstacle::NoFollowerAtHead(_) => {
+                "run `replay --watch` on the followers' hosts, and repeat this command. Then \
+                 check that the leader's op-node has peers, and the right --p2p.sequencer.key or \
+                 remote signer"
             }
             Obstacle::ListedAsNonvoter(_) => "use `member add --nonvoter`, or correct the file",
             Obstacle::UncertainIdentity(_) => {
@@ -282,7 +294,8 @@ impl Obstacle {
             }
             Obstacle::TransferFailed { .. } => {
                 "run `status` on the target's host, and compare its --raft.server.id with `member \
-                 list`"
+                 list`. Check that the --conductor.rpc of its op-node and the --node.rpc of its \
+                 op-conductor lead to each other"
             }
         };
         hint.to_owned()

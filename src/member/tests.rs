@@ -1,6 +1,6 @@
 //! Tests of the decisions, on observations that are built in memory.
 
-use super::effect::{Baseline, Propagation};
+use super::effect::Baseline;
 use super::situation::QuorumChange::{AddVoter, Disconnect, RemoveVoter};
 use super::situation::{Situation, Step};
 use super::*;
@@ -496,32 +496,6 @@ fn leadership_returns_before_status_confirms_the_halt_unless_that_is_unsafe() {
 }
 
 #[test]
-fn one_follower_with_the_new_block_shows_that_blocks_propagate() {
-    let isolated = led_by_b(visible(), HEAD + 5);
-    let received = isolated
-        .clone()
-        .op_node("c", |op_node| op_node.unsafe_head = block(HEAD + 1));
-    let hidden = led_by_b(Cluster::healthy(), HEAD + 5)
-        .unreachable("a")
-        .server("a", |server| server.client_sync = ClientSync::Unknown);
-    let behind_proxy = hidden
-        .clone()
-        .server("c", |server| server.client_sync = ClientSync::BehindChain);
-    for (cluster, expected) in [
-        (led_by_b(visible(), HEAD + 1), Propagation::Pending),
-        (isolated, Propagation::Failed),
-        (received, Propagation::Confirmed),
-        (hidden, Propagation::Unknown),
-        (behind_proxy, Propagation::Failed),
-    ] {
-        let propagation = evaluate(&cluster, |situation| {
-            baseline().check_propagation(situation, HEAD + 1)
-        });
-        assert_eq!(propagation, expected);
-    }
-}
-
-#[test]
 fn fault_tolerance_after_a_removal_counts_the_ready_voters() {
     let four = Cluster::with_voters(&["a", "b", "c", "d"]).with_members_file();
     for (cluster, id, expected) in [
@@ -739,51 +713,11 @@ fn new_leader_is_not_blamed_for_a_halt_or_a_lag_from_before_the_transfer() {
     let lagging = visible().behind("a", 20).behind("c", 20);
     let after_lag = evaluate(&lagging, |situation| Baseline::new(situation, Some(HEAD)));
     let after_halt = evaluate(&visible(), |situation| Baseline::new(situation, None));
-    evaluate(&led_by_b(visible(), HEAD + 5), |situation| {
-        for baseline in [&after_lag, &after_halt] {
-            let propagation = baseline.check_propagation(situation, HEAD + 1);
-            assert_eq!(propagation, Propagation::Unknown);
-        }
-    });
+    assert_eq!(after_lag.witness_ids, ["b"]);
+    assert!(after_halt.witness_ids.is_empty());
     evaluate(&visible().halted().leader(Some("b")), |situation| {
         assert_eq!(after_halt.plan_return(situation, "a"), None);
     });
-}
-
-#[test]
-fn follower_is_awaited_only_if_it_is_seen_to_lack_the_new_block() {
-    use ClientSync::{Current, Unknown};
-    use Suffrage::{Nonvoter, Voter};
-
-    for (is_visible, suffrage, client_sync, missing_head, expected) in [
-        (true, Nonvoter, Unknown, None, Propagation::Pending),
-        (false, Voter, Current, Some(HEAD + 1), Propagation::Pending),
-        (false, Voter, Current, None, Propagation::Unknown),
-        (false, Voter, Unknown, Some(HEAD + 1), Propagation::Unknown),
-        (
-            false,
-            Nonvoter,
-            Current,
-            Some(HEAD + 1),
-            Propagation::Unknown,
-        ),
-    ] {
-        let cluster = led_by_b(Cluster::with_voters(&["a", "b"]), HEAD + 1).server("a", |server| {
-            if !is_visible {
-                server.op_node = Backend::NotVisible;
-            }
-            server.member.as_mut().unwrap().suffrage = suffrage;
-            server.client_sync = client_sync;
-            server.missing_leader_head = missing_head;
-        });
-        let propagation = evaluate(&cluster, |situation| {
-            baseline().check_propagation(situation, HEAD + 1)
-        });
-        assert_eq!(
-            propagation, expected,
-            "{suffrage:?} {client_sync:?} {missing_head:?}"
-        );
-    }
 }
 
 #[test]

@@ -139,6 +139,9 @@ fn transfer_that_halts_the_chain_is_undone() {
     let report = site.member("transfer b", 1);
     assert_eq!(report["reason"], "moved_back", "{report}");
     assert_eq!(report["halted"], false);
+    for flag in ["--conductor.rpc", "--node.rpc"] {
+        assert!(report["hint"].as_str().unwrap().contains(flag), "{report}");
+    }
     assert_eq!(site.cluster.state().world.producers(), [0]);
 }
 
@@ -178,6 +181,29 @@ fn transfer_fails_and_stays_if_the_new_blocks_reach_no_follower() {
     }
     assert_eq!(site.change_count(), 1);
     assert_eq!(site.cluster.state().world.producers(), [1]);
+}
+
+#[test]
+fn slow_gossip_fails_no_transfer() {
+    let site = site_without_stray_server();
+    for follower in [0, 2] {
+        site.cluster.state().world.servers[follower].node.lag_ms = 2_500;
+    }
+    assert_eq!(site.member("transfer b", 0)["not_checked"], json!([]));
+}
+
+#[test]
+fn drain_blames_a_leader_that_publishes_nothing_and_names_replay() {
+    let site = site_without_stray_server();
+    {
+        let world = &mut site.cluster.state().world;
+        world.servers[0].node.flags.has_signing_key = false;
+        world.advance(10_000);
+    }
+    let report = site.member("drain a --wait 1s", 1);
+    assert_eq!(report["reason"], "blocks_not_propagating", "{report}");
+    assert!(report["hint"].as_str().unwrap().contains("`replay"));
+    assert_eq!(site.change_count(), 0);
 }
 
 /// Returns a healthy site, in which d is down and no health check causes a transfer.
@@ -367,10 +393,7 @@ fn transfer_chooses_the_follower_whose_proxy_shows_a_current_client() {
     let url = site.cluster.url(Process::Conductor(0));
     let line = format!("member transfer --conductor-rpc {url} --timeout 10s --json");
     let report = site.run(&line, 0).json();
-    assert_eq!(
-        report["not_checked"],
-        json!(["target_op_node", "propagation"])
-    );
+    assert_eq!(report["not_checked"], json!(["target_op_node"]));
     assert_eq!(site.change_count(), 1);
     assert_eq!(site.cluster.state().world.producers(), [2]);
 }

@@ -431,6 +431,22 @@ fn follower_that_gets_blocks_only_from_its_watcher_is_reported() {
 }
 
 #[test]
+fn watcher_does_not_hide_a_leader_that_publishes_nothing_from_member() {
+    let host = Host::new(|world| {
+        world.servers[0].node.flags.has_signing_key = false;
+        world.unsafe_interval_ms = u64::MAX;
+    });
+    host.write_members_file();
+    host.cluster.state().start_clock();
+    let mut watcher = host.start_watcher();
+    watcher.wait_for_event("replayed");
+
+    let mut drain = host.command("member drain c --members=config.toml --timeout=20s --json");
+    let report = drain.capture().expect_exit(1).json();
+    assert_eq!(report["reason"], "blocks_not_propagating", "{report}");
+}
+
+#[test]
 fn status_says_whether_a_halt_needs_an_operator() {
     let host = Host::new(|world| {
         fail_power(world);

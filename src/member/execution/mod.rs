@@ -1,15 +1,19 @@
 //! Observes a cluster and sends one call at a time, until the cluster is as requested.
 
+mod block_probe;
+
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::effect::{Baseline, Propagation};
+use block_probe::BlockProbe;
+
+use super::effect::Baseline;
+use super::gossip::Propagation;
 use super::obstacle::RUN_STATUS;
 use super::situation::{Situation, Step};
 use super::{Confirmation, ListedVoting, Obstacle, Request, Risk};
 use crate::raft::Server;
-use crate::rpc::responses::SyncStatus;
-use crate::rpc::{MemberCall, MemberCallError, MemberClient, Query};
+use crate::rpc::{MemberCall, MemberCallError, MemberClient};
 use crate::status::classify;
 use crate::status::cluster_status::BlockProduction;
 use crate::status::cluster_view::ClusterView;
@@ -17,8 +21,6 @@ use crate::status::observation::{ClientSync, Observations};
 use crate::status::observe::{Candidate, Connection, NoCluster, ServerUrls};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
-/// The pause between two queries for the block after which leadership is transferred.
-const BLOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time for which a removed server can still name the leader, which makes up to three more
 /// attempts to reach it, each after a backoff of up to 10 s. (hashicorp/raft replication.go replicate)
 const REMOVAL_TIME: Duration = Duration::from_secs(35);
@@ -38,6 +40,8 @@ const MAX_ATTEMPTS: usize = 3;
 const PROCESS_START_TIME: Duration = Duration::from_secs(5);
 /// The time for which a target is given to import the leader's head.
 const IMPORT_TIME: Duration = Duration::from_secs(10);
+/// The time for which the watchers are given to supply the head of a leader that publishes nothing.
+const REPLAY_TIME: Duration = Duration::from_secs(30);
 /// The number of block times within which a new leader must produce a block. Leadership must be back
 /// before the health check fails, because op-conductor's own transfer would cross the return.
 const TAKEOVER_BLOCK_COUNT: u32 = 3;
@@ -83,7 +87,7 @@ pub(crate) enum Unchecked {
     Production,
     /// The op-node of a drained server is not visible, and a paused op-conductor does not control it.
     Sequencing,
-    /// No follower shows whether it receives the blocks of a new leader.
+    /// No follower shows whether it receives the leader's blocks by gossip.
     Propagation,
     /// The op-node of a new leader or voter was not visible.
     TargetOpNode,
@@ -95,6 +99,8 @@ pub(crate) enum Unchecked {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Event<'a> {
     Sent(&'a CallRecord),
+    /// The blocks of the leader with this id are followed to the other servers.
+    WatchingGossip(&'a str),
     Waiting(&'a Obstacle),
 }
 
@@ -180,6 +186,7 @@ pub(crate) fn run(
         is_attached: false,
         known_members: Vec::new(),
         pending: None,
+        gossip: None,
         takeover_deadline: None,
         recheck_at: None,
         step_started: Instant::now(),
@@ -218,6 +225,7 @@ pub(crate) fn run(
     }
 }
 
+#[derive(Debug, PartialEq, Eq)]
 enum Progress {
     Done,
     /// The cluster must be observed again.
@@ -256,6 +264,12 @@ impl Pending {
     }
 }
 
+/// The result of watching the blocks of one leader.
+struct GossipResult {
+    leader: String,
+    propagation: Propagation,
+}
+
 struct Run<'a> {
     connection: &'a mut Connection,
     task: &'a Task,
@@ -269,6 +283,7 @@ struct Run<'a> {
     /// The members when a leader was first seen, and any entry that the leader has got since.
     known_members: Vec<Server>,
     pending: Option<Pending>,
+    gossip: Option<GossipResult>,
     /// The time by which the target of a transfer must produce a block, until that has been watched.
     takeover_deadline: Option<Instant>,
     /// The time at which a finished addition must be checked again.
@@ -292,6 +307,7 @@ impl Run<'_> {
                 self.task.wait.min(PROCESS_START_TIME)
             }
             Obstacle::LacksLeaderHead { .. } => self.task.wait.min(IMPORT_TIME),
+            Obstacle::NoFollowerAtHead(_) => self.task.wait.min(REPLAY_TIME),
             Obstacle::OtherFollower(_) => self.task.wait.min(REMOVAL_TIME),
             _ => Duration::ZERO,
         }
@@ -313,8 +329,8 @@ impl Run<'_> {
         if self.report.is_halted && self.move_back(&situation) {
             return Ok(Progress::Continue);
         }
-        if let Some(obstacle) = self.follow_pending(&situation)? {
-            return Ok(Progress::Wait(obstacle));
+        if let Some(progress) = self.follow_pending(&situation)? {
+            return Ok(progress);
         }
         self.pending = None;
 
@@ -326,7 +342,9 @@ impl Run<'_> {
         if self.attach(&situation, candidate.as_ref()) {
             return Ok(Progress::Continue);
         }
-        let step = situation.decide(&self.request, candidate.as_ref())?;
+        let step = situation
+            .decide(&self.request, candidate.as_ref())
+            .map_err(|refusal| self.find_cause(&situation, refusal))?;
         if candidate.is_some_and(|candidate| candidate.local_id.is_none()) {
             self.report.note_unchecked(Unchecked::ServerId);
         }
@@ -363,6 +381,12 @@ impl Run<'_> {
                 if let Some(time) = self.recheck_at.take() {
                     sleep(time.saturating_duration_since(Instant::now()));
                     return Ok(Progress::Continue);
+                }
+                if situation.requires_gossip(&self.request) {
+                    let witness_ids = situation.gossip_witness_ids(&self.request);
+                    if let Some(progress) = self.check_gossip(situation, &witness_ids)? {
+                        return Ok(progress);
+                    }
                 }
                 self.record_result(situation);
                 Ok(Progress::Done)
@@ -475,7 +499,7 @@ impl Run<'_> {
 
     /// Checks the effect of the last call. Returns what is still awaited, or `None` once the next call
     /// can be decided.
-    fn follow_pending(&mut self, situation: &Situation<'_>) -> Result<Option<Obstacle>, Obstacle> {
+    fn follow_pending(&mut self, situation: &Situation<'_>) -> Result<Option<Progress>, Obstacle> {
         let Some(pending) = &mut self.pending else {
             return Ok(None);
         };
@@ -504,7 +528,7 @@ impl Run<'_> {
                 return Err(failure.unwrap_or(Obstacle::NotProducing));
             }
             if pending.find_new_block(situation).is_none() || situation.produced_block().is_none() {
-                return Ok(Some(Obstacle::NotProducing));
+                return Ok(Some(Progress::Wait(Obstacle::NotProducing)));
             }
         }
         if let Some(failure) = failure {
@@ -517,16 +541,67 @@ impl Run<'_> {
             });
         }
 
-        if has_new_sequencer && let Some(number) = pending.new_block {
-            let obstacle = Obstacle::BlocksNotPropagating(leader.clone());
-            match pending.baseline.check_propagation(situation, number) {
-                Propagation::Confirmed => {}
-                Propagation::Pending => return Ok(Some(obstacle)),
-                Propagation::Failed => return Err(obstacle),
-                Propagation::Unknown => self.report.note_unchecked(Unchecked::Propagation),
-            }
+        if has_new_sequencer {
+            let witness_ids = pending.baseline.witness_ids.clone();
+            return self.check_gossip(situation, &witness_ids);
         }
         Ok(None)
+    }
+
+    /// Fails if the leader's blocks reach no follower by gossip. The first call for a leader takes
+    /// several block times, and therefore only asks for a new observation.
+    fn check_gossip(
+        &mut self,
+        situation: &Situation<'_>,
+        witness_ids: &[String],
+    ) -> Result<Option<Progress>, Obstacle> {
+        match self.known_propagation(situation) {
+            None => {
+                self.watch_gossip(situation, witness_ids);
+                return Ok(Some(Progress::Continue));
+            }
+            Some(Propagation::Failed) => {
+                return Err(Obstacle::BlocksNotPropagating(situation.leader.id.clone()));
+            }
+            Some(Propagation::Unknown) => self.report.note_unchecked(Unchecked::Propagation),
+            Some(Propagation::Confirmed) => {}
+        }
+        Ok(None)
+    }
+
+    /// Returns `refusal`, or its cause if the followers lag because the leader publishes nothing.
+    fn find_cause(&mut self, situation: &Situation<'_>, refusal: Obstacle) -> Obstacle {
+        let Some(cause) = situation.blame_leader(&self.request, &refusal) else {
+            return refusal;
+        };
+        if self.known_propagation(situation).is_none() {
+            self.watch_gossip(situation, &situation.gossip_witness_ids(&self.request));
+        }
+        if self.known_propagation(situation) == Some(Propagation::Failed) {
+            cause
+        } else {
+            refusal
+        }
+    }
+
+    fn known_propagation(&self, situation: &Situation<'_>) -> Option<Propagation> {
+        let gossip = self.gossip.as_ref()?;
+        (gossip.leader == situation.leader.id).then_some(gossip.propagation)
+    }
+
+    /// Records whether the leader's blocks arrive by gossip. Nothing is watched without a witness.
+    fn watch_gossip(&mut self, situation: &Situation<'_>, witness_ids: &[String]) {
+        let leader = situation.leader.id.clone();
+        let mut propagation = Propagation::Unknown;
+        if !witness_ids.is_empty() {
+            (self.on_event)(Event::WatchingGossip(&leader));
+            propagation = BlockProbe::new(self.connection, situation).watch_gossip(witness_ids);
+            self.step_started = Instant::now();
+        }
+        self.gossip = Some(GossipResult {
+            leader,
+            propagation,
+        });
     }
 
     /// Watches the target of a transfer until it has produced a block, and moves leadership back if
@@ -584,7 +659,8 @@ impl Run<'_> {
         };
         // If other servers have responded slowly, the observation can be several blocks old. The
         // target may have produced a block since, so its head is read again.
-        if self.query_head(situation) > situation.status.head.map(|head| head.number) {
+        let current_head = BlockProbe::new(self.connection, situation).leader_head();
+        if current_head > situation.status.head.map(|head| head.number) {
             return false;
         }
         self.send(situation, call, Purpose::Return);
@@ -602,8 +678,8 @@ impl Run<'_> {
         let is_transfer = matches!(call, MemberCall::Transfer { .. });
         let mut head = situation.produced_block();
         let interrupts_chain = is_transfer && !is_return && head.is_some();
-        if interrupts_chain {
-            head = head.max(self.wait_for_block(situation));
+        if interrupts_chain && let MemberCall::Transfer { id, .. } = &call {
+            head = head.max(BlockProbe::new(self.connection, situation).wait_before_transfer(id));
         }
         let version = if is_transfer {
             Ok(0)
@@ -733,32 +809,6 @@ impl Run<'_> {
             self.report.note_unchecked(Unchecked::ConcurrentChange);
         }
         Ok(version.unwrap_or_default())
-    }
-
-    /// Waits for the leader's next block, so that its successor has a whole block time to take over.
-    /// Returns the leader's head, if its op-conductor shows it.
-    fn wait_for_block(&self, situation: &Situation<'_>) -> Option<u64> {
-        let block_time = situation.view.observations.chain.block_time?;
-        let deadline = Instant::now() + block_time.min(MAX_BLOCK_WAIT) + POLL_INTERVAL;
-        let first = self.query_head(situation)?;
-        while Instant::now() < deadline {
-            let head = self.query_head(situation)?;
-            if head != first {
-                return Some(head);
-            }
-            sleep(BLOCK_POLL_INTERVAL);
-        }
-        Some(first)
-    }
-
-    /// Returns the number of the leader's unsafe head.
-    fn query_head(&self, situation: &Situation<'_>) -> Option<u64> {
-        let observations = situation.view.observations;
-        let response =
-            self.connection
-                .query(observations, situation.leader, &[Query::SyncStatus])?;
-        let sync_status: SyncStatus = response.result(Query::SyncStatus)?;
-        Some(sync_status.unsafe_l2.number)
     }
 }
 

@@ -21,12 +21,17 @@ impl BlockSupply {
     /// Records a replay on top of `old_head` that has ended at the time `now`. Returns whether the
     /// watcher is replacing gossip, and is not just closing the gap of an outage.
     pub(super) fn record(&mut self, old_head: &BlockInfo, now: i64) -> bool {
-        if now.saturating_sub(old_head.timestamp) > MAX_HEAD_AGE_SECONDS {
+        if !is_current(old_head, now) {
             self.since = None;
             return false;
         }
         now.saturating_sub(*self.since.get_or_insert(now)) >= MIN_SUPPLY_SECONDS
     }
+}
+
+/// Returns whether gossip should have brought the blocks that follow `head` at the time `now`.
+pub(super) fn is_current(head: &BlockInfo, now: i64) -> bool {
+    now.saturating_sub(head.timestamp) <= MAX_HEAD_AGE_SECONDS
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ use std::time::{Duration, Instant};
 
 pub(crate) use event::{Event, Task};
 use event::{EventLog, Reporter};
+use jiff::Timestamp;
 use recorder::Recorder;
 use self_check::SelfCheck;
 use stall::{Motion, StallDetector};
@@ -348,6 +349,11 @@ impl Watcher<'_> {
         self.stall.record_replayed(outcome.client_head);
         if plan.assurance == Assurance::CatchUp && outcome.imported.is_some() {
             self.log.note_catch_up(&situation.client_head);
+            // Without this pause, a watcher would supply blocks almost as promptly as gossip, and
+            // `member` could not see that the leader publishes nothing.
+            if gossip::is_current(&situation.client_head, Timestamp::now().as_second()) {
+                self.next_pass = self.next_pass.max(Instant::now() + MAX_PASS_INTERVAL);
+            }
         }
         match outcome.imported {
             Some(head) if situation.is_client_at_raft_head() => {

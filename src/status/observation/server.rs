@@ -282,7 +282,7 @@ pub(crate) struct RpcEndpoint {
     /// A process in the network namespace in which the address is valid, if that is not the
     /// namespace from which the cluster was observed.
     pub netns_pid: Option<u32>,
-    /// The complete address of an op-conductor that has responded, which must not be printed.
+    /// The complete address of a program that has responded, which must not be printed.
     pub route: Option<Route>,
 }
 

@@ -288,7 +288,15 @@ impl Connection {
         request: impl FnOnce(&RpcAddress, &[IpAddr]) -> T + Send,
     ) -> Option<T> {
         let route = server.rpc.route.as_ref()?;
-        let request = || request(&route.address, &route.ips);
+        self.run_in_network_of(observations, server, || request(&route.address, &route.ips))
+    }
+
+    fn run_in_network_of<T: Send>(
+        &self,
+        observations: &Observations,
+        server: &ServerObservation,
+        request: impl FnOnce() -> T + Send,
+    ) -> Option<T> {
         let Some(pid) = observations.netns_pid(server) else {
             return Some(request());
         };
@@ -309,6 +317,20 @@ impl Connection {
         let client = StatusClient::new(self.timeouts.remote_request);
         self.send(observations, server, |address, ips| {
             client.query(address, ips, queries).ok()
+        })?
+    }
+
+    /// Sends read-only calls to the op-node of `server`, if it has responded at its own address.
+    pub(crate) fn query_op_node(
+        &self,
+        observations: &Observations,
+        server: &ServerObservation,
+        queries: &[Query],
+    ) -> Option<BatchResponse> {
+        let route = server.op_node_rpc.as_ref()?.route.as_ref()?;
+        let client = StatusClient::new(self.timeouts.remote_request);
+        self.run_in_network_of(observations, server, || {
+            client.query(&route.address, &route.ips, queries).ok()
         })?
     }
 

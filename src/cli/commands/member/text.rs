@@ -123,7 +123,7 @@ fn describe_unchecked(unchecked: Unchecked) -> &'static str {
             "whether its op-node is sequencing, as one is before a handover. To check that, give \
              the op-node URLs in --members"
         }
-        Unchecked::Propagation => "whether the blocks of the new leader reach the other servers",
+        Unchecked::Propagation => "whether the leader's blocks reach the other servers by gossip",
         Unchecked::TargetOpNode => "the flags and the L1 endpoint of the target's op-node",
         Unchecked::TargetClient => "whether the target's execution client has the recent blocks",
         Unchecked::ConcurrentChange => "whether anyone changed the members at the same time",
@@ -160,8 +160,11 @@ pub(super) fn describe_event(event: Event<'_>, request: &Request, verbosity: Ver
             _ => describe_purpose(&record.call, request),
         },
         Event::Waiting(Obstacle::NotProducing) => "waiting for a new block".to_owned(),
-        Event::Waiting(Obstacle::BlocksNotPropagating(_)) => {
-            "waiting for the new block to reach a follower".to_owned()
+        Event::WatchingGossip(leader) => {
+            format!(
+                "checking that the blocks of {} arrive by gossip",
+                one_line(leader)
+            )
         }
         Event::Waiting(Obstacle::OtherFollower(id)) => format!(
             "waiting, because {} still follows the leader, as it may just after a removal",

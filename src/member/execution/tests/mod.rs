@@ -36,6 +36,7 @@ fn with_run(task: &Task, test: impl FnOnce(&mut Run<'_>)) {
         is_attached: false,
         known_members: Vec::new(),
         pending: None,
+        gossip: None,
         takeover_deadline: None,
         recheck_at: None,
         step_started: Instant::now(),
@@ -103,6 +104,10 @@ fn accepted_transfer_succeeds_only_if_the_right_leader_produces_blocks() {
         with_run(&task(request), |run| {
             assert_eq!(advance(run, &visible()), "continue");
             run.pending.as_mut().unwrap().record.result = Some(Ok(()));
+            if expected == "done" {
+                // The cluster is observed again after the gossip check.
+                assert_eq!(advance(run, &after), "continue");
+            }
             assert_eq!(advance(run, &after), expected, "{:?}", run.request);
             assert_eq!(run.report.calls, [record(Err(Unknown))]);
         });

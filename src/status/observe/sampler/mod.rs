@@ -235,10 +235,7 @@ impl<'a> Sampler<'a> {
             .clone()
             .and_then(|response| self.roster.accept(contact, response));
         if let (Ok(_), Some(address)) = (response, &contact.conductor) {
-            server.rpc.route = self.with_network(contact, |network| Route {
-                address: address.clone(),
-                ips: network.resolve(&address.host),
-            });
+            server.rpc.route = self.route(contact, address);
         }
         // The leader of another cluster is asked too, because it may be a second sequencer of this
         // chain.
@@ -274,6 +271,12 @@ impl<'a> Sampler<'a> {
             let decoded = response.and_then(|response| {
                 decode_direct(&response).ok_or_else(|| missing_head_reason(&response))
             });
+            if decoded.is_ok()
+                && let (Some(rpc), Some(address)) =
+                    (&mut sample.server.op_node_rpc, &contact.op_node)
+            {
+                rpc.route = self.route(contact, address);
+            }
             sample.server.op_node = match decoded {
                 Ok(op_node) => Backend::Responding(OpNodeObservation {
                     response_time,
@@ -480,6 +483,13 @@ impl<'a> Sampler<'a> {
             netns_pid: contact.namespace().and_then(|local| local.process.pid),
             route: None,
         }
+    }
+
+    fn route(&self, contact: &Contact, address: &RpcAddress) -> Option<Route> {
+        self.with_network(contact, |network| Route {
+            address: address.clone(),
+            ips: network.resolve(&address.host),
+        })
     }
 
     fn observe_chain(&mut self, observations: &mut Observations) {
