@@ -73,6 +73,10 @@ pub(crate) enum Obstacle {
         unseen: Vec<String>,
         required: usize,
     },
+    #[error(
+        "the quorum of {required} would depend on a voter that cannot write its log: {problem}"
+    )]
+    VoterCannotWrite { problem: String, required: usize },
     #[error("without {0}, the leader would not have a healthy peer")]
     LastPeer(String),
     #[error("the change could halt or fork the chain: {0}")]
@@ -147,7 +151,9 @@ impl Obstacle {
             Obstacle::UncertainIdentity(_) | Obstacle::SeveralClusters => "uncertain_identity",
             Obstacle::NotProducing => "not_producing",
             Obstacle::QuorumLost { .. } => "quorum_lost",
-            Obstacle::QuorumUnproven { .. } => "quorum_unproven",
+            Obstacle::QuorumUnproven { .. } | Obstacle::VoterCannotWrite { .. } => {
+                "quorum_unproven"
+            }
             Obstacle::LastPeer(_) => "last_peer",
             Obstacle::Unsafe(_) => "unsafe",
             Obstacle::NoStandby(_) => "no_standby",
@@ -215,6 +221,10 @@ impl Obstacle {
                 "run `status`, and repair or remove a failed voter first, or give every server's \
                  URL in --members. If the voters listen only on loopback, and `status` on their \
                  hosts shows that they follow the leader, add --allow quorum_unproven"
+            }
+            Obstacle::VoterCannotWrite { .. } => {
+                "first free some space on that voter's volume, or repair the volume. Then run \
+                 `status` on its host"
             }
             Obstacle::LastPeer(_) => {
                 "repair the other servers first. If the leader's op-node has further peers, add \

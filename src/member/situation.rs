@@ -246,12 +246,31 @@ impl<'a> Situation<'a> {
         if reachable >= required {
             Ok(())
         } else if reachable + unseen.len() >= required {
-            self.refuse_unless_allowed(Obstacle::QuorumUnproven { unseen, required })
+            self.refuse_unless_allowed(self.explain_unproven_quorum(unseen, required))
         } else {
             Err(Obstacle::QuorumLost {
                 reachable: reachable + unseen.len(),
                 required,
             })
+        }
+    }
+
+    /// Returns the obstacle for a quorum that depends on the `unseen` voters. It names the fault of
+    /// a volume, if one of them has any.
+    fn explain_unproven_quorum(&self, unseen: Vec<String>, required: usize) -> Obstacle {
+        let volume_problem = self.status.problems.iter().find(|problem| {
+            let mut voters = unseen.iter().filter_map(|id| self.member(id).ok());
+            matches!(
+                problem.cause,
+                ProblemCause::DiskFull | ProblemCause::VolumeUnresponsive
+            ) && voters.any(|voter| problem.affects(voter))
+        });
+        match volume_problem {
+            Some(problem) => Obstacle::VoterCannotWrite {
+                problem: problem.to_string(),
+                required,
+            },
+            None => Obstacle::QuorumUnproven { unseen, required },
         }
     }
 

@@ -117,6 +117,15 @@ fn voter_that_cannot_write_does_not_count_for_the_quorum() {
         assert_eq!(decide(cluster, &remove("c")), "removeServer if confirmed");
     }
 
+    let refusal = evaluate(&full, |situation| situation.decide(&drain("b"), None)).unwrap_err();
+    assert!(
+        refusal
+            .to_string()
+            .contains(&full.status().problems[0].to_string()),
+        "{refusal}"
+    );
+    assert!(!refusal.hint(&drain("b")).contains("--allow"));
+
     let catching_up = behind.server("c", |server| server.has_log_grown = true);
     for cluster in [catching_up, on_host.paused(&["c"])] {
         assert_eq!(decide(&cluster, &drain("b")), "done");

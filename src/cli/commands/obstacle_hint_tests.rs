@@ -53,6 +53,7 @@ fn member_obstacles() -> Vec<member::Obstacle> {
         Obstacle::NotProducing,
         Obstacle::QuorumLost { reachable: 1, required: 2 },
         Obstacle::QuorumUnproven { unseen: vec!["b".into()], required: 2 },
+        Obstacle::VoterCannotWrite { problem: String::new(), required: 2 },
         Obstacle::NotConfirmed(Confirmation::NoOtherSequencer),
         Obstacle::OtherAddress { id: "a".into(), address: "x:1".into() },
         Obstacle::UnusableAddress { id: "a".into(), reason: String::new() },
