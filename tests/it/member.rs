@@ -101,6 +101,22 @@ fn removal_needs_a_member_and_a_confirmation() {
 }
 
 #[test]
+fn placeholder_is_accepted_only_as_the_id_of_a_member() {
+    let site = site_without_stray_server();
+    site.cluster.state().world.servers[2].id = "$(POD_NAME)".to_owned();
+    let flags = format!(
+        "--conductor-rpc {} --timeout 10s",
+        site.cluster.url(Process::Conductor(0))
+    );
+    for command in ["remove --if-present", "drain", "transfer", "pause"] {
+        site.run(&format!("member {command} $SERVER {flags}"), 2)
+            .expect_in_stderr("placeholder");
+    }
+    site.run(&format!("member remove $(POD_NAME) --yes {flags}"), 0);
+    assert_eq!(site.cluster.state().world.clusters[0].voters(), [0, 1]);
+}
+
+#[test]
 fn drain_names_the_disks_that_it_cannot_see() {
     Site::start(Layout::SeparateHosts)
         .run("member drain c --members config.toml --timeout 10s", 0)

@@ -119,7 +119,7 @@ impl Normalizer {
             refuse_unexpanded_glob(item)?;
             return self.normalize_path_arg(arg, item);
         }
-        if !self.allows_placeholders {
+        if !self.allows_placeholders && !self.is_member_id(arg) {
             refuse_placeholder(item)?;
         }
         Ok(canonical_choice(arg, item))
@@ -146,6 +146,12 @@ impl Normalizer {
             StreamSupport::BackupNeedsFile => Err(InvalidValue::BackupStream),
             StreamSupport::Supported | StreamSupport::Unsupported => Err(InvalidValue::Stream),
         }
+    }
+
+    /// Returns whether `arg` names an existing member of a running cluster. `member` refuses a
+    /// placeholder there once it knows that no member has this id.
+    fn is_member_id(&self, arg: &Arg) -> bool {
+        self.subcommand.starts_with("member ") && matches!(arg.get_id().as_str(), "id" | "ids")
     }
 
     fn is_backup_destination(&self, arg: &Arg) -> bool {
@@ -307,7 +313,7 @@ fn refuse_unexpanded_glob(path: &str) -> Result<(), String> {
 }
 
 /// Refuses a value that still contains a variable or a placeholder.
-fn refuse_placeholder(text: &str) -> Result<(), String> {
+pub(crate) fn refuse_placeholder(text: &str) -> Result<(), String> {
     let Some(placeholder) = find_placeholder(text) else {
         return Ok(());
     };

@@ -13,6 +13,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 
 use crate::cli::args::cluster::ClusterRpcOptions;
+use crate::cli::args::normalize::refuse_placeholder;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::{Format, parse_pair, parse_timeout};
@@ -228,7 +229,8 @@ impl Options {
             } => {
                 let request = Request::Remove {
                     id: id.clone(),
-                    may_be_absent: *if_present,
+                    // An unexpanded variable must not pass for a server that is already gone.
+                    may_be_absent: *if_present && refuse_placeholder(id).is_ok(),
                 };
                 change.run(request, ServerUrls::default())
             }
@@ -316,6 +318,7 @@ impl ChangeOptions {
             report = execution::run(&mut connection, &task, &mut on_event).map_err(to_failure)?;
         }
 
+        refuse_unknown_placeholder(report.obstacle.as_ref())?;
         if let Some(server) = &report.voting_mismatch {
             notice(format_args!(
                 "warning: {}",
@@ -333,6 +336,17 @@ impl ChangeOptions {
             Some(_) => Verdict::Failed,
         })
     }
+}
+
+/// Fails as for an invalid argument if an id looks like a placeholder, and no member has it.
+fn refuse_unknown_placeholder(obstacle: Option<&Obstacle>) -> Result<(), Failure> {
+    let Some(Obstacle::NotAMember(id)) = obstacle else {
+        return Ok(());
+    };
+    refuse_placeholder(id).map_err(|reason| {
+        Failure::new(anyhow::anyhow!("{reason}, and no member has this id"))
+            .hint("compare the id with `member list`")
+    })
 }
 
 fn to_failure(error: NoCluster) -> Failure {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::{ClusterOptions, parse_id, pause_text, text, to_failure};
+use super::{ClusterOptions, parse_id, pause_text, refuse_unknown_placeholder, text, to_failure};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::{Format, parse_timeout};
 use crate::cli::failure::{Failure, Verdict};
@@ -105,6 +105,7 @@ impl PauseOptions {
             report = run_with_progress(&mut connection, &task, &mut last_progress)?;
         }
 
+        refuse_unknown_placeholder(report.refusal.as_ref())?;
         let summary = pause_text::summary(call, &report);
         format.print(
             || pause_text::render(&task, &report, &summary),
