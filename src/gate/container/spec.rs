@@ -138,10 +138,13 @@ fn publish_rpc_port(host_config: &mut HostConfig) {
 /// Makes the lookup of any name outside of the container network fail quickly.
 ///
 /// While a container is stopped, its name does not resolve on the network. An external name server
-/// would resolve that name to the real server, which must never be contacted. So lookups go to the
-/// container's loopback address, where no name server listens.
+/// would resolve that name to the real server, which must never be contacted. So lookups go to a
+/// loopback address at which no name server listens. Podman forwards them from the host, whose own
+/// name server may be on 127.0.0.1.
 fn disable_external_dns(host_config: &mut HostConfig) {
-    host_config.dns = Some(vec![LOOPBACK.to_owned()]);
+    const UNUSED_ADDRESS: &str = "127.0.0.254";
+
+    host_config.dns = Some(vec![UNUSED_ADDRESS.to_owned()]);
     host_config.dns_search = Some(vec![".".to_owned()]);
     host_config.dns_options = Some(vec!["timeout:1".to_owned(), "attempts:1".to_owned()]);
 }
