@@ -80,10 +80,7 @@ pub(super) fn daemon_host() -> &'static str {
 /// Selects the endpoint, given a function that returns the value of an environment variable.
 fn select_endpoint(variable: impl Fn(&str) -> Option<String>) -> Result<Option<Endpoint>, String> {
     let non_empty = |name: &str| variable(name).filter(|value| !value.is_empty());
-    let config_dir = non_empty("DOCKER_CONFIG").map_or_else(
-        || Path::new(&variable("HOME").unwrap_or_default()).join(".docker"),
-        PathBuf::from,
-    );
+    let config_dir = config_dir(&variable);
 
     if let Some(url) = variable("DOCKER_HOST") {
         if url.is_empty() {
@@ -107,6 +104,14 @@ fn select_endpoint(variable: impl Fn(&str) -> Option<String>) -> Result<Option<E
     read_context(&config_dir.join("contexts"), &context).map(Some)
 }
 
+/// Returns the directory with the settings of the `docker` command.
+pub(super) fn config_dir(variable: impl Fn(&str) -> Option<String>) -> PathBuf {
+    match variable("DOCKER_CONFIG") {
+        Some(directory) if !directory.is_empty() => PathBuf::from(directory),
+        _ => Path::new(&variable("HOME").unwrap_or_default()).join(".docker"),
+    }
+}
+
 /// Reads the endpoint of a context. Its directories are named after the hash of its name.
 fn read_context(store: &Path, name: &str) -> Result<Endpoint, String> {
     let id = const_hex::encode(ring::digest::digest(&ring::digest::SHA256, name.as_bytes()));
@@ -120,7 +125,7 @@ fn read_context(store: &Path, name: &str) -> Result<Endpoint, String> {
 
 /// Returns the string at `pointer` in a JSON file. Like `docker`, it treats a file that is missing,
 /// empty or not readable by this user as having no settings.
-fn read_string(path: &Path, pointer: &str) -> Result<Option<String>, String> {
+pub(super) fn read_string(path: &Path, pointer: &str) -> Result<Option<String>, String> {
     let describe = |error: &dyn std::error::Error| format!("{}: {error}", path.display());
     let content = match std::fs::read(path) {
         Ok(content) if content.trim_ascii().is_empty() => return Ok(None),

@@ -300,7 +300,7 @@ pub enum Cause {
     #[error("go build failed: {output}")]
     Go { output: String },
     /// The build inside Docker failed.
-    #[error("{output}; install Go to build without pulling an image")]
+    #[error("{output}; install Go 1.26 or newer to build without pulling an image")]
     Docker { output: String },
     /// The image does not contain op-conductor.
     #[error("the image is not op-conductor (its --help does not list --raft.server.id)")]

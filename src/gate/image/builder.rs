@@ -13,19 +13,20 @@ use testcontainers::bollard::{Docker, body_try_stream};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
+use super::proxies::proxy_arguments;
 use super::recipe::Recipe;
 use crate::durable::{IoError, temp_dir};
 use crate::gate::archive::{ArchiveBuilder, FileOwner};
 use crate::gate::{Cause, Error, OnProgress};
+use crate::text::redact_urls;
 
 /// The interval between two progress messages.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of output lines that the error of a failed build includes.
 const ERROR_CONTEXT_LINE_COUNT: usize = 3;
-/// Go 1.21 and later download the newer toolchain that the sources require. (go.dev/doc/toolchain)
-const MIN_GO_MINOR_VERSION: u32 = 21;
 
-/// The Dockerfile that compiles the sources inside Docker, for hosts without Go.
+/// The Dockerfile that compiles the sources inside Docker, for hosts without a recent Go.
+/// [`proxy_arguments`] puts the module proxy into `FTP_PROXY`, which Docker does not record.
 const MULTI_STAGE_DOCKERFILE: &str = "\
 FROM golang:1.26 AS build
 LABEL op-conductor-init.managed=true
@@ -33,7 +34,7 @@ WORKDIR /oracle
 COPY . .
 ARG WANTED BINARY
 ENV GOFLAGS=-v
-RUN sh build.sh $WANTED && cp bin/$BINARY /main
+RUN GOPROXY=$FTP_PROXY sh build.sh $WANTED && cp bin/$BINARY /main
 FROM scratch
 LABEL op-conductor-init.managed=true
 COPY --from=build /main /main
@@ -89,7 +90,7 @@ impl<'a> ImageBuilder<'a> {
             .write_sources(source_dir)
             .map_err(IoError::context("building in", source_dir))?;
 
-        let context = if has_usable_go().await {
+        let context = if has_usable_go(&source_dir.join(self.recipe.module_file())).await {
             let daemon_arch = docker.version().await?.arch;
             self.compile_locally(source_dir, daemon_arch)
                 .await
@@ -108,11 +109,9 @@ impl<'a> ImageBuilder<'a> {
         context: ArchiveBuilder,
     ) -> Result<(), Error> {
         let body = body_try_stream(context.into_stream()?);
-        let build_args = [
-            ("WANTED", &self.recipe.build_target),
-            ("BINARY", &self.recipe.binary_name),
-        ]
-        .into();
+        let mut build_args = proxy_arguments(|name| std::env::var(name).ok());
+        build_args.insert("WANTED", self.recipe.build_target.clone());
+        build_args.insert("BINARY", self.recipe.binary_name.clone());
         let options = BuildImageOptionsBuilder::new()
             .t(self.image_name)
             .rm(true)
@@ -211,15 +210,15 @@ impl<'a> ImageBuilder<'a> {
         }
     }
 
-    /// Returns the end of the build's output, joined into one line.
+    /// Returns the end of the build's output, joined into one line and without the secrets in URLs.
     fn last_output_lines(&self) -> String {
         let start = self.output.len().saturating_sub(ERROR_CONTEXT_LINE_COUNT);
-        self.output[start..].join("; ")
+        redact_urls(&self.output[start..].join("; "))
     }
 
     fn docker_build_error(&self, message: &str) -> Error {
         self.build_error(Cause::Docker {
-            output: format!("{message}: {}", self.last_output_lines()),
+            output: format!("{}: {}", redact_urls(message), self.last_output_lines()),
         })
     }
 
@@ -250,21 +249,40 @@ fn source_context(source_dir: &Path) -> Result<ArchiveBuilder, Error> {
     Ok(context)
 }
 
-/// Returns whether Go is installed and recent enough. A version that cannot be parsed is assumed to
-/// be recent.
-async fn has_usable_go() -> bool {
-    let Ok(output) = Command::new("go").arg("version").output().await else {
+/// Returns whether Go is installed, and is recent enough for the go.mod at `module_file`.
+///
+/// Inside a module, `go version` downloads and reports a newer toolchain if the module needs one.
+/// It fails if the download fails, and reports its own version if `GOTOOLCHAIN` forbids the
+/// download. (go.dev/doc/toolchain)
+async fn has_usable_go(module_file: &Path) -> bool {
+    let (Some(directory), Ok(go_mod)) = (module_file.parent(), fs::read_to_string(module_file))
+    else {
         return false;
     };
-    let minor_version = parse_go_minor_version(&String::from_utf8_lossy(&output.stdout));
-    output.status.success() && minor_version.is_none_or(|minor| minor >= MIN_GO_MINOR_VERSION)
+    let mut command = Command::new("go");
+    command
+        .arg("version")
+        .current_dir(directory)
+        .kill_on_drop(true);
+    command.output().await.is_ok_and(|output| {
+        output.status.success()
+            && is_recent_enough(&String::from_utf8_lossy(&output.stdout), &go_mod)
+    })
 }
 
-/// Returns the minor version in the output of `go version`, such as 22 for `go version go1.22.1
-/// linux/amd64`.
-fn parse_go_minor_version(output: &str) -> Option<u32> {
-    let (_, rest) = output.split_once("go1.")?;
-    rest.split(['.', ' ']).next()?.parse().ok()
+/// Returns whether the output of `go version` meets the `go` line of `go_mod`. A version that cannot
+/// be parsed is assumed to be recent.
+fn is_recent_enough(version_output: &str, go_mod: &str) -> bool {
+    let required = parse_number_after(go_mod, "\ngo 1.").unwrap_or_default();
+    parse_number_after(version_output, "go1.").is_none_or(|minor| minor >= required)
+}
+
+fn parse_number_after(text: &str, prefix: &str) -> Option<u32> {
+    let (_, rest) = text.split_once(prefix)?;
+    rest.split(|c: char| !c.is_ascii_digit())
+        .next()?
+        .parse()
+        .ok()
 }
 
 /// Kills a process group when it is dropped, so that a cancelled build leaves no compiler running.
@@ -303,6 +321,35 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
+
+    #[test]
+    fn go_must_be_as_recent_as_the_module_of_the_recipe() {
+        for (recipe, version, expected) in [
+            (Recipe::stub(), "go1.24.9", false),
+            (Recipe::stub(), "go1.25.1", true),
+            (Recipe::raft("1.8.0"), "go1.24rc1", false),
+            (Recipe::conductor("v1.19.6"), "go1.25.1", false),
+            (Recipe::conductor("v1.19.6"), "devel", true),
+        ] {
+            let oracle = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle");
+            let go_mod = fs::read_to_string(oracle.join(recipe.module_file())).unwrap();
+            let output = format!("go version {version} linux/amd64");
+            assert_eq!(is_recent_enough(&output, &go_mod), expected, "{version}");
+        }
+    }
+
+    #[test]
+    fn failed_build_does_not_report_the_password_of_a_proxy() {
+        let recipe = Recipe::stub();
+        let mut builder = ImageBuilder::new(&recipe, "stub", &|_| ());
+        builder.record_output(r#"Get "https://ci:hunter2@mirror.example/m/@v/v1.zip": Forbidden"#);
+        let error = builder.docker_build_error("invalid proxy ci:hunter2@proxy.example:3128");
+        let text = format!("{error:?}");
+        assert!(
+            text.contains("Forbidden") && !text.contains("hunter2"),
+            "{text}"
+        );
+    }
 
     #[tokio::test]
     async fn second_build_waits_for_the_first() {

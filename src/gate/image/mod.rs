@@ -2,6 +2,7 @@
 //! pulled if the user names one.
 
 mod builder;
+mod proxies;
 mod recipe;
 mod user;
 

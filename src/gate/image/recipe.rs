@@ -150,6 +150,14 @@ impl Recipe {
         hash.finish()[..12].to_owned()
     }
 
+    /// Returns the path of the recipe's go.mod, relative to its sources.
+    pub(super) fn module_file(&self) -> &'static Path {
+        let mut paths = self.files.iter().map(|file| Path::new(file.path));
+        paths
+            .find(|path| path.ends_with("go.mod"))
+            .unwrap_or(Path::new("go.mod"))
+    }
+
     /// Writes the recipe's sources into `directory`.
     pub(super) fn write_sources(&self, directory: &Path) -> io::Result<()> {
         for file in &self.files {
