@@ -6,7 +6,7 @@ on:
     paths: [deploy/op-conductor.*, deploy/rollup.json]
 jobs:
   upgrade:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v6
         with:
@@ -16,6 +16,10 @@ jobs:
         run: echo "upgrade=$(git show HEAD^:deploy/op-conductor.image)..$(cat deploy/op-conductor.image)" >>"$GITHUB_OUTPUT"
       # Replace this with the command that copies the latest backup of one server, or of each, into the directory backup.
       - run: ./scripts/fetch-latest-backup backup
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
       - uses: OWNER/op-conductor-init@REF
         with:
           state-dir: backup

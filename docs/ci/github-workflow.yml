@@ -13,9 +13,13 @@ on:
 jobs:
   state:
     if: github.event_name != 'schedule'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
       - uses: OWNER/op-conductor-init@REF
         with:
           state-dir: raft-state
@@ -24,9 +28,13 @@ jobs:
   # This nightly job tests the upgrade from the release that you run to the latest one.
   newest:
     if: github.event_name == 'schedule'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
       - uses: OWNER/op-conductor-init@REF
         with:
           state-dir: raft-state

@@ -28,6 +28,9 @@ op-conductor-state:
     - name: docker:dind
       alias: docker
       command: [--tls=false]
+      # The Kubernetes executor waits for a service only if the service has this variable.
+      variables:
+        HEALTHCHECK_TCP_PORT: "2375"
   variables:
     DOCKER_HOST: tcp://docker:2375
     DOCKER_TLS_CERTDIR: ""
