@@ -75,7 +75,19 @@ const COMMON_FLAGS: &[&str] = &[
     "format",
 ];
 /// The commands for which [`COMMON_FLAGS`] would miss what their runbook needs, with their flags.
-const COMMAND_FLAGS: [(&str, &[&str]); 4] = [
+const COMMAND_FLAGS: [(&str, &[&str]); 5] = [
+    (
+        "gate",
+        &[
+            "target",
+            "upgrade",
+            "conductor-settings",
+            "junit",
+            "html",
+            "verbose",
+            "format",
+        ],
+    ),
     (
         "plan",
         &[
