@@ -1,6 +1,6 @@
 //! The role that a server has according to its stored state.
 
-use crate::raft::{Configuration, Suffrage};
+use crate::raft::{Configuration, Suffrage, Term};
 use crate::state::Node;
 
 /// The role of a server, as far as its files show it. Files cannot prove which server is the leader
@@ -60,6 +60,37 @@ pub(crate) fn stored_role(node: &Node) -> StoredRole {
         return StoredRole::InitialLeader;
     }
     StoredRole::Member(Suffrage::Voter)
+}
+
+/// A server's vote in the latest term that it has stored. Every leader has voted for itself, but
+/// Raft does not store who won. (hashicorp/raft raft.go electSelf)
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum VoteEvidence {
+    ForItself(Term),
+    ForOther(Term),
+    /// No member has the candidate's address. op-conductor advertises a resolved IP address, so
+    /// this is normal if the members are listed by host name.
+    ForUnlistedAddress(Term),
+    NoVote(Term),
+    Unreadable,
+}
+
+/// Returns how `node` voted in its latest term.
+pub(crate) fn vote_evidence(node: &Node) -> VoteEvidence {
+    let Some(stable) = node.known_stable() else {
+        return VoteEvidence::Unreadable;
+    };
+    let Some((term, _)) = stable.vote().filter(|(term, _)| *term >= stable.term()) else {
+        return VoteEvidence::NoVote(stable.term());
+    };
+    let candidate = node
+        .members()
+        .and_then(|members| voted_for(node, &members.configuration));
+    match candidate {
+        Some(id) if id == node.id => VoteEvidence::ForItself(term),
+        Some(_) => VoteEvidence::ForOther(term),
+        None => VoteEvidence::ForUnlistedAddress(term),
+    }
 }
 
 /// Returns the id of the member that `node` last voted for. Raft stores the candidate's address.

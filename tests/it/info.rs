@@ -7,7 +7,7 @@ use insta::assert_snapshot;
 use op_conductor_init::raft::{LogType, Suffrage};
 
 use crate::common::command::run_in;
-use crate::common::state::{V3_PAYLOAD_PATH, append_log_entry};
+use crate::common::state::{V3_PAYLOAD_PATH, append_log_entry, put_store_value};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block, members_with_suffrage, noops, zero_log_metas};
 use crate::fixtures::command_line::{run_line, transcript};
@@ -163,5 +163,27 @@ fn generate_with_a_head_and_info_print_no_warning() {
         text += &run_in(dir.path(), &["info", path]).transcript();
     }
     assert!(!text.to_lowercase().contains("warning"), "{text}");
+    assert_snapshot!(text);
+}
+
+#[test]
+fn used_state_shows_what_the_last_vote_says_about_the_leader() {
+    let mut text = String::new();
+    for (term, candidate) in [
+        (2_u64, "a.example:50050"),
+        (2, "b.example:50050"),
+        (2, "10.0.0.1:50050"),
+        (1, "a.example:50050"),
+    ] {
+        let cluster = Cluster::new();
+        cluster.server("a", 2, ABC, &noops(2, 1));
+        let stable = cluster.path().join("a/raft-stable.db");
+        put_store_value(&stable, b"conf", b"LastVoteTerm", &term.to_be_bytes());
+        put_store_value(&stable, b"conf", b"LastVoteCand", candidate.as_bytes());
+
+        let output = run_line(cluster.path(), "info a").expect_exit(0);
+        let (fields, _) = output.stdout.split_once("\n\n").unwrap();
+        text += &format!("{fields}\n\n");
+    }
     assert_snapshot!(text);
 }

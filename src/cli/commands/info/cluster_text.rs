@@ -15,6 +15,9 @@ const HEADER: [&str; 6] = ["SERVER", "ROLE", "TERM", "LOG", "LAST TERM", "UNSAFE
 /// The first column whose values are compared between servers.
 const FIRST_COMPARED_COLUMN: usize = 2;
 
+const VOTE_NOTE: &str = "A leader has voted for itself, but a vote is not a win. Run `status` for \
+                         the current leader.";
+
 /// Renders one row for each of the servers in `directory`.
 pub(super) fn render(
     directory: &Path,
@@ -39,10 +42,14 @@ pub(super) fn render(
         text += "\n* This value differs from that of the majority of servers.\n";
     }
 
-    if verbosity == Verbosity::Verbose {
+    let is_used = servers.iter().any(|server| server.node.has_been_used());
+    if is_used || verbosity == Verbosity::Verbose {
         let rows = servers.iter().map(|server| election_row(&server.node));
         text += "\n";
         text += &narrow_table(&["SERVER", "STARTS ELECTIONS", "LAST VOTE"], rows);
+    }
+    if is_used {
+        text += &format!("\n{}", paragraph(VOTE_NOTE));
     }
     text += &findings_line(servers);
     text + "\nTo see the members and log entries of a server, run `info` on its directory.\n"

@@ -11,7 +11,7 @@ use crate::cli::render::text::{
     wrap_lines,
 };
 use crate::cli::render::verbosity::Verbosity;
-use crate::generate::{StoredRole, stored_role, voted_for};
+use crate::generate::{StoredRole, VoteEvidence, stored_role, vote_evidence, voted_for};
 use crate::host::Processes;
 use crate::payload::{Release, StoredHead};
 use crate::raft::{Configuration, Index, StableState};
@@ -60,7 +60,12 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
 /// Renders the fields that are always shown.
 fn summary_fields(node: &Node) -> String {
     let mut text = field("Server", &format!("{} ({})", node.id, node.path.display()));
-    text += &field("Role", &role_text(&stored_role(node)));
+    let role = stored_role(node);
+    text += &field("Role", &role_text(&role));
+    // In a renamed copy, the name of the directory does not show whose vote this is.
+    if node.has_been_used() && matches!(role, StoredRole::Member(_)) {
+        text += &field("Leadership", &leadership_text(node));
+    }
     text += &field(
         "Term",
         &or_unreadable(node.known_stable().map(StableState::term)),
@@ -175,6 +180,29 @@ fn role_text(role: &StoredRole) -> String {
         } => format!("{name} (waits for the initial leader)"),
         _ => name,
     }
+}
+
+/// Describes what the last vote of used state shows about the leader.
+fn leadership_text(node: &Node) -> String {
+    let evidence = match vote_evidence(node) {
+        VoteEvidence::ForItself(term) => {
+            format!(
+                "leader or candidate in term {term}. It voted for itself, but a vote is not a win."
+            )
+        }
+        VoteEvidence::ForOther(term) => format!(
+            "follower in term {term}. It voted for another server, but a vote is not a win."
+        ),
+        VoteEvidence::NoVote(term) => {
+            format!("not the leader of term {term}, because it has not voted in that term.")
+        }
+        VoteEvidence::ForUnlistedAddress(term) => format!(
+            "unknown, because no member is listed with the address of the last vote. If that is \
+             this server's address, it was a candidate in term {term}, but a vote is not a win."
+        ),
+        VoteEvidence::Unreadable => "unknown, because the last vote is unreadable.".to_owned(),
+    };
+    format!("{evidence} Run `status` for the current leader.")
 }
 
 /// Returns the candidate of the last vote: its id, or its address if it is not a member.
