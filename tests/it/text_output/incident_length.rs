@@ -33,7 +33,7 @@ fn corrupt_server_is_reported_once_and_the_placeholder_is_named() {
 
     let verbose = run_line(cluster.path(), "verify b --verbose").stdout;
     assert!(
-        verbose.contains("SUFFRAGE") && verbose.contains("Quorum: "),
+        verbose.contains("Last vote:") && verbose.contains("Quorum: "),
         "{verbose}"
     );
 }

@@ -323,7 +323,7 @@ fn single_server_cluster_has_a_short_report_and_is_recovered_by_id() {
     let text = run_in(cluster.path(), &["verify", "--state-dir", "a"])
         .expect_exit(0)
         .stdout;
-    assert!(text.lines().count() <= 15, "{text}");
+    assert!(text.lines().count() <= 24, "{text}");
 
     // After the stable store is lost, the advised recovery names the server.
     fs::write(cluster.path().join("a").join(STABLE_FILE), "").unwrap();

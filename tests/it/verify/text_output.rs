@@ -128,7 +128,7 @@ fn html_report_marks_no_generated_server_as_failed() {
 }
 
 #[test]
-fn report_for_one_healthy_server_fits_in_fifteen_lines() {
+fn report_for_one_healthy_server_fits_on_one_screen() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
     let storage = cluster.path().join("storage");
     fs::create_dir(&storage).unwrap();
@@ -137,7 +137,7 @@ fn report_for_one_healthy_server_fits_in_fifteen_lines() {
         let text = run_in(cluster.path(), &["verify", "--state-dir", path])
             .expect_exit(0)
             .stdout;
-        assert!(text.lines().count() <= 15, "{text}");
+        assert!(text.lines().count() <= 24, "{text}");
         assert!(text.starts_with("OK: "), "{text}");
         assert!(!text.contains("recover plan"), "{text}");
     }

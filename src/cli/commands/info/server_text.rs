@@ -30,6 +30,9 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
     } = server;
     let servers = std::slice::from_ref(server);
     let mut text = corruption_warning(servers) + &summary_fields(node);
+    if let Some(writer) = Processes::local().find_writer([&*node.path]) {
+        text += &field("In use by", &writer.to_string());
+    }
     if verbosity == Verbosity::Verbose {
         text += &verbose_fields(node);
     }
@@ -57,6 +60,15 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
     text + &findings_line(servers)
 }
 
+/// Renders the main fields of a server and its members, without its log entries.
+pub(crate) fn overview(node: &Node) -> String {
+    let mut text = summary_fields(node);
+    if let Some(members) = node.members() {
+        text += &format!("\n{}", member_table(&members.configuration));
+    }
+    text
+}
+
 /// Renders the fields that are always shown.
 fn summary_fields(node: &Node) -> String {
     let mut text = field("Server", &format!("{} ({})", node.id, node.path.display()));
@@ -76,9 +88,6 @@ fn summary_fields(node: &Node) -> String {
     text += &field("Snapshots", &snapshots_text(node));
     if node.is_recovered() {
         text += &field("History", "written by `recover apply`, and not used since");
-    }
-    if let Some(writer) = Processes::local().find_writer([&*node.path]) {
-        text += &field("In use by", &writer.to_string());
     }
     text
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::forecast::forecast_text;
 use super::summary::{Headline, ServerRow, ServerStatus, quorum_text, server_rows};
+use crate::cli::commands::info::server_text;
 use crate::cli::render::findings::{AbridgedFindings, all_findings_text, most_severe};
 use crate::cli::render::output::set_quiet_summary;
 use crate::cli::render::text::{
@@ -48,23 +49,23 @@ impl TextReport<'_> {
         let rows = server_rows(report);
         let has_servers = !report.nodes.is_empty();
 
-        // The first line names the server, and its files show nothing about the other members.
+        let lone_server = find_lone_server(&rows);
+        // The first line names the server, and the values in its files may be wrong.
         let is_lone_corrupt_server = verbosity == Verbosity::Normal
-            && report.nodes.len() == 1
-            && rows.iter().any(|row| row.status == ServerStatus::Corrupt)
-            && rows
-                .iter()
-                .all(|row| row.node.is_some() || row.status == ServerStatus::NotChecked);
+            && lone_server.is_some()
+            && rows.iter().any(|row| row.status == ServerStatus::Corrupt);
 
         let mut sections = vec![self.header_section()];
         if !is_lone_corrupt_server {
-            sections.push(servers_table(&rows));
+            sections.push(lone_server.map_or_else(|| servers_table(&rows), server_text::overview));
         }
         sections.push(self.findings_section(verbosity));
         if verbosity == Verbosity::Verbose && has_servers {
-            let members = report.configuration();
-            for row in rows.iter().take(MAX_ROWS) {
-                sections.push(server_details(row, &members));
+            if lone_server.is_none() {
+                let members = report.configuration();
+                for row in rows.iter().take(MAX_ROWS) {
+                    sections.push(server_details(row, &members));
+                }
             }
             sections.push(configuration_source(report));
             sections.push(forecast_text(report.forecast()));
@@ -126,6 +127,17 @@ impl TextReport<'_> {
             );
         }
         text
+    }
+}
+
+/// Returns the only checked server, if there is nothing to report about any other member.
+fn find_lone_server<'a>(rows: &[ServerRow<'a>]) -> Option<&'a Node> {
+    let mut reported = rows
+        .iter()
+        .filter(|row| row.status != ServerStatus::NotChecked);
+    match (reported.next(), reported.next()) {
+        (Some(only), None) => only.node,
+        _ => None,
     }
 }
 
@@ -384,7 +396,7 @@ fn has_generic_fix(finding: &Finding) -> bool {
     is_corruption(finding) || (finding.severity == Severity::Error && is_unusable)
 }
 
-/// Returns whether the finding only says that some members were not checked, as the table does.
+/// Returns whether the finding only says that some members were not checked, as the summary does.
 fn is_shown_by_table(finding: &Finding) -> bool {
     finding.severity == Severity::Note
         && finding.is_any(&[FindingId::QuorumNotPresent, FindingId::MembersNotChecked])
