@@ -24,6 +24,17 @@ pub(super) struct Answer {
     pub(super) is_valid: bool,
 }
 
+impl Answer {
+    /// Returns whether the command has checked a backup as such. `verify` checks a cluster, also if
+    /// its servers are in a backup.
+    pub(super) fn is_about_backup(&self) -> bool {
+        match self.form {
+            "state" | "running" => self.command == "backup",
+            _ => self.command != "verify",
+        }
+    }
+}
+
 /// Returns all answers about `state`. The first one is that of `verify`.
 pub(super) fn ask_about_state(state: &State) -> Vec<Answer> {
     let path = state.dir.path();

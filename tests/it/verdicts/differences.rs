@@ -48,7 +48,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         states: &["CLUSTER-027", "CLUSTER-028"],
-        applies_to: |answer| answer.command != "salvage",
+        applies_to: |answer| answer.is_valid && answer.is_about_backup(),
         reason: "`verify` requires a quorum if it is given several servers, but a backup of any \
                  servers is valid",
     },
