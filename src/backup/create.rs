@@ -14,8 +14,10 @@ use super::open::{Backup, BackupFormat};
 use super::writer::{BackupWriter, STAGED_DIR, estimate_backup_len};
 use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE};
 use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, Presence, presence, sha256};
+use crate::host::Processes;
 use crate::report::{Finding, Progress, Severity};
-use crate::state::{CLUSTER_FILE, Node, PathKind, ServerDirs, StateDir};
+use crate::state::origin::real_locations;
+use crate::state::{CLUSTER_FILE, Node, PathKind, ServerDirs, StateDir, dir};
 use crate::verify::check_unmounted_volumes;
 
 /// The name of the archive in the stage.
@@ -96,6 +98,7 @@ pub(crate) fn backup_all(
     check_outside_state(destination.directory, state_dirs, &server_dirs)?;
     check_holds_no_state(destination.directory, &server_dirs)?;
     check_not_interrupted(&sources)?;
+    check_databases_not_replaced(&server_dirs)?;
 
     let total_len = server_dirs.iter().map(estimate_backup_len).sum();
     let output = begin_output(destination.directory, destination.format, total_len)?;
@@ -115,6 +118,7 @@ pub(crate) fn backup_all(
     }
     // The locks do not cover every directory, so a replacement may have begun during the copy.
     check_not_interrupted(&sources)?;
+    check_databases_not_replaced(&server_dirs)?;
 
     let (output, manifest) = writer.finish();
     let path = publish(output, &manifest, destination, progress)?;
@@ -218,6 +222,16 @@ fn check_not_interrupted(sources: &[ServerDirs]) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Fails if a server runs on databases that are no longer in its directory. The files that are there
+/// instead are not locked, and would pass as the state of a stopped server.
+fn check_databases_not_replaced(server_dirs: &[StateDir]) -> Result<(), Error> {
+    let locations: Vec<PathBuf> = server_dirs.iter().flat_map(real_locations).collect();
+    match Processes::local().find_writer_of_deleted(locations.iter().map(PathBuf::as_path)) {
+        Some(writer) => Err(dir::Error::from_writer(writer).into()),
+        None => Ok(()),
+    }
 }
 
 /// Creates the stage for a backup of `total_len` bytes, and checks that there is space for it.

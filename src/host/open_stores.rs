@@ -56,6 +56,16 @@ impl Processes {
             .find(|user| user.store.is_writable)
     }
 
+    /// Returns a process that writes to a database which has been deleted from one of `server_dirs`,
+    /// or replaced by another file.
+    pub(crate) fn find_writer_of_deleted<'a>(
+        &self,
+        server_dirs: impl IntoIterator<Item = &'a Path>,
+    ) -> Option<StoreUser> {
+        self.store_users(server_dirs)
+            .find(|user| user.store.is_writable && user.store.is_deleted)
+    }
+
     /// Returns the processes that hold the lock of a database in one of `server_dirs`. op-conductor
     /// waits for that lock when it starts.
     pub(crate) fn lock_holders<'a>(

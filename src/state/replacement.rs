@@ -328,11 +328,7 @@ impl Replacement {
 fn wait_until_no_writer(dirs: &[StateDir], deadline: Instant) -> Result<(), dir::Error> {
     while let Some(writer) = Processes::local().find_writer(dirs.iter().map(StateDir::path)) {
         if Instant::now() >= deadline {
-            return Err(dir::Error::InUse {
-                by: writer.to_string(),
-                path: writer.store.path,
-                is_deleted: writer.store.is_deleted,
-            });
+            return Err(dir::Error::from_writer(writer));
         }
         sleep(WRITER_POLL_INTERVAL);
     }

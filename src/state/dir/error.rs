@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::bolt;
 use crate::durable::{self, IoError};
+use crate::host::StoreUser;
 use crate::raft::Index;
 use crate::state::ForeignStore;
 use crate::state::corruption::describe_corruption;
@@ -121,13 +122,22 @@ pub enum Error {
 /// Returns the end of the message of [`Error::InUse`].
 fn describe_use(process: &str, is_deleted: bool) -> String {
     if is_deleted {
-        format!("was deleted, but {process} is still writing to it")
+        format!("was deleted or replaced, but {process} is still writing to it")
     } else {
         format!("is in use by {process}")
     }
 }
 
 impl Error {
+    /// Returns the error for a database that `writer` has open.
+    pub(crate) fn from_writer(writer: StoreUser) -> Error {
+        Error::InUse {
+            by: writer.to_string(),
+            path: writer.store.path,
+            is_deleted: writer.store.is_deleted,
+        }
+    }
+
     /// Returns the next step for the user, if one is known.
     pub fn hint(&self) -> Option<&'static str> {
         Some(match self {
@@ -157,7 +167,7 @@ impl Error {
                 is_deleted: true, ..
             } => {
                 "copy the deleted files back from /proc before you stop the process, because it \
-                 holds the only copy"
+                 holds the only copy. Run `status` on this host for the command"
             }
             Error::InUse { .. } => "stop that process first",
             Error::Bolt { .. } => {

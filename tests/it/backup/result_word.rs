@@ -31,7 +31,7 @@ fn generate_with_head(dir: &Path) {
 }
 
 #[test]
-fn backup_and_restore_of_generated_state_are_ok_without_warnings_or_next_steps() {
+fn backup_and_restore_of_generated_state_are_ok_without_findings_or_next_steps() {
     let dir = temp_dir();
     generate_with_head(dir.path());
     for command in [
@@ -42,7 +42,10 @@ fn backup_and_restore_of_generated_state_are_ok_without_warnings_or_next_steps()
     ] {
         let output = output_of(dir.path(), command);
         assert!(output.starts_with("OK: "), "{command}: {output}");
-        for unexpected in ["warning", "Next step", "recover plan"] {
+        // Only `backup` warns, because the state is unused.
+        let warning_count = usize::from(command.starts_with("backup "));
+        assert_eq!(output.matches("warning").count(), warning_count, "{output}");
+        for unexpected in ["Next step", "recover plan"] {
             assert!(!output.contains(unexpected), "{command}: {output}");
         }
     }

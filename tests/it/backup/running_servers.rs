@@ -12,8 +12,8 @@ use op_conductor_init::raft::{CONF_BUCKET, Index, LogType};
 use op_conductor_init::state::{CheckLevel, Node, StateDir, lock};
 
 use super::{
-    Verification, back_up, backup_path, cluster_with_snapshots, create_backup, run_backups_verify,
-    verify_backup,
+    Verification, back_up, backup_path, cluster_with_snapshots, create_backup, run_backup,
+    run_backups_verify, verify_backup,
 };
 use crate::common::ProgressCallback;
 use crate::common::state::{add_snapshot, append_log_entry, put_store_value};
@@ -327,4 +327,25 @@ fn backup_has_all_servers_after_a_retry_of_one_forces_a_retry_of_the_others() {
         .map(|node| node.id.as_str())
         .collect();
     assert_eq!(ids, ["a", "b", "c"]);
+}
+
+/// Ansible's copy module and rsync rename a new file over the open one.
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn server_whose_open_database_was_replaced_is_refused() {
+    for name in ["raft-log.db", "raft-stable.db"] {
+        let (dir, state, backups) = cluster_with_snapshots();
+        let database = state.join("b").join(name);
+        let _open = fs::File::options().write(true).open(&database).unwrap();
+        fs::copy(&database, dir.path().join("new")).unwrap();
+        fs::rename(dir.path().join("new"), &database).unwrap();
+
+        run_backup(&state, &backups, &[])
+            .expect_exit(1)
+            .expect_in_stderr(name);
+        assert!(!backups.exists());
+        let streamed = run_backup(&state.join("b"), Path::new("-"), &[]).expect_exit(1);
+        assert_eq!(streamed.stdout, "");
+        run_backup(&state.join("a"), &backups, &[]).expect_exit(0);
+    }
 }

@@ -92,7 +92,7 @@ fn local_name_with_a_colon_is_a_backup_directory() {
         let output = run_in(dir.path(), &["backup", "-q", "state", destination]).expect_exit(0);
         assert!(dir.path().join(destination).is_dir(), "{destination}");
         assert_eq!(
-            output.stderr.contains("warning"),
+            output.stderr.contains(destination),
             is_ambiguous,
             "{destination}: {output}"
         );

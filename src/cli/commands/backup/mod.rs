@@ -23,10 +23,12 @@ use crate::durable;
 use crate::report::{Finding, FindingId};
 use crate::state::Validity;
 
-/// The note for freshly generated state, which may mean that the wrong directory was backed up.
-pub(super) const UNUSED_STATE_NOTE: &str = "note: op-conductor has not used this state yet. If \
-                                            op-conductor is already running, check that its \
-                                            --raft.storage.dir is the directory that was backed up";
+/// The message for freshly generated state. The wrong directory may have been backed up, or the
+/// databases of an op-conductor that this process cannot see may have been replaced.
+pub(super) const UNUSED_STATE: &str = "op-conductor has not used this state yet. If op-conductor \
+                                       is already running, check that its --raft.storage.dir is \
+                                       the directory that was backed up, and run `status` on its \
+                                       host";
 
 const UNSUPPORTED_MOUNT_HINT: &str = "if the destination cannot rename or sync files, like a mount \
                                       of an object store, write an archive in one pass with \
@@ -57,7 +59,8 @@ In a pipe, use `set -o pipefail`, and rename the upload only after it succeeded.
 
 Exit status:
   0  the backup is complete and verified
-  1  refused: the state is corrupt, or another command is modifying it
+  1  refused: the state is corrupt, another command is modifying it, or a
+     running server's databases were replaced
   2  failed: invalid usage, a full disk, a broken pipe or an I/O error";
 
 /// Back up the Raft state of one or more servers, and verify the backup
@@ -104,7 +107,7 @@ impl Options {
             ));
         }
         if !is_state_used {
-            notice(UNUSED_STATE_NOTE);
+            warn_even_if_quiet(format_args!("warning: {UNUSED_STATE}"));
         }
         if !Validity::new(&created.findings).passes() {
             warn_even_if_quiet(

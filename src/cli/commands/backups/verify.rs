@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::BackupsFormat;
 use super::metrics::render_verify_metrics;
 use crate::backup::{self, AuditResult, AuditedBackup, Verified};
-use crate::cli::commands::backup::UNUSED_STATE_NOTE;
+use crate::cli::commands::backup::UNUSED_STATE;
 use crate::cli::commands::backup::text::server_table;
 use crate::cli::commands::verify::result_word;
 use crate::cli::failure::{Failure, Verdict};
@@ -76,7 +76,7 @@ impl VerifyOptions {
             Verdict::Failed
         };
         if verdict == Verdict::Passed && !report.nodes.iter().any(Node::has_been_used) {
-            notice(UNUSED_STATE_NOTE);
+            notice(format_args!("note: {UNUSED_STATE}"));
         }
 
         let server_count = verified.backup.manifest().nodes.len();
