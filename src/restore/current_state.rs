@@ -42,7 +42,7 @@ pub(super) struct CurrentServer {
     pub(super) unreadable_reason: Option<String>,
     /// The highest block and the last block. They differ after a reorg.
     pub(super) tips: Vec<ChainTip>,
-    /// The last entry that a leader appended and that is not a no-op, or the snapshot that covers it.
+    /// The last entry that a leader appended and that carries data, or the snapshot that covers it.
     pub(super) last_data_entry: Option<(Index, Term)>,
     /// Whether the directory was found beside the restored ones, and was not named by the user.
     pub(super) is_sibling: bool,
@@ -213,7 +213,10 @@ impl CurrentServer {
         let mut last_data_entry = None;
         let result = Node::read(directory, CheckLevel::Content, &mut |entry| {
             let Some(entry) = entry else { return };
-            if entry.kind != LogType::Noop && !entry.appended_at.is_zero() {
+            // A new leader appends a no-op, and op-conductor adds a barrier before it sequences.
+            // (op-conductor consensus/raft.go LatestUnsafePayload)
+            let has_data = !matches!(entry.kind, LogType::Noop | LogType::Barrier);
+            if has_data && !entry.appended_at.is_zero() {
                 last_data_entry = Some((entry.index, entry.term));
             }
             if let Some(block) = block_head(entry) {

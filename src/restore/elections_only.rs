@@ -1,10 +1,10 @@
 //! Recognizes a restore that discards nothing but elections, as after an upgrade that has failed
 //! before its first block.
 //!
-//! A lost term or vote is harmful only if some server still remembers that term, and a no-op carries
-//! no data. If every member goes back at once, the cluster is as if those elections had never been
-//! held. That includes the nonvoters, which would otherwise keep entries that a new leader of the same
-//! term writes differently. The blocks are left to the final check.
+//! A lost term or vote is harmful only if some server still remembers that term, and no-ops and
+//! barriers carry no data. If every member goes back at once, the cluster is as if those elections
+//! had never been held. That includes the nonvoters, which would otherwise keep entries that a new
+//! leader of the same term writes differently. The blocks are left to the final check.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::state::Node;
 use crate::state::entries::has_entry;
 
 /// Returns whether the `restored` servers replace the intact state of every member, and keep its
-/// members and all of its entries except no-ops. The servers must be stopped.
+/// members and all of its entries that carry data. The servers must be stopped.
 pub(super) fn discards_only_elections(current: &CurrentCluster, restored: &[Node]) -> bool {
     let replaced: Option<Vec<&Node>> = current.servers.iter().map(intact_state).collect();
     let Some(replaced) = replaced else {
@@ -49,7 +49,7 @@ fn intact_state(server: &CurrentServer) -> Option<&Node> {
         .filter(|node| node.is_intact() && !node.is_empty())
 }
 
-/// Returns whether the last entry of `server` that is not a no-op remains on that server, or on a
+/// Returns whether the last entry of `server` that carries data remains on that server, or on a
 /// majority from which it will get the entry again.
 fn keeps_data_of(server: &CurrentServer, restored: &[Node]) -> bool {
     let Some((index, term)) = server.last_data_entry else {

@@ -25,6 +25,7 @@ type Bucket = BTreeMap<Vec<u8>, Vec<u8>>;
 #[derive(Clone, PartialEq)]
 pub(super) enum Content {
     Noop,
+    Barrier,
     Block(Block),
     Members(Configuration),
 }
@@ -232,6 +233,7 @@ impl Disk {
             let content = match log.kind {
                 LogType::Command => Content::Block(Block::decode(&log.data?)),
                 LogType::Configuration => Content::Members(decode_configuration(&log.data?).ok()?),
+                LogType::Barrier => Content::Barrier,
                 _ => Content::Noop,
             };
             let entry = Entry {
@@ -330,6 +332,7 @@ impl Disk {
         for (index, entry) in &self.log {
             let (kind, data) = match &entry.content {
                 Content::Noop => (LogType::Noop, None),
+                Content::Barrier => (LogType::Barrier, None),
                 Content::Block(block) => (LogType::Command, Some(tree.encode(*block).into())),
                 Content::Members(members) => {
                     let mut data = Vec::new();

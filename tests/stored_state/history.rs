@@ -357,6 +357,8 @@ impl<'a> Cluster<'a> {
             self.clock += self.world.any(&[-3600, 3600]);
         }
         self.append(Content::Noop);
+        // The new leader reads the unsafe head. (op-conductor consensus/raft.go LatestUnsafePayload)
+        self.append(Content::Barrier);
         self.replicate();
     }
 

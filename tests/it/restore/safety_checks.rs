@@ -109,6 +109,10 @@ fn all_members_may_go_back_by_an_election_but_not_by_another_entry() {
 
     let log = fixture.state.join("b/raft-log.db");
     append_log_entry(&log, 5, LATER_TERM, LogType::Barrier, None);
+    fixture.restore(&["--dry-run"]).expect_exit(0);
+
+    let (kind, data) = members(&ABC);
+    append_log_entry(&log, 6, LATER_TERM, kind, Some(&data));
     assert_refused_until_allowed(&fixture, &[], &[LOG_ROLLBACK]);
 }
 
