@@ -2,11 +2,11 @@
 //!
 //! A stopped server is locked and copied byte for byte. The `running` module copies the others.
 
+mod recopy;
 mod rewrite;
 mod running;
 mod size;
 
-use std::collections::HashSet;
 use std::fs::{File, Metadata};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -23,8 +23,7 @@ use crate::bolt;
 use crate::durable::{
     AtomicCreate, IoError, Presence, open_file, open_file_no_follow, presence, try_reflink,
 };
-use crate::raft::LOG_FILE;
-use crate::report::{Finding, FindingId, Progress};
+use crate::report::{Finding, Progress};
 use crate::state::copy::{CopiedAs, visit_state_files};
 use crate::state::{self, StateDir, Store, Validity, lock_shared};
 use crate::verify::{Report, verify_copies};
@@ -32,7 +31,7 @@ use crate::verify::{Report, verify_copies};
 /// The name of the backup's directory in the stage.
 pub(super) const STAGED_DIR: &str = "backup";
 
-/// The maximum number of rounds in which running servers are copied until their copies verify.
+/// The maximum number of rounds in which servers are copied until their copies verify.
 const MAX_ROUNDS: u32 = 5;
 /// The delay after the first such round. It grows linearly.
 const ROUND_DELAY: Duration = Duration::from_millis(100);
@@ -79,8 +78,8 @@ impl<'a> BackupWriter<'a> {
         (self.output, self.manifest)
     }
 
-    /// Copies all servers, verifies the copies, and returns the report. Running servers whose
-    /// copies fail verification are copied again.
+    /// Copies all servers, verifies the copies, and returns the report. Servers whose copies
+    /// fail verification or do not fit together are copied again.
     ///
     /// # Errors
     /// Fails with [`Error::NotSound`] if Raft could not start from the final copies.
@@ -108,7 +107,7 @@ impl<'a> BackupWriter<'a> {
                 self.progress,
             )?;
 
-            dirs_to_copy = self.servers_to_copy_again(dirs, &report);
+            dirs_to_copy = recopy::servers_to_copy_again(dirs, &self.manifest.nodes, &report);
             if dirs_to_copy.is_empty() || round == MAX_ROUNDS {
                 return self.complete_manifest(report);
             }
@@ -118,30 +117,6 @@ impl<'a> BackupWriter<'a> {
             sleep(ROUND_DELAY * round);
             round += 1;
         }
-    }
-
-    /// Returns the running servers whose copies are unusable or appear to be rolled back. The
-    /// latter happens if a new leader is elected between the copies of two servers.
-    fn servers_to_copy_again<'d>(
-        &self,
-        dirs: &'d [StateDir],
-        report: &Report,
-    ) -> Vec<&'d StateDir> {
-        if report.findings.iter().any(is_permanent_error) {
-            return Vec::new();
-        }
-        let unusable = Validity::new(&report.findings).unusable_servers();
-        let suspect_ids: HashSet<&str> = unusable.chain(report.rolled_back_servers()).collect();
-        let running_ids: HashSet<&str> = self
-            .manifest
-            .nodes
-            .iter()
-            .filter(|node| node.running)
-            .map(|node| node.id.as_str())
-            .collect();
-        dirs.iter()
-            .filter(|dir| running_ids.contains(dir.id()) && suspect_ids.contains(dir.id()))
-            .collect()
     }
 
     /// Records the state of each server from `report`, and sorts the manifest. Fails if Raft could
@@ -346,14 +321,6 @@ impl<'a> BackupWriter<'a> {
     fn staged_path(&self, path: &str) -> PathBuf {
         self.output.path().join(STAGED_DIR).join(path)
     }
-}
-
-/// Returns whether `finding` is corruption within one log, which every further copy would have too.
-/// Where a log starts or has a gap is judged by the snapshots, which are copied later.
-fn is_permanent_error(finding: &Finding) -> bool {
-    finding.is_corrupt_database()
-        && finding.place.file.as_deref() == Some(LOG_FILE)
-        && !finding.is_any(&[FindingId::LogStartUncovered, FindingId::LogGap])
 }
 
 /// Returns a function for `map_err` that adds the database's path to a bolt error.

@@ -1,0 +1,76 @@
+//! Chooses the servers that a backup copies again.
+//!
+//! Servers are copied one after another. After an election or a restart in between, the earlier
+//! copies look rolled back. A new copy repairs that, whereas a real rollback shows in every copy.
+
+use std::collections::HashSet;
+use std::path::Path;
+
+use crate::backup::manifest::NodeEntry;
+use crate::raft::LOG_FILE;
+use crate::report::{Finding, FindingId};
+use crate::state::{StateDir, Store, Validity};
+use crate::verify::Report;
+
+/// Returns the servers in `dirs` for which a new copy may be better. `copied` and `report` describe
+/// the present copies.
+pub(super) fn servers_to_copy_again<'d>(
+    dirs: &'d [StateDir],
+    copied: &[NodeEntry],
+    report: &Report,
+) -> Vec<&'d StateDir> {
+    if report.findings.iter().any(is_permanent_error) {
+        return Vec::new();
+    }
+    let has_errors = !Validity::new(&report.findings).passes();
+    let suspect_ids = suspect_servers(report);
+
+    let mut outdated = Vec::new();
+    for dir in dirs {
+        let Some(copy) = report.nodes.iter().find(|node| node.id == dir.id()) else {
+            continue;
+        };
+        // Raft writes to the stable store when it starts, sees a new term, or votes.
+        // (hashicorp/raft api.go NewRaft, raft.go setCurrentTerm and persistVote)
+        let has_restarted_or_voted = has_changed(&dir.stable_path(), &copy.stable_store);
+        let was_running = copied
+            .iter()
+            .any(|entry| entry.id == copy.id && entry.running);
+        let is_outdated = if was_running {
+            suspect_ids.contains(dir.id()) || (has_errors && has_restarted_or_voted)
+        } else {
+            has_restarted_or_voted || has_changed(&dir.log_path(), &copy.log_store)
+        };
+        if is_outdated {
+            outdated.push(dir);
+        }
+    }
+    outdated
+}
+
+/// Returns the ids of the servers whose copies are unusable, or lack entries that they must have.
+fn suspect_servers(report: &Report) -> HashSet<&str> {
+    let early_leaders = report
+        .findings
+        .iter()
+        .filter(|finding| finding.is(FindingId::LeaderEntryMissing))
+        .filter_map(|finding| finding.place.node.as_deref());
+    Validity::new(&report.findings)
+        .unusable_servers()
+        .chain(report.rolled_back_servers())
+        .chain(early_leaders)
+        .collect()
+}
+
+/// Returns whether the database `source` has committed a transaction since its pages were copied.
+fn has_changed(source: &Path, copy: &Store) -> bool {
+    Store::read(source).is_ok_and(|current| current.txid != copy.txid)
+}
+
+/// Returns whether `finding` is corruption within one log, which every further copy would have too.
+/// Where a log starts or has a gap is judged by the snapshots, which are copied later.
+fn is_permanent_error(finding: &Finding) -> bool {
+    finding.is_corrupt_database()
+        && finding.place.file.as_deref() == Some(LOG_FILE)
+        && !finding.is_any(&[FindingId::LogStartUncovered, FindingId::LogGap])
+}
