@@ -29,6 +29,18 @@ struct CopyMark {
     last_entry: Option<EntryPosition>,
     /// No copied entry was appended after this time. `None` if no entry has a time.
     appended_until: Option<Timestamp>,
+    /// `None` unless the state was restored from a backup during which a server was running.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backup: Option<SourceBackup>,
+}
+
+/// The backup from which a server was restored.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SourceBackup {
+    /// The SHA-256 digest of the manifest.
+    pub id: String,
+    /// Whether this server was running, and so may have stored more entries during the backup.
+    pub was_running: bool,
 }
 
 /// The position of an entry. The fields are in the order in which Raft compares logs.
@@ -49,7 +61,26 @@ impl CopyMark {
                 index: index.0,
             }),
             appended_until: node.log.times.map(|(_, last)| last),
+            backup: None,
         })
+    }
+
+    /// Reads the mark in `directory`, or returns `None` if it is missing or invalid.
+    fn read(directory: &Path) -> Option<CopyMark> {
+        let bytes = read_file(&directory.join(COPY_MARK_FILE), MAX_MARK_LEN).ok()?;
+        check_version(&bytes, FORMAT_VERSION).ok()?;
+        serde_json::from_slice(&bytes).ok()
+    }
+
+    /// Returns whether the log of `node` is known to have grown since it was marked.
+    fn has_expired(&self, node: &Node) -> bool {
+        let Some(current) = CopyMark::from_node(node) else {
+            return false;
+        };
+        // The position is independent of clocks. The time is needed if the databases were deleted and
+        // the directory now serves a new cluster, whose terms are lower.
+        let has_later_position = self.last_entry.is_some() && current.last_entry > self.last_entry;
+        has_later_position || current.appended_until > self.appended_until
     }
 }
 
@@ -58,13 +89,16 @@ pub(crate) fn mark_as_copy(
     stage: &mut Stage,
     name: &str,
     node: Option<&Node>,
+    backup: Option<SourceBackup>,
 ) -> Result<(), durable::Error> {
     let mark = node.and_then(CopyMark::from_node).unwrap_or(CopyMark {
         format_version: FORMAT_VERSION,
         last_entry: None,
         appended_until: Some(utc_now()),
+        backup: None,
     });
-    let bytes = serde_json::to_vec_pretty(&mark).expect("a mark has only numbers and a time");
+    let mark = CopyMark { backup, ..mark };
+    let bytes = serde_json::to_vec_pretty(&mark).expect("a mark has only plain values");
     let path = stage.path(name, COPY_MARK_FILE);
     stage.files.write_file(path, &bytes, MARK_MODE)
 }
@@ -73,18 +107,34 @@ pub(crate) fn mark_as_copy(
 /// that cannot be read or compared with the log has not expired.
 pub(super) fn is_unused_copy(directory: &Path, node: &Node) -> bool {
     let path = directory.join(COPY_MARK_FILE);
-    !matches!(presence(&path), Ok(Presence::Absent)) && has_later_entry(&path, node) != Some(true)
+    !matches!(presence(&path), Ok(Presence::Absent))
+        && !CopyMark::read(directory).is_some_and(|mark| mark.has_expired(node))
 }
 
-/// Returns whether the log has grown since it was marked, or `None` if that cannot be determined.
-fn has_later_entry(mark_path: &Path, node: &Node) -> Option<bool> {
-    let bytes = read_file(mark_path, MAX_MARK_LEN).ok()?;
-    check_version(&bytes, FORMAT_VERSION).ok()?;
-    let copied: CopyMark = serde_json::from_slice(&bytes).ok()?;
-    let current = CopyMark::from_node(node)?;
+/// Returns the ids of the servers that were backed up while running. There are none unless all
+/// `nodes` were restored from one backup, and their logs still end where they did then.
+pub(crate) fn restored_from_running(nodes: &[Node]) -> Vec<&str> {
+    let mut common_id = None;
+    let mut running_ids = Vec::new();
+    for node in nodes {
+        let Some(backup) = source_backup(node) else {
+            return Vec::new();
+        };
+        if *common_id.get_or_insert_with(|| backup.id.clone()) != backup.id {
+            return Vec::new();
+        }
+        if backup.was_running {
+            running_ids.push(node.id.as_str());
+        }
+    }
+    running_ids
+}
 
-    // The position is independent of clocks. The time is needed if the databases were deleted and
-    // the directory now serves a new cluster, whose terms are lower.
-    let has_later_position = copied.last_entry.is_some() && current.last_entry > copied.last_entry;
-    Some(has_later_position || current.appended_until > copied.appended_until)
+/// Returns the backup that the mark of `node` names, unless the log has grown or shrunk since.
+fn source_backup(node: &Node) -> Option<SourceBackup> {
+    let mark = CopyMark::read(&node.path)?;
+    if mark.last_entry != CopyMark::from_node(node)?.last_entry {
+        return None;
+    }
+    mark.backup
 }

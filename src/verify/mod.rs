@@ -54,6 +54,7 @@ pub(crate) use checks::layout::check_unmounted_volumes;
 pub use checks::permissions::User;
 pub(crate) use checks::permissions::owner_of;
 pub(crate) use checks::replaced_state::newest_replaced_state;
+pub(crate) use checks::rollbacks::explain_restored_log_ends;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use compat::{

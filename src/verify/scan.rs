@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::slice;
 
 use super::checks::log_matching::{self, LogDigest, ScannedLogs};
-use super::checks::rollbacks::RollbackCheck;
+use super::checks::rollbacks::{RollbackCheck, explain_restored_log_ends};
 use super::checks::{
     foreign_servers, forks, heads, identity, leaders, membership, missing_servers, permissions,
     recovery_plans, snapshots, unused_state, votes,
@@ -251,6 +251,7 @@ impl ClusterScan {
         findings.extend(heads::check_conflicting_heads(nodes));
         findings.extend(heads::check_conflicting_snapshots(nodes));
         findings.extend(self.rollback_check().run());
+        explain_restored_log_ends(nodes, &mut findings);
         Ok(findings)
     }
 

@@ -247,7 +247,7 @@ impl Undo {
         let report = verify_old_state(&stage, destinations, progress)?;
         for node in &report.nodes {
             if outdated_ids.contains(&node.id) {
-                mark_as_copy(&mut stage, &node.id, Some(node))?;
+                mark_as_copy(&mut stage, &node.id, Some(node), None)?;
             }
         }
 

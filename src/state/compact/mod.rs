@@ -157,7 +157,7 @@ fn stage_server(
         // The server may continue on the original, and the source may itself be a copy.
         let staged_dir = StateDir::new(stage.files.staged_path(dir.id()));
         let node = Node::load(&staged_dir, CheckLevel::Content).ok();
-        mark_as_copy(stage, dir.id(), node.as_ref())?;
+        mark_as_copy(stage, dir.id(), node.as_ref(), None)?;
         // The permissions are copied last, because they may forbid writing to the directory.
         stage
             .files

@@ -5,6 +5,7 @@ use super::wording::servers_with_verb;
 use crate::raft::{Configuration, Index};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
+use crate::state::copy_mark::restored_from_running;
 use crate::state::entries::Entries;
 use crate::verify::history::ServerLogs;
 use crate::verify::log_reread::map_entries;
@@ -42,16 +43,19 @@ impl<'a> RollbackCheck<'a> {
         let outlines: Vec<_> = logs
             .map(|log| (log.id(), LogOutline::new(log.node, log.history)))
             .collect();
-        let witnesses: Vec<_> = outlines
+        let mut witnesses: Vec<_> = outlines
             .iter()
             .map(|(id, outline)| Witness { id, outline })
             .collect();
         let proofs = outlines
             .iter()
             .flat_map(|(id, outline)| outline.proofs.iter().map(|proof| (*id, proof)));
-        let violations = find_violations(proofs, &witnesses);
+        let violations = find_violations(proofs.clone(), &witnesses);
 
-        let outlasts_lease = violations
+        // A server that kept running after its copy may have stored what the later copies have.
+        let running_ids = restored_from_running(self.logs.nodes());
+        witnesses.retain(|witness| !running_ids.contains(&witness.id));
+        let outlasts_lease = find_violations(proofs, &witnesses)
             .iter()
             .any(|violation| matches!(violation.claim, Claim::Lease(_)));
         // If running servers are copied one after another, the last copy always has more blocks. A
@@ -155,6 +159,22 @@ impl<'a> RollbackCheck<'a> {
             lagging_voters,
             first_without_quorum: first_missing.get(fault_tolerance).copied(),
         })
+    }
+}
+
+/// Makes a warning about entries that fewer than a quorum have name its cause, if `nodes` were
+/// restored from one backup of running servers.
+pub(crate) fn explain_restored_log_ends(nodes: &[Node], findings: &mut [Finding]) {
+    const MESSAGE: &str = "the servers were backed up one after another while the cluster was \
+                           running, so the earlier copies lack the last entries of this server. If \
+                           those copies elect a leader, the blocks in these entries are lost";
+    const HINT: &str = "to give every server the last block, run `recover plan` on the backup, and \
+                        apply that plan";
+    for finding in findings {
+        if finding.is(FindingId::LogEndUnderReplicated) && restored_from_running(nodes).len() > 1 {
+            MESSAGE.clone_into(&mut finding.message);
+            *finding = finding.clone().hint(HINT);
+        }
     }
 }
 

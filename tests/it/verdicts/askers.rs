@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::path::Path;
 
+use op_conductor_init::state::Node;
 use op_conductor_init::state::dir::LOG_FILE;
 use op_conductor_init::verify::Report;
 use op_conductor_init::{backup, verify};
@@ -10,6 +11,7 @@ use op_conductor_init::{backup, verify};
 use super::states::State;
 use crate::common::command::run;
 use crate::common::{ProgressCallback, temp_dir};
+use crate::fixtures::command_line::run_line;
 use crate::fixtures::files::first_path_in;
 use crate::fixtures::running_log::simulate_commits;
 
@@ -63,6 +65,12 @@ pub(super) fn ask_about_state(state: &State) -> Vec<Answer> {
         if parent.exists() {
             answers.extend(ask_about_backup(&first_path_in(parent), form));
         }
+    }
+    if answers
+        .iter()
+        .any(|answer| answer.command == "backups verify" && answer.is_valid)
+    {
+        assert_restores_to_valid_state(&first_path_in(&directories), state.name);
     }
 
     // A running server holds the lock of its log, and commits while the log is read.
@@ -118,6 +126,53 @@ pub(super) fn ask_about_backup(path: &Path, form: &'static str) -> Vec<Answer> {
         ));
     }
     answers
+}
+
+/// Asserts that a valid backup restores to state that passes `verify` and the start check of every
+/// server. A backup that does not have exactly the members makes no such promise.
+pub(super) fn assert_restores_to_valid_state(path: &Path, name: &str) {
+    let report = backup::verify(path, None, &()).unwrap().report;
+    assert_eq!(report.counts().errors, 0, "{name}: {:#?}", report.findings);
+    let Some(latest) = report
+        .nodes
+        .iter()
+        .filter_map(Node::latest_configuration)
+        .max_by_key(|entry| entry.index)
+    else {
+        return;
+    };
+    let members = &latest.configuration.servers;
+    let ids: Vec<&str> = members.iter().map(|member| member.id.as_str()).collect();
+    if ids.len() != report.nodes.len()
+        || report
+            .nodes
+            .iter()
+            .any(|node| !ids.contains(&node.id.as_str()))
+    {
+        return;
+    }
+
+    let addresses: Vec<&str> = members
+        .iter()
+        .map(|member| member.address.as_str())
+        .collect();
+    let mut lines = vec![
+        format!("restore {} restored --force", text(path)),
+        "verify restored".to_owned(),
+    ];
+    for id in &ids {
+        lines.push(format!(
+            "generate --if-absent --only {id} --output-dir restored --server-ids {} --nodes {} \
+             --initial-leader a",
+            ids.join(","),
+            addresses.join(",")
+        ));
+    }
+    let work = temp_dir();
+    for line in lines {
+        let output = run_line(work.path(), &line);
+        assert!(output.status.success(), "{name}: {output}");
+    }
 }
 
 /// Asks `salvage` about one server. It cannot see errors between servers, so it is not asked if the

@@ -1,11 +1,13 @@
 //! Every way to ask whether state is valid gives the same answer.
 //!
 //! `states` has the damaged and sound inputs, `askers` puts the question to each command and to the
-//! library, and `differences` lists where the answers are meant to differ.
+//! library, and `differences` lists where the answers are meant to differ. `running_cluster` has
+//! the states that arise if a cluster keeps working during its backup.
 
 mod askers;
 mod differences;
 mod library;
+mod running_cluster;
 mod states;
 
 use std::collections::BTreeSet;
