@@ -8,6 +8,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
+use rustix::fs::{Mode, OFlags};
 
 use super::args::argv::Argv;
 use super::failure::Failure;
@@ -107,7 +108,8 @@ fn replace_report(flag: &'static str, path: &Path, rendered: anyhow::Result<Stri
 /// Removes a file or else truncates it, and returns whether that succeeded. Neither needs free
 /// space, and truncating needs no write access to the directory.
 fn remove_or_truncate(path: &Path) -> bool {
-    fs::remove_file(path).is_ok() || (!path.is_symlink() && File::create(path).is_ok())
+    let flags = OFlags::WRONLY | OFlags::TRUNC | OFlags::NOFOLLOW | OFlags::NONBLOCK;
+    fs::remove_file(path).is_ok() || rustix::fs::open(path, flags, Mode::empty()).is_ok()
 }
 
 /// Returns whether `path` is a report that this program wrote.

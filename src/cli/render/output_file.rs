@@ -1,6 +1,6 @@
 //! Writes reports and other output files, and suggests unused names for them.
 
-use std::fs::{self, File, Permissions};
+use std::fs::{File, Permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -154,7 +154,9 @@ fn replace_atomically(path: &Path, content: &[u8]) -> anyhow::Result<()> {
     let mut file = NamedTempFile::new_in(parent(path))?;
     file.write_all(content)?;
     // Only its owner can read a temporary file, but other users need to read a report.
-    fs::set_permissions(file.path(), Permissions::from_mode(0o644))?;
+    // Whoever can write to the directory could replace the file's name with a link.
+    file.as_file()
+        .set_permissions(Permissions::from_mode(0o644))?;
     file.persist(path)?;
     Ok(())
 }
