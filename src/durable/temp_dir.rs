@@ -1,7 +1,9 @@
 //! Directories in `TMPDIR`. Each is locked while it is in use, so that a later command can remove
 //! those of a killed process.
 
+use std::fs::Permissions;
 use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use super::atomic_create::remove_abandoned_stages;
@@ -15,7 +17,7 @@ const PREFIX: &str = "op-conductor-init~tmp-";
 /// The maximum number of attempts, if other processes remove a directory before it is locked.
 const MAX_ATTEMPTS: u32 = 100;
 
-/// A temporary directory that is removed on drop.
+/// A temporary directory that no other user can enter, and that is removed on drop.
 #[derive(Debug)]
 pub(crate) struct TempDir {
     /// A directory inside the locked one, so that its users can take locks of their own.
@@ -35,7 +37,10 @@ impl TempDir {
             let _ = remove_abandoned_stages(&mut Disk::default(), &parent, PREFIX);
         }
         for _ in 0..MAX_ATTEMPTS {
-            let dir = tempfile::TempDir::with_prefix_in(format!("{PREFIX}{purpose}-"), parent)?;
+            let dir = tempfile::Builder::new()
+                .prefix(&format!("{PREFIX}{purpose}-"))
+                .permissions(Permissions::from_mode(0o700))
+                .tempdir_in(parent)?;
             let lock = match Directory::open(dir.path()) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 result => result?,
@@ -76,6 +81,13 @@ mod tests {
     use std::fs;
 
     use super::*;
+
+    #[test]
+    fn other_users_cannot_reach_the_directory() {
+        let dir = temp_dir("test").unwrap();
+        let outer = dir.path().parent().unwrap().metadata().unwrap();
+        assert_eq!(outer.permissions().mode() & 0o077, 0);
+    }
 
     #[test]
     fn only_abandoned_directories_are_removed() {
