@@ -7,7 +7,7 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use super::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use super::snapshots::parse_snapshot_name;
+use super::snapshots::{self, parse_snapshot_name};
 use super::{PathKind, SALVAGE_FILE, StateDir};
 use crate::durable::{IoError, Presence, open_file, presence};
 use crate::raft::META_FILE;
@@ -50,6 +50,7 @@ pub(crate) fn visit_state_files<E: From<IoError>>(
     let snapshots = dir.snapshots_path();
     match presence(&snapshots)? {
         Presence::Absent => Ok(()),
+        Presence::Directory if snapshots.is_symlink() => visit_linked_snapshots(&snapshots, visit),
         Presence::Directory => visit_directory(&snapshots, Path::new(SNAPSHOTS_DIR), visit),
         Presence::File | Presence::Other => {
             visit(CopiedAs::Other, &snapshots, Path::new(SNAPSHOTS_DIR))
@@ -68,6 +69,41 @@ fn is_unrelated_to_snapshots(entry: &DirEntry) -> bool {
         })
 }
 
+/// Visits only the snapshots behind the link `directory`. The link may lead to files that its
+/// creator cannot reach, which a copy by root must not disclose.
+fn visit_linked_snapshots<E: From<IoError>>(
+    directory: &Path,
+    visit: StateFileVisitor<'_, E>,
+) -> Result<(), E> {
+    visit(CopiedAs::Directory, directory, Path::new(SNAPSHOTS_DIR))?;
+    let listed = snapshots::list(directory)?.listed;
+    for entry in sorted_entries(directory)? {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        // A corrupt snapshot is recognized by its name, and a renamed one by its content.
+        let is_snapshot = parse_snapshot_name(name.trim_end_matches(".tmp")).is_some()
+            || listed.iter().any(|snapshot| snapshot.directory == name);
+        let path = entry.path();
+        if !is_snapshot || path.is_symlink() || presence(&path)? != Presence::Directory {
+            continue;
+        }
+        let relative_dir = Path::new(SNAPSHOTS_DIR).join(entry.file_name());
+        visit_directory(&path, &relative_dir, &mut |kind, source, relative_path| {
+            match PathKind::from_path(relative_path) {
+                PathKind::Snapshot | PathKind::SnapshotFile => visit(kind, source, relative_path),
+                _ => Ok(()),
+            }
+        })?;
+    }
+    Ok(())
+}
+
+fn sorted_entries(directory: &Path) -> Result<Vec<DirEntry>, IoError> {
+    let entries = fs::read_dir(directory).and_then(Iterator::collect);
+    let mut entries: Vec<DirEntry> = entries.map_err(IoError::context("reading", directory))?;
+    entries.sort_by_key(DirEntry::file_name);
+    Ok(entries)
+}
+
 /// Visits `directory` and its content recursively, in the order of names.
 fn visit_directory<E: From<IoError>>(
     directory: &Path,
@@ -75,11 +111,7 @@ fn visit_directory<E: From<IoError>>(
     visit: StateFileVisitor<'_, E>,
 ) -> Result<(), E> {
     visit(CopiedAs::Directory, directory, relative_dir)?;
-    let entries = fs::read_dir(directory).and_then(Iterator::collect);
-    let mut entries: Vec<DirEntry> = entries.map_err(IoError::context("reading", directory))?;
-    entries.sort_by_key(DirEntry::file_name);
-
-    for entry in entries {
+    for entry in sorted_entries(directory)? {
         let path = entry.path();
         let relative_path = relative_dir.join(entry.file_name());
         if PathKind::from_path(&relative_path) == PathKind::LostFound

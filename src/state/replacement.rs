@@ -5,6 +5,7 @@
 //! 3. [`Stage`] collects the new files and commits them atomically. Dropping it discards them.
 
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -429,7 +430,9 @@ impl Stage {
                         .map_err(IoError::context("inspecting", from))?;
                     let owner = Owner::from_metadata(&metadata);
                     self.files.create_dir(&to, dir::DIR_MODE)?;
-                    Ok(self.files.set_attributes(to, dir::DIR_MODE, Some(owner))?)
+                    // The directory has yet to be filled.
+                    let mode = metadata.mode() | 0o700;
+                    Ok(self.files.set_attributes(to, mode, Some(owner))?)
                 }
                 CopiedAs::Database | CopiedAs::File => self.copy_file(from, &to),
                 CopiedAs::Other => Ok(()),

@@ -14,7 +14,7 @@ use rewrite::rewrite;
 pub(crate) use rewrite::{KEEP_ALL, copy_pairs, index_after, open_for_rewrite, verify_copy};
 use serde::Serialize;
 
-use crate::durable::{Committed, IoError, Presence, Recovery, Root, presence};
+use crate::durable::{Committed, IoError, Recovery, Root};
 use crate::report::Progress;
 pub use crate::state::Destination;
 #[doc(hidden)]
@@ -131,6 +131,10 @@ fn stage_server(
         Destination::InPlace => stage.keep_directory(dir.id())?,
         Destination::Directory(_) => {
             copy_other_files(dir.path(), Path::new(dir.id()), Path::new(""), stage)?;
+            // This is the only link that is followed, because the log may be unusable without it.
+            if dir.snapshots_path().is_symlink() {
+                stage.copy_unchanged(dir, dir.id(), |path| path.starts_with(SNAPSHOTS_DIR))?;
+            }
         }
     }
 
@@ -249,12 +253,7 @@ fn copy_other_files(
 
         let source = entry.path();
         let target = to.join(entry.file_name());
-        // A link to snapshots on another disk is followed, because the log may be unusable without
-        // them.
-        let is_linked_snapshots = file_type.is_symlink()
-            && kind == PathKind::Snapshots
-            && presence(&source)? == Presence::Directory;
-        if file_type.is_dir() || is_linked_snapshots {
+        if file_type.is_dir() {
             copy_other_files(&source, &target, &relative_path, stage)?;
             stage
                 .files

@@ -12,6 +12,7 @@ use crate::backup::run_backup;
 use crate::common::command::run;
 use crate::common::output::RunOutput;
 use crate::common::state::{add_snapshot, read_file_tree};
+use crate::fixtures::command_line::run_line;
 use crate::restore::restore;
 
 /// The finding that only part of a used cluster would be restored.
@@ -210,4 +211,31 @@ fn compacted_copy_does_not_omit_snapshots_on_an_unmounted_volume() {
         .compact(&["--output-dir", output.to_str().unwrap()])
         .expect_exit(2);
     assert!(!output.exists());
+}
+
+#[test]
+fn only_snapshots_are_copied_from_a_linked_snapshots_directory() {
+    let fixture = Fixture::new();
+    add_snapshot(&fixture.path("disk"), 2, 1);
+    let linked = fixture.path("disk/snapshots");
+    fs::create_dir(linked.join("keys")).unwrap();
+    for path in ["notes", "keys/meta.json", "1-2-1/notes"] {
+        fs::write(linked.join(path), "secret").unwrap();
+    }
+    symlink(linked, fixture.state.join("a/snapshots")).unwrap();
+
+    for (command, output) in [
+        ("salvage a --output-dir", "salvaged"),
+        ("compact a --output-dir", "compacted"),
+        ("backup a", "saved"),
+    ] {
+        let result = run_line(&fixture.state, &format!("{command} ../{output}"));
+        assert!(fixture.path(output).exists(), "{result}");
+        let copy = read_file_tree(&fixture.path(output));
+        assert!(
+            copy.keys().any(|path| path.ends_with("1-2-1/state.bin")),
+            "{command}"
+        );
+        assert!(copy.values().all(|bytes| bytes != b"secret"), "{command}");
+    }
 }
