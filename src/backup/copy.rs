@@ -56,7 +56,7 @@ pub(super) fn copy_and_hash(
     let mut buffer = AlignedBuffer::zeroed(CHUNK_LEN)
         .map_err(|error| CopyError::Read(IoError::new("reading", source_path, error)))?;
     let mut hasher = Sha256::default();
-    let mut sync_ahead = SyncAhead::default();
+    let mut target = target.map(SyncingWriter::new);
     let mut total_len = 0;
     loop {
         let chunk = match source.read(&mut buffer) {
@@ -67,19 +67,18 @@ pub(super) fn copy_and_hash(
         };
         hasher.update(chunk);
         total_len += chunk.len() as u64;
-        if let Some(mut target) = target {
+        if let Some(target) = &mut target {
             target
                 .write_all(chunk)
-                .map_err(|error| write_error(target_path, error))?;
-            sync_ahead
-                .record_written(target, total_len)
                 .map_err(|error| write_error(target_path, error))?;
         }
         progress.advance(chunk.len() as u64);
     }
-    sync_ahead
-        .finish()
-        .map_err(|error| write_error(target_path, error))?;
+    if let Some(target) = target {
+        target
+            .finish()
+            .map_err(|error| write_error(target_path, error))?;
+    }
     Ok(FileDigest {
         len: total_len,
         sha256: hasher.finish(),
@@ -88,6 +87,43 @@ pub(super) fn copy_and_hash(
 
 fn write_error(path: &Path, source: io::Error) -> CopyError {
     CopyError::Write(IoError::new("writing", path, source))
+}
+
+/// A writer that syncs its file as it grows. A single sync of a large file would stall the commits
+/// of an op-conductor on the same disk.
+pub(super) struct SyncingWriter<'a> {
+    file: &'a File,
+    written_len: u64,
+    sync_ahead: SyncAhead,
+}
+
+impl<'a> SyncingWriter<'a> {
+    pub(super) fn new(file: &'a File) -> SyncingWriter<'a> {
+        SyncingWriter {
+            file,
+            written_len: 0,
+            sync_ahead: SyncAhead::default(),
+        }
+    }
+
+    /// Waits for the running sync. The caller must still sync the end of the file.
+    pub(super) fn finish(mut self) -> io::Result<()> {
+        self.sync_ahead.finish()
+    }
+}
+
+impl Write for SyncingWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let len = self.file.write(bytes)?;
+        self.written_len += len as u64;
+        self.sync_ahead
+            .record_written(self.file, self.written_len)?;
+        Ok(len)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
 }
 
 /// A reader that reports the number of bytes read.

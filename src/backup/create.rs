@@ -338,7 +338,7 @@ fn convert_to_archive(
     let directory = output.path().join(STAGED_DIR);
     let archive_path = output.path().join(STAGED_ARCHIVE);
     let file = output.create_file(STAGED_ARCHIVE, METADATA_FILE_MODE)?;
-    archive::pack(&directory, name, manifest, file, progress)
+    archive::pack(&directory, name, manifest, &file, progress)
         .map_err(IoError::context("writing", &archive_path))?;
 
     let findings = Backup::open(&archive_path)?.check_files_in_place(progress)?;
