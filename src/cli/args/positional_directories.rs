@@ -8,7 +8,7 @@
 //! - the value and the file system: `log ./15` names a directory, and `log 15` an entry.
 
 use std::ffi::{OsStr, OsString};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use clap::Arg;
@@ -16,6 +16,8 @@ use clap::Arg;
 use super::argv::{Argv, Token, is_repeatable, takes_path};
 use crate::backup::EXTENSION;
 use crate::cli::failure::Failure;
+use crate::durable::parent;
+use crate::state::{CLUSTER_FILE, LOST_FOUND};
 
 /// The clap ids of the flags that may be omitted before their value.
 const DIRECTORY_FLAG_IDS: [&str; 2] = ["state_dir", "backup_dir"];
@@ -73,7 +75,25 @@ impl<'a> Argv<'a> {
                 }
             }
         }
+        self.remove_wildcard_extras();
         Ok(())
+    }
+
+    /// Removes the `cluster.json` and `lost+found` that `DIR/*` lists beside the servers. Commands
+    /// find the cluster file of a server by themselves.
+    fn remove_wildcard_extras(&mut self) {
+        let storage_dirs: Vec<PathBuf> = self
+            .tokens
+            .iter()
+            .filter_map(state_dir)
+            .filter(|path| !is_wildcard_extra(path))
+            .map(|path| parent(path).to_owned())
+            .collect();
+        self.tokens.retain(|token| {
+            !state_dir(token).is_some_and(|path| {
+                is_wildcard_extra(path) && storage_dirs.iter().any(|dir| dir == parent(path))
+            })
+        });
     }
 
     /// Removes and returns the first positional directory, if it satisfies `predicate`.
@@ -138,6 +158,19 @@ impl<'a> Argv<'a> {
 /// Returns whether `arg` is a flag that may be omitted before its value.
 pub(super) fn is_directory_flag(arg: &Arg) -> bool {
     !arg.is_positional() && DIRECTORY_FLAG_IDS.contains(&arg.get_id().as_str())
+}
+
+/// Returns the value of `token`, if it is a `--state-dir`.
+fn state_dir<'t>(token: &'t Token<'_>) -> Option<&'t Path> {
+    if !token.is_flag("--state-dir") {
+        return None;
+    }
+    token.text.as_ref().map(Path::new)
+}
+
+/// Returns whether `path` has a name that belongs in a storage directory, and is no server's.
+fn is_wildcard_extra(path: &Path) -> bool {
+    path.ends_with(CLUSTER_FILE) || path.ends_with(LOST_FOUND)
 }
 
 /// Returns whether a token is a positional directory that no flag has been assigned to yet.

@@ -99,3 +99,21 @@ fn mount_without_rename_or_sync_gets_the_form_that_works() {
             .expect_in_stderr("backup DIR -");
     }
 }
+
+#[test]
+fn wildcard_may_match_the_cluster_file_and_lost_and_found() {
+    let (dir, state, backups) = cluster_with_snapshots();
+    fs::create_dir(state.join("lost+found")).unwrap();
+    let matches = "state/a state/b state/c state/cluster.json state/lost+found";
+    run_line(dir.path(), &format!("verify {matches}")).expect_exit(0);
+    run_line(dir.path(), &format!("backup {matches} backups")).expect_exit(0);
+    assert_eq!(
+        file_names(&backups.join(&file_names(&backups)[0])),
+        ["SHA256SUMS", "a", "b", "c", "cluster.json", "manifest.json"]
+    );
+
+    // A file that would not be read is not ignored.
+    fs::copy(state.join("cluster.json"), dir.path().join("cluster.json")).unwrap();
+    run_line(dir.path(), "verify state/a cluster.json").expect_exit(2);
+    run_line(dir.path(), "verify state/cluster.json").expect_exit(2);
+}
