@@ -7,6 +7,11 @@ use super::error::Error;
 use super::open::BackupFormat;
 use crate::durable::{Presence, parent, presence};
 
+/// The last extensions of the archive formats that `backup` does not write.
+const OTHER_EXTENSIONS: [&str; 10] = [
+    "7z", "bz2", "gz", "tar", "tgz", "tzst", "xz", "zip", "zst", "zstd",
+];
+
 /// The place and the format of a new backup.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Destination<'a> {
@@ -23,6 +28,17 @@ impl<'a> Destination<'a> {
             name: None,
             format,
         }
+    }
+
+    /// Returns whether the user has named a directory like an archive of another format, and so
+    /// probably expects a file.
+    pub(crate) fn is_named_like_other_archive(&self) -> bool {
+        let extension = self.directory.extension().unwrap_or_default();
+        self.name.is_none()
+            && !self.directory.to_string_lossy().ends_with(EXTENSION)
+            && OTHER_EXTENSIONS
+                .iter()
+                .any(|other| extension.eq_ignore_ascii_case(other))
     }
 
     /// Interprets a path that a user gave. If it ends in `.tar.zst` and is no directory, it names the

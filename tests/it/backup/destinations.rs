@@ -117,3 +117,13 @@ fn wildcard_may_match_the_cluster_file_and_lost_and_found() {
     run_line(dir.path(), "verify state/a cluster.json").expect_exit(2);
     run_line(dir.path(), "verify state/cluster.json").expect_exit(2);
 }
+
+#[test]
+fn name_of_another_archive_format_becomes_a_directory_with_a_warning() {
+    let (dir, ..) = cluster_with_snapshots();
+    for (name, should_warn) in [("state.tar.gz", true), ("state.ZIP", true), ("v1.2", false)] {
+        let output = run_line(dir.path(), &format!("backup state {name} -q")).expect_exit(0);
+        assert_eq!(output.stderr.contains(".tar.zst"), should_warn, "{output}");
+        assert!(dir.path().join(name).is_dir());
+    }
+}

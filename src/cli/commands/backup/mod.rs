@@ -152,6 +152,13 @@ impl Options {
                  intend that, prefix the name with ./"
             ));
         }
+        if destination.is_named_like_other_archive() {
+            warn_even_if_quiet(format_args!(
+                "warning: {} will be a directory that contains the backup. To write a single \
+                 archive, use a name that ends in .tar.zst",
+                self.backup_dir.display()
+            ));
+        }
         interruption::print_on_ctrl_c(format!(
             "note: the backup was interrupted. Its files may remain in a hidden directory in {}, \
              which the next backup removes",
