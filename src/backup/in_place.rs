@@ -122,14 +122,20 @@ fn changed_copy_warning(mismatch: &str) -> Finding {
     Finding::warning(FindingId::BackupCopyChanged, message).hint(hint)
 }
 
-/// Returns the finding for a backup that is too corrupt for its files to be checked.
+/// Returns the finding for a backup whose files cannot be checked.
 fn unusable_backup_error(error: &Error) -> Finding {
-    let id = match error {
-        Error::NoBackup {
-            reason: NoBackup::NoManifest,
-            ..
-        } => FindingId::BackupFileMissing,
-        _ => FindingId::BackupFileChanged,
-    };
-    corrupt_file_finding(id, MANIFEST_FILE, with_sources(error))
+    if let Error::NoBackup {
+        reason: NoBackup::NoManifest,
+        ..
+    } = error
+    {
+        let message = "the file is missing, so this directory is either a plain copy of state or \
+                       an incomplete backup";
+        return Finding::error(FindingId::BackupFileMissing, message).in_file(MANIFEST_FILE);
+    }
+    corrupt_file_finding(
+        FindingId::BackupFileChanged,
+        MANIFEST_FILE,
+        with_sources(error),
+    )
 }

@@ -167,7 +167,7 @@ mod tests {
         });
         assert_eq!(
             Message::from_chain(&anyhow::Error::new(error).context("g\nh")).to_string(),
-            "g\\nh: there is no usable backup in a\\nb:\n  c\\nd is corrupt: e\\nf"
+            "g\\nh: there is no usable backup in a\\nb:\n  c\\nd: e\\nf"
         );
     }
 }

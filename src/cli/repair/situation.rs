@@ -143,6 +143,11 @@ pub(super) fn corrupt_backup() -> Situation {
     Situation(text.to_owned())
 }
 
+pub(super) fn copy_without_manifest() -> Situation {
+    let text = "The servers' files are intact, but `restore` cannot use them without a manifest.";
+    Situation(text.to_owned())
+}
+
 pub(super) fn backup_shows_problem() -> Situation {
     let text = "The servers had this problem when they were backed up. Do not change the backup.";
     Situation(text.to_owned())

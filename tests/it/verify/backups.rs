@@ -12,6 +12,7 @@ use crate::common::state::{append_log_entry, create_test_cluster};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{block_chain, identical_servers};
 use crate::fixtures::command_line::run_line;
+use crate::fixtures::verify_report::{commands, run_accepting_risks};
 
 #[test]
 fn renamed_backup_that_differs_is_a_warning_until_a_server_has_run_on_it() {
@@ -103,4 +104,30 @@ fn no_step_changes_a_backup() {
             assert!(only_reads || !command.contains(NAME), "{id}: {command}");
         }
     }
+}
+
+#[test]
+fn plain_copy_is_not_called_corrupt_and_leads_to_a_recovery() {
+    const NAMED: &str = "backups/raft-backup-20260131-235959";
+    let dir = temp_dir();
+    fs::create_dir(dir.path().join("backups")).unwrap();
+    for name in ["copy", NAMED] {
+        let cluster = identical_servers(&block_chain(1));
+        fs::rename(cluster.path(), dir.path().join(name)).unwrap();
+    }
+    run_line(dir.path(), "verify copy").expect_exit(0);
+    for line in [
+        &format!("verify {NAMED}"),
+        &format!("backups verify {NAMED}"),
+        "verify backups",
+        "restore backups new --force",
+        "restore copy new --force",
+    ] {
+        let output = run_line(dir.path(), line).expect_exit(1);
+        assert!(output.single_line().contains("recover plan"), "{output}");
+        assert!(!output.text().contains("corrupt"), "{output}");
+    }
+    let report = json_report(dir.path(), NAMED, &[]);
+    run_accepting_risks(dir.path(), commands(&report)[0]);
+    assert!(dir.path().join("plan.json").exists());
 }

@@ -67,7 +67,7 @@ impl Options {
 pub(crate) fn report_skipped(skipped_backups: &[SkippedBackup]) {
     for skipped in skipped_backups {
         let subject = match skipped.cause {
-            SkipCause::Corrupt => "corrupt backup",
+            SkipCause::Corrupt => "invalid backup",
             SkipCause::Unreadable => "unreadable backup",
             _ => "backup",
         };

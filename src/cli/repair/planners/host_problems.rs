@@ -1,9 +1,11 @@
 //! Plans repairs for problems outside the Raft state: volumes, permissions and corrupt backups.
 
+use crate::backup::MANIFEST_FILE;
 use crate::cli::repair::step::{self, MoveReason, RepairStep};
 use crate::cli::repair::{RepairContext, RepairPlan, condition, situation};
 use crate::durable::parent;
 use crate::report::{FindingId, Severity};
+use crate::state::Node;
 use crate::state::dir::is_backup;
 use crate::state::origin::has_backup_name;
 use crate::verify::{VolumeFault, owner_of};
@@ -107,6 +109,19 @@ pub(super) fn plan_new_backup(context: &RepairContext<'_>) -> RepairPlan {
         .iter()
         .flat_map(|dir| [dir.as_path(), parent(dir)])
         .find(|dir| dir.is_file() || is_backup(dir) || has_backup_name(dir));
+    if lacks_only_manifest(context) {
+        let steps = vec![step::create_plan_from_copy(context.input_dirs)];
+        return RepairPlan::new(situation::copy_without_manifest(), steps);
+    }
     let steps = vec![step::verify_backup(backup), step::create_backup()];
     RepairPlan::new(situation::corrupt_backup(), steps)
+}
+
+/// Returns whether the servers' files are intact, and a missing manifest is all that is wrong with
+/// the backup.
+fn lacks_only_manifest(context: &RepairContext<'_>) -> bool {
+    context.nodes.iter().all(Node::is_intact)
+        && context
+            .findings(FindingId::BackupFileMissing)
+            .any(|finding| finding.place.file.as_deref() == Some(MANIFEST_FILE))
 }

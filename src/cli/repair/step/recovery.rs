@@ -106,6 +106,14 @@ pub(crate) fn create_plan(proposal: &RecoveryProposal) -> RepairStep {
     RepairStep::new(ActionId::CreateRecoveryPlan, Starts::NoServer, text).command(command)
 }
 
+/// Creates a plan from a plain copy of state, which `restore` does not accept.
+pub(crate) fn create_plan_from_copy(inputs: &[PathBuf]) -> RepairStep {
+    let text = "If you need to rebuild the cluster from this copy, create a recovery plan. If the \
+                command refuses, it names each risk and how to resolve or accept it.";
+    let command = plan_command_with_flags(&quote_paths(inputs), &[]);
+    RepairStep::new(ActionId::CreateRecoveryPlan, Starts::NoServer, text).command(command)
+}
+
 /// Creates a plan from the checked servers alone, because the others are lost.
 pub(crate) fn create_plan_from_checked(inputs: &[PathBuf], flags: &PlanFlags) -> RepairStep {
     let text = format!("Create a recovery plan.{KEEP_LOST_MEMBERS}");
