@@ -92,19 +92,22 @@ impl StateSource {
         )?)
     }
 
-    /// Fails if the backup was selected from a directory in which the latest backup of another voter
-    /// is corrupt. Backups that cannot be read or chosen do not count, because the report says that
-    /// their servers were not checked.
-    pub(crate) fn refuse_corrupt_host_backups(&self) -> Result<(), Failure> {
+    /// Checks the latest backups of the other voters, if the backup was selected from a directory,
+    /// and returns their number. Backups that cannot be read or chosen do not count.
+    ///
+    /// # Errors
+    /// Fails if one of those backups is corrupt.
+    pub(crate) fn check_other_host_backups(&self) -> Result<usize, Failure> {
         let Some(directory) = &self.selected_from else {
-            return Ok(());
+            return Ok(0);
         };
         let Ok(selection) = backup::select(directory, None, None, Verification::ByCaller) else {
-            return Ok(());
+            return Ok(0);
         };
         if let Some(skipped) = selection.skipped_latest(&[SkipCause::Corrupt]) {
             return Err(skipped_backup_failure(skipped));
         }
+        let mut checked_count = 0;
         for path in selection
             .backups
             .iter()
@@ -115,12 +118,13 @@ impl StateSource {
                     if let Some(finding) = Validity::new(&verified.report.findings).corruption() {
                         return Err(unusable_backup(path, std::slice::from_ref(finding)));
                     }
+                    checked_count += 1;
                 }
                 Err(error) if error.is_corruption() => return Err(state_dir_failure(error)),
                 Err(_) => {}
             }
         }
-        Ok(())
+        Ok(checked_count)
     }
 
     /// Returns the directory that contains the state.

@@ -63,7 +63,9 @@ fn truncated_backup_of_any_host_fails_the_directory() {
     let state = create_test_cluster(dir.path());
     let archives = ["a", "b", "c"]
         .map(|id| back_up(&state.join(id), &dir.path().join("backups"), &["--archive"]));
-    run_line(dir.path(), "verify backups").expect_exit(0);
+    run_line(dir.path(), "verify backups")
+        .expect_exit(0)
+        .expect_in_stdout("3 backups");
     for archive in archives {
         let bytes = fs::read(&archive).unwrap();
         File::options()

@@ -28,6 +28,8 @@ pub(super) struct StateCheckOutcome<'a> {
     pub report: Report,
     /// Number of findings that `--ignore` removed.
     pub ignored_count: usize,
+    /// Number of other hosts' backups that were found intact, and are not part of the report.
+    pub other_backup_count: usize,
     pub diagnosis: Diagnosis,
     pub plan: RenderedPlan,
     /// The process that has the databases open.
@@ -47,6 +49,7 @@ impl StateCheckOutcome<'_> {
             self.diagnosis.repair(),
             self.verdict,
             self.live_state(),
+            self.other_backup_count,
         )
     }
 

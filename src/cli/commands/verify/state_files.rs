@@ -142,10 +142,11 @@ pub(super) fn check(
         Some(_) => DirectoryUse::Running,
         None => DirectoryUse::Unknown,
     };
+    let mut other_backup_count = 0;
     for source in &sources {
         source.compare_with_manifest(usage, &mut files)?;
         if files.counts().errors == 0 {
-            source.refuse_corrupt_host_backups()?;
+            other_backup_count += source.check_other_host_backups()?;
         }
     }
 
@@ -169,7 +170,10 @@ pub(super) fn check(
         .iter()
         .map(|source| source.display_path.clone())
         .collect();
-    let outcome = conclude(options, state, state_dirs, local, &clusters);
+    let outcome = StateCheckOutcome {
+        other_backup_count,
+        ..conclude(options, state, state_dirs, local, &clusters)
+    };
     if write == WriteOutput::Always || outcome.verdict != Verdict::Passed {
         write_outcome(options, format, &outcome)?;
     }
@@ -338,6 +342,7 @@ fn conclude<'a>(
         state_dirs,
         report,
         ignored_count,
+        other_backup_count: 0,
         diagnosis: state.diagnosis,
         plan,
         lock_holder: state.host.lock_holder,

@@ -191,6 +191,7 @@ impl Headline {
         repair: &Repair,
         verdict: Verdict,
         live: LiveState,
+        other_backup_count: usize,
     ) -> Headline {
         let word = result_word(report, verdict);
         if word != ResultWord::Failed
@@ -204,7 +205,12 @@ impl Headline {
 
         let rows = server_rows(report);
         let checked_count = report.nodes.len();
-        let checked = if rows.len() > checked_count {
+        let checked = if other_backup_count > 0 {
+            format!(
+                "{} backups checked (the latest is shown)",
+                other_backup_count + 1
+            )
+        } else if rows.len() > checked_count {
             format!("{checked_count} of {} servers checked", rows.len())
         } else {
             let servers = pluralize(checked_count as u64, "server", "servers");
@@ -391,6 +397,7 @@ mod tests {
                 diagnosis.repair(),
                 Verdict::Passed,
                 LiveState::from_status(&status),
+                0,
             );
             assert_eq!(
                 headline.word == ResultWord::Ok,
