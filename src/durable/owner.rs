@@ -8,7 +8,8 @@
 //! 3. The owner of the server to which the entry belongs, which `state::owner` chooses.
 //! 4. The owner of the output directory.
 //!
-//! Only root can give a file away, so the last two apply only to root.
+//! Only root can give a file away, so the last two apply only to root. For other users,
+//! `state::access` keeps the state accessible through its group.
 
 use std::collections::HashMap;
 use std::fs::Metadata;
@@ -50,6 +51,8 @@ pub(super) struct Owners {
     /// The owner of everything at or below each path. The longest path applies.
     by_path: HashMap<PathBuf, Owner>,
     of_directory: Option<Owner>,
+    /// Whether a user other than root may keep a copy that cannot get its original's owner.
+    pub(super) may_take_over_copies: bool,
 }
 
 impl Owners {
@@ -60,6 +63,7 @@ impl Owners {
             requested,
             by_path: HashMap::new(),
             of_directory: is_inherited.then_some(owner),
+            may_take_over_copies: false,
         })
     }
 
@@ -91,11 +95,13 @@ impl Owners {
         if current.as_ref().map(Owner::from_stat) == Some(owner) {
             return Ok(());
         }
+        let may_take_over =
+            self.may_take_over_copies && self.requested.is_none() && !geteuid().is_root();
         match disk.set_owner(entry, owner) {
             // The directory's owner is only a guess. Root in a container may lack CAP_CHOWN or a
             // mapping for that user, and must still be able to write to a shared directory.
             Err(Error::Io(error))
-                if required.is_none()
+                if (required.is_none() || may_take_over)
                     && matches!(
                         error.kind(),
                         ErrorKind::PermissionDenied

@@ -84,13 +84,19 @@ impl StagedTree {
         Ok(())
     }
 
+    /// Returns the paths of all files and directories, children before their parents.
+    pub(super) fn paths(&self) -> Result<Vec<PathBuf>, Error> {
+        let mut paths = Vec::new();
+        collect_paths(&self.top, Path::new(""), &mut paths)?;
+        Ok(paths)
+    }
+
     /// Syncs every file and directory in the tree, children before their parents.
     ///
     /// # Errors
     /// Fails with [`Error::Vanished`] if another program has removed something that was created.
     pub(super) fn sync(&self, disk: &mut Disk) -> Result<(), Error> {
-        let mut paths = Vec::new();
-        collect_paths(&self.top, Path::new(""), &mut paths)?;
+        let paths = self.paths()?;
         disk.sync_paths(&self.top, &paths)?;
         disk.sync_directory(&self.top)?;
 

@@ -96,6 +96,57 @@ impl Staging {
         self.new_tree.owners.set_default(path, owner)
     }
 
+    /// Returns whether an owner was passed to [`Root::open`].
+    pub(crate) fn has_requested_owner(&self) -> bool {
+        self.root.owner.is_some()
+    }
+
+    /// Returns the user to whom the file system gives new files. On a share, that need not be the
+    /// user of this process.
+    pub(crate) fn creator_uid(&self) -> Result<u32, IoError> {
+        Ok(self.stage.stat()?.st_uid)
+    }
+
+    /// Lets a user other than root own the copies of other users' files. The caller must keep the
+    /// copies accessible to those users.
+    pub(crate) fn allow_taking_over_copies(&mut self) {
+        self.new_tree.owners.may_take_over_copies = true;
+    }
+
+    /// Returns the files and directories that the commit will install, children before their parents.
+    pub(crate) fn new_paths(&self) -> Result<Vec<PathBuf>, Error> {
+        let mut paths = self.new_tree.paths()?;
+        paths.retain(|path| {
+            self.retained_dirs
+                .iter()
+                .all(|name| path != Path::new(name))
+        });
+        Ok(paths)
+    }
+
+    /// Sets the group of a staged path, and keeps its user.
+    pub(crate) fn set_group(&mut self, path: &Path, gid: u32) -> Result<(), Error> {
+        let (parent, name) = self.new_tree.top().open_parent(path)?;
+        if let Some(stat) = parent.lstat(name)?
+            && stat.st_gid != gid
+        {
+            let owner = Owner {
+                uid: stat.st_uid,
+                gid,
+            };
+            self.root
+                .disk
+                .set_owner(EntryRef::new(&parent, name), owner)?;
+        }
+        Ok(())
+    }
+
+    /// Sets the mode of a staged path, and keeps its owner.
+    pub(crate) fn set_mode_only(&mut self, path: &Path, mode: u32) -> Result<(), Error> {
+        let (parent, name) = self.new_tree.top().open_parent(path)?;
+        self.root.disk.set_mode(EntryRef::new(&parent, name), mode)
+    }
+
     /// Keeps the subdirectory `name` in place. From now on, a path that starts with `name` replaces
     /// an entry inside that subdirectory.
     ///
@@ -240,7 +291,13 @@ impl Staging {
         path: impl AsRef<Path>,
         original: &Metadata,
     ) -> Result<(), Error> {
-        self.set_attributes(path, original.mode(), Some(Owner::from_metadata(original)))
+        // The copy may belong to another user, as whom it must not be executed.
+        let mode = if original.is_dir() {
+            original.mode()
+        } else {
+            original.mode() & 0o777
+        };
+        self.set_attributes(path, mode, Some(Owner::from_metadata(original)))
     }
 
     /// Syncs the stage, recovers interrupted replacements, writes the journal, and swaps the

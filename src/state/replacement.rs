@@ -4,18 +4,22 @@
 //! 2. [`Replacement`] locks them, and recovers any interrupted replacement.
 //! 3. [`Stage`] collects the new files and commits them atomically. Dropping it discards them.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use rustix::process::geteuid;
+
+use super::access::Sharing;
 use super::copy::{CopiedAs, visit_state_files};
 use super::dir::{self, StateDir, is_backup, parent_and_name};
 use super::fingerprint::StateFingerprint;
 use super::lock::{StateLock, lock};
 use super::owner::{cluster_owner, restored_owner, server_owner};
-use super::path_kind::{SALVAGE_FILE, is_raft_storage};
+use super::path_kind::{PathKind, SALVAGE_FILE, is_raft_storage};
 use super::replacement_record::{
     OldEntry, Operation, ReplacedEntry, ReplacementRecord, RootKind, ServerRecord, is_replaced_by,
 };
@@ -292,6 +296,9 @@ impl Replacement {
     }
 
     /// Creates the staging area for the new state.
+    ///
+    /// # Errors
+    /// Fails if this user cannot write state that op-conductor could open.
     pub(crate) fn stage(self) -> Result<Stage, durable::Error> {
         let Replacement {
             targets,
@@ -309,13 +316,19 @@ impl Replacement {
         if let Some(owner) = cluster_owner(&targets.root, &dirs) {
             files.set_default_owner(PathBuf::new(), owner);
         }
+        let mut sharing = BTreeMap::new();
         for (name, dir) in targets.names.iter().zip(&dirs) {
+            sharing.insert(targets.path(name, ""), Sharing::choose(&files, dir)?);
             if let Some(owner) = server_owner(dir) {
                 files.set_default_owner(targets.path(name, ""), owner);
             }
         }
+        if sharing.values().all(|users| *users != Sharing::OwnerOnly) {
+            files.allow_taking_over_copies();
+        }
         Ok(Stage {
             files,
+            sharing,
             targets,
             locks,
             recovered,
@@ -341,6 +354,8 @@ fn wait_until_no_writer(dirs: &[StateDir], deadline: Instant) -> Result<(), dir:
 pub(crate) struct Stage {
     /// The staged files, by their paths relative to the root.
     pub files: Staging,
+    /// The sharing of each server, by the path of its directory in `files`.
+    sharing: BTreeMap<PathBuf, Sharing>,
     targets: ReplacementTargets,
     locks: ServerLocks,
     recovered: Vec<Recovery>,
@@ -440,6 +455,49 @@ impl Stage {
         })
     }
 
+    /// Gives the staged state the groups and modes with which op-conductor keeps its access.
+    fn keep_accessible(&mut self, operation: Operation) -> Result<(), durable::Error> {
+        // An undo brings back the old modes and, if root runs it, the old owners.
+        let is_undo = operation == Operation::Undo;
+        if is_undo && geteuid().is_root() {
+            return Ok(());
+        }
+        for path in self.files.new_paths()? {
+            let Some(sharing) = self.sharing_of(&path) else {
+                continue;
+            };
+            let replaced = if is_undo {
+                None
+            } else {
+                self.files
+                    .root()
+                    .locate_after_recovery(&path.to_string_lossy())
+                    .metadata()
+                    .ok()
+            };
+            sharing.apply(&mut self.files, &path, replaced.as_ref())?;
+        }
+        Ok(())
+    }
+
+    /// Returns the sharing of a staged path, unless neither op-conductor nor its start check needs it.
+    fn sharing_of(&self, path: &Path) -> Option<Sharing> {
+        if path == CLUSTER_FILE {
+            return Some(
+                self.sharing
+                    .values()
+                    .next()
+                    .copied()
+                    .unwrap_or(Sharing::OwnerOnly),
+            );
+        }
+        let (server_dir, sharing) = path
+            .ancestors()
+            .find_map(|dir| self.sharing.get_key_value(dir))?;
+        let kind = PathKind::from_path(path.strip_prefix(server_dir).ok()?);
+        (kind.is_state_file() || kind.is_state_directory()).then_some(*sharing)
+    }
+
     /// Discards the staged files. Returns the interrupted replacements that were recovered before
     /// staging.
     pub(crate) fn abort(self) -> Vec<Recovery> {
@@ -459,6 +517,7 @@ impl Stage {
                 recovered: self.abort(),
             });
         }
+        self.keep_accessible(operation)?;
         let Committed {
             replaced,
             recovered,

@@ -230,3 +230,83 @@ fn root_without_capabilities_is_told_how_to_restore() {
         .expect_in_stderr("--owner 0:0");
     host.expect(0, &format!("{restore} --owner 0:0"));
 }
+
+/// Runs the program as another member of the service user's group.
+const AS_MEMBER: &str = "setpriv --reuid 4712 --regid 4712 --groups 4711 ./tool";
+
+/// The commands that replace the state of [`shared_host`].
+const REPLACING_COMMANDS: [&str; 6] = [
+    "generate $CLUSTER --force --initial-term 5",
+    "restore old state --force",
+    "restore old state/a --node a --force",
+    "recover apply plan --state-dir state",
+    "compact state --in-place",
+    "salvage state/a --in-place",
+];
+
+/// Returns a host with a backup and a plan, whose state `owner` has since shared as `fsGroup` does.
+fn shared_host(owner: &str) -> Host {
+    let host = Host::new();
+    host.expect(
+        0,
+        &format!(
+            "./tool backup state old; ./tool recover plan state --output plan --allow RECOVER-001
+         chmod -R a+rX old plan; chown -R {owner} state; chmod -R g=u,o= state
+         chmod g+s state state/*/"
+        ),
+    );
+    host
+}
+
+#[track_caller]
+fn assert_service_user_can_write(host: &Host, context: &str) {
+    let denied = host.run(
+        "setpriv --reuid 4711 --regid 4711 --clear-groups \
+         find state/* -name '.*' -prune -o ! -writable -print",
+    );
+    assert_eq!(denied.expect_exit(0).stdout, "", "{context}");
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn state_that_is_shared_through_its_group_stays_usable() {
+    for (owner, program) in [("4711:4711", AS_MEMBER), ("0:4711", "./tool")] {
+        for command in REPLACING_COMMANDS {
+            let host = shared_host(owner);
+            let line = format!("{program} {command} --json");
+            let result = host.run(&line).expect_exit(0).json();
+            assert_service_user_can_write(&host, &line);
+            let modes = host.run("stat -c %a state/a state/a/raft-log.db");
+            assert_eq!(modes.stdout, "2770\n660\n", "{line}");
+
+            let point = result["replaced"].as_str().unwrap();
+            host.expect(0, &format!("{program} restore {point} --force"));
+            assert_service_user_can_write(&host, &format!("undo of {line}"));
+        }
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn member_of_the_group_fills_an_empty_volume_for_the_service_user() {
+    for command in ["restore old state --force", "recover apply plan state"] {
+        let host = shared_host("0:4711");
+        host.expect(0, &format!("rm -r state/*; {AS_MEMBER} {command}"));
+        assert_service_user_can_write(&host, command);
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn user_outside_the_group_replaces_only_databases_that_everybody_may_write() {
+    for command in REPLACING_COMMANDS {
+        let host = shared_host("4711:4711");
+        host.expect(0, "chmod -R o+r state; chmod 777 state state/*/");
+        let line = format!("setpriv --reuid 4712 --regid 4712 --clear-groups ./tool {command}");
+        host.run(&line).expect_exit(2).expect_in_stderr("as root");
+        assert_eq!(host.run("find state ! -uid 4711").stdout, "", "{command}");
+
+        host.expect(0, &format!("chmod -R o+w state; {line}"));
+        assert_service_user_can_write(&host, command);
+    }
+}

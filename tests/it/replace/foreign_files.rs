@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::{Fixture, has_note_about};
 use crate::backup::{create_fifo, permission_bits};
 use crate::common::state::read_file_tree;
+use crate::restore::restore;
 
 /// Returns the inode number of `path`, without following a link.
 fn inode(path: &Path) -> u64 {
@@ -78,9 +79,13 @@ fn foreign_files_are_neither_discarded_nor_restored() {
     assert!(has_note_about(&stderr, "a/helper"), "{stderr}");
     assert!(stderr.contains("a/jwt.hex"), "{stderr}");
     assert!(!fixture.state.join("a/helper").exists());
-    let first_file = fixture
-        .state
-        .join(document["files"][0]["path"].as_str().unwrap());
+
+    // The recorded mode applies where no file is replaced.
+    let empty = fixture.path("empty");
+    restore(&backup, &empty, &["--force"]).expect_exit(0);
+    let first_path = document["files"][0]["path"].as_str().unwrap();
+    assert_eq!(permission_bits(&fixture.state.join(first_path)) & 0o7077, 0);
+    let first_file = empty.join(first_path);
     assert_eq!(
         permission_bits(&first_file),
         0o777,
