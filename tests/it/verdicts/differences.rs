@@ -47,10 +47,20 @@ pub(super) const DIFFERENCES: &[Difference] = &[
                  transaction that Raft would not make, prevents that proof but not a start",
     },
     Difference {
-        states: &["CLUSTER-027", "CLUSTER-028"],
+        states: &["CLUSTER-027"],
         applies_to: |answer| answer.is_valid && answer.is_about_backup(),
         reason: "`verify` requires a quorum if it is given several servers, but a backup of any \
                  servers is valid",
+    },
+    Difference {
+        states: &["CLUSTER-028"],
+        applies_to: |answer| {
+            ["directory", "archive"].contains(&answer.form)
+                && answer.command == "verify"
+                && !answer.is_valid
+        },
+        reason: "`verify` recognizes a leftover copy only in a storage directory. In a backup, the \
+                 copy counts as a second server, so `verify` requires a quorum",
     },
     Difference {
         states: &["NODE-027"],
