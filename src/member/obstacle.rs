@@ -205,9 +205,9 @@ impl Obstacle {
                  run `member transfer` with the id of a server whose settings are right"
             }
             Obstacle::NoFollowerAtHead(_) => {
-                "run `replay --watch` on the followers' hosts, and repeat this command. Then \
-                 check that the leader's op-node has peers, and the right --p2p.sequencer.key or \
-                 remote signer"
+                "make sure that `replay --watch` runs on the followers' hosts, and repeat this \
+                 command. Then check that the leader's op-node has peers, and the right \
+                 --p2p.sequencer.key or remote signer"
             }
             Obstacle::ListedAsNonvoter(_) => "use `member add --nonvoter`, or correct the file",
             Obstacle::UncertainIdentity(_) => {

@@ -2,10 +2,12 @@
 //! tests/it/cluster_simulation runs it under random faults.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 
 use serde_json::{Value, json};
 
-use crate::common::command::run_in;
+use crate::common::command::{command, run_in};
 use crate::common::output::RunOutput;
 use crate::common::simulated_cluster::{Call, Interference, Layout, Process};
 use crate::common::strict_schema;
@@ -220,6 +222,32 @@ fn drain_blames_a_leader_that_publishes_nothing_and_names_replay() {
     assert_eq!(report["reason"], "blocks_not_propagating", "{report}");
     assert!(report["hint"].as_str().unwrap().contains("`replay"));
     assert_eq!(site.change_count(), 0);
+}
+
+#[test]
+fn transfer_from_a_leader_that_publishes_nothing_waits_for_the_target() {
+    let site = site_without_stray_server();
+    {
+        let world = &mut site.cluster.state().world;
+        world.servers[0].node.flags.has_signing_key = false;
+        world.advance(10_000);
+    }
+    let line = "member transfer b --members config.toml --timeout 10s --wait 3m --dry-run";
+    let mut transfer = command(site.dir.path(), &Vec::from_iter(line.split(' ')));
+    let mut child = transfer
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut progress = BufReader::new(child.stderr.take().unwrap()).lines();
+    let has_waited = progress.any(|line| line.unwrap().starts_with("waiting"));
+
+    // From now on, b gets the blocks from another source, and c stays behind.
+    site.cluster.state().after_tick = Some(Box::new(|world| {
+        world.servers[1].node.head = world.servers[0].node.head;
+    }));
+    assert!(child.wait().unwrap().success());
+    assert!(has_waited);
 }
 
 /// Returns a healthy site, in which d is down and no health check causes a transfer.

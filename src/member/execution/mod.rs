@@ -40,8 +40,6 @@ const MAX_ATTEMPTS: usize = 3;
 const PROCESS_START_TIME: Duration = Duration::from_secs(5);
 /// The time for which a target is given to import the leader's head.
 const IMPORT_TIME: Duration = Duration::from_secs(10);
-/// The time for which the watchers are given to supply the head of a leader that publishes nothing.
-const REPLAY_TIME: Duration = Duration::from_secs(30);
 /// The number of block times within which a new leader must produce a block. Leadership must be back
 /// before the health check fails, because op-conductor's own transfer would cross the return.
 const TAKEOVER_BLOCK_COUNT: u32 = 3;
@@ -194,7 +192,13 @@ pub(crate) fn run(
     let mut awaited = None;
     loop {
         run.watch_takeover();
-        let result = match run.connection.observe(None) {
+        // A follower that depends on its watcher is up to date only just after each replay.
+        let observed = if matches!(awaited, Some(Obstacle::NoFollowerAtHead(_))) {
+            run.connection.observe_briefly()
+        } else {
+            run.connection.observe(None)
+        };
+        let result = match observed {
             Ok(observations) => run.advance(&observations),
             Err(error) if run.report.calls.is_empty() => return Err(error),
             Err(_) => Err(Obstacle::NoLeader),
@@ -307,7 +311,7 @@ impl Run<'_> {
                 self.task.wait.min(PROCESS_START_TIME)
             }
             Obstacle::LacksLeaderHead { .. } => self.task.wait.min(IMPORT_TIME),
-            Obstacle::NoFollowerAtHead(_) => self.task.wait.min(REPLAY_TIME),
+            Obstacle::NoFollowerAtHead(_) => self.task.wait,
             Obstacle::OtherFollower(_) => self.task.wait.min(REMOVAL_TIME),
             _ => Duration::ZERO,
         }

@@ -106,6 +106,22 @@ impl Connection {
 
     /// Watches the cluster until it is healthy or its problems have lasted, but not beyond `deadline`.
     pub(crate) fn observe(&mut self, deadline: Option<Instant>) -> Result<Observations, NoCluster> {
+        self.observe_with(CheckRequest {
+            deadline,
+            ..CheckRequest::default()
+        })
+    }
+
+    /// Takes a single complete sample of an advancing chain, for a caller that waits for a short
+    /// moment without a problem.
+    pub(crate) fn observe_briefly(&mut self) -> Result<Observations, NoCluster> {
+        self.observe_with(CheckRequest {
+            expects_problems: true,
+            ..CheckRequest::default()
+        })
+    }
+
+    fn observe_with(&mut self, request: CheckRequest<'_>) -> Result<Observations, NoCluster> {
         // The processes are discovered again, because a local op-conductor may have finished its
         // start since the last observation.
         let processes = Processes::for_discovery();
@@ -115,8 +131,7 @@ impl Connection {
 
         let request = CheckRequest {
             takeover: Takeover::Transfer,
-            deadline,
-            ..CheckRequest::default()
+            ..request
         };
         let observed = observe_clusters(
             &self.targets,

@@ -25,6 +25,8 @@ pub(crate) struct CheckRequest<'a> {
     /// The time from which the latest sample is the result, even if it is not conclusive. With a
     /// deadline, the execution clients are not probed, because one that hangs would outlast it.
     pub deadline: Option<Instant>,
+    /// Whether the problems of an advancing chain count at once, without a wait to see if they last.
+    pub expects_problems: bool,
     /// This is called after each sample but the last.
     pub on_progress: &'a (dyn Fn(&Awaited) + Sync),
 }
@@ -35,6 +37,7 @@ impl Default for CheckRequest<'_> {
             goal: Goal::default(),
             takeover: Takeover::Failover,
             deadline: None,
+            expects_problems: false,
             on_progress: &|_| {},
         }
     }
@@ -73,6 +76,13 @@ pub(super) fn watch_status(
                     break observations;
                 }
                 is_repeating_diagnosis = true;
+            }
+            Decision::SampleAgain(Awaited::Confirmation(_))
+                if request.expects_problems
+                    && observations.chain.progress == ChainProgress::Advancing =>
+            {
+                sampler.diagnose(&mut observations);
+                break observations;
             }
             Decision::SampleAgain(awaited) => {
                 (request.on_progress)(&awaited);
