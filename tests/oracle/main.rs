@@ -31,6 +31,8 @@ mod curl_proxy_rules;
 mod devnet;
 mod differential;
 mod explain_log_messages;
+#[cfg(target_os = "linux")]
+mod failover_rehearsal;
 mod fsync_order;
 mod gate;
 mod gate_backups;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::rpc;
+use super::{rpc, wait_for};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -29,6 +29,11 @@ pub(crate) struct BlockMonitor {
 impl BlockMonitor {
     /// Starts to monitor the execution client on `host`.
     pub(crate) fn start(host: &str) -> BlockMonitor {
+        BlockMonitor::start_with_interval(host, POLL_INTERVAL)
+    }
+
+    /// Starts a monitor that polls at `interval`. A test that measures no time can poll rarely.
+    pub(crate) fn start_with_interval(host: &str, interval: Duration) -> BlockMonitor {
         let monitor = BlockMonitor {
             url: rpc::execution_url(host),
             arrivals: Arc::default(),
@@ -49,7 +54,7 @@ impl BlockMonitor {
                         });
                 }
                 drop(arrivals);
-                std::thread::sleep(POLL_INTERVAL);
+                std::thread::sleep(interval);
             }
         });
         monitor
@@ -84,6 +89,16 @@ impl BlockMonitor {
     pub(crate) fn assert_no_block_lost(&self) {
         for (number, arrival) in &*self.arrivals.lock().unwrap() {
             let block = rpc::get_block(&self.url, &format!("{number:#x}")).unwrap();
+            assert_eq!(block["hash"], arrival.hash, "block {number}");
+        }
+    }
+
+    /// Asserts that the execution client at `url` has or receives every block that was observed.
+    pub(crate) fn assert_blocks_kept_by(&self, url: &str) {
+        for (number, arrival) in &*self.arrivals.lock().unwrap() {
+            let block = wait_for(&format!("block {number} at {url}"), || {
+                rpc::get_block(url, &format!("{number:#x}")).filter(Value::is_object)
+            });
             assert_eq!(block["hash"], arrival.hash, "block {number}");
         }
     }

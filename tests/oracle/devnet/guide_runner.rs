@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use super::hosts::host_name;
 use super::{Devnet, SERVERS, TIMEOUT, rpc, wait_for};
 use crate::common::output::Capture;
 use crate::common::program::{launcher, search_path};
@@ -14,8 +15,9 @@ use crate::common::program::{launcher, search_path};
 pub(crate) const OPERATIONS_GUIDE: &str = include_str!("../../../docs/guides/operations.md");
 const MONITORING_GUIDE: &str = include_str!("../../../docs/guides/monitoring.md");
 
-/// A shell function that stands in for `ssh`. It prints its host, and waits for a line on stdin.
-const SSH_FUNCTION: &str = "ssh() { echo \"ssh $1\"; read -r reply; }\n";
+/// A shell function that stands in for `ssh`. It prints its arguments, and reads its exit status
+/// from stdin.
+const SSH_FUNCTION: &str = "ssh() { echo \"ssh $*\"; read -r reply; return \"$reply\"; }\n";
 
 /// A script that stands in for `systemctl` and for the long-running programs. It appends its host,
 /// name and arguments to the file `$STARTED`, so that the runner can start or stop the real program
@@ -110,6 +112,14 @@ fn text_between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
     rest.split(end).next()
 }
 
+/// The result of shell commands. The default is a success without output.
+#[derive(Default)]
+pub(crate) struct ShellOutput {
+    pub(crate) exit_code: i32,
+    /// Both stdout and stderr.
+    pub(crate) text: String,
+}
+
 /// Runs the code blocks of a guide on a devnet, as a reader of the guide would.
 pub(crate) struct GuideRunner {
     pub(crate) devnet: Devnet,
@@ -118,6 +128,14 @@ pub(crate) struct GuideRunner {
 }
 
 impl GuideRunner {
+    /// Creates a runner for a devnet whose programs the caller starts.
+    pub(crate) fn new(devnet: Devnet) -> GuideRunner {
+        GuideRunner {
+            devnet,
+            preamble: String::new(),
+        }
+    }
+
     /// Starts a devnet in the state that the migration guide assumes: server 0 is the only
     /// sequencer, and no op-conductor is running.
     pub(crate) fn start(migration_guide: &str) -> GuideRunner {
@@ -156,8 +174,30 @@ impl GuideRunner {
     /// `restart` is called with a server's host in place of each `ssh` command.
     pub(crate) fn run_rolling_restart(&mut self, mut restart: impl FnMut(&mut Devnet, &str)) {
         let commands = code_blocks(OPERATIONS_GUIDE, "Restart or upgrade the servers")[0].commands;
+        let output = self.run_with_ssh(commands, |devnet, server, _| {
+            let host = devnet.host(server);
+            restart(devnet, &host);
+            ShellOutput::default()
+        });
+        assert_eq!(output.exit_code, 0);
+        // The loop exits with 0 even if it ends early.
+        let healthy_count = output
+            .text
+            .lines()
+            .filter(|line| line.starts_with("HEALTHY"))
+            .count();
+        assert_eq!(healthy_count, SERVERS.len(), "{}", self.devnet.log_tails());
+    }
+
+    /// Runs `commands` once, and returns their output even if they fail. `ssh` is called with the
+    /// server and the remote command in place of each `ssh` command.
+    pub(crate) fn run_with_ssh(
+        &mut self,
+        commands: &str,
+        mut ssh: impl FnMut(&mut Devnet, usize, &str) -> ShellOutput,
+    ) -> ShellOutput {
         let mut shell = self
-            .shell_command(None, &format!("{SSH_FUNCTION}{commands}"))
+            .shell_command(None, &format!("exec 2>&1\n{SSH_FUNCTION}{commands}"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -165,21 +205,23 @@ impl GuideRunner {
         let mut stdin = shell.stdin.take().unwrap();
         let stdout = BufReader::new(shell.stdout.take().unwrap());
 
-        let mut healthy_count = 0;
+        let mut text = String::new();
         for line in stdout.lines() {
             let line = line.unwrap();
             println!("{line}");
-            if let Some(number) = line.strip_prefix("ssh sequencer-") {
-                let host = self.devnet.host(number.parse::<usize>().unwrap() - 1);
-                restart(&mut self.devnet, &host);
-                writeln!(stdin).unwrap();
-            } else if line.starts_with("HEALTHY") {
-                healthy_count += 1;
-            }
+            let Some(arguments) = line.strip_prefix("ssh sequencer-") else {
+                text += &format!("{line}\n");
+                continue;
+            };
+            let (number, command) = arguments.split_once(' ').unwrap();
+            let server = number.parse::<usize>().unwrap() - 1;
+            let output = ssh(&mut self.devnet, server, command);
+            print!("{}", output.text);
+            text += &output.text;
+            writeln!(stdin, "{}", output.exit_code).unwrap();
         }
-        assert!(shell.wait().unwrap().success());
-        // The loop exits with 0 even if it ends early.
-        assert_eq!(healthy_count, SERVERS.len(), "{}", self.devnet.log_tails());
+        let exit_code = shell.wait().unwrap().code().unwrap();
+        ShellOutput { exit_code, text }
     }
 
     /// Runs all code blocks in a section of `guide`.
@@ -263,13 +305,13 @@ impl GuideRunner {
         command
     }
 
-    /// Replaces the host names of the guides with the devnet's addresses.
+    /// Replaces the host names of the guides with the devnet's addresses, unless they resolve.
     fn replace_host_names(&self, mut text: String) -> String {
+        if self.devnet.profile.has_separate_hosts {
+            return text;
+        }
         for server in SERVERS {
-            text = text.replace(
-                &format!("seq-{}.example", server + 1),
-                &self.devnet.host(server),
-            );
+            text = text.replace(&host_name(server), &self.devnet.host(server));
         }
         text
     }

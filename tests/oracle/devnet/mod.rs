@@ -1,13 +1,15 @@
 //! A local OP Stack chain of three servers that run unmodified op-node and op-conductor processes,
 //! and the execution client of a [`Profile`].
 //!
-//! Each server has its own loopback address, so that all programs can use their usual ports.
+//! Each server has its own loopback address or network namespace, so that all programs can use
+//! their usual ports.
 
 mod batcher;
 pub(crate) mod block_monitor;
 mod disk;
 pub(crate) mod execution_client;
 pub(crate) mod guide_runner;
+pub(crate) mod hosts;
 pub(crate) mod namespace;
 pub(crate) mod profile;
 pub(crate) mod rpc;
@@ -25,6 +27,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use self::disk::Disk;
+use self::hosts::HostNamespaces;
 use self::profile::{Profile, SyncMode};
 
 /// The time within which a program starts, even on a busy host.
@@ -37,6 +40,8 @@ pub(crate) const SERVERS: [usize; 3] = [0, 1, 2];
 const SUBNET: &str = "127.1.1";
 /// The first three octets of the Raft addresses, if the profile separates them.
 const RAFT_SUBNET: &str = "127.1.2";
+/// The first three octets of all addresses, if the profile has separate hosts.
+const BRIDGE_SUBNET: &str = "10.1.1";
 
 /// An upper bound on how long before its timestamp a block is published.
 const PUBLICATION_MARGIN: Duration = Duration::from_secs(1);
@@ -55,6 +60,8 @@ pub(crate) struct Devnet {
     pub(crate) profile: Profile,
     /// The disks by their mount points in `dir`. They must be dropped before that directory.
     disks: BTreeMap<String, Disk>,
+    /// The namespaces of each host, if the profile has separate hosts.
+    host_namespaces: BTreeMap<String, HostNamespaces>,
     dir: TempDir,
     /// The running programs, by host and program name.
     processes: BTreeMap<(String, String), RunningProgram>,
@@ -90,12 +97,16 @@ impl Devnet {
         let mut devnet = Devnet {
             profile,
             disks: BTreeMap::new(),
+            host_namespaces: BTreeMap::new(),
             dir: tempfile::tempdir().unwrap(),
             processes: BTreeMap::new(),
             traffic_token: Arc::default(),
         };
         if profile.loses_page_cache {
             devnet.mount_disks();
+        }
+        if profile.has_separate_hosts {
+            devnet.create_hosts();
         }
 
         let genesis = Genesis::now();
@@ -239,13 +250,21 @@ impl Devnet {
         self.path().join(format!("{host}-{program}.log"))
     }
 
+    fn subnet(&self) -> &'static str {
+        if self.profile.has_separate_hosts {
+            BRIDGE_SUBNET
+        } else {
+            SUBNET
+        }
+    }
+
     fn l1_host(&self) -> String {
-        format!("{SUBNET}.9")
+        format!("{}.9", self.subnet())
     }
 
     /// Returns the IP address of the server with this zero-based index.
     pub(crate) fn host(&self, server: usize) -> String {
-        format!("{SUBNET}.{}", 10 + server)
+        format!("{}.{}", self.subnet(), 10 + server)
     }
 
     /// Returns the zero-based index of the server on `host`.
@@ -341,9 +360,9 @@ impl Devnet {
             .append(true)
             .open(self.log_path(host, program))
             .unwrap();
-        let child = Command::new(program_path(program))
+        let child = self
+            .command_on(host, program_path(program))
             .args(flags)
-            .current_dir(self.home_dir(host))
             .env_clear()
             // Make op-conductor take snapshots within seconds instead of hours.
             .env("OP_CONDUCTOR_RAFT_SNAPSHOT_INTERVAL", "1s")
@@ -359,6 +378,7 @@ impl Devnet {
             .stderr(log)
             .spawn()
             .unwrap();
+        self.hide_from_other_hosts(host, &child);
         self.processes.insert(
             (host.to_owned(), program.to_owned()),
             RunningProgram {
@@ -378,6 +398,14 @@ impl Devnet {
             println!("{program} on {host} has exited, and is restarted");
             self.start_program(&host, &program, &process.flags);
         }
+    }
+
+    /// Returns whether a program was started, and has neither exited nor been stopped.
+    pub(crate) fn is_running(&mut self, host: &str, program: &str) -> bool {
+        let process = self
+            .processes
+            .get_mut(&(host.to_owned(), program.to_owned()));
+        process.is_some_and(|process| process.child.try_wait().unwrap().is_none())
     }
 
     /// Returns the flags with which a running program was started.
@@ -461,7 +489,7 @@ pub(crate) fn split_flags(line: &str) -> Vec<String> {
 }
 
 /// Adds the flag `name=value`, in place of any other value.
-fn set_flag(flags: &mut Vec<String>, name: &str, value: &str) {
+pub(crate) fn set_flag(flags: &mut Vec<String>, name: &str, value: &str) {
     flags.retain(|flag| flag.split('=').next() != Some(name));
     flags.push(format!("{name}={value}"));
 }

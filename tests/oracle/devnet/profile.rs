@@ -29,6 +29,9 @@ pub(crate) struct Profile {
     pub(crate) has_batcher: bool,
     /// Whether Raft listens on another IP address than RPC, as with two Kubernetes Services.
     pub(crate) has_separate_raft_address: bool,
+    /// Whether each server has its own network namespace, firewall and host name. This cannot be
+    /// combined with a separate Raft address or with the loss of the page cache.
+    pub(crate) has_separate_hosts: bool,
     /// Whether op-conductor runs with `--paused`.
     pub(crate) starts_paused: bool,
     /// Whether the service manager stops op-node when its execution client exits.
@@ -54,6 +57,7 @@ impl Profile {
         has_rollup_boost: false,
         has_batcher: false,
         has_separate_raft_address: false,
+        has_separate_hosts: false,
         starts_paused: false,
         stops_node_with_client: false,
         loses_page_cache: false,
