@@ -258,6 +258,10 @@ fn can_stop(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
 
 /// Returns whether resuming an op-conductor neither abandons blocks nor halts a running chain.
 fn can_resume(view: &ClusterView<'_>, status: &ClusterStatus, server: &ServerObservation) -> bool {
+    // This op-conductor would start and stop the sequencer of another server.
+    if server.shared_op_node.is_some() {
+        return false;
+    }
     if view.is_leader_sequencing() != Some(true) {
         // The server may start on its own head, if Raft lacks the later blocks too.
         return !view.is_behind(server);
@@ -318,6 +322,7 @@ fn does_leader_continue_without(view: &ClusterView<'_>, server: &ServerObservati
             && leader.is_sequencing() == Some(true)
             && !leader.has_failed_backend()
             && !leader.has_wrong_url
+            && !view.may_use_leaders_op_node(server)
     })
 }
 

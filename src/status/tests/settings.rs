@@ -2,9 +2,12 @@
 
 use super::builder::{Cluster, check, ids};
 use crate::status::cluster_status::State;
-use crate::status::next_step::{Action, Dependency, Runbook};
+use crate::status::cluster_view::ClusterView;
+use crate::status::next_step::{Action, Dependency, Runbook, is_safe};
 use crate::status::notes::{Note, find_notes};
-use crate::status::observation::{AddressConflict, AnnouncedAddress, BackendHost, NodeApi};
+use crate::status::observation::{
+    AddressConflict, AnnouncedAddress, BackendHost, NodeApi, SharedOpNode,
+};
 
 fn without_conductor_flag(cluster: Cluster) -> Cluster {
     cluster.op_node("b", |op_node| op_node.is_conductor_enabled = Some(false))
@@ -51,6 +54,27 @@ fn sequencer_that_may_be_the_leaders_is_not_stopped() {
             .server("b", |server| server.op_node_host = Some(host))
             .assert_state(State::SplitBrain, &["multiple_sequencers"])
             .assert_step(action);
+    }
+}
+
+#[test]
+fn follower_that_may_control_the_leaders_op_node_is_not_resumed() {
+    let paused = Cluster::healthy().on_host("b").paused(&["b"]);
+    let shared = paused.clone().server("b", |server| {
+        server.shared_op_node = Some(SharedOpNode::SameEndpoint("a".to_owned()));
+    });
+    let own = paused.sequencing("b", Some(true));
+    let separate = own.clone().server("b", |server| {
+        server.op_node_host = Some(BackendHost::Separate)
+    });
+    separate.assert_step(check(&["b"], Dependency::OpNodeUrl));
+
+    let resume = Action::ResumeConductors {
+        servers: ids(&["b"]),
+    };
+    for (cluster, expected) in [(own, true), (separate, false), (shared, false)] {
+        let view = ClusterView::new(&cluster.0);
+        assert_eq!(is_safe(&view, &cluster.status(), &resume), expected);
     }
 }
 
