@@ -43,7 +43,11 @@ fn may_leader_report_old_head(view: &ClusterView<'_>) -> bool {
     let Some(leader) = view.leader else {
         return false;
     };
-    view.sequences_without_derivation()
+    leader
+        .op_node
+        .status()
+        .is_some_and(|op_node| op_node.is_rewinding)
+        && leader.is_sequencing() == Some(true)
         && !leader.has_failed_backend()
         && (!view.is_advancing() || view.is_behind(leader))
 }
@@ -64,7 +68,7 @@ mod tests {
     fn halt_before_derivation_stays_a_halt_but_advises_a_wait() {
         let stalled = Cluster::healthy().progress(ChainProgress::Stalled);
         assert_eq!(reason(&stalled), None);
-        let starting = stalled.op_node("a", |op_node| op_node.is_before_derivation = true);
+        let starting = stalled.op_node("a", |op_node| op_node.is_rewinding = true);
         starting.assert_state(State::Halted, &["chain_halted"]);
         assert_eq!(reason(&starting), Some(WaitReason::OldHead));
         assert_eq!(reason(&starting.halted()), None);

@@ -432,6 +432,8 @@ pub(crate) struct OpNodeObservation {
     /// Whether derivation from L1 has not begun since op-node's start. With execution-layer sync,
     /// it begins after the first sync, with a walk back to the safe head that prevents sequencing.
     pub is_before_derivation: bool,
+    /// Whether `current_l1` is zero, as it is until op-node has rewound its derivation pipeline.
+    pub is_rewinding: bool,
     /// The responding server's time, in seconds since the Unix epoch.
     pub clock: Option<i64>,
     pub is_sequencing: Option<bool>,

@@ -128,6 +128,7 @@ fn decode_op_node(response: &BatchResponse, program: NodeProgram) -> Option<OpNo
         is_before_derivation: [derived_head, status.current_l1]
             .iter()
             .all(|block| block.is_some_and(|block| !is_set(&block))),
+        is_rewinding: status.current_l1.is_some_and(|block| !is_set(&block)),
         clock: response.clock,
         is_conductor_enabled: response.result(Query::ConductorEnabled),
         is_sequencing: response.result(Query::SequencerActive),
