@@ -187,16 +187,13 @@ fn merge_into_finding(kind: RegressionKind, regressions: &[Regression]) -> Optio
         .collect();
     servers.dedup();
 
-    let message = format!(
-        "{} would {}",
-        servers.join(", "),
-        describe_loss(kind, current, restored)
-    );
-    let finding = Finding::error(kind.finding_id(), message);
-    match servers.as_slice() {
-        [only] => Some(finding.in_node(only)),
-        _ => Some(finding),
-    }
+    let id = kind.finding_id();
+    let loss = describe_loss(kind, current, restored);
+    let finding = match servers.as_slice() {
+        [only] => Finding::error(id, format!("the server would {loss}")).in_node(only),
+        _ => Finding::error(id, format!("{} would {loss}", servers.join(", "))),
+    };
+    Some(finding)
 }
 
 /// Completes the sentence "the servers would ...", and adds the consequence.

@@ -303,8 +303,7 @@ pub(crate) fn all_findings_text<'a>(findings: impl IntoIterator<Item = &'a Findi
 pub(crate) fn finding_text(finding: &Finding) -> String {
     let mut headline = format!("{}[{}]: ", finding.severity, finding.id);
     let location = finding.place.to_string();
-    let is_subject_of_message = finding.message.starts_with(&format!("{location} would "));
-    if !location.is_empty() && !is_subject_of_message {
+    if !location.is_empty() {
         // The message about a page begins with that page, which continues the location.
         let separator = if finding.place.page.is_some() {
             ", "
