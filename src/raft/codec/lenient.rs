@@ -276,8 +276,8 @@ impl<'de> Visitor<'de> for ValueVisitor {
         Ok(Value::Bytes(bytes))
     }
 
-    fn visit_borrowed_str<E>(self, into_string: &'de str) -> Result<Value<'de>, E> {
-        Ok(Value::Bytes(into_string.as_bytes()))
+    fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Value<'de>, E> {
+        Ok(Value::Bytes(text.as_bytes()))
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(
