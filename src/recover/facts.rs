@@ -74,6 +74,7 @@ pub struct Position {
 
 /// A block in a server's log or snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct StoredBlock {
     /// The block number.
     pub number: u64,

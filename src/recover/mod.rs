@@ -72,7 +72,7 @@ pub use apply::{
 pub(crate) use client_checks::ClientFit;
 pub use clients::ClientAddress;
 pub(crate) use clients::{ClientKind, ObservedClient};
-pub use collect::{CollectedFile, collect};
+pub use collect::{CollectedFile, CollectedServer, collect};
 #[doc(hidden)]
 #[deprecated(since = "0.5.0")]
 #[allow(deprecated)]
@@ -80,13 +80,13 @@ pub use compat::{Applied, Base, Change, Client, Facts, Planned, compare};
 #[doc(hidden)]
 pub use compat::{MembersAt, Vote};
 pub use error::{Difference, Error, FormatError, Inconsistency};
-pub use facts::{Damage, History, Position, ServerFacts};
+pub use facts::{Damage, History, Position, ServerFacts, StoredBlock};
 pub use head_choice::{ExecutionClient, HeadChoice};
 pub use input::{Input, Origin, WhichHead};
 pub use input_paths::{Inputs, read_inputs};
 pub use members::{MemberChanges, Members};
 pub(crate) use pending_servers::{may_have_later_block, unrecovered_servers};
-pub use plan_file::{PlanFile, PlannedHead, PlannedInput, PlannedServer};
+pub use plan_file::{Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, PlannedServer};
 pub(crate) use planning::{Assessment, assess};
 pub use planning::{PlanOptions, PlanOutcome, plan};
 pub use quorum_coverage::{Coverage, Uncounted};

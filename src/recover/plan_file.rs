@@ -73,6 +73,7 @@ pub struct PlannedInput {
 
 /// The source server, on whose log a plan is based.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct PlannedBase {
     /// The server's id.
     pub id: String,
@@ -105,6 +106,7 @@ pub struct PlannedHead {
 
 /// The finding of a safety check that was overridden.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Override {
     /// The finding's id.
     pub id: String,
