@@ -48,10 +48,10 @@ impl BackupWriter<'_> {
 
         // A snapshot that the server has received is beyond the end of its log until the leader
         // appends the next entry. The copy is consistent if that snapshot is older than the copy.
-        let last_log_index = read_last_index(&self.staged_path(&log_path))?;
+        // The log is read last, so that a corrupt one is normally left to the verification.
         if let Some(index) = snapshot_index
-            && last_log_index.is_none_or(|last| index > last)
             && earlier_snapshot_index.is_none_or(|earlier| index > earlier)
+            && read_last_index(&self.staged_path(&log_path))?.is_none_or(|last| index > last)
         {
             return Err(changed_during_copy(ConcurrentChange::Snapshot { index }));
         }

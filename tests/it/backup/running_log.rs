@@ -107,3 +107,12 @@ fn log_with_a_corrupt_freelist_is_rescued_with_a_warning() {
     assert!(ids_of(&created.findings, Severity::Warning).contains(&ORIGINAL_IS_CORRUPT));
     run_backups_verify(&created.path).expect_exit(0);
 }
+
+#[test]
+fn corrupt_root_of_the_log_is_refused_with_a_finding() {
+    let (_cluster, log) = server_with_large_entries(20);
+    corrupt_database(&log, |file| file.zero_page(file.logs_branch()));
+
+    let (result, _) = back_up_running(&log, temp_dir().path(), Chain::Halted);
+    assert!(matches!(result, Err(Error::NotSound { .. })), "{result:?}");
+}
