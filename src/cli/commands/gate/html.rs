@@ -62,7 +62,7 @@ fn target_index(reports: &[TargetReport]) -> String {
     table(["Target", "Outcome", "Seconds"], rows)
 }
 
-/// Appends the section of one target, with its checks, notes, timeline and container logs.
+/// Appends the section of one target, with its timeline, checks, notes and container logs.
 fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     let title = format!(
         "{} {} <small>{:.1} s</small>",
@@ -77,6 +77,7 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     for warning in &report.warnings {
         _ = writeln!(body, "<p>Warning: {}</p>", escape(warning));
     }
+    write_timeline(body, &report.timeline, report.timeline_end);
     let rows = report.checks.iter().map(|check| {
         [
             escape(&check.name),
@@ -89,7 +90,6 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     for note in report.notes() {
         _ = writeln!(body, "<p>Note: {}</p>", escape(&note));
     }
-    write_timeline(body, &report.timeline, report.timeline_end);
     if let Some(logs) = &report.logs {
         _ = writeln!(
             body,

@@ -169,7 +169,7 @@ fn follow_up_text(outcome: &GateOutcome<'_>) -> String {
             check.name
         );
         if outcome.reports.iter().any(|report| report.logs.is_some()) {
-            text += "The report of --html FILE contains the full logs.\n";
+            text += "The full logs are in the HTML report, which --html writes.\n";
         }
     }
     if !outcome.suggested_commands.is_empty() {
