@@ -31,11 +31,11 @@ Back up and repair:
   recover      Recover from a lost quorum, or change addresses or unsafe head
   replay       Bring back blocks that the execution clients lost in a crash
 ";
-/// The subcommands that only the long help lists.
-const OTHER_COMMANDS: &str = "\
-Other commands:
-  backups      List, verify or prune backups
+/// The subcommands that only the long help lists. The first two continue the last group of
+/// [`MAIN_COMMANDS`].
+const OTHER_COMMANDS: &str = "  backups      List, verify or prune backups
   undo         List the state that commands have replaced, or bring it back
+Other commands:
   compact      Shrink databases by removing their free pages
   snapshot     Show and check the snapshots of a server
   pages        Show the pages of a bbolt database file
