@@ -132,7 +132,7 @@ fn time_program(program: &str, case: &Case, workspace: &Workspace) -> Times {
 
 /// Formats the results as a Markdown table with one row per case.
 fn format_table(options: &Options, cases: &[&Case], times_by_case: &[Vec<RoundTimes>]) -> String {
-    let mut columns = vec!["", "ms", "CPU s", "of the limit", "the limit"];
+    let mut columns = vec!["", "ms", "CPU s", "ratio", "baseline"];
     if options.beside.is_some() {
         columns.extend(["of the other build", "lowest to highest"]);
     }
@@ -181,10 +181,9 @@ fn format_table(options: &Options, cases: &[&Case], times_by_case: &[Vec<RoundTi
 /// Returns the text that precedes the table in PROCESSES.md.
 fn introduction(options: &Options) -> String {
     format!(
-        "# Complete commands compared with the limits of the host\n\n`just bench-compare` wrote \
-         this file. Host: {}.\nThe limit is a command that does the minimum work that the same \
-         input requires.\n\"of the limit\" is the command's time divided by the limit's time in \
-         the same round.",
+        "# Complete commands compared with baselines\n\n`just bench-compare` wrote this file. \
+         Host: {}.\nA baseline does comparable work on the same input with other programs.\nThe \
+         ratio is the command's time divided by the baseline's time in the same round.",
         describe_host(&options.run.dir)
     )
 }
