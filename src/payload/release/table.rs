@@ -7,8 +7,7 @@ const V3: &[Version] = &[Version::V3];
 const V3_V4: &[Version] = &[Version::V3, Version::V4];
 /// All releases dereference a nil pointer if Raft takes a snapshot before the state machine holds a
 /// payload. (consensus/raft_fsm.go Persist)
-const EMPTY_SNAPSHOT_FAULT: &str =
-    "crashes at the first snapshot if no block has been committed (optimism #13363)";
+const EMPTY_SNAPSHOT_FAULT: &str = "crashes at the first snapshot if no block has been committed";
 const V3_ONLY_FAULT: &str = "supports only Ecotone payloads (V3), so it does not sequence on an \
                              Isthmus unsafe head (V4) and does not log the reason";
 

@@ -109,8 +109,7 @@ fn no_unsafe_head_warning(headless: &[&Node], nodes: &[Node]) -> Finding {
     };
     let message = format!(
         "{evidence}, so op-conductor will report \"no unsafe head\" and will not produce blocks. \
-         All known releases of op-conductor also crash at their first snapshot without a block \
-         (optimism #13363)"
+         All known releases of op-conductor also crash at their first snapshot without a block"
     );
     let if_halted = if nodes.iter().any(Node::has_been_used) {
         "run `explain 'no unsafe head'` for the RPC calls that start sequencing. Do not generate \
