@@ -34,6 +34,9 @@ pub(super) fn find_incompatibilities(old: &Value, new: &Value) -> Vec<String> {
                     messages.push(format!(".{key} is gone"));
                     continue;
                 };
+                if key == "severity" && is_reworded_severity(old_value, new_value) {
+                    continue;
+                }
                 for message in find_incompatibilities(old_value, new_value) {
                     messages.push(format!(".{key}{message}"));
                 }
@@ -63,6 +66,19 @@ pub(super) fn find_incompatibilities(old: &Value, new: &Value) -> Vec<String> {
         )),
     }
     messages
+}
+
+/// Returns whether both severities have a condition, and begin with the same word. `explain` prints
+/// such a severity, as in "error, or warning if ...", and its condition is prose.
+fn is_reworded_severity(old: &Value, new: &Value) -> bool {
+    let old_word = word_before_condition(old);
+    old_word.is_some() && old_word == word_before_condition(new)
+}
+
+/// Returns the first word of a severity, or `None` if no condition follows that word.
+fn word_before_condition(severity: &Value) -> Option<&str> {
+    let (word, _) = severity.as_str()?.split_once([',', ' '])?;
+    Some(word)
 }
 
 /// Compares two keys. A plan lists its files by path, and the name of a snapshot's directory is
