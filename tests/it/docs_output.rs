@@ -341,6 +341,7 @@ fn readme_shows_the_output_of_the_quick_start() {
 
     let mut readme = Document::open("README.md");
     readme.run(&host, "cargo run -- generate", 0);
+    readme.run(&host, "op-conductor-init backup", 0);
     readme.finish();
 }
 
