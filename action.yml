@@ -11,7 +11,7 @@ inputs:
     description: TOML file with flags for the verify and gate commands. Defaults to gate.toml if that file exists.
     default: ""
   targets:
-    description: Comma-separated op-conductor releases, such as v0.9.4, or Raft versions, such as raft:1.7.3. Defaults to the latest release that can be built from source.
+    description: Comma-separated op-conductor releases, such as v0.9.4, or Raft versions, such as raft:1.7.3. Defaults to the default release of `gate`, which `gate --help` names.
     default: ""
   images:
     description: Comma-separated op-conductor container images to test.

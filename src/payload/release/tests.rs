@@ -188,8 +188,8 @@ fn format_group(releases: &[Release]) -> String {
 /// Formats a tested release as the start of its row in the second table in compatibility.md.
 fn format_tested(release: &Release) -> Option<String> {
     let build = match release.tried {
-        TestStatus::Built { module, with } => format!("{module} | {} |", with.unwrap_or_default()),
-        TestStatus::TestedOnce { .. } => "Git tag |".to_owned(),
+        TestStatus::Built { module, .. } => format!("Builds it from {module} |"),
+        TestStatus::TestedOnce { .. } => "Needs its image |".to_owned(),
         _ => return None,
     };
     let row = format!("| {} | {} | {build}", release.name, release.also.join(", "));
