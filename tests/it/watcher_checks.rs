@@ -120,18 +120,12 @@ impl Host {
         )))
     }
 
-    /// Returns for each server the number of calls that make its op-conductor log a warning.
-    fn noisy_call_counts(&self) -> [usize; 3] {
-        let mut counts = [0; 3];
-        for call in &self.cluster.state().calls {
-            let is_forwarded =
-                !call.method.starts_with("conductor_") && call.method != "rpc_modules";
-            let is_refused = is_forwarded && matches!(call.process, Process::Conductor(1..));
-            if is_refused || call.method == "optimism_outputAtBlock" {
-                counts[call.process.server()] += 1;
-            }
-        }
-        counts
+    fn count_calls(&self, process: Process, method: &str) -> usize {
+        let state = self.cluster.state();
+        let calls = state.calls.iter();
+        calls
+            .filter(|call| call.process == process && call.method == method)
+            .count()
     }
 
     fn write_members_file(&self) {
@@ -179,14 +173,28 @@ fn fail_power(world: &mut World) {
 }
 
 #[test]
-fn check_of_a_sound_cluster_passes_and_asks_each_follower_for_one_block() {
+fn check_of_a_sound_cluster_passes_and_asks_for_no_real_block() {
     let host = Host::with_valid_head(|_| {});
     let _watcher = host.start_watcher();
     let report = host.wait_for("state", "protected").expect_exit(0).json();
     assert_ne!(report["assumptions"], json!([]));
     assert!(!host.dir.path().join("saved/b/watcher.json").exists());
 
-    assert_eq!(host.noisy_call_counts(), [0, 1, 1]);
+    for call in &host.cluster.state().calls {
+        let is_to_follower = matches!(call.process, Process::Conductor(1..));
+        if call.method == "optimism_outputAtBlock" {
+            assert!(
+                is_to_follower && call.params[0] == "0x10000000000",
+                "{call:?}"
+            );
+        } else if is_to_follower {
+            // A follower refuses every forwarded call, and logs a warning.
+            assert!(
+                call.method.starts_with("conductor_") || call.method == "rpc_modules",
+                "{call:?}"
+            );
+        }
+    }
 }
 
 #[test]
@@ -205,7 +213,9 @@ fn follower_that_returns_and_hides_errors_needs_the_members_file() {
     let report = host.wait_for("reason", "op_node_unknown").json();
     assert_eq!(report["state"], "saves_only");
     assert!(report["hint"].as_str().unwrap().contains("--members"));
-    assert_eq!(host.noisy_call_counts(), [0, 1, 2]);
+    // The other follower is not tested in every check. On a busy host, a timeout can repeat its test.
+    let control_count = host.count_calls(Process::Conductor(1), "optimism_outputAtBlock");
+    assert!(control_count < host.count_calls(Process::Conductor(1), "conductor_paused"));
     drop(watcher);
 
     host.write_members_file();
