@@ -20,6 +20,7 @@ use crate::host::UserAccount;
 
 const OWNER_BITS: u32 = 0o700;
 const GROUP_BITS: u32 = 0o070;
+const OTHERS_BITS: u32 = 0o007;
 const GROUP_WRITE: u32 = 0o020;
 const OTHERS_WRITE: u32 = 0o002;
 const SETGID: u32 = 0o2000;
@@ -104,8 +105,16 @@ impl Sharing {
         let replaced = replaced.filter(|old| old.file_type() == staged.file_type());
 
         let mut mode = replaced.unwrap_or(&staged).mode() | (staged.mode() & OWNER_BITS);
+        if staging.has_requested_owner() {
+            // op-conductor is known to be the owner, so it needs no old permissions of other users.
+            mode &= staged.mode() | !OTHERS_BITS;
+        }
         let mut has_same_owner = false;
         if let Some(old) = replaced {
+            if old.gid() == staged.gid() && staged.mode() & GROUP_WRITE != 0 {
+                // A backup records that the group shared this entry. A manual copy may have lost that.
+                mode |= staged.mode() & GROUP_BITS;
+            }
             if try_keep_group(staging, path, &staged, old) {
                 has_same_owner = old.uid() == staged.uid();
             } else {

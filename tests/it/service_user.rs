@@ -310,3 +310,25 @@ fn user_outside_the_group_replaces_only_databases_that_everybody_may_write() {
         assert_service_user_can_write(&host, command);
     }
 }
+
+#[test]
+#[ignore = "extended: needs root"]
+fn restore_gives_the_group_back_the_access_that_the_backup_records() {
+    let host = shared_host("0:4711");
+    let line =
+        "./tool backup state new; chmod -R g-w state/*/*.db; ./tool restore new state --force";
+    host.expect(0, line);
+    assert_service_user_can_write(&host, line);
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn requested_owner_ends_the_access_of_other_users() {
+    let host = Host::new();
+    host.expect(
+        0,
+        "chmod -R 777 state; ./tool generate $CLUSTER --force --initial-term 5 --owner 4712:4712",
+    );
+    let shared = host.run("find state/a -name '*.db' -perm /077");
+    assert_eq!(shared.expect_exit(0).stdout, "");
+}

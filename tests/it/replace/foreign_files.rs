@@ -84,7 +84,7 @@ fn foreign_files_are_neither_discarded_nor_restored() {
     let empty = fixture.path("empty");
     restore(&backup, &empty, &["--force"]).expect_exit(0);
     let first_path = document["files"][0]["path"].as_str().unwrap();
-    assert_eq!(permission_bits(&fixture.state.join(first_path)) & 0o7077, 0);
+    assert_eq!(permission_bits(&fixture.state.join(first_path)) & 0o7007, 0);
     let first_file = empty.join(first_path);
     assert_eq!(
         permission_bits(&first_file),
