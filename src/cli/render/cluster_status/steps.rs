@@ -33,8 +33,8 @@ const MANUAL_START: &str = "the steps of `explain \"Start the sequencer manually
 const DISCARD_BLOCKS: &str = "the steps of `explain \"Discard invalid blocks\"`";
 const RESOLVE_FORK: &str = "the steps of `explain \"Resolve a fork\"`";
 const CHECK_STATE_PATH: &str = "Check that the state files are directly in \
-    <--raft.storage.dir>/<--raft.server.id>. If they were copied elsewhere before the first start, \
-    stop op-conductor and move them there";
+    <--raft.storage.dir>/<--raft.server.id>. If they were copied elsewhere, and the server has never \
+    received an entry, stop op-conductor and move them there";
 const OLD_VOLUME: &str =
     "If the chain was reset, this is an old volume, so generate new state for all servers";
 
