@@ -202,7 +202,9 @@ impl Obstacle {
             Obstacle::BlocksNotPropagating(_) => {
                 "check that the leader's op-node has peers, and the right --p2p.sequencer.key or \
                  remote signer. Do not give its settings to other servers. Before you restart it, \
-                 run `member transfer` with the id of a server whose settings are right"
+                 run `member transfer` with the id of a server whose settings are right. If the \
+                 followers' P2P settings are wrong instead, drain one with --allow last_peer. The \
+                 chain can then halt until that follower is back"
             }
             Obstacle::NoFollowerAtHead(_) => {
                 "make sure that `replay --watch` runs on the followers' hosts, and repeat this \
