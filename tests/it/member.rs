@@ -201,6 +201,30 @@ fn transfer_fails_and_stays_if_the_new_blocks_reach_no_follower() {
     assert_eq!(site.cluster.state().world.producers(), [1]);
 }
 
+fn is_head_query(call: &Call, server: usize) -> bool {
+    call.process == Process::Node(server) && call.method == "optimism_syncStatus"
+}
+
+#[test]
+fn transfer_is_not_sent_if_its_target_loses_gossip_during_the_wait() {
+    let site = site_without_stray_server();
+    site.cluster.state().intercept(|world, call, earlier| {
+        // The wait begins by querying the head of the leader, and then that of the target.
+        if is_head_query(call, 1) && earlier.last().is_some_and(|last| is_head_query(last, 0)) {
+            let node = &mut world.servers[1].node;
+            if node.partition == 0 {
+                node.partition = 1;
+                node.head = world.blocks.ancestor(node.head, node.head.number - 5)?;
+            }
+        }
+        None
+    });
+    let report = site.member("transfer b", 1);
+    assert_eq!(report["reason"], "not_ready", "{report}");
+    assert_eq!(site.change_count(), 0);
+    assert_eq!(site.cluster.state().world.servers[1].node.partition, 1);
+}
+
 #[test]
 fn slow_gossip_fails_no_transfer() {
     let site = site_without_stray_server();

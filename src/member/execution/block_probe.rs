@@ -42,18 +42,26 @@ impl<'a> BlockProbe<'a> {
             .or_else(|| decode_head(&self.query_conductor(leader, &[Query::SyncStatus])?))
     }
 
-    /// Waits until the server `target_id` has the leader's head, and then for the next block. The
-    /// target then has a whole block time to take over, and lacks at most the one block that its
-    /// op-conductor posts itself. Returns the leader's head, if it is visible.
-    pub(super) fn wait_before_transfer(&self, target_id: &str) -> Option<u64> {
-        let target = self.situation.member(target_id).ok()?;
+    /// Waits until the server `target_id` is no longer seen to lack the leader's head. Returns `false`
+    /// if that takes too long.
+    pub(super) fn wait_for_catch_up(&self, target_id: &str) -> bool {
         let deadline = Instant::now() + MAX_CATCH_UP_WAIT;
-        let mut head = self.leader_head()?;
-        while self.has_block(target, head) == Some(false) && Instant::now() < deadline {
+        while let Ok(target) = self.situation.member(target_id)
+            && let Some(head) = self.leader_head()
+            && self.has_block(target, head) == Some(false)
+        {
+            if Instant::now() >= deadline {
+                return false;
+            }
             sleep(FOLLOWER_POLL_INTERVAL);
-            head = self.leader_head()?;
         }
-        // The leader may have produced a block while the target was queried.
+        true
+    }
+
+    /// Waits for the leader's next block. A target that has caught up then has a whole block time to
+    /// take over, and lacks at most the one block that its op-conductor posts itself. Returns the
+    /// leader's head, if it is visible.
+    pub(super) fn wait_before_transfer(&self) -> Option<u64> {
         let head = self.leader_head()?;
         Some(
             self.wait_for_next_block(head, POLL_INTERVAL)

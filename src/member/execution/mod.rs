@@ -185,6 +185,7 @@ pub(crate) fn run(
         known_members: Vec::new(),
         pending: None,
         gossip: None,
+        slow_targets: Vec::new(),
         takeover_deadline: None,
         recheck_at: None,
         step_started: Instant::now(),
@@ -225,6 +226,7 @@ pub(crate) fn run(
             (run.on_event)(Event::Waiting(&obstacle));
         }
         awaited = Some(obstacle);
+        run.slow_targets.clear();
         sleep(POLL_INTERVAL);
     }
 }
@@ -288,6 +290,8 @@ struct Run<'a> {
     known_members: Vec<Server>,
     pending: Option<Pending>,
     gossip: Option<GossipResult>,
+    /// The ids of the servers that have not caught up before a transfer, since the last obstacle.
+    slow_targets: Vec<String>,
     /// The time by which the target of a transfer must produce a block, until that has been watched.
     takeover_deadline: Option<Instant>,
     /// The time at which a finished addition must be checked again.
@@ -407,11 +411,30 @@ impl Run<'_> {
             Step::Send(calls, _) => {
                 if let Some(call) = calls.into_iter().next() {
                     self.pause_before_retry(&call)?;
-                    self.send(situation, call, Purpose::Request);
+                    if self.wait_for_target(situation, &call) {
+                        self.send(situation, call, Purpose::Request);
+                    }
                 }
                 Ok(Progress::Continue)
             }
         }
+    }
+
+    /// Lets the target of a transfer catch up, and returns whether `call` can be sent. If the wait
+    /// times out, the target may have failed meanwhile, so a new observation must decide. A target
+    /// that is still ready then only has slow gossip, and is not awaited again.
+    fn wait_for_target(&mut self, situation: &Situation<'_>, call: &MemberCall) -> bool {
+        let MemberCall::Transfer { id, .. } = call else {
+            return true;
+        };
+        if situation.produced_block().is_none()
+            || self.slow_targets.contains(id)
+            || BlockProbe::new(self.connection, situation).wait_for_catch_up(id)
+        {
+            return true;
+        }
+        self.slow_targets.push(id.clone());
+        false
     }
 
     /// Returns whether `observations` share a Raft address with the cluster that was seen first.
@@ -682,8 +705,8 @@ impl Run<'_> {
         let is_transfer = matches!(call, MemberCall::Transfer { .. });
         let mut head = situation.produced_block();
         let interrupts_chain = is_transfer && !is_return && head.is_some();
-        if interrupts_chain && let MemberCall::Transfer { id, .. } = &call {
-            head = head.max(BlockProbe::new(self.connection, situation).wait_before_transfer(id));
+        if interrupts_chain {
+            head = head.max(BlockProbe::new(self.connection, situation).wait_before_transfer());
         }
         let version = if is_transfer {
             Ok(0)

@@ -37,6 +37,7 @@ fn with_run(task: &Task, test: impl FnOnce(&mut Run<'_>)) {
         known_members: Vec::new(),
         pending: None,
         gossip: None,
+        slow_targets: Vec::new(),
         takeover_deadline: None,
         recheck_at: None,
         step_started: Instant::now(),
