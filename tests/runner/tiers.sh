@@ -34,6 +34,7 @@ ROUND_TRIP_TESTS=(
 # them one at a time at a high priority, beside its other tests.
 REAL_CHAIN_TESTS=(
     cluster_status::
+    failover_rehearsal::
     gate_verdicts::slow_start_
     gate_verdicts::verdict_
     handover::
