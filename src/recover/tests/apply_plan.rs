@@ -170,18 +170,29 @@ fn plan_writes_identical_files_to_every_destination() {
     let temp = tempfile::tempdir().unwrap();
     let new_root = temp.path().join("state");
     let server_dir = cluster.dir("b");
+    let log_path = server_dir.join(LOG_FILE);
+    fs::set_permissions(&log_path, fs::Permissions::from_mode(0o640)).unwrap();
     apply(&file, Destination::New(&new_root), &ApplyOptions::default()).unwrap();
     apply(&file, Destination::InPlace(&server_dir), &only_server("b")).unwrap();
 
     assert!(new_root.join(CLUSTER_FILE).exists());
     assert!(!server_dir.join(CLUSTER_FILE).exists());
-    // These are the modes that op-conductor uses.
+    // A replaced file keeps its mode, and new files get the modes that op-conductor uses.
+    assert_eq!(
+        log_path.metadata().unwrap().permissions().mode() & 0o7777,
+        0o640
+    );
     for (name, mode) in [
         (LOG_FILE, 0o600),
         (STABLE_FILE, 0o600),
         (SNAPSHOTS_DIR, 0o755),
     ] {
-        let permissions = server_dir.join(name).metadata().unwrap().permissions();
+        let permissions = new_root
+            .join("b")
+            .join(name)
+            .metadata()
+            .unwrap()
+            .permissions();
         assert_eq!(permissions.mode() & 0o7777, mode, "{name}");
     }
     let planned_b = &file.servers[1];
