@@ -65,7 +65,7 @@ fn follower_that_may_control_the_leaders_op_node_is_not_resumed() {
     });
     let own = paused.sequencing("b", Some(true));
     let separate = own.clone().server("b", |server| {
-        server.op_node_host = Some(BackendHost::Separate)
+        server.op_node_host = Some(BackendHost::Separate);
     });
     separate.assert_step(check(&["b"], Dependency::OpNodeUrl));
 
