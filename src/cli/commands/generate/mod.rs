@@ -10,6 +10,7 @@ use anyhow::anyhow;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
+#[cfg(feature = "gate")]
 pub(super) use self::spec::parse_spec;
 use self::spec::{MemberSource, spec_failure};
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
