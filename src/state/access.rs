@@ -9,6 +9,7 @@
 //! 3. If sharing would not give the former owner access, the command is refused.
 
 use std::fs::Metadata;
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -39,18 +40,15 @@ impl Sharing {
     /// Chooses the sharing for the state that `staging` writes to the server directory `dir`.
     ///
     /// # Errors
-    /// Fails if the owner of the existing databases could not open the new ones.
+    /// Fails if the owner of the existing databases could not open the new ones, or cannot be
+    /// determined.
     pub(super) fn choose(staging: &Staging, dir: &StateDir) -> Result<Sharing, IoError> {
         if staging.has_requested_owner() {
             return Ok(Sharing::OwnerOnly);
         }
         let creator_uid = staging.creator_uid()?;
         let directory = dir.path().metadata();
-        let Ok(database) = dir
-            .log_path()
-            .metadata()
-            .or_else(|_| dir.stable_path().metadata())
-        else {
+        let Some(database) = database_metadata(dir)? else {
             let volume = directory.or_else(|_| staging.root().path().metadata());
             return Ok(volume.map_or(Sharing::OwnerOnly, |volume| {
                 Sharing::from_volume(&volume, creator_uid)
@@ -145,6 +143,18 @@ impl Sharing {
         }
         staging.set_mode_only(path, mode)
     }
+}
+
+/// Returns the metadata of a database in `dir`, or `None` if both are absent.
+fn database_metadata(dir: &StateDir) -> Result<Option<Metadata>, IoError> {
+    for path in [dir.log_path(), dir.stable_path()] {
+        match path.metadata() {
+            Ok(metadata) => return Ok(Some(metadata)),
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => return Err(IoError::new("inspecting", &path, error)),
+        }
+    }
+    Ok(None)
 }
 
 /// Gives the staged `path` the group of the `old` entry, and returns whether it now has that group.
