@@ -32,14 +32,14 @@ pub(super) fn servers_to_copy_again<'d>(
         };
         // Raft writes to the stable store when it starts, sees a new term, or votes.
         // (hashicorp/raft api.go NewRaft, raft.go setCurrentTerm and persistVote)
-        let has_restarted_or_voted = has_changed(&dir.stable_path(), &copy.stable_store);
+        let has_restarted_or_voted = may_have_changed(&dir.stable_path(), &copy.stable_store);
         let was_running = copied
             .iter()
             .any(|entry| entry.id == copy.id && entry.running);
         let is_outdated = if was_running {
             suspect_ids.contains(dir.id()) || (has_errors && has_restarted_or_voted)
         } else {
-            has_restarted_or_voted || has_changed(&dir.log_path(), &copy.log_store)
+            has_restarted_or_voted || may_have_changed(&dir.log_path(), &copy.log_store)
         };
         if is_outdated {
             outdated.push(dir);
@@ -62,9 +62,10 @@ fn suspect_servers(report: &Report) -> HashSet<&str> {
         .collect()
 }
 
-/// Returns whether the database `source` has committed a transaction since its pages were copied.
-fn has_changed(source: &Path, copy: &Store) -> bool {
-    Store::read(source).is_ok_and(|current| current.txid != copy.txid)
+/// Returns whether the database `source` has committed a transaction since its pages were copied,
+/// or cannot be read.
+fn may_have_changed(source: &Path, copy: &Store) -> bool {
+    !Store::read(source).is_ok_and(|current| current.txid == copy.txid)
 }
 
 /// Returns whether `finding` is corruption within one log, which every further copy would have too.
