@@ -259,4 +259,20 @@ mod tests {
             consumer.join().unwrap().unwrap();
         }
     }
+
+    #[test]
+    #[cfg_attr(
+        not(target_os = "linux"),
+        ignore = "needs a /dev/null that cannot be synced"
+    )]
+    fn growing_file_is_synced_and_reports_the_error() {
+        let file = File::options().write(true).open("/dev/null").unwrap();
+        let write = |len| {
+            let mut writer = SyncingWriter::new(&file);
+            writer.write_all(&vec![0; len]).unwrap();
+            writer.finish().map_err(|error| error.kind())
+        };
+        assert_eq!(write(1 << 20), Ok(()));
+        assert_eq!(write(32 << 20), Err(io::ErrorKind::InvalidInput));
+    }
 }
