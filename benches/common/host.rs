@@ -1,6 +1,7 @@
-//! Describes the host that runs a benchmark, and detects whether other programs are loading it.
+//! Describes the host and the checkout of a benchmark, and detects whether the host is busy.
 
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
 
@@ -23,6 +24,28 @@ pub(crate) fn describe_host(temp_dir: &Path) -> String {
         "the directory of --dir"
     };
     format!("{cores} cores of {model}, files in {location}")
+}
+
+/// Returns the commit of the checkout, and says so if the measured code differs from it.
+pub(crate) fn describe_revision() -> String {
+    let Some(commit) = git_output("rev-parse --short=8 HEAD") else {
+        return "unknown".to_owned();
+    };
+    // The result files are excluded, because `just bench-compare` rewrites one before the other.
+    match git_output("status --porcelain -- . :!benches/*.md").as_deref() {
+        Some("") => commit,
+        _ => format!("{commit} with uncommitted changes"),
+    }
+}
+
+fn git_output(arguments: &str) -> Option<String> {
+    let output = Command::new("git")
+        .args(arguments.split(' '))
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .output()
+        .ok()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    output.status.success().then(|| text.trim().to_owned())
 }
 
 /// Returns the CPU time of all child processes that have ended, or NaN without `/proc`.

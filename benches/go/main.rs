@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use cases::{Baseline, CASES, Case};
 use clap::Parser;
 use common::data::command_entries;
-use common::host::describe_host;
+use common::host::{describe_host, describe_revision};
 use common::{RunOptions, Summary};
 use op_conductor_init::state::dir::LOG_FILE;
 use operations::{Operation, Workload};
@@ -214,10 +214,12 @@ fn format_row(case: &Case, rounds: &[RoundTimes]) -> String {
 /// Returns the text that precedes the table in RESULTS.md.
 fn introduction(options: &Options) -> String {
     format!(
-        "# Rust compared with Go and with the disk\n\n`just bench-compare` wrote this file. Host: \
-         {}.\nThe Go side uses raft 1.7.3, raft-boltdb 2.3.1 and bbolt 1.3.6.\n\"Rust : Go\" is \
+        "# Rust compared with Go and with the disk\n\n`just bench-compare` wrote this file at \
+         revision {}.\nHost: {}.\n\
+         The Go side uses raft 1.7.3, raft-boltdb 2.3.1 and bbolt 1.3.6.\n\"Rust : Go\" is \
          Rust's time divided by Go's in the same round, so Rust is faster below 1.\nThe last \
          column divides Rust's time by that of `cp` or `dd conv=fsync` for the same file.",
+        describe_revision(),
         describe_host(&options.run.dir)
     )
 }

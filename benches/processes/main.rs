@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 use cases::{CASES, Case, Server};
 use clap::Parser;
-use common::host::describe_host;
+use common::host::{describe_host, describe_revision};
 use common::{RunOptions, Summary};
 use workspace::{Times, Workspace};
 
@@ -181,9 +181,11 @@ fn format_table(options: &Options, cases: &[&Case], times_by_case: &[Vec<RoundTi
 /// Returns the text that precedes the table in PROCESSES.md.
 fn introduction(options: &Options) -> String {
     format!(
-        "# Complete commands compared with baselines\n\n`just bench-compare` wrote this file. \
-         Host: {}.\nA baseline does comparable work on the same input with other programs.\nThe \
+        "# Complete commands compared with baselines\n\n`just bench-compare` wrote this file at \
+         revision {}.\nHost: {}.\n\
+         A baseline does comparable work on the same input with other programs.\nThe \
          ratio is the command's time divided by the baseline's time in the same round.",
+        describe_revision(),
         describe_host(&options.run.dir)
     )
 }
