@@ -133,3 +133,13 @@ fn plain_copy_is_not_called_corrupt_and_leads_to_a_recovery() {
     run_accepting_risks(dir.path(), commands(&report)[0]);
     assert!(dir.path().join("plan.json").exists());
 }
+
+#[test]
+fn empty_backup_is_not_taken_for_a_lost_disk() {
+    const EMPTY: &str = "raft-backup-20260131-235959";
+    let dir = temp_dir();
+    fs::create_dir(dir.path().join(EMPTY)).unwrap();
+    let output = run_line(dir.path(), &format!("verify {EMPTY}")).expect_exit(2);
+    assert!(output.single_line().contains("backups verify"), "{output}");
+    assert!(!output.text().contains("member remove"), "{output}");
+}

@@ -8,6 +8,7 @@ use crate::cli::failure::{Failure, Message, permission_hint};
 use crate::cli::render::text::name_list;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cli::repair::{VerifyCommand, plan_for_empty_directory};
+use crate::state::origin::has_backup_name;
 use crate::state::{self, CheckLevel, Node, ServerDirs, StateDir, is_empty_dir};
 use crate::verify::{has_staging_directory, members_of};
 
@@ -19,6 +20,8 @@ const MISSING_DIRECTORY_HINT: &str = "check the path, and that the volume is mou
 
 const UNFINISHED_COMMAND_HINT: &str = "a command that writes state here is still running, or was \
                                        interrupted. In that case, run it again";
+
+const EMPTY_BACKUP_HINT: &str = "this backup is empty. To find a valid one, run `backups verify` on the directory that contains it";
 
 /// Converts an error from reading the state into a failure, with a hint where one is known.
 pub(super) fn read_failure(error: state::Error) -> Failure {
@@ -42,8 +45,11 @@ pub(super) fn read_failure(error: state::Error) -> Failure {
     Failure::new(error).optional_hint(hint)
 }
 
-/// Returns the steps that replace a server whose directory is empty.
+/// Returns the steps that replace a server whose directory is empty, unless `path` is a backup.
 fn empty_directory_hint(path: &Path) -> Option<Message> {
+    if has_backup_name(path) {
+        return Some(EMPTY_BACKUP_HINT.into());
+    }
     let plan = plan_for_empty_directory(path)?;
     let text = plan.render().to_text(Verbosity::Normal);
     Some(Message::from_rendered(text.trim_end()))
