@@ -15,6 +15,7 @@ use std::path::Path;
 
 use rustix::process::{getegid, geteuid, getgroups};
 
+use super::default_acl;
 use super::dir::StateDir;
 use crate::durable::{self, IoError, Staging};
 use crate::host::UserAccount;
@@ -67,6 +68,14 @@ impl Sharing {
             && !is_service_user
             && (!can_set_group || is_outside_group(database.uid(), gid))
         {
+            let parents = [staging.root().path(), dir.path()];
+            if parents
+                .iter()
+                .all(|parent| default_acl::grants_write(parent, database.uid()))
+            {
+                // The new files inherit that entry, and their group permissions are its mask.
+                return Ok(Sharing::Group(getegid().as_raw()));
+            }
             return Err(IoError::owner_change_denied(dir.path()));
         }
         if can_set_group && (changes_owner || database.mode() & GROUP_WRITE != 0) {
@@ -75,14 +84,19 @@ impl Sharing {
         Ok(Sharing::OwnerOnly)
     }
 
-    /// Returns the sharing in a directory without databases. A user who can write to it only through
-    /// its group may not be op-conductor's user.
+    /// Returns the sharing in a directory without databases. op-conductor may reach the directory
+    /// through its group if the creator of the files does, or if it was assigned to another group
+    /// than the creator's.
     fn from_volume(directory: &Metadata, creator_uid: u32) -> Sharing {
         let is_shared = directory.mode() & (GROUP_WRITE | STICKY) == GROUP_WRITE;
-        if is_shared
-            && ![0, directory.uid()].contains(&creator_uid)
-            && is_own_group(directory.gid())
-        {
+        let is_root = creator_uid == 0;
+        let is_for_other_users = if directory.uid() == creator_uid {
+            directory.gid() != getegid().as_raw()
+        } else {
+            // Root gives the files to the owner of the directory.
+            !is_root
+        };
+        if is_shared && is_for_other_users && (is_root || is_own_group(directory.gid())) {
             Sharing::Group(directory.gid())
         } else {
             Sharing::OwnerOnly

@@ -288,10 +288,31 @@ fn state_that_is_shared_through_its_group_stays_usable() {
 
 #[test]
 #[ignore = "extended: needs root"]
-fn member_of_the_group_fills_an_empty_volume_for_the_service_user() {
-    for command in ["restore old state --force", "recover apply plan state"] {
-        let host = shared_host("0:4711");
-        host.expect(0, &format!("rm -r state/*; {AS_MEMBER} {command}"));
+fn shared_volume_without_databases_is_filled_for_the_service_user() {
+    for (owner, program, removed) in [
+        ("0:4711", AS_MEMBER, "state/*"),
+        ("0:4711", "./tool", "state/*"),
+        ("4712:4711", AS_MEMBER, "state/*/*.db"),
+    ] {
+        for command in ["restore old state --force", "recover apply plan state"] {
+            let host = shared_host(owner);
+            let line = format!("rm -r {removed}; {program} {command}");
+            host.expect(0, &line);
+            assert_service_user_can_write(&host, &line);
+        }
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root and setfacl"]
+fn state_that_is_shared_through_access_control_lists_stays_usable() {
+    for command in REPLACING_COMMANDS {
+        let host = shared_host("4711:4711");
+        let line = format!("setpriv --reuid 4712 --regid 4712 --clear-groups ./tool {command}");
+        host.expect(0, "setfacl -R -m u:4712:rwX,d:u:4712:rwX state");
+        host.run(&line).expect_exit(2).expect_in_stderr("as root");
+
+        host.expect(0, &format!("setfacl -R -m d:u:4711:rwX state; {line}"));
         assert_service_user_can_write(&host, command);
     }
 }

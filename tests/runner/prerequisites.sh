@@ -116,6 +116,7 @@ need_extended_prerequisites() {
     need tmux
     need supervisord supervisor
     need faketime
+    need setfacl acl
     # Network partitions.
     need iptables
     # The alert rules and the metrics.

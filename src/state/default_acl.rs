@@ -1,0 +1,35 @@
+//! Reads the default access control list of a directory, which new files inherit on Linux.
+//!
+//! The attribute has a header of four bytes. Each entry then has a tag, the permissions and an id,
+//! all little-endian. (linux/posix_acl_xattr.h)
+
+use std::path::Path;
+
+const HEADER_LEN: usize = 4;
+const ENTRY_LEN: usize = 8;
+const NAMED_USER_TAG: u8 = 2;
+const READ_WRITE: u8 = 0o6;
+
+/// Returns whether the list of `directory` names the user `uid`, with read and write access.
+pub(super) fn grants_write(directory: &Path, uid: u32) -> bool {
+    let mut buffer = [0_u8; 4096];
+    let len = read_attribute(directory, &mut buffer);
+    let entries = buffer.get(HEADER_LEN..len).unwrap_or_default();
+    entries.chunks_exact(ENTRY_LEN).any(|entry| match entry {
+        [NAMED_USER_TAG, 0, permissions, 0, id @ ..] => {
+            permissions & READ_WRITE == READ_WRITE && id == uid.to_le_bytes()
+        }
+        _ => false,
+    })
+}
+
+/// Reads the list into `buffer`, and returns its length, or 0 if it cannot be read.
+#[cfg(target_os = "linux")]
+fn read_attribute(directory: &Path, buffer: &mut [u8]) -> usize {
+    rustix::fs::getxattr(directory, "system.posix_acl_default", buffer).unwrap_or(0)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn read_attribute(_directory: &Path, _buffer: &mut [u8]) -> usize {
+    0
+}
