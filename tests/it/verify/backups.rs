@@ -65,7 +65,7 @@ fn truncated_backup_of_any_host_fails_the_directory() {
         .map(|id| back_up(&state.join(id), &dir.path().join("backups"), &["--archive"]));
     run_line(dir.path(), "verify backups")
         .expect_exit(0)
-        .expect_in_stdout("3 backups");
+        .expect_in_stdout("3 backups checked for a cluster of 3 servers");
     for archive in archives {
         let bytes = fs::read(&archive).unwrap();
         File::options()

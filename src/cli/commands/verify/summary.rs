@@ -207,8 +207,9 @@ impl Headline {
         let checked_count = report.nodes.len();
         let checked = if other_backup_count > 0 {
             format!(
-                "{} backups checked (the latest is shown)",
-                other_backup_count + 1
+                "{} backups checked for a cluster of {} servers (the latest is shown)",
+                other_backup_count + 1,
+                rows.len()
             )
         } else if rows.len() > checked_count {
             format!("{checked_count} of {} servers checked", rows.len())
