@@ -12,6 +12,8 @@ use crate::status::observation::{Identity, ServerObservation};
 
 /// The time in which a block must reach a follower.
 pub(super) const MAX_GOSSIP_DELAY: Duration = Duration::from_secs(3);
+/// The time in which a watcher supplies a block: its pause, its next poll, and the replay.
+pub(super) const MAX_WATCHER_DELAY: Duration = Duration::from_secs(8);
 /// The number of timely blocks in a row that prove gossip, and of late blocks that disprove it.
 const DECISIVE_BLOCK_COUNT: usize = 3;
 /// The number of blocks with an unknown arrival after which a follower is no longer watched.
@@ -110,10 +112,15 @@ impl<'a> Situation<'a> {
                 let is_down = self
                     .member(id)
                     .is_ok_and(|server| self.view.is_down(server));
-                !is_down && !self.allowed.contains(&Risk::LastPeer)
+                !is_down && !self.waives_gossip(request)
             }
             Request::Add(_) | Request::SetAddress(_) | Request::Remove { .. } => false,
         }
+    }
+
+    /// Returns whether the operator has accepted that the followers may lack blocks.
+    pub(super) fn waives_gossip(&self, request: &Request) -> bool {
+        matches!(request, Request::Drain(_)) && self.allowed.contains(&Risk::LastPeer)
     }
 
     /// Returns the obstacle that replaces `refusal` if the leader publishes no blocks, or `None` if

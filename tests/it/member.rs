@@ -245,6 +245,9 @@ fn drain_blames_a_leader_that_publishes_nothing_and_names_replay() {
     let report = site.member("drain a --wait 1s", 1);
     assert_eq!(report["reason"], "blocks_not_propagating", "{report}");
     assert!(report["hint"].as_str().unwrap().contains("`replay"));
+
+    let report = site.member("drain b --allow last_peer", 0);
+    assert_eq!(report["not_checked"], json!(["propagation"]));
     assert_eq!(site.change_count(), 0);
 }
 

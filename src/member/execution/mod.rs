@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use block_probe::BlockProbe;
 
 use super::effect::Baseline;
-use super::gossip::Propagation;
+use super::gossip::{MAX_WATCHER_DELAY, Propagation};
 use super::obstacle::RUN_STATUS;
 use super::situation::{Situation, Step};
 use super::{Confirmation, ListedVoting, Obstacle, Request, Risk};
@@ -195,7 +195,7 @@ pub(crate) fn run(
         run.watch_takeover();
         // A follower that depends on its watcher is up to date only just after each replay.
         let observed = if matches!(awaited, Some(Obstacle::NoFollowerAtHead(_))) {
-            run.connection.observe_briefly()
+            run.connection.observe_briefly(MAX_WATCHER_DELAY)
         } else {
             run.connection.observe(None)
         };
@@ -395,6 +395,8 @@ impl Run<'_> {
                     if let Some(progress) = self.check_gossip(situation, &witness_ids)? {
                         return Ok(progress);
                     }
+                } else if situation.waives_gossip(&self.request) && self.gossip.is_none() {
+                    self.report.note_unchecked(Unchecked::Propagation);
                 }
                 self.record_result(situation);
                 Ok(Progress::Done)

@@ -113,10 +113,14 @@ impl Connection {
     }
 
     /// Takes a single complete sample of an advancing chain, for a caller that waits for a short
-    /// moment without a problem.
-    pub(crate) fn observe_briefly(&mut self) -> Result<Observations, NoCluster> {
+    /// moment without a problem. The followers get `max_head_delay` to receive the leader's head.
+    pub(crate) fn observe_briefly(
+        &mut self,
+        max_head_delay: Duration,
+    ) -> Result<Observations, NoCluster> {
         self.observe_with(CheckRequest {
             expects_problems: true,
+            max_head_delay,
             ..CheckRequest::default()
         })
     }

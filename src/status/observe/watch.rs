@@ -22,6 +22,8 @@ pub(crate) struct CheckRequest<'a> {
     pub goal: Goal,
     /// The occasion for which the followers are examined.
     pub takeover: Takeover,
+    /// The time in which the leader's head must reach the target of a [`Takeover::Transfer`].
+    pub max_head_delay: Duration,
     /// The time from which the latest sample is the result, even if it is not conclusive. With a
     /// deadline, the execution clients are not probed, because one that hangs would outlast it.
     pub deadline: Option<Instant>,
@@ -36,6 +38,7 @@ impl Default for CheckRequest<'_> {
         CheckRequest {
             goal: Goal::default(),
             takeover: Takeover::Failover,
+            max_head_delay: Duration::from_secs(2),
             deadline: None,
             expects_problems: false,
             on_progress: &|_| {},
@@ -96,7 +99,7 @@ pub(super) fn watch_status(
         sample = sampler.sample();
     };
     if request.takeover == Takeover::Transfer && request.deadline.is_none() {
-        sampler.probe_leader_head(&mut observations);
+        sampler.probe_leader_head(&mut observations, request.max_head_delay);
     }
     observations
 }

@@ -26,8 +26,6 @@ const MAX_LOOKUP_ATTEMPTS: usize = 5;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// The time for which a fault is believed, before the follower is asked again.
 const FAULT_LIFETIME: Duration = Duration::from_secs(1);
-/// The time in which the leader's head must reach the target of a transfer.
-const MAX_HEAD_DELAY: Duration = Duration::from_secs(2);
 
 /// The answer to the question whether an execution client has a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,9 +128,13 @@ impl Sampler<'_> {
         Outcome::Sync(ClientSync::Unknown)
     }
 
-    /// Marks the standbys that do not receive the head that the leader has in this sample. In a
-    /// halt, no block is on its way, and the diagnosis compares the servers.
-    pub(in crate::status::observe) fn probe_leader_head(&self, observations: &mut Observations) {
+    /// Marks the standbys that do not receive the head that the leader has in this sample within
+    /// `max_delay`. In a halt, no block is on its way, and the diagnosis compares the servers.
+    pub(in crate::status::observe) fn probe_leader_head(
+        &self,
+        observations: &mut Observations,
+        max_delay: Duration,
+    ) {
         let view = ClusterView::new(observations);
         let leader_node = view.leader.and_then(|leader| leader.op_node.status());
         let (Some(leader_node), true) = (leader_node, view.is_advancing()) else {
@@ -143,7 +145,7 @@ impl Sampler<'_> {
             server.is_voter()
                 && needs_probe(&view, server)
                 && !view.lacks_blocks(server)
-                && self.misses_leader_head(server, number)
+                && self.misses_leader_head(server, number, max_delay)
         });
         for (server, is_missing) in observations.servers.iter_mut().zip(results) {
             if is_missing == Ok(true) {
@@ -154,8 +156,13 @@ impl Sampler<'_> {
 
     /// Returns whether the block does not arrive, or the lookup times out for the second time in a
     /// row. A transfer to a client that hangs would halt the chain.
-    fn misses_leader_head(&self, server: &ServerObservation, number: u64) -> bool {
-        match self.wait_for_block(server, number, MAX_HEAD_DELAY) {
+    fn misses_leader_head(
+        &self,
+        server: &ServerObservation,
+        number: u64,
+        max_delay: Duration,
+    ) -> bool {
+        match self.wait_for_block(server, number, max_delay) {
             BlockLookup::NotFound => true,
             BlockLookup::TimedOut => {
                 let probe = self.client_probes.get(&server.id);
@@ -558,7 +565,7 @@ mod tests {
         let mut sampler = sampler_with(&[Reply::Block, Reply::OpNodeDown]);
         let server = probe_b(&mut sampler, Cluster::healthy());
         assert_eq!(server.client_sync, ClientSync::Current);
-        assert!(sampler.misses_leader_head(&server, HEAD));
+        assert!(sampler.misses_leader_head(&server, HEAD, Duration::ZERO));
     }
 
     #[test]
@@ -583,7 +590,7 @@ mod tests {
                 expires_at: LONG_TIMEOUT,
             };
             sampler.client_probes.insert("b".to_owned(), earlier);
-            sampler.probe_leader_head(&mut cluster.0);
+            sampler.probe_leader_head(&mut cluster.0, Duration::ZERO);
             assert_eq!(
                 server_b(&cluster).missing_leader_head,
                 expected,
