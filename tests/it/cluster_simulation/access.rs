@@ -157,10 +157,11 @@ pub(super) fn disturb_gateway(
             let mut random = SplitMix(run.random.next());
             let mut last_losses = BTreeMap::new();
             state.intercept(move |world, call, _| {
-                // Several requests succeed between two losses, so that no loss looks like an outage.
+                // `status` blames a server if more than a quarter of its samples fail. Four samples of
+                // up to ten calls therefore succeed between two losses, however slow the host is.
                 let (time_ms, call_count) = last_losses.entry(call.process).or_insert((0, 0));
                 *call_count += 1;
-                if *call_count < 25 || world.now_ms < *time_ms + 1_500 || !random.one_in(10) {
+                if *call_count <= 40 || world.now_ms < *time_ms + 1_500 || !random.one_in(10) {
                     return None;
                 }
                 *time_ms = world.now_ms;
