@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Child, Command};
 
+use super::namespace::SET_UP_NETWORK;
 use super::{Devnet, SERVERS, wait_until};
 use crate::common::output::Capture;
 use crate::common::program::{HIDE_CONDUCTORS, launcher};
@@ -74,7 +75,7 @@ impl Devnet {
                 "mount --bind \"$PWD/hosts\" /etc/hosts
                  ip address add {host}/24 dev eth0
                  ip link set dev eth0 up
-                 ip link set dev lo up"
+                 {SET_UP_NETWORK}"
             );
             self.run_script(&host, &configure_host);
         }

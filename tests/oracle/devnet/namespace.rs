@@ -4,6 +4,11 @@ use std::process::Command;
 
 use crate::common::CLUSTER_SLOTS;
 
+/// Prepares a new network namespace. Raft's port is reserved, because an outgoing connection could
+/// take it while op-conductor is stopped.
+pub(super) const SET_UP_NETWORK: &str =
+    "ip link set lo up; echo 50050 >/proc/sys/net/ipv4/ip_local_reserved_ports";
+
 /// Runs the test with the full `name` again as the first process of new PID and network namespaces,
 /// where it calls `body`. Meanwhile, the test holds `slot_count` of the [`CLUSTER_SLOTS`].
 ///
@@ -18,7 +23,7 @@ pub(crate) async fn run_in_namespace(name: &str, slot_count: u32, body: fn()) {
     let _slots = CLUSTER_SLOTS.acquire_many(slot_count).await.unwrap();
     let mut command = Command::new("unshare");
     command.args(["--pid", "--fork", "--kill-child", "--mount-proc", "--net"]);
-    command.args(["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
+    command.args(["sh", "-ec", &format!("{SET_UP_NETWORK}; exec \"$@\""), "sh"]);
     command.arg(std::env::current_exe().unwrap());
     command.args(["--exact", "--include-ignored", "--nocapture", name]);
 
