@@ -29,7 +29,12 @@ const UPGRADE_GUIDE: &str = include_str!("../../../docs/guides/upgrade-testing.m
 const IN_CONTAINER: &str = "unshare --pid --fork --mount-proc op-conductor-init";
 
 /// Each text in the guides that depends on the deployment, and its replacement in this test.
-const REPLACEMENTS: [(&str, &str); 16] = [
+const REPLACEMENTS: [(&str, &str); 18] = [
+    ("ssh \"$server\" ", ""),
+    (
+        "kubectl exec $pod -c replay -- /op-conductor-init",
+        IN_CONTAINER,
+    ),
     ("sudo ", ""),
     ("docker/test.sh compose exec sequencer-1 ", ""),
     (
