@@ -6,14 +6,14 @@
 
 use std::time::Duration;
 
-use super::situation::Situation;
+use super::situation::{Situation, Step};
 use super::{Obstacle, Request, Risk};
 use crate::status::observation::{Identity, ServerObservation};
 
 /// The time in which a block must reach a follower.
 pub(super) const MAX_GOSSIP_DELAY: Duration = Duration::from_secs(3);
-/// The time in which a watcher supplies a block: its pause, its next poll, and the replay.
-pub(super) const MAX_WATCHER_DELAY: Duration = Duration::from_secs(8);
+/// The time in which a watcher supplies a block. It covers two replays, or one on a busy host.
+pub(super) const MAX_WATCHER_DELAY: Duration = Duration::from_secs(12);
 /// The number of timely blocks in a row that prove gossip, and of late blocks that disprove it.
 const DECISIVE_BLOCK_COUNT: usize = 3;
 /// The number of blocks with an unknown arrival after which a follower is no longer watched.
@@ -148,6 +148,17 @@ impl<'a> Situation<'a> {
             _ => Obstacle::NoFollowerAtHead(leader),
         })
     }
+
+    /// Returns the transfer with which the drain of a leader that publishes no blocks can begin
+    /// despite `refusal`. Two watchers rarely have the head at the same moment, so one ready follower
+    /// is enough. The drain checks the peers again under the new leader.
+    pub(super) fn replace_silent_leader(&self, refusal: &Obstacle) -> Option<Step> {
+        let is_drained = matches!(refusal, Obstacle::LastPeer(id) if *id == self.leader.id);
+        if !is_drained || !self.view.voters().all(can_show_gossip) {
+            return None;
+        }
+        self.decide(&Request::Transfer(None), None).ok()
+    }
 }
 
 /// Returns whether `server` is a member whose new blocks can be seen, and come from the leader.
@@ -235,6 +246,23 @@ mod tests {
                     expected,
                     "{refusal}"
                 );
+            });
+        }
+    }
+
+    #[test]
+    fn drain_of_a_silent_leader_begins_as_soon_as_one_follower_is_ready() {
+        let one_behind = visible().behind("c", 9);
+        for (cluster, id, expected) in [
+            (one_behind.clone(), "a", true),
+            (one_behind.clone(), "b", false),
+            (one_behind.behind("b", 9), "a", false),
+            (visible().down("c"), "a", false),
+        ] {
+            evaluate(&cluster, |situation| {
+                let refusal = situation.decide(&drain(id), None).unwrap_err();
+                let step = situation.replace_silent_leader(&refusal);
+                assert_eq!(step.is_some(), expected, "{refusal}");
             });
         }
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::{MAX_BLOCK_WAIT, POLL_INTERVAL};
 use crate::host::threads::map_concurrently;
-use crate::member::gossip::{Arrival, MAX_GOSSIP_DELAY, Propagation};
+use crate::member::gossip::{Arrival, MAX_GOSSIP_DELAY, MAX_WATCHER_DELAY, Propagation};
 use crate::member::situation::Situation;
 use crate::rpc::responses::SyncStatus;
 use crate::rpc::{BatchResponse, CallError, Query};
@@ -17,9 +17,6 @@ use crate::status::observe::{CONTROL_QUERIES, Connection, RefusalTest};
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause between two queries of a follower, whose op-conductor logs each call that it forwards.
 const FOLLOWER_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The longest wait for the target of a transfer to have the leader's head. It covers two replays
-/// of a watcher.
-const MAX_CATCH_UP_WAIT: Duration = Duration::from_secs(12);
 
 /// Queries the current blocks of the servers of one observation.
 pub(super) struct BlockProbe<'a> {
@@ -45,7 +42,7 @@ impl<'a> BlockProbe<'a> {
     /// Waits until the server `target_id` is no longer seen to lack the leader's head. Returns `false`
     /// if that takes too long.
     pub(super) fn wait_for_catch_up(&self, target_id: &str) -> bool {
-        let deadline = Instant::now() + MAX_CATCH_UP_WAIT;
+        let deadline = Instant::now() + MAX_WATCHER_DELAY;
         while let Ok(target) = self.situation.member(target_id)
             && let Some(head) = self.leader_head()
             && self.has_block(target, head) == Some(false)

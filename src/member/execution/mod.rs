@@ -352,7 +352,7 @@ impl Run<'_> {
         }
         let step = situation
             .decide(&self.request, candidate.as_ref())
-            .map_err(|refusal| self.find_cause(&situation, refusal))?;
+            .or_else(|refusal| self.reconsider(&situation, refusal))?;
         if candidate.is_some_and(|candidate| candidate.local_id.is_none()) {
             self.report.note_unchecked(Unchecked::ServerId);
         }
@@ -598,18 +598,23 @@ impl Run<'_> {
         Ok(None)
     }
 
-    /// Returns `refusal`, or its cause if the followers lag because the leader publishes nothing.
-    fn find_cause(&mut self, situation: &Situation<'_>, refusal: Obstacle) -> Obstacle {
+    /// Fails with `refusal`, unless the followers lag because the leader publishes nothing. In that
+    /// case, returns the transfer that ends the lag, or fails with that cause.
+    fn reconsider(
+        &mut self,
+        situation: &Situation<'_>,
+        refusal: Obstacle,
+    ) -> Result<Step, Obstacle> {
         let Some(cause) = situation.blame_leader(&self.request, &refusal) else {
-            return refusal;
+            return Err(refusal);
         };
         if self.known_propagation(situation).is_none() {
             self.watch_gossip(situation, &situation.gossip_witness_ids(&self.request));
         }
         if self.known_propagation(situation) == Some(Propagation::Failed) {
-            cause
+            situation.replace_silent_leader(&refusal).ok_or(cause)
         } else {
-            refusal
+            Err(refusal)
         }
     }
 
