@@ -196,10 +196,13 @@ templates *ARGS:
 attack ROUNDS="200":
     #!/usr/bin/env bash
     set -euo pipefail
-    cargo build
-    export PROGRAM="${CARGO_TARGET_DIR:-target}/debug/op-conductor-init"
-    python3 tests/attack/kill.py {{ROUNDS}}
-    for attack in twice mounts guard share full_disk fault; do python3 "tests/attack/$attack.py"; done
+    cargo build --release
+    export PROGRAM="${CARGO_TARGET_DIR:-target}/release/op-conductor-init"
+    # The scripts try only the first calls of each kind, which a scan of the host's processes and services would use up.
+    export __OP_CONDUCTOR_INIT_TEST_HIDE_CONDUCTORS=1
+    run() { unshare --pid --fork --mount-proc --kill-child python3 "$@"; }
+    run tests/attack/kill.py {{ROUNDS}}
+    for attack in twice mounts guard share full_disk fault; do run "tests/attack/$attack.py"; done
 
 # Record the files and the behavior of a release for the compatibility tests, as in `just release-fixture 0.3.0`.
 release-fixture VERSION:
