@@ -97,7 +97,7 @@ impl ServerDirs {
         };
         // A dangling link passes, because a cluster that has lost a disk must remain recoverable.
         for dir in servers.uninspected_members(&[]) {
-            has_state(dir.path())?;
+            confirm_no_state(dir.path())?;
         }
         Ok(servers)
     }
@@ -107,7 +107,7 @@ impl ServerDirs {
     pub(crate) fn refuse_uninspected_members(&self, known_ids: &[&str]) -> Result<(), Error> {
         for dir in self.uninspected_members(known_ids) {
             presence(dir.path())?;
-            has_state(dir.path())?;
+            confirm_no_state(dir.path())?;
         }
         Ok(())
     }
@@ -117,7 +117,7 @@ impl ServerDirs {
     pub(crate) fn refuse_hidden_state(&self) -> Result<(), Error> {
         if self.dirs.is_empty() {
             for dir in &self.uninspected {
-                has_state(dir.path())?;
+                confirm_no_state(dir.path())?;
             }
         }
         Ok(())
@@ -184,6 +184,16 @@ impl ServerDirs {
     pub fn dirs(&self) -> &[StateDir] {
         &self.dirs
     }
+}
+
+/// Inspects a directory again that was left out after an error. If that error has passed and the
+/// directory has state, the list of servers is incomplete.
+fn confirm_no_state(directory: &Path) -> Result<(), Error> {
+    if has_state(directory)? {
+        let source = io::Error::other("it was temporarily unreadable. Run the command again");
+        return Err(IoError::new("inspecting", directory, source).into());
+    }
+    Ok(())
 }
 
 /// Returns whether `name` in `directory` is a database, a directory with Raft's snapshots or a
@@ -426,6 +436,21 @@ mod tests {
 
     fn ids(servers: &ServerDirs) -> Vec<&str> {
         servers.dirs().iter().map(StateDir::id).collect()
+    }
+
+    #[test]
+    fn member_that_was_unreadable_for_a_moment_is_not_left_out() {
+        let dir = create_cluster();
+        let link = dir.path().join("c");
+        symlink("c", &link).unwrap();
+        let servers = ServerDirs::find(dir.path()).unwrap();
+        assert_eq!(ids(&servers), ["a", "b"]);
+
+        fs::remove_file(&link).unwrap();
+        fs::create_dir(&link).unwrap();
+        servers.refuse_uninspected_members(&["c"]).unwrap();
+        fs::write(link.join(STABLE_FILE), "").unwrap();
+        servers.refuse_uninspected_members(&["c"]).unwrap_err();
     }
 
     #[test]
