@@ -269,7 +269,11 @@ fn assert_no_regressions(version: &str, lines: &[String]) {
     const WORKER_COUNT: usize = 6;
 
     let archive = read_archive(version);
-    let groups = Vec::from_iter(lines.chunk_by(|_, next| next.starts_with('=')));
+    let mut groups = Vec::from_iter(lines.chunk_by(|_, next| next.starts_with('=')));
+    if !crate::common::temp_dir().path().starts_with("/dev/shm") {
+        // The recorded result of a preflight check includes the warning about a volume in memory.
+        groups.retain(|group| !group[0].contains("\"file_system\""));
+    }
     let regressions = Mutex::new(Vec::new());
     for_each_concurrently(&groups, WORKER_COUNT, |group| {
         let found = check_group(&archive, group);
