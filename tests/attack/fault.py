@@ -10,6 +10,8 @@ CALLS = (
     "renameat2 renameat rename mkdirat mkdir openat write pwrite64 fsync fdatasync unlinkat unlink fchmod fchmodat fchownat"
     " flock ftruncate copy_file_range statx newfstatat getdents64 pread64 statfs fcntl"
 ).split()
+# These calls also set up or remove the staging directory. If one fails, the next command must remove that directory.
+STAGING_CALLS = ("openat", "unlinkat", "fchmod", "flock", "newfstatat", "getdents64", "fcntl")
 FAULTS = sys.argv[1:] or ["signal=KILL", "error=ENOSPC", "error=EIO", "error=EACCES", "error=EMFILE"]
 
 
@@ -57,6 +59,9 @@ def save(fault, *form):
         there = [name for name in os.listdir("saved") if not name.startswith(".")]
         if done.returncode == 0 and not there:
             fail("backup", *where, "status 0, but no backup")
+        if stages("saved") and where[0] in STAGING_CALLS:
+            backup("old", "saved", *form)
+            there = [name for name in os.listdir("saved") if not name.startswith(".")]
         if stages("saved") and not fault.startswith("signal"):
             fail("backup", *where, "left over:", stages("saved"), done.stderr[-300:])
         for name in there:
