@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
 
@@ -28,6 +28,18 @@ impl Site {
         };
         jsonschema::validate(&strict_schema(schema), &report).unwrap();
         report
+    }
+
+    /// Starts `member`, and returns the process and the lines of its progress.
+    fn spawn_member(&self, line: &str) -> (Child, impl Iterator<Item = String>) {
+        let line = format!("member {line} --members config.toml --timeout 10s --wait 3m");
+        let mut child = command(self.dir.path(), &Vec::from_iter(line.split(' ')))
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let progress = BufReader::new(child.stderr.take().unwrap()).lines();
+        (child, progress.map(Result::unwrap))
     }
 
     /// Returns the JSON object that `status` prints for a cluster that passes.
@@ -236,12 +248,7 @@ fn slow_gossip_fails_no_transfer() {
 
 #[test]
 fn drain_blames_a_leader_that_publishes_nothing_and_names_replay() {
-    let site = site_without_stray_server();
-    {
-        let world = &mut site.cluster.state().world;
-        world.servers[0].node.flags.has_signing_key = false;
-        world.advance(10_000);
-    }
+    let site = site_with_silent_leader();
     let report = site.member("drain a --wait 1s", 1);
     assert_eq!(report["reason"], "blocks_not_propagating", "{report}");
     assert!(report["hint"].as_str().unwrap().contains("`replay"));
@@ -253,28 +260,53 @@ fn drain_blames_a_leader_that_publishes_nothing_and_names_replay() {
 
 #[test]
 fn transfer_from_a_leader_that_publishes_nothing_waits_for_the_target() {
+    let site = site_with_silent_leader();
+    let (mut transfer, mut progress) = site.spawn_member("transfer b --dry-run");
+    let has_waited = progress.any(|line| line.starts_with("waiting"));
+
+    supply_blocks_to_b(&site);
+    assert!(transfer.wait().unwrap().success());
+    assert!(has_waited);
+}
+
+#[test]
+fn drain_of_a_leader_that_publishes_nothing_chooses_its_target_after_the_gossip_check() {
+    for (line, change_count) in [("drain a --dry-run", 0), ("drain a", 1)] {
+        let site = site_with_silent_leader();
+        supply_blocks_to_b(&site);
+        let (mut drain, mut progress) = site.spawn_member(line);
+        let has_checked = progress.any(|line| line.starts_with("checking"));
+
+        site.cluster.state().after_tick = None;
+        let has_waited = progress.any(|line| line.starts_with("waiting"));
+
+        supply_blocks_to_b(&site);
+        assert!(drain.wait().unwrap().success(), "{line}");
+        assert!(has_checked && has_waited, "{line}");
+        assert_eq!(site.change_count(), change_count);
+    }
+}
+
+/// Gives b the blocks of a from now on. Server c stays behind until b sequences.
+fn supply_blocks_to_b(site: &Site) {
+    site.cluster.state().after_tick = Some(Box::new(|world| {
+        if world.servers[1].node.is_active {
+            world.servers[2].node.head = world.servers[1].node.head;
+        } else {
+            world.servers[1].node.head = world.servers[0].node.head;
+        }
+    }));
+}
+
+/// Returns a site whose followers lag because the leader a publishes no blocks.
+fn site_with_silent_leader() -> Site {
     let site = site_without_stray_server();
     {
         let world = &mut site.cluster.state().world;
         world.servers[0].node.flags.has_signing_key = false;
         world.advance(10_000);
     }
-    let line = "member transfer b --members config.toml --timeout 10s --wait 3m --dry-run";
-    let mut transfer = command(site.dir.path(), &Vec::from_iter(line.split(' ')));
-    let mut child = transfer
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut progress = BufReader::new(child.stderr.take().unwrap()).lines();
-    let has_waited = progress.any(|line| line.unwrap().starts_with("waiting"));
-
-    // From now on, b gets the blocks from another source, and c stays behind.
-    site.cluster.state().after_tick = Some(Box::new(|world| {
-        world.servers[1].node.head = world.servers[0].node.head;
-    }));
-    assert!(child.wait().unwrap().success());
-    assert!(has_waited);
+    site
 }
 
 /// Returns a healthy site, in which d is down and no health check causes a transfer.

@@ -350,9 +350,13 @@ impl Run<'_> {
         if self.attach(&situation, candidate.as_ref()) {
             return Ok(Progress::Continue);
         }
-        let step = situation
-            .decide(&self.request, candidate.as_ref())
-            .or_else(|refusal| self.reconsider(&situation, refusal))?;
+        let step = match situation.decide(&self.request, candidate.as_ref()) {
+            Ok(step) => step,
+            Err(refusal) => match self.reconsider(&situation, refusal)? {
+                Some(step) => step,
+                None => return Ok(Progress::Continue),
+            },
+        };
         if candidate.is_some_and(|candidate| candidate.local_id.is_none()) {
             self.report.note_unchecked(Unchecked::ServerId);
         }
@@ -395,7 +399,9 @@ impl Run<'_> {
                     if let Some(progress) = self.check_gossip(situation, &witness_ids)? {
                         return Ok(progress);
                     }
-                } else if situation.waives_gossip(&self.request) && self.gossip.is_none() {
+                } else if situation.waives_gossip(&self.request)
+                    && self.known_propagation(situation) != Some(Propagation::Confirmed)
+                {
                     self.report.note_unchecked(Unchecked::Propagation);
                 }
                 self.record_result(situation);
@@ -599,22 +605,27 @@ impl Run<'_> {
     }
 
     /// Fails with `refusal`, unless the followers lag because the leader publishes nothing. In that
-    /// case, returns the transfer that ends the lag, or fails with that cause.
+    /// case, returns the transfer that ends the lag, or fails with that cause. Returns `None` just
+    /// after watching the leader's blocks, because `situation` is then too old to choose a target.
     fn reconsider(
         &mut self,
         situation: &Situation<'_>,
         refusal: Obstacle,
-    ) -> Result<Step, Obstacle> {
+    ) -> Result<Option<Step>, Obstacle> {
         let Some(cause) = situation.blame_leader(&self.request, &refusal) else {
             return Err(refusal);
         };
-        if self.known_propagation(situation).is_none() {
+        let must_watch = self.known_propagation(situation).is_none();
+        if must_watch {
             self.watch_gossip(situation, &situation.gossip_witness_ids(&self.request));
         }
-        if self.known_propagation(situation) == Some(Propagation::Failed) {
-            situation.replace_silent_leader(&refusal).ok_or(cause)
-        } else {
-            Err(refusal)
+        match self.known_propagation(situation) {
+            Some(Propagation::Failed) if must_watch => Ok(None),
+            Some(Propagation::Failed) => situation
+                .replace_silent_leader(&refusal)
+                .map(Some)
+                .ok_or(cause),
+            _ => Err(refusal),
         }
     }
 

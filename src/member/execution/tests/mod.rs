@@ -146,6 +146,26 @@ fn leadership_does_not_return_once_the_target_has_produced_a_block() {
 }
 
 #[test]
+fn waived_gossip_is_unchecked_unless_it_was_confirmed_for_the_current_leader() {
+    let mut task = task(drain("c"));
+    task.allowed = vec![Risk::LastPeer];
+    for (watched_leader, propagation, expected) in [
+        ("a", Propagation::Confirmed, vec![]),
+        ("a", Propagation::Unknown, vec![Unchecked::Propagation]),
+        ("b", Propagation::Confirmed, vec![Unchecked::Propagation]),
+    ] {
+        with_run(&task, |run| {
+            run.gossip = Some(GossipResult {
+                leader: watched_leader.to_owned(),
+                propagation,
+            });
+            assert_eq!(advance(run, &visible()), "done");
+            assert_eq!(run.report.unchecked, expected);
+        });
+    }
+}
+
+#[test]
 fn transfer_on_a_standby_site_awaits_no_block() {
     with_run(&task(transfer("b")), |run| {
         advance(run, &standby_site());
