@@ -36,7 +36,7 @@ impl SalvageOutput {
         let source = single_server(&servers, state_dir)?.clone();
 
         let mut stage = replacement.stage()?;
-        stage.inherit_owner(&source);
+        stage.inherit_owner(&source)?;
         let is_in_place = matches!(destination, Destination::InPlace);
         if is_in_place {
             stage.keep_directory(source.id())?;

@@ -9,7 +9,6 @@
 //! 3. If sharing would not give the former owner access, the command is refused.
 
 use std::fs::Metadata;
-use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -17,6 +16,7 @@ use rustix::process::{getegid, geteuid, getgroups};
 
 use super::default_acl;
 use super::dir::StateDir;
+use super::owner::read_metadata;
 use crate::durable::{self, IoError, Staging};
 use crate::host::UserAccount;
 
@@ -48,9 +48,9 @@ impl Sharing {
             return Ok(Sharing::OwnerOnly);
         }
         let creator_uid = staging.creator_uid()?;
-        let directory = dir.path().metadata();
+        let directory = read_metadata(dir.path())?;
         let Some(database) = database_metadata(dir)? else {
-            let volume = directory.or_else(|_| staging.root().path().metadata());
+            let volume = directory.or(read_metadata(staging.root().path())?);
             return Ok(volume.map_or(Sharing::OwnerOnly, |volume| {
                 Sharing::from_volume(&volume, creator_uid)
             }));
@@ -63,15 +63,16 @@ impl Sharing {
         let can_set_group = geteuid().is_root() || is_own_group(gid);
         let changes_owner = !geteuid().is_root() && ![0, creator_uid].contains(&database.uid());
         // The owner of the directory is the best guess for op-conductor's user, as in `verify`.
-        let is_service_user = directory.is_ok_and(|directory| directory.uid() == creator_uid);
+        let is_service_user = directory.is_some_and(|directory| directory.uid() == creator_uid);
         if changes_owner
             && !is_service_user
             && (!can_set_group || is_outside_group(database.uid(), gid))
         {
+            let groups = account_groups(database.uid()).unwrap_or_default();
             let parents = [staging.root().path(), dir.path()];
             if parents
                 .iter()
-                .all(|parent| default_acl::grants_write(parent, database.uid()))
+                .all(|parent| default_acl::grants_write(parent, database.uid(), &groups))
             {
                 // The new files inherit that entry, and their group permissions are its mask.
                 return Ok(Sharing::Group(getegid().as_raw()));
@@ -161,14 +162,10 @@ impl Sharing {
 
 /// Returns the metadata of a database in `dir`, or `None` if both are absent.
 fn database_metadata(dir: &StateDir) -> Result<Option<Metadata>, IoError> {
-    for path in [dir.log_path(), dir.stable_path()] {
-        match path.metadata() {
-            Ok(metadata) => return Ok(Some(metadata)),
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => return Err(IoError::new("inspecting", &path, error)),
-        }
+    match read_metadata(&dir.log_path())? {
+        Some(log) => Ok(Some(log)),
+        None => read_metadata(&dir.stable_path()),
     }
-    Ok(None)
 }
 
 /// Gives the staged `path` the group of the `old` entry, and returns whether it now has that group.

@@ -8,19 +8,35 @@ use std::path::Path;
 const HEADER_LEN: usize = 4;
 const ENTRY_LEN: usize = 8;
 const NAMED_USER_TAG: u8 = 2;
+const NAMED_GROUP_TAG: u8 = 8;
 const READ_WRITE: u8 = 0o6;
 
-/// Returns whether the list of `directory` names the user `uid`, with read and write access.
-pub(super) fn grants_write(directory: &Path, uid: u32) -> bool {
+/// Returns whether the list of `directory` names the user `uid` or one of that user's `groups`,
+/// with read and write access.
+pub(super) fn grants_write(directory: &Path, uid: u32, groups: &[u32]) -> bool {
     let mut buffer = [0_u8; 4096];
     let len = read_attribute(directory, &mut buffer);
     let entries = buffer.get(HEADER_LEN..len).unwrap_or_default();
-    entries.chunks_exact(ENTRY_LEN).any(|entry| match entry {
-        [NAMED_USER_TAG, 0, permissions, 0, id @ ..] => {
-            permissions & READ_WRITE == READ_WRITE && id == uid.to_le_bytes()
-        }
-        _ => false,
+    let has_access = |tag, id| {
+        find_permissions(entries, tag, id).map(|permissions| permissions & READ_WRITE == READ_WRITE)
+    };
+    // An entry for the user overrides those for the groups.
+    has_access(NAMED_USER_TAG, uid).unwrap_or_else(|| {
+        groups
+            .iter()
+            .any(|gid| has_access(NAMED_GROUP_TAG, *gid) == Some(true))
     })
+}
+
+fn find_permissions(entries: &[u8], tag: u8, id: u32) -> Option<u8> {
+    entries
+        .chunks_exact(ENTRY_LEN)
+        .find_map(|entry| match entry {
+            [entry_tag, 0, permissions, 0, entry_id @ ..] => {
+                (*entry_tag == tag && entry_id == id.to_le_bytes()).then_some(*permissions)
+            }
+            _ => None,
+        })
 }
 
 /// Reads the list into `buffer`, and returns its length, or 0 if it cannot be read.

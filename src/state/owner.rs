@@ -4,45 +4,56 @@
 //! read the files of any user, and `docker cp` or a volume driver often leaves directories that
 //! belong to root. Evidence for another user therefore outweighs evidence for root.
 
+use std::fs::Metadata;
+use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::path::Path;
 
 use super::dir::StateDir;
 use super::server_dirs::possible_servers;
-use crate::durable::{Owner, Root};
+use crate::durable::{IoError, Owner, Root};
 
 /// Returns the owner of the existing state in `dir`, or `None` if nothing there shows one.
-pub(super) fn server_owner(dir: &StateDir) -> Option<Owner> {
+pub(super) fn server_owner(dir: &StateDir) -> Result<Option<Owner>, IoError> {
     // op-conductor owns the databases that it writes, but the system may have made the directory.
-    let log = read_owner(&dir.log_path());
-    let stable = read_owner(&dir.stable_path());
-    first_service_user([log, stable, read_owner(dir.path())]).or(log)
+    let log = read_owner(&dir.log_path())?;
+    let stable = read_owner(&dir.stable_path())?;
+    Ok(first_service_user([log, stable, read_owner(dir.path())?]).or(log))
 }
 
 /// Returns the owner of cluster.json and of a server without state: that of the servers `dirs`, or
 /// else that of the other servers in `root`.
-pub(super) fn cluster_owner(root: &Path, dirs: &[StateDir]) -> Option<Owner> {
-    first_service_user(dirs.iter().map(server_owner)).or_else(|| {
-        let mut siblings: Vec<_> = possible_servers(root).collect();
-        siblings.sort();
-        first_service_user(
-            siblings
-                .iter()
-                .map(|path| read_owner(&StateDir::new(path).log_path())),
-        )
-    })
+pub(super) fn cluster_owner(root: &Path, dirs: &[StateDir]) -> Result<Option<Owner>, IoError> {
+    let owners: Vec<_> = dirs.iter().map(server_owner).collect::<Result<_, _>>()?;
+    Ok(first_service_user(owners).or_else(|| sibling_owner(root)))
+}
+
+/// Returns the owner of the servers in `root`. A directory that cannot be inspected is skipped,
+/// because it may belong to another program.
+fn sibling_owner(root: &Path) -> Option<Owner> {
+    let mut siblings: Vec<_> = possible_servers(root).collect();
+    siblings.sort();
+    first_service_user(
+        siblings
+            .iter()
+            .filter_map(|path| read_owner(&StateDir::new(path).log_path()).ok()),
+    )
 }
 
 /// Returns the owner of a server that is restored to `dir`, or `None` if there is no evidence
 /// against the default. The backup may come from a host with other user ids, so the destination
 /// takes precedence over the `recorded` owner.
-pub(super) fn restored_owner(root: &Root, dir: &StateDir, recorded: Owner) -> Option<Owner> {
+pub(super) fn restored_owner(
+    root: &Root,
+    dir: &StateDir,
+    recorded: Owner,
+) -> Result<Option<Owner>, IoError> {
     let of_root = if root.is_new() {
         None
     } else {
-        read_owner(root.path())
+        read_owner(root.path())?
     };
-    let existing = server_owner(dir).or_else(|| cluster_owner(root.path(), &[]));
-    first_service_user([existing, of_root, Some(recorded)]).or(existing)
+    let existing = server_owner(dir)?.or_else(|| sibling_owner(root.path()));
+    Ok(first_service_user([existing, of_root, Some(recorded)]).or(existing))
 }
 
 fn first_service_user(owners: impl IntoIterator<Item = Option<Owner>>) -> Option<Owner> {
@@ -52,6 +63,15 @@ fn first_service_user(owners: impl IntoIterator<Item = Option<Owner>>) -> Option
         .find(|owner| !owner.is_superuser())
 }
 
-fn read_owner(path: &Path) -> Option<Owner> {
-    path.metadata().ok().as_ref().map(Owner::from_metadata)
+fn read_owner(path: &Path) -> Result<Option<Owner>, IoError> {
+    Ok(read_metadata(path)?.as_ref().map(Owner::from_metadata))
+}
+
+/// Returns the metadata of `path`, or `None` if it is known to be absent.
+pub(super) fn read_metadata(path: &Path) -> Result<Option<Metadata>, IoError> {
+    match path.metadata() {
+        Ok(metadata) => Ok(Some(metadata)),
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
+        Err(error) => Err(IoError::new("inspecting", path, error)),
+    }
 }

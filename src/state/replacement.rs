@@ -313,13 +313,13 @@ impl Replacement {
             .map(|name| targets.dir_after_recovery(&root, name))
             .collect();
         let mut files = root.stage()?;
-        if let Some(owner) = cluster_owner(&targets.root, &dirs) {
+        if let Some(owner) = cluster_owner(&targets.root, &dirs)? {
             files.set_default_owner(PathBuf::new(), owner);
         }
         let mut sharing = BTreeMap::new();
         for (name, dir) in targets.names.iter().zip(&dirs) {
             sharing.insert(targets.path(name, ""), Sharing::choose(&files, dir)?);
-            if let Some(owner) = server_owner(dir) {
+            if let Some(owner) = server_owner(dir)? {
                 files.set_default_owner(targets.path(name, ""), owner);
             }
         }
@@ -370,25 +370,31 @@ impl Stage {
     }
 
     /// Gives the files that are staged for a copy of `source` the owner of that server.
-    pub(crate) fn inherit_owner(&mut self, source: &StateDir) {
-        if let Some(owner) = server_owner(source) {
+    pub(crate) fn inherit_owner(&mut self, source: &StateDir) -> Result<(), durable::Error> {
+        if let Some(owner) = server_owner(source)? {
             self.files
                 .set_default_owner(self.path(source.id(), ""), owner);
         }
+        Ok(())
     }
 
     /// Chooses the owner of the server `name`, whose backup has the `recorded` owner. Returns that
     /// choice, or `None` if the backup has no influence on it.
-    pub(crate) fn restore_owner(&mut self, name: &str, recorded: Owner) -> Option<Owner> {
+    pub(crate) fn restore_owner(
+        &mut self,
+        name: &str,
+        recorded: Owner,
+    ) -> Result<Option<Owner>, durable::Error> {
         let root = self.files.root();
         let dir = self.targets.dir_after_recovery(root, name);
-        let owner = restored_owner(root, &dir, recorded)?;
+        let Some(owner) = restored_owner(root, &dir, recorded)? else {
+            return Ok(None);
+        };
         if !owner.is_superuser() {
             self.files.set_default_owner(CLUSTER_FILE.into(), owner);
         }
-        self.files
-            .set_default_owner(self.path(name, ""), owner)
-            .then_some(owner)
+        let has_effect = self.files.set_default_owner(self.path(name, ""), owner);
+        Ok(has_effect.then_some(owner))
     }
 
     /// Keeps the directory of the server `name`, so that only the staged files in it are replaced.
