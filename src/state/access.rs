@@ -68,11 +68,12 @@ impl Sharing {
             && !is_service_user
             && (!can_set_group || is_outside_group(database.uid(), gid))
         {
-            let groups = account_groups(database.uid()).unwrap_or_default();
+            // The owner's other groups do not count, because a container lacks them.
+            let owner_gid = (!is_outside_group(database.uid(), gid)).then_some(gid);
             let parents = [staging.root().path(), dir.path()];
             if parents
                 .iter()
-                .all(|parent| default_acl::grants_write(parent, database.uid(), &groups))
+                .all(|parent| default_acl::grants_access(parent, database.uid(), owner_gid))
             {
                 // The new files inherit that entry, and their group permissions are its mask.
                 return Ok(Sharing::Group(getegid().as_raw()));

@@ -9,23 +9,19 @@ const HEADER_LEN: usize = 4;
 const ENTRY_LEN: usize = 8;
 const NAMED_USER_TAG: u8 = 2;
 const NAMED_GROUP_TAG: u8 = 8;
-const READ_WRITE: u8 = 0o6;
+/// Read, write and search. New directories inherit the list too.
+const FULL_ACCESS: u8 = 0o7;
 
-/// Returns whether the list of `directory` names the user `uid` or one of that user's `groups`,
-/// with read and write access.
-pub(super) fn grants_write(directory: &Path, uid: u32, groups: &[u32]) -> bool {
+/// Returns whether the list of `directory` names the user `uid` or that user's group `gid`, with
+/// full access.
+pub(super) fn grants_access(directory: &Path, uid: u32, gid: Option<u32>) -> bool {
     let mut buffer = [0_u8; 4096];
     let len = read_attribute(directory, &mut buffer);
     let entries = buffer.get(HEADER_LEN..len).unwrap_or_default();
-    let has_access = |tag, id| {
-        find_permissions(entries, tag, id).map(|permissions| permissions & READ_WRITE == READ_WRITE)
-    };
-    // An entry for the user overrides those for the groups.
-    has_access(NAMED_USER_TAG, uid).unwrap_or_else(|| {
-        groups
-            .iter()
-            .any(|gid| has_access(NAMED_GROUP_TAG, *gid) == Some(true))
-    })
+    // An entry for the user overrides one for the group.
+    find_permissions(entries, NAMED_USER_TAG, uid)
+        .or_else(|| find_permissions(entries, NAMED_GROUP_TAG, gid?))
+        == Some(FULL_ACCESS)
 }
 
 fn find_permissions(entries: &[u8], tag: u8, id: u32) -> Option<u8> {

@@ -28,7 +28,7 @@ pub(super) fn cluster_owner(root: &Path, dirs: &[StateDir]) -> Result<Option<Own
 }
 
 /// Returns the owner of the servers in `root`. A directory that cannot be inspected is skipped,
-/// because it may belong to another program.
+/// because another program's directory or another server's failed disk must not block the command.
 fn sibling_owner(root: &Path) -> Option<Owner> {
     let mut siblings: Vec<_> = possible_servers(root).collect();
     siblings.sort();

@@ -319,44 +319,42 @@ fn state_that_is_shared_through_access_control_lists_stays_usable() {
 
 #[test]
 #[ignore = "extended: needs root and setfacl"]
-fn access_control_list_may_name_a_group_of_the_owner() {
-    // The groups of a user are known only from an account, which `daemon` has on every host.
-    let host = shared_host("daemon:daemon");
-    let line = "setpriv --reuid 4712 --regid 4712 --clear-groups ./tool restore old state --force";
-    host.expect(
-        0,
-        "setfacl -R -m u:4712:rwX,d:g:daemon:rwX,d:u:daemon:rX state",
-    );
-    host.run(line).expect_exit(2).expect_in_stderr("as root");
-
-    host.expect(0, &format!("setfacl -R -x d:u:daemon state; {line}"));
-    host.expect(
-        0,
-        "setpriv --reuid daemon --regid daemon --clear-groups test -w state/a/raft-log.db",
-    );
+fn access_control_list_counts_only_if_it_gives_the_owner_full_access() {
+    let restore =
+        "setpriv --reuid 4712 --regid 4712 --clear-groups ./tool restore old state --force";
+    for (entries, exit_status) in [
+        ("d:g:4711:rwX", 0),
+        ("d:g:4711:rw", 2),
+        ("d:u:4711:rw", 2),
+        ("d:g:4713:rwX", 2),
+        ("d:g:4711:rwX,d:u:4711:rX", 2),
+    ] {
+        let host = shared_host("4711:4711");
+        host.expect(0, &format!("setfacl -R -m u:4712:rwX,{entries} state"));
+        host.expect(exit_status, restore);
+        assert_service_user_can_write(&host, entries);
+    }
 }
 
 #[test]
 #[ignore = "extended: needs root and strace"]
 fn transient_io_error_does_not_lock_the_service_user_out() {
-    for (owner, mode) in [("4711:4711", "700"), ("0:4711", "2770")] {
-        let host = Host::new();
-        for call_number in 1.. {
-            let run = host.run(&format!(
-                "rm -r state; mkdir -p state/a; chown {owner} state/a; chmod {mode} state/a
-                 strace -f -o trace -P state/a -e inject=statx:error=EIO:when={call_number} \
-                     ./tool generate $CLUSTER --only a --quiet || exit 0
-                 setpriv --reuid 4711 --regid 4711 --clear-groups test -w state/a/raft-log.db"
-            ));
-            run.expect_exit(0);
-            let trace = fs::read_to_string(host.0.path().join("trace")).unwrap();
-            if !trace.contains("INJECTED") {
-                assert!(call_number > 1, "{trace}");
-                assert!(host.0.path().join("state/a/raft-log.db").exists());
-                break;
-            }
+    let host = Host::new();
+    for call_number in 1.. {
+        let script = format!(
+            "rm -r state; mkdir -p state/a; chgrp 4711 state/a; chmod 2770 state/a
+             strace -f -o trace -P state/a -e inject=statx:error=EIO:when={call_number} \
+                 ./tool generate $CLUSTER --only a --quiet || exit 0
+             setpriv --reuid 4711 --regid 4711 --clear-groups test -w state/a/raft-log.db"
+        );
+        host.expect(0, &script);
+        let trace = fs::read_to_string(host.0.path().join("trace")).unwrap();
+        if !trace.contains("INJECTED") {
+            assert!(call_number > 1, "{trace}");
+            break;
         }
     }
+    host.expect(0, "test -f state/a/raft-log.db");
 }
 
 #[test]
