@@ -34,6 +34,9 @@ EOF
 git add --all
 git -c user.name=test -c user.email=test@example.org commit --quiet --message test
 git remote add origin git@example.org:test/test.git
+# The template is validated with its Docker service, but runs without it, because the emulator would pull that unused image.
+gitlab-ci-local --list
+echo "op-conductor-state: { services: [] }" >>.gitlab-ci.yml
 # Without the image: its scripts and the program are on the PATH, and Docker is this machine's.
 play() {
     PATH=$program:$root/docs/ci:$PATH gitlab-ci-local --force-shell-executor --no-artifacts-to-source \
