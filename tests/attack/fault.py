@@ -81,8 +81,7 @@ def prune(fault):
     for _ in range(4):
         backup("old", "all")
     whole = {name: digest(f"all/{name}") for name in os.listdir("all")}
-    # -2 comes after -10 in the order of names.
-    newest = sorted(whole, key=lambda name: (len(name), name))[-2:]
+    newest = sorted(whole)[-2:]
     command = ["backups", "prune", "pruned", "--keep", "2"]
     runs = 0
     for _, where in at_each_call(command, fault, lambda: reset("pruned", "all")):
