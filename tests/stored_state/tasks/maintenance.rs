@@ -121,12 +121,28 @@ fn prepare_operation(world: &mut World, dir: &str, present: &Moment) -> Option<S
             let backup = world.back_up(std::slice::from_ref(leader))?;
             let server_dir = format!("{dir}/{}", leader.id);
             world.maybe_link_server(&server_dir);
-            format!("restore {backup} {server_dir} --force --allow GUARD-005 {discard}")
+            // Exemption: a restore cannot tell that a peer's block on another branch is only a
+            // proposal, so the operator must accept its loss.
+            let allowed = if has_other_branch(world, present, leader) {
+                "GUARD-004,GUARD-005"
+            } else {
+                "GUARD-005"
+            };
+            format!("restore {backup} {server_dir} --force --allow {allowed} {discard}")
         }
         Operation::Recover => {
             world.run(&format!("recover plan {dir} --output plan.json"));
             format!("recover apply plan.json {dir}")
         }
+    })
+}
+
+/// Returns whether a server's last block is not in the chain of `leader`.
+fn has_other_branch(world: &World, present: &Moment, leader: &Disk) -> bool {
+    leader.head().is_some_and(|leader_head| {
+        let branch = world.tree.branch(leader_head);
+        let mut heads = present.disks.iter().filter_map(Disk::head);
+        heads.any(|head| !branch.contains(&head))
     })
 }
 
