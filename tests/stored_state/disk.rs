@@ -103,6 +103,11 @@ impl Disk {
             .insert("CurrentTerm".into(), term.to_be_bytes().into());
     }
 
+    pub(super) fn vote_term(&self) -> u64 {
+        let bytes = self.stable.get(b"LastVoteTerm".as_slice());
+        bytes.map_or(0, |bytes| u64::from_be_bytes(bytes[..].try_into().unwrap()))
+    }
+
     pub(super) fn vote(&mut self, term: u64, address: &str) {
         self.set_term(term);
         self.stable

@@ -111,7 +111,12 @@ impl Site<'_> {
         let Some(second) = self.plan_and_accept_risks(&inputs, &flags) else {
             return;
         };
-        if before.is_quorum(untouched) {
+        // Exemption: if the first plan chose another branch, its state records that as committed.
+        let first_head = planned_head(&first.outcome).unwrap();
+        let tree = &self.world().tree;
+        let is_one_branch = tree.branch(before.head).contains(&first_head)
+            || tree.branch(first_head).contains(&before.head);
+        if before.is_quorum(untouched) && is_one_branch {
             let rule = "recover: an intact quorum beside a half-applied plan needs no --allow";
             self.check(rule, !second.has_overrides());
         }

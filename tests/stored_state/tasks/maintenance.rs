@@ -121,13 +121,7 @@ fn prepare_operation(world: &mut World, dir: &str, present: &Moment) -> Option<S
             let backup = world.back_up(std::slice::from_ref(leader))?;
             let server_dir = format!("{dir}/{}", leader.id);
             world.maybe_link_server(&server_dir);
-            // Exemption: a restore cannot tell that a peer's block on another branch is only a
-            // proposal, so the operator must accept its loss.
-            let allowed = if has_other_branch(world, present, leader) {
-                "GUARD-004,GUARD-005"
-            } else {
-                "GUARD-005"
-            };
+            let allowed = overrides_for_one_server(world, present, leader).join(",");
             format!("restore {backup} {server_dir} --force --allow {allowed} {discard}")
         }
         Operation::Recover => {
@@ -137,13 +131,21 @@ fn prepare_operation(world: &mut World, dir: &str, present: &Moment) -> Option<S
     })
 }
 
-/// Returns whether a server's last block is not in the chain of `leader`.
-fn has_other_branch(world: &World, present: &Moment, leader: &Disk) -> bool {
-    leader.head().is_some_and(|leader_head| {
-        let branch = world.tree.branch(leader_head);
+/// Returns the checks that refuse to restore only `server`, although it has the most advanced log.
+fn overrides_for_one_server(world: &World, present: &Moment, server: &Disk) -> Vec<&'static str> {
+    let mut overrides = vec!["GUARD-005"];
+    // Exemption: a server that missed an election looks like one that has lost its vote in it.
+    if server.vote_term() < server.term() {
+        overrides.push("GUARD-003");
+    }
+    // Exemption: a peer's proposal on another branch looks like a committed block.
+    if let Some(branch) = server.head().map(|head| world.tree.branch(head)) {
         let mut heads = present.disks.iter().filter_map(Disk::head);
-        heads.any(|head| !branch.contains(&head))
-    })
+        if heads.any(|head| !branch.contains(&head)) {
+            overrides.push("GUARD-004");
+        }
+    }
+    overrides
 }
 
 /// Runs the `ExecStartPre` of deploy/systemd for one server, and returns whether it succeeds.
