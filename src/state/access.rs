@@ -68,8 +68,10 @@ impl Sharing {
             && !is_service_user
             && (!can_set_group || is_outside_group(database.uid(), gid))
         {
-            // The owner's other groups do not count, because a container lacks them.
-            let owner_gid = (!is_outside_group(database.uid(), gid)).then_some(gid);
+            // Only the databases' group counts, because a container lacks the owner's other groups.
+            let owner_gid = account_groups(database.uid())
+                .is_none_or(|groups| groups.contains(&gid))
+                .then_some(gid);
             let parents = [staging.root().path(), dir.path()];
             if parents
                 .iter()

@@ -9,7 +9,7 @@ const HEADER_LEN: usize = 4;
 const ENTRY_LEN: usize = 8;
 const NAMED_USER_TAG: u8 = 2;
 const NAMED_GROUP_TAG: u8 = 8;
-/// Read, write and search. New directories inherit the list too.
+/// Read, write and search permission. New directories inherit the list too, and need all three.
 const FULL_ACCESS: u8 = 0o7;
 
 /// Returns whether the list of `directory` names the user `uid` or that user's group `gid`, with

@@ -334,6 +334,11 @@ fn access_control_list_counts_only_if_it_gives_the_owner_full_access() {
         host.expect(exit_status, restore);
         assert_service_user_can_write(&host, entries);
     }
+
+    // The account `daemon` shows that this owner is not in the databases' group.
+    let host = shared_host("daemon:4713");
+    host.expect(0, "setfacl -R -m u:4712:rwX,d:g:4713:rwX state");
+    host.run(restore).expect_exit(2).expect_in_stderr("as root");
 }
 
 #[test]
