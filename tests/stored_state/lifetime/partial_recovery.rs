@@ -111,14 +111,20 @@ impl Site<'_> {
         let Some(second) = self.plan_and_accept_risks(&inputs, &flags) else {
             return;
         };
-        // Exemption: if the first plan chose another branch, its state records that as committed.
         let first_head = planned_head(&first.outcome).unwrap();
         let tree = &self.world().tree;
         let is_one_branch = tree.branch(before.head).contains(&first_head)
             || tree.branch(first_head).contains(&before.head);
-        if before.is_quorum(untouched) && is_one_branch {
+        if before.is_quorum(untouched) {
+            let mut overrides = second.overrides();
+            // Exemption: the state of the first plan records its branch as committed.
+            if !is_one_branch {
+                overrides.retain(|id| *id != "RECOVER-003");
+                let situation = "situation: a half-applied plan is on another branch";
+                self.world().count(situation.to_owned(), 1);
+            }
             let rule = "recover: an intact quorum beside a half-applied plan needs no --allow";
-            self.check(rule, !second.has_overrides());
+            self.check(rule, overrides.is_empty());
         }
         let head = planned_head(&second.outcome).unwrap();
         let keeps_all = self.world().tree.branch(head).contains(&before.head);

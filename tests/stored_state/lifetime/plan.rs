@@ -10,15 +10,18 @@ pub(super) struct AcceptedPlan {
 }
 
 impl AcceptedPlan {
-    pub(super) fn has_overrides(&self) -> bool {
-        !items(&self.outcome.json["plan"]["overrides"]).is_empty()
+    /// Returns the ids of the checks that the operator had to override.
+    pub(super) fn overrides(&self) -> Vec<&str> {
+        items(&self.outcome.json["plan"]["overrides"])
+            .iter()
+            .map(|check| check["id"].as_str().unwrap())
+            .collect()
     }
 
     /// Returns `recover apply` with `arguments`, and with the override that it must repeat.
     fn apply_command(&self, arguments: &str) -> String {
         let mut command = format!("recover apply {} {arguments}", self.file);
-        let overrides = items(&self.outcome.json["plan"]["overrides"]);
-        if overrides.iter().any(|check| check["id"] == "RECOVER-016") {
+        if self.overrides().contains(&"RECOVER-016") {
             command += " --allow RECOVER-016";
         }
         command

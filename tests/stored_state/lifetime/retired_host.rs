@@ -86,7 +86,7 @@ impl Site<'_> {
             .unwrap();
         self.check(
             "recover: an intact quorum needs no --allow",
-            !plan.has_overrides(),
+            plan.overrides().is_empty(),
         );
 
         let old_dir = self.storage_dir(retired_id);
