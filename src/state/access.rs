@@ -9,6 +9,7 @@
 //! 3. If sharing would not give the former owner access, the command is refused.
 
 use std::fs::Metadata;
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -17,7 +18,7 @@ use rustix::process::{getegid, geteuid, getgroups};
 use super::default_acl;
 use super::dir::StateDir;
 use super::owner::read_metadata;
-use crate::durable::{self, IoError, Staging};
+use crate::durable::{self, IoError, Root, Staging};
 use crate::host::UserAccount;
 
 const OWNER_BITS: u32 = 0o700;
@@ -160,6 +161,15 @@ impl Sharing {
             return Ok(());
         }
         staging.set_mode_only(path, mode)
+    }
+}
+
+/// Returns the metadata of the entry that the staged `path` replaces in `root`, if there is one.
+pub(super) fn replaced_metadata(root: &Root, path: &Path) -> Result<Option<Metadata>, IoError> {
+    match read_metadata(&root.locate_after_recovery(&path.to_string_lossy())) {
+        // A directory that this user cannot enter can still be replaced as a whole.
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(None),
+        result => result,
     }
 }
 

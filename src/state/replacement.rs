@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::geteuid;
 
-use super::access::Sharing;
+use super::access::{Sharing, replaced_metadata};
 use super::copy::{CopiedAs, visit_state_files};
 use super::dir::{self, StateDir, is_backup, parent_and_name};
 use super::fingerprint::StateFingerprint;
@@ -475,11 +475,7 @@ impl Stage {
             let replaced = if is_undo {
                 None
             } else {
-                self.files
-                    .root()
-                    .locate_after_recovery(&path.to_string_lossy())
-                    .metadata()
-                    .ok()
+                replaced_metadata(self.files.root(), &path)?
             };
             sharing.apply(&mut self.files, &path, replaced.as_ref())?;
         }

@@ -363,6 +363,29 @@ fn transient_io_error_does_not_lock_the_service_user_out() {
 }
 
 #[test]
+#[ignore = "extended: needs root and strace"]
+fn transient_io_error_does_not_change_the_group_or_mode_of_a_database() {
+    let host = Host::new();
+    host.expect(0, "chgrp 4712 state/a/*.db; chmod 640 state/a/*.db");
+    host.expect(0, "mv state original");
+    for call_number in 1.. {
+        let output = host.run(&format!(
+            "rm -rf state; cp -a original state
+             strace -f -o trace -P state/a/raft-stable.db -e inject=statx:error=EIO:when={call_number} \
+                 ./tool generate $CLUSTER --force --initial-term 5"
+        ));
+        let access = host.run("stat -c '%g %a' state/a/raft-stable.db");
+        assert_eq!(access.stdout, "4712 640\n", "call {call_number}");
+        let trace = fs::read_to_string(host.0.path().join("trace")).unwrap();
+        if !trace.contains("INJECTED") {
+            assert!(call_number > 1, "{trace}");
+            output.expect_exit(0);
+            break;
+        }
+    }
+}
+
+#[test]
 #[ignore = "extended: needs root"]
 fn user_outside_the_group_replaces_only_databases_that_everybody_may_write() {
     for command in REPLACING_COMMANDS {
