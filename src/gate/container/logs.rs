@@ -19,6 +19,16 @@ pub(in crate::gate) enum OutputStream {
     Stderr,
 }
 
+/// Appends a frame of the daemon's log to `output`. Each frame starts with a timestamp, which is
+/// removed if the frame continues a line. Podman sends a line in the parts in which it was written.
+pub(super) fn append_frame(output: &mut Vec<u8>, frame: &[u8]) {
+    let continues_line = output.last().is_some_and(|&byte| byte != b'\n');
+    match frame.iter().position(|&byte| byte == b' ') {
+        Some(space) if continues_line => output.extend_from_slice(&frame[space + 1..]),
+        _ => output.extend_from_slice(frame),
+    }
+}
+
 /// Parses Docker's log output, in which each line starts with a timestamp and a space. Other lines
 /// are skipped.
 pub(super) fn parse_log_lines(output: &[u8], stream: OutputStream) -> Vec<LogLine> {
@@ -48,4 +58,26 @@ pub(in crate::gate) fn format_log_section(
         Err(error) => format!("{error}\n"),
     };
     format!("---- {title}\n{body}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_of_a_line_are_joined_without_their_timestamps() {
+        let mut output = Vec::new();
+        for frame in [
+            "2027-01-02T04:14:04.1Z    v0.9.4",
+            "2027-01-02T04:14:04.2Z \n",
+            "2027-01-02T04:14:04.3Z --consensus",
+            "2027-01-02T04:14:04.4Z .addr",
+            "2027-01-02T04:14:04.5Z  value\n",
+        ] {
+            append_frame(&mut output, frame.as_bytes());
+        }
+        let lines = parse_log_lines(&output, OutputStream::Stdout);
+        let texts: Vec<_> = lines.iter().map(|line| line.text.as_str()).collect();
+        assert_eq!(texts, ["   v0.9.4", "--consensus.addr value"]);
+    }
 }

@@ -21,8 +21,8 @@ use testcontainers::bollard::query_parameters::{
     DownloadFromContainerOptionsBuilder, LogsOptionsBuilder, StopContainerOptionsBuilder,
 };
 
-use self::logs::parse_log_lines;
 pub(super) use self::logs::{LogLine, OutputStream, format_log_section};
+use self::logs::{append_frame, parse_log_lines};
 use self::spec::rpc_port_key;
 pub(super) use self::spec::{ContainerSpec, DataDir, Storage};
 use super::Error;
@@ -209,9 +209,9 @@ impl Container {
         let mut chunks = self.docker.logs(&self.name, Some(options));
         while let Some(chunk) = chunks.try_next().await? {
             if matches!(chunk, LogOutput::StdErr { .. }) {
-                stderr.extend_from_slice(chunk.as_ref());
+                append_frame(&mut stderr, chunk.as_ref());
             } else {
-                stdout.extend_from_slice(chunk.as_ref());
+                append_frame(&mut stdout, chunk.as_ref());
             }
         }
 
