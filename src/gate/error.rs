@@ -130,6 +130,12 @@ pub enum Error {
     /// The state is a backup whose files cannot be read.
     #[error(transparent)]
     Backup(#[from] crate::backup::Error),
+    /// One container cannot resolve the name of another, or cannot connect to it.
+    #[error(
+        "the test containers cannot reach each other ({cause}); check that the host's firewall \
+         permits traffic within a container network, and upgrade Podman if you use it"
+    )]
+    PeerUnreachable { cause: String },
 }
 
 impl From<DockerError> for Error {

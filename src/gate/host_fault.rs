@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -15,14 +16,14 @@ use super::daemon_monitor::DaemonMonitor;
 use super::docker::list_containers;
 use super::image::Image;
 use super::network::Network;
-use super::{Error, POLL_INTERVAL};
+use super::{Cause, Error, POLL_INTERVAL, RPC_PORT};
 use crate::report::with_sources;
 
 /// The amount of data that the host must be able to store. bbolt grows a file by 16 MiB at a time.
 /// (bbolt internal/common/types.go DefaultAllocSize)
 const PROBE_FILE_LEN: usize = 32 << 20;
 
-/// The time within which a published port of a running program must accept a connection.
+/// The time within which a port of a running program must accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Checks that this process can connect to the published port of one of the gate's own programs.
@@ -40,6 +41,27 @@ pub(super) async fn check_port_is_reachable(container: &Container) -> Result<(),
             return Err(Error::PortUnreachable { cause });
         }
         sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Checks that `stub` can connect to `peer` by its host name. Otherwise, every release would exit
+/// because it cannot reach its op-node.
+pub(super) async fn check_peer_is_reachable(
+    stub: &Container,
+    peer: &Container,
+) -> Result<(), Error> {
+    let params = json!([format!("{}:{RPC_PORT}", peer.host)]);
+    let deadline = Instant::now() + CONNECT_TIMEOUT;
+    loop {
+        match stub.control("stub_dial", &params).await {
+            Ok(_) => return Ok(()),
+            Err(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
+            Err(Error::Call {
+                source: Cause::Refused { message },
+                ..
+            }) => return Err(Error::PeerUnreachable { cause: message }),
+            Err(error) => return Err(error),
+        }
     }
 }
 

@@ -16,7 +16,7 @@ use super::container::Storage;
 use super::daemon_monitor::DaemonMonitor;
 use super::docker::check_docker;
 use super::hidden_flags::probe_unlisted_flags;
-use super::host_fault::{check_port_is_reachable, find_host_fault};
+use super::host_fault::{check_peer_is_reachable, check_port_is_reachable, find_host_fault};
 use super::image::{Image, ensure_buildable};
 use super::labels::Retention;
 use super::network::Network;
@@ -195,8 +195,11 @@ impl Runner<'_> {
         self.apply_settings(&mut programs);
 
         let stubs = self.start_stubs(&network, sample).await?;
-        match stubs.first() {
-            Some(stub) => check_port_is_reachable(&stub.op_node).await?,
+        match stubs.first().zip(stubs.last()) {
+            Some((first, last)) => {
+                check_port_is_reachable(&first.op_node).await?;
+                check_peer_is_reachable(&first.op_node, &last.op_node).await?;
+            }
             None => probe_raft_node(&programs[0].image).await?,
         }
         self.run_cluster(self.state, &programs, network, stubs, monitor)

@@ -18,6 +18,8 @@ pub(super) enum Fault {
     Stall(Duration),
     /// The request fails.
     Reject,
+    /// New containers get no host names on their network.
+    DropAliases,
 }
 
 /// A stall that outlasts the test.
@@ -113,6 +115,17 @@ fn forward_requests(
         {
             thread::sleep(duration.saturating_sub(start.elapsed()));
         }
+        if let (Fault::DropAliases, Some(_)) = (injector.fault, injector.triggered_at.get()) {
+            drop_aliases(&mut buffer[..len]);
+        }
         daemon.write_all(&buffer[..len])?;
+    }
+}
+
+/// Renames the JSON key of a container's aliases, and keeps the length of the request.
+fn drop_aliases(request: &mut [u8]) {
+    const KEY: &[u8] = b"\"Aliases\":[";
+    if let Some(start) = request.windows(KEY.len()).position(|bytes| bytes == KEY) {
+        request[start..][..KEY.len()].copy_from_slice(b"\"Ignored\":[");
     }
 }

@@ -72,6 +72,13 @@ fn failure_is_inconclusive_if_docker_stalled_during_the_check() {
 }
 
 #[test]
+fn network_without_name_resolution_is_inconclusive() {
+    let reason = inconclusive_reason(&["POST ", "-stub-"], Fault::DropAliases, &[]);
+    assert!(reason.contains("cannot reach each other"), "{reason}");
+    assert!(reason.contains("lookup stub-"), "{reason}");
+}
+
+#[test]
 fn hung_daemon_is_inconclusive() {
     let reason = inconclusive_reason(BOOT_CHECK, HANG, &["--target=raft:1.7.3", "--timeout=5s"]);
     assert!(reason.contains("Docker did not respond"), "{reason}");

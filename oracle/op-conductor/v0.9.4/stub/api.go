@@ -3,7 +3,9 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"net"
 	"net/http"
+	"time"
 
 	"github.com/ethereum/go-ethereum/common"
 	"github.com/ethereum/go-ethereum/common/hexutil"
@@ -22,7 +24,7 @@ type (
 	minerAPI    struct{}
 )
 
-// stubAPI implements the namespace through which a test injects faults.
+// stubAPI implements the namespace through which a test injects faults and probes the network.
 type stubAPI struct{ s *sequencer }
 
 // chainID is the id in the minimal rollup configuration, ../../rollup.json.
@@ -30,6 +32,15 @@ const chainID = 901
 
 func (a stubAPI) SetFault(f fault) error   { return a.s.setFault(f) }
 func (a stubAPI) SetHeadAge(seconds int64) { a.s.setHeadAge(seconds) }
+
+// Dial fails unless the stub can open a TCP connection to address.
+func (stubAPI) Dial(address string) error {
+	connection, err := net.DialTimeout("tcp", address, 3*time.Second)
+	if err != nil {
+		return err
+	}
+	return connection.Close()
+}
 
 func (a adminAPI) ConductorEnabled() bool                          { return true }
 func (a adminAPI) SequencerActive() bool                           { return a.s.isActive() }
