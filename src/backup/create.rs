@@ -167,9 +167,7 @@ fn check_outside_state(
         .copied()
         .chain(copied_dirs.iter().map(PathBuf::as_path))
     {
-        if durable::is_within(backup_dir, [state_dir])
-            .map_err(IoError::context("inspecting", backup_dir))?
-        {
+        if durable::is_within(backup_dir, [state_dir])? {
             return Err(Error::Inside {
                 backup_dir: backup_dir.to_owned(),
                 state_dir: state_dir.to_owned(),

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Component, Path};
 
+use super::IoError;
 use super::directory::{Directory, FileId};
 
 /// Returns the directory that contains `path`. That is `.` for a bare name, and `/` for `/`.
@@ -22,8 +23,9 @@ pub(crate) fn parent(path: &Path) -> &Path {
 pub(crate) fn is_within<'a>(
     path: &Path,
     directories: impl IntoIterator<Item = &'a Path>,
-) -> io::Result<bool> {
-    let existing = open_deepest_existing(path)?;
+) -> Result<bool, IoError> {
+    let inspect_error = IoError::context("inspecting", path);
+    let existing = open_deepest_existing(path).map_err(&inspect_error)?;
     let mut ids = Vec::new();
     for directory in directories {
         // This needs no permission on the directory itself.
@@ -36,10 +38,10 @@ pub(crate) fn is_within<'a>(
                         | io::ErrorKind::NotADirectory
                         | io::ErrorKind::PermissionDenied
                 ) => {}
-            Err(error) => return Err(error),
+            Err(error) => return Err(IoError::new("inspecting", directory, error)),
         }
     }
-    existing.is_within(&ids)
+    existing.is_within(&ids).map_err(inspect_error)
 }
 
 /// Opens `path` if it is a directory, and otherwise the deepest existing directory above it.
@@ -106,5 +108,7 @@ mod tests {
         symlink("loop", root.join("loop")).unwrap();
         let result = is_within(&root.join("loop/x"), [root.join("a").as_path()]);
         assert!(result.is_err(), "a link loop cannot be resolved");
+        let error = is_within(&root.join("a"), [root.join("loop").as_path()]).unwrap_err();
+        assert_eq!(error.path, root.join("loop"));
     }
 }

@@ -11,7 +11,7 @@ use super::stage::StagedState;
 use super::{Error, PreparedRestore, Rename, RestoreOptions, open_backup};
 use crate::backup::{Backup, NodeEntry};
 use crate::cluster::find_member_id;
-use crate::durable::{self, IoError, Presence, presence};
+use crate::durable::{self, Presence, presence};
 use crate::raft::Configuration;
 use crate::report::Progress;
 use crate::state::{Operation, Replacement, RootKind, StateDir, is_raft_storage};
@@ -152,10 +152,7 @@ fn validate_rename(nodes: &[NodeEntry], rename: &Rename) -> Result<(), Error> {
 /// backup inside a directory that would be replaced, because the backup would be moved away.
 fn refuse_nested_paths(backup: &Path, destinations: &Destinations) -> Result<(), Error> {
     let targets = &destinations.targets;
-    let inspect_error = IoError::context("inspecting", backup);
-    if presence(backup)? == Presence::Directory
-        && durable::is_within(&targets.root, [backup]).map_err(&inspect_error)?
-    {
+    if presence(backup)? == Presence::Directory && durable::is_within(&targets.root, [backup])? {
         return Err(Error::IntoBackup {
             path: targets.root.clone(),
         });
@@ -166,7 +163,7 @@ fn refuse_nested_paths(backup: &Path, destinations: &Destinations) -> Result<(),
     } else {
         targets.dirs()
     };
-    if durable::is_within(backup, moved_dirs.iter().map(StateDir::path)).map_err(inspect_error)? {
+    if durable::is_within(backup, moved_dirs.iter().map(StateDir::path))? {
         return Err(Error::backup_would_be_replaced(backup.to_owned()));
     }
     Ok(())

@@ -137,12 +137,9 @@ fn refuse_interrupted_source(servers: &ServerDirs, directory: &Path) -> Result<(
 
 /// Fails if the output `directory` is inside one of the server directories.
 fn refuse_output_inside_server(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
-    let inspect_error = IoError::context("inspecting", directory);
     for dir in dirs {
         let copied: Vec<PathBuf> = dir.directories();
-        if durable::is_within(directory, copied.iter().map(PathBuf::as_path))
-            .map_err(&inspect_error)?
-        {
+        if durable::is_within(directory, copied.iter().map(PathBuf::as_path))? {
             return Err(dir::Error::Inside {
                 path: directory.to_owned(),
                 server: dir.path().to_owned(),
