@@ -9,7 +9,6 @@
 //! 3. If sharing would not give the former owner access, the command is refused.
 
 use std::fs::Metadata;
-use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -20,6 +19,7 @@ use super::dir::StateDir;
 use super::owner::read_metadata;
 use crate::durable::{self, IoError, Root, Staging};
 use crate::host::UserAccount;
+use crate::raft::SNAPSHOTS_DIR;
 
 const OWNER_BITS: u32 = 0o700;
 const GROUP_BITS: u32 = 0o070;
@@ -167,8 +167,8 @@ impl Sharing {
 /// Returns the metadata of the entry that the staged `path` replaces in `root`, if there is one.
 pub(super) fn replaced_metadata(root: &Root, path: &Path) -> Result<Option<Metadata>, IoError> {
     match read_metadata(&root.locate_after_recovery(&path.to_string_lossy())) {
-        // A directory that this user cannot enter can still be replaced as a whole.
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(None),
+        // A damaged or unreadable snapshot must not block the restore that replaces it.
+        Err(_) if path.iter().any(|name| name == SNAPSHOTS_DIR) => Ok(None),
         result => result,
     }
 }

@@ -386,6 +386,21 @@ fn transient_io_error_does_not_change_the_group_or_mode_of_a_database() {
 }
 
 #[test]
+#[ignore = "extended: needs root and strace"]
+fn snapshot_that_cannot_be_inspected_does_not_block_its_restore() {
+    Host::new().expect(
+        0,
+        "./tool recover plan state --output plan --allow RECOVER-001
+         ./tool recover apply plan --state-dir state
+         ./tool backup state old
+         strace -f -o trace -P state/a/snapshots/*/state.bin -e inject=statx,openat:error=EIO \
+             ./tool restore old state --force
+         grep -q INJECTED trace
+         $SERVICE verify state",
+    );
+}
+
+#[test]
 #[ignore = "extended: needs root"]
 fn user_outside_the_group_replaces_only_databases_that_everybody_may_write() {
     for command in REPLACING_COMMANDS {
