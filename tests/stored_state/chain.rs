@@ -66,7 +66,7 @@ impl BlockTree {
         self.build_on(parent)
     }
 
-    fn timestamp(&self, block: Block) -> u64 {
+    pub(super) fn timestamp(&self, block: Block) -> u64 {
         self.envelopes[&block].head().timestamp
     }
 

@@ -12,6 +12,7 @@ use crate::stored_state::chain::Block;
 use crate::stored_state::disk::{Disk, STABLE_FILE};
 use crate::stored_state::host::{Outcome, items, text};
 use crate::stored_state::tasks::planned_head;
+use crate::stored_state::world::Moment;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum DiskFate {
@@ -89,13 +90,19 @@ impl Site<'_> {
         let command = format!("recover plan {paths} {flags} {client_flag} --output {plan_file}");
         let first = self.run(&command);
         self.check_findings(&first);
-        if has_quorum
-            && !self.check(
-                "recover: an intact quorum needs no --allow",
-                first.is_success(),
-            )
-        {
-            return;
+        if has_quorum {
+            // Exemption: once a reorg is compacted, no input shows that it has replaced the
+            // committed blocks of a server that missed it.
+            let is_justified = self.has_missed_compacted_reorg(&before)
+                && first.refused_by() == BTreeSet::from(["RECOVER-003"]);
+            if is_justified {
+                let situation = "situation: a server has missed a compacted reorg";
+                self.world().count(situation.to_owned(), 1);
+            }
+            let rule = "recover: an intact quorum needs no --allow";
+            if !self.check(rule, first.is_success() || is_justified) {
+                return;
+            }
         }
         // Exemption: a command that fails without a plan has no head to compare with the clients.
         if !has_quorum && (first.is_success() || planned_head(&first).is_some()) {
@@ -142,6 +149,20 @@ impl Site<'_> {
             );
             self.cluster.now = before;
         }
+    }
+
+    /// Returns whether a server ends in an acknowledged block that a reorg has replaced, and a server
+    /// with the present head no longer has the entry at which that server's log ends.
+    fn has_missed_compacted_reorg(&self, moment: &Moment) -> bool {
+        let branch = self.cluster.world.tree.branch(moment.head);
+        let is_replaced =
+            |block| self.cluster.acknowledged.contains(&block) && !branch.contains(&block);
+        let is_compacted = |index| {
+            let mut disks = moment.disks.iter();
+            disks.any(|disk| disk.head() == Some(moment.head) && disk.term_at(index).is_none())
+        };
+        let mut disks = moment.disks.iter();
+        disks.any(|disk| disk.head().is_some_and(is_replaced) && is_compacted(disk.last_index()))
     }
 
     /// Decides the fate of each disk, and returns what the operator then finds.

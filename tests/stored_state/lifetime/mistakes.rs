@@ -17,6 +17,11 @@ impl Site<'_> {
             self.hold_elections();
         }
 
+        let tree = &self.cluster.world.tree;
+        let is_behind_abandoned_head = self
+            .abandoned_heads
+            .iter()
+            .any(|head| tree.timestamp(*head) > tree.timestamp(before.head));
         for (dir, _) in self.hosts() {
             let report = self.run(&format!("verify {dir}"));
             let mut commands = items(&report.json["what_to_do"]["steps"])
@@ -26,6 +31,14 @@ impl Site<'_> {
             let Some(undo) = commands.find(|command| command.starts_with("undo ")) else {
                 self.check("verify: prints the undo of a mistake", false);
                 return;
+            };
+            // Exemption: only the operator knows that the newest block was abandoned on purpose.
+            let undo = if is_behind_abandoned_head {
+                let situation = "situation: a mistake soon after a rollback on purpose";
+                self.world().count(situation.to_owned(), 1);
+                self.latest_undo_command(&dir)
+            } else {
+                undo.to_owned()
             };
             let mut outcome = self.replace(&format!("{undo} --force"));
             if let Some(allow) = outcome.suggested_override() {
@@ -111,6 +124,7 @@ impl Site<'_> {
                 is_back,
             );
         } else {
+            self.abandoned_heads.push(before.head);
             self.cluster.now = old;
             self.cluster.finish_reorg();
         }

@@ -71,6 +71,8 @@ struct Site<'a> {
     backups: Vec<(String, Moment)>,
     /// The ids of the servers that have a directory.
     installed_ids: Vec<String>,
+    /// The heads that the operator has rolled back on purpose.
+    abandoned_heads: Vec<Block>,
 }
 
 impl World {
@@ -88,10 +90,12 @@ impl World {
             layout,
             backups: Vec::new(),
             installed_ids: Vec::new(),
+            abandoned_heads: Vec::new(),
         };
         if !site.world().random.one_in(3) {
             site.generate(site.now().head, "");
             site.adopt(site.now().head);
+            site.installed_ids = site.now().ids();
         }
         for _ in 0..TASKS_PER_LIFETIME {
             if !site.world().violations.is_empty() {
@@ -273,12 +277,17 @@ impl Site<'_> {
     /// Undoes the latest replacement on every host, and returns whether all commands have succeeded.
     fn undo_latest(&mut self) -> bool {
         self.hosts().into_iter().all(|(dir, _)| {
-            let list = self.run(&format!("undo {dir}"));
-            let point = items(&list.json["points"]).last();
-            let point = point.map_or("", |point| text(&point["point"]));
-            self.replace(&format!("undo {dir} {point} --force"))
-                .is_success()
+            let undo = self.latest_undo_command(&dir);
+            self.replace(&format!("{undo} --force")).is_success()
         })
+    }
+
+    /// Returns the command that undoes the latest replacement in `dir`.
+    fn latest_undo_command(&mut self, dir: &str) -> String {
+        let list = self.run(&format!("undo {dir}"));
+        let point = items(&list.json["points"]).last();
+        let point = point.map_or("", |point| text(&point["point"]));
+        format!("undo {dir} {point}")
     }
 
     /// Starts the execution client of every member at `head`, and returns the flag that lists them.

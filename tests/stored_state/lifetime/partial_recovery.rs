@@ -7,6 +7,7 @@ use crate::stored_state::tasks::planned_head;
 impl Site<'_> {
     /// Recovers the cluster while one host is off. That host later starts on its old state.
     pub(super) fn recover_without_one_host(&mut self) {
+        let backup_head = self.now().head;
         let backup = self.back_up_and_continue();
         let before = self.now();
         // The first member is the initial leader, which the first election needs.
@@ -23,8 +24,14 @@ impl Site<'_> {
                 inputs.push(self.server_dir(id));
             }
         }
-        let (_clients, client_flag) = self.start_clients(Some(before.head));
-        let flags = format!("{} {client_flag}", before.exact_member_flags());
+        let (clients, client_flag) = self.start_clients(Some(before.head));
+        let mut flags = format!("{} {client_flag}", before.exact_member_flags());
+        // Exemption: if a reorg has replaced the backup's head, the operator must choose the branch.
+        if are_disks_lost && !self.world().tree.branch(before.head).contains(&backup_head) {
+            let situation = "situation: the only input is on an abandoned branch";
+            self.world().count(situation.to_owned(), 1);
+            flags = format!("{flags} --execution-rpc {}", clients[0].url());
+        }
         let Some(plan) = self.plan_and_accept_risks(&inputs, &flags) else {
             return;
         };
