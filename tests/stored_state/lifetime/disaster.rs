@@ -10,7 +10,7 @@ use super::Site;
 use super::plan::AcceptedPlan;
 use crate::stored_state::chain::Block;
 use crate::stored_state::disk::{Disk, STABLE_FILE};
-use crate::stored_state::host::{Outcome, items, text};
+use crate::stored_state::host::{Outcome, text};
 use crate::stored_state::tasks::planned_head;
 use crate::stored_state::world::Moment;
 
@@ -93,8 +93,11 @@ impl Site<'_> {
         if has_quorum {
             // Exemption: once a reorg is compacted, no input shows that it has replaced the
             // committed blocks of a server that missed it.
-            let is_justified = self.has_missed_compacted_reorg(&before)
-                && first.refused_by() == BTreeSet::from(["RECOVER-003"]);
+            let is_justified = first.refused_by() == BTreeSet::from(["RECOVER-003"])
+                && before
+                    .disks
+                    .iter()
+                    .any(|disk| self.has_missed_compacted_reorg(disk, &before));
             if is_justified {
                 let situation = "situation: a server has missed a compacted reorg";
                 self.world().count(situation.to_owned(), 1);
@@ -132,12 +135,12 @@ impl Site<'_> {
                 .blocks
                 .extend(self.world().tree.branch(before.head));
         }
-        self.check_loss(&plan, &survivors, has_quorum);
 
         let plan = AcceptedPlan {
             file: plan_file,
             outcome: plan,
         };
+        self.check_loss(&plan, &survivors, has_quorum);
         self.apply(&plan, &client_flag);
         self.adopt(head);
         let was_all_intact = survivors.intact_ids.len() == before.disks.len();
@@ -151,18 +154,17 @@ impl Site<'_> {
         }
     }
 
-    /// Returns whether a server ends in an acknowledged block that a reorg has replaced, and a server
-    /// with the present head no longer has the entry at which that server's log ends.
-    fn has_missed_compacted_reorg(&self, moment: &Moment) -> bool {
+    /// Returns whether `server` ends in an acknowledged block that a reorg has replaced, and an
+    /// up-to-date peer has compacted its log beyond the last entry of `server`.
+    fn has_missed_compacted_reorg(&self, server: &Disk, moment: &Moment) -> bool {
         let branch = self.cluster.world.tree.branch(moment.head);
-        let is_replaced =
-            |block| self.cluster.acknowledged.contains(&block) && !branch.contains(&block);
-        let is_compacted = |index| {
-            let mut disks = moment.disks.iter();
-            disks.any(|disk| disk.head() == Some(moment.head) && disk.term_at(index).is_none())
-        };
-        let mut disks = moment.disks.iter();
-        disks.any(|disk| disk.head().is_some_and(is_replaced) && is_compacted(disk.last_index()))
+        let is_replaced = server.head().is_some_and(|head| {
+            self.cluster.acknowledged.contains(&head) && !branch.contains(&head)
+        });
+        let is_compacted = moment.disks.iter().any(|peer| {
+            peer.head() == Some(moment.head) && peer.term_at(server.last_index()).is_none()
+        });
+        is_replaced && is_compacted
     }
 
     /// Decides the fate of each disk, and returns what the operator then finds.
@@ -241,11 +243,11 @@ impl Site<'_> {
     }
 
     /// Checks that an accepted plan keeps the acknowledged blocks, or has named the loss.
-    fn check_loss(&mut self, plan: &Outcome, survivors: &Survivors, has_quorum: bool) {
+    fn check_loss(&mut self, plan: &AcceptedPlan, survivors: &Survivors, has_quorum: bool) {
         let acknowledged = self.now().head;
-        let head = planned_head(plan).unwrap();
+        let head = planned_head(&plan.outcome).unwrap();
         let keeps_all = self.world().tree.branch(head).contains(&acknowledged);
-        if has_quorum || plan.json["plan"]["coverage"]["covered"] == true {
+        if has_quorum || plan.outcome.json["plan"]["coverage"]["covered"] == true {
             let rule = "recover: the promise that no committed entry can be lost is true";
             self.check(rule, keeps_all);
         }
@@ -254,9 +256,9 @@ impl Site<'_> {
             .provable_loss(acknowledged, &survivors.blocks, head)
             .is_some()
         {
-            let mut overrides = items(&plan.json["plan"]["overrides"]).iter();
-            let is_accepted = overrides
-                .any(|allowed| ["RECOVER-003", "RECOVER-016"].contains(&text(&allowed["id"])));
+            let overrides = plan.overrides();
+            let is_accepted =
+                overrides.contains(&"RECOVER-003") || overrides.contains(&"RECOVER-016");
             self.check(
                 "recover: discarding an acknowledged block needs --allow",
                 is_accepted,
