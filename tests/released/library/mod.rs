@@ -49,6 +49,8 @@ mod live_error_0_3_0;
 mod monitor_0_1_0;
 #[path = "0.2.0/monitor.rs"]
 mod monitor_0_2_0;
+#[path = "0.10.0/named_parts.rs"]
+mod named_parts_0_10_0;
 #[path = "0.3.0/outlook.rs"]
 mod outlook_0_3_0;
 #[path = "0.2.0/page.rs"]
@@ -71,7 +73,7 @@ mod witnesses_0_7_0;
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 32] = [
+pub(crate) const PROGRAMS: [(&str, Main); 33] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -104,4 +106,5 @@ pub(crate) const PROGRAMS: [(&str, Main); 32] = [
     ("0.7.0/witnesses.rs", witnesses_0_7_0::main),
     ("0.8.0/block_layouts.rs", block_layouts_0_8_0::main),
     ("0.9.0/forecast.rs", forecast_0_9_0::main),
+    ("0.10.0/named_parts.rs", named_parts_0_10_0::main),
 ];
