@@ -1,22 +1,47 @@
 //! Observes a cluster and sends one call at a time, until the cluster is as requested.
+//!
+//! Each round of [`run`] has these phases, any of which can end the round:
+//!
+//! 1. **Observe** the cluster as `status` does. Just after a transfer, quick samples come first, so
+//!    that leadership can move back in time.
+//! 2. **Supervise** the last call ([`supervision`]). Nothing new is decided until the call has had
+//!    its effect, the chain has survived it, and a new leader has passed the [`gossip_check`].
+//! 3. **Decide** on the next call, with a pure function of the observation.
+//! 4. **Send** that one call. Its response alone never proves success.
+//!
+//! A call is safe only in the state that was observed, and a server can fail during any wait. These
+//! waits make an observation stale, so the round ends after them without a call:
+//!
+//! - the gossip check, which takes several block times;
+//! - a wait for the target of a transfer to catch up, if that wait times out;
+//! - the wait for the leader's last attempt to reach a server that was removed earlier;
+//! - the pause while an obstacle is given time to pass.
+//!
+//! Three waits lie between an observation and its call. Those for the target to catch up and for
+//! the leader's next block keep reading the heads on which the transfer depends. The wait for a
+//! first heartbeat precedes a change of the members, which Raft guards with a version.
 
 mod block_probe;
+mod gossip_check;
+mod report;
+mod supervision;
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use block_probe::BlockProbe;
+use gossip_check::GossipResult;
+pub(crate) use report::{CallRecord, Event, Report, Unchecked, list};
+use supervision::Pending;
 
 use super::effect::Baseline;
 use super::gossip::{MAX_WATCHER_DELAY, Propagation};
-use super::obstacle::RUN_STATUS;
 use super::situation::{Situation, Step};
 use super::{Confirmation, ListedVoting, Obstacle, Request, Risk};
 use crate::raft::Server;
 use crate::rpc::{MemberCall, MemberCallError, MemberClient};
 use crate::status::classify;
 use crate::status::cluster_status::BlockProduction;
-use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{ClientSync, Observations};
 use crate::status::observe::{Candidate, Connection, NoCluster, ServerUrls};
 
@@ -59,114 +84,6 @@ pub(crate) struct Task {
     pub is_dry_run: bool,
     /// The time in which each call must take effect.
     pub wait: Duration,
-}
-
-/// A call that was sent, or would be.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CallRecord {
-    pub leader: String,
-    pub call: MemberCall,
-    /// The version of the configuration that the call was made for, or 0 for any.
-    pub version: u64,
-    /// This is `None` in a dry run.
-    pub result: Option<Result<(), MemberCallError>>,
-}
-
-/// Something that a command could not check.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Unchecked {
-    /// No RPC method returns a server's own id.
-    ServerId,
-    /// A dry run cannot see whether a new server will catch up.
-    Promotion,
-    /// The version of the configuration could not be read.
-    ConcurrentChange,
-    /// No op-node was visible when a call was sent.
-    Production,
-    /// The op-node of a drained server is not visible, and a paused op-conductor does not control it.
-    Sequencing,
-    /// No follower shows whether it receives the leader's blocks by gossip.
-    Propagation,
-    /// The op-node of a new leader or voter was not visible.
-    TargetOpNode,
-    /// Nothing showed whether its execution client has the recent blocks.
-    TargetClient,
-}
-
-/// The progress of a command.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Event<'a> {
-    Sent(&'a CallRecord),
-    /// The blocks of the leader with this id are followed to the other servers.
-    WatchingGossip(&'a str),
-    Waiting(&'a Obstacle),
-}
-
-/// The result of a command.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Report {
-    pub calls: Vec<CallRecord>,
-    pub obstacle: Option<Obstacle>,
-    /// What a real run would ask, if this is a dry run.
-    pub confirmation: Option<Confirmation>,
-    pub unchecked: Vec<Unchecked>,
-    /// The voters on which a drain or a removal relies without seeing that they can write.
-    pub unseen_disks: Vec<String>,
-    /// The leader and the members at the last observation.
-    pub leader: Option<String>,
-    pub members: Vec<Server>,
-    /// Whether the chain was seen to be halted at the last observation.
-    pub is_halted: bool,
-    /// The fault tolerance after a removal, if it is known.
-    pub fault_tolerance: Option<usize>,
-    /// The added server, if the members file has another suffrage for that server.
-    pub voting_mismatch: Option<Server>,
-}
-
-impl Report {
-    fn record_membership(&mut self, observations: &Observations) {
-        let leader = ClusterView::new(observations).responding_leader();
-        self.leader = leader.map(|leader| leader.id.clone());
-        self.members = observations.members().cloned().collect();
-    }
-
-    fn note_unchecked(&mut self, unchecked: Unchecked) {
-        if !self.unchecked.contains(&unchecked) {
-            self.unchecked.push(unchecked);
-        }
-    }
-
-    /// Returns what the operator can do about the obstacle, if there is one.
-    pub(crate) fn hint(&self, request: &Request) -> Option<String> {
-        let obstacle = self.obstacle.as_ref()?;
-        if self.is_halted && !self.calls.is_empty() && obstacle.risk().is_none() {
-            return Some(RUN_STATUS.to_owned());
-        }
-        Some(obstacle.hint(request))
-    }
-
-    /// Returns whether the command has ended without knowing the effect of its calls.
-    pub(crate) fn is_unknown(&self) -> bool {
-        let is_unanswered =
-            |record: &CallRecord| record.result == Some(Err(MemberCallError::Unknown));
-        match &self.obstacle {
-            None => false,
-            Some(
-                Obstacle::NoLeader | Obstacle::UncertainIdentity(_) | Obstacle::SeveralClusters,
-            ) => !self.calls.is_empty(),
-            // A gateway may still deliver an attempt that got no response, even if a later attempt
-            // was refused.
-            Some(Obstacle::CallFailed { .. }) => self.calls.iter().any(is_unanswered),
-            Some(_) => self.calls.last().is_some_and(is_unanswered),
-        }
-    }
-}
-
-/// Returns the members and the leader of a cluster.
-pub(crate) fn list(observations: &Observations) -> Report {
-    let mut report = Report::default();
-    report.record_membership(observations);
-    report
 }
 
 /// Carries out `task`. Fails only before the first call.
@@ -245,35 +162,6 @@ enum Purpose {
     Request,
     /// The call undoes a transfer that has halted the chain.
     Return,
-}
-
-/// The last call, until an observation shows that the chain has survived the call.
-struct Pending {
-    record: CallRecord,
-    baseline: Baseline,
-    /// The first block that was seen to be produced after the call.
-    new_block: Option<u64>,
-    /// Whether the call undoes a transfer.
-    is_return: bool,
-}
-
-impl Pending {
-    fn is_transfer_to(&self, target: &str) -> bool {
-        matches!(&self.record.call, MemberCall::Transfer { id, .. } if id == target)
-    }
-
-    /// Records an observation, and returns the first new block that it or an earlier one has shown.
-    fn find_new_block(&mut self, situation: &Situation<'_>) -> Option<u64> {
-        self.baseline.record(situation);
-        self.new_block = self.new_block.or(self.baseline.find_new_block(situation));
-        self.new_block
-    }
-}
-
-/// The result of watching the blocks of one leader.
-struct GossipResult {
-    leader: String,
-    propagation: Propagation,
 }
 
 struct Run<'a> {
@@ -530,186 +418,6 @@ impl Run<'_> {
                 result: None,
             });
         }
-    }
-
-    /// Checks the effect of the last call. Returns what is still awaited, or `None` once the next call
-    /// can be decided.
-    fn follow_pending(&mut self, situation: &Situation<'_>) -> Result<Option<Progress>, Obstacle> {
-        let Some(pending) = &mut self.pending else {
-            return Ok(None);
-        };
-        let leader = &situation.leader.id;
-        let mut has_new_sequencer = false;
-        let mut failure = None;
-        if let MemberCall::Transfer { id: target, .. } = &pending.record.call {
-            // To drain or remove a server, any other leader will do.
-            let needs_target = pending.is_return || matches!(self.request, Request::Transfer(_));
-            let has_moved = *leader != pending.record.leader && (leader == target || !needs_target);
-            if has_moved {
-                has_new_sequencer = !situation.is_paused();
-            } else if pending.record.result == Some(Ok(())) || pending.is_return {
-                failure = Some(Obstacle::TransferFailed {
-                    target: target.clone(),
-                    leader: leader.clone(),
-                });
-            } else {
-                return Ok(None);
-            }
-        }
-
-        // A failure is reported only once it is known whether the chain has survived it.
-        if has_new_sequencer || pending.baseline.was_producing() {
-            if self.report.is_halted {
-                return Err(failure.unwrap_or(Obstacle::NotProducing));
-            }
-            if pending.find_new_block(situation).is_none() || situation.produced_block().is_none() {
-                return Ok(Some(Progress::Wait(Obstacle::NotProducing)));
-            }
-        }
-        if let Some(failure) = failure {
-            return Err(failure);
-        }
-        if pending.is_return {
-            return Err(Obstacle::MovedBack {
-                target: pending.record.leader.clone(),
-                leader: leader.clone(),
-            });
-        }
-
-        if has_new_sequencer {
-            let witness_ids = pending.baseline.witness_ids.clone();
-            return self.check_gossip(situation, &witness_ids);
-        }
-        Ok(None)
-    }
-
-    /// Fails if the leader's blocks reach no follower by gossip. The first call for a leader takes
-    /// several block times, and therefore only asks for a new observation.
-    fn check_gossip(
-        &mut self,
-        situation: &Situation<'_>,
-        witness_ids: &[String],
-    ) -> Result<Option<Progress>, Obstacle> {
-        match self.known_propagation(situation) {
-            None => {
-                self.watch_gossip(situation, witness_ids);
-                return Ok(Some(Progress::Continue));
-            }
-            Some(Propagation::Failed) => {
-                return Err(Obstacle::BlocksNotPropagating(situation.leader.id.clone()));
-            }
-            Some(Propagation::Unknown) => self.report.note_unchecked(Unchecked::Propagation),
-            Some(Propagation::Confirmed) => {}
-        }
-        Ok(None)
-    }
-
-    /// Fails with `refusal`, unless the followers lag because the leader publishes nothing. In that
-    /// case, returns the transfer that ends the lag, or fails with that cause. Returns `None` just
-    /// after watching the leader's blocks, because `situation` is then too old to choose a target.
-    fn reconsider(
-        &mut self,
-        situation: &Situation<'_>,
-        refusal: Obstacle,
-    ) -> Result<Option<Step>, Obstacle> {
-        let Some(cause) = situation.blame_leader(&self.request, &refusal) else {
-            return Err(refusal);
-        };
-        let must_watch = self.known_propagation(situation).is_none();
-        if must_watch {
-            self.watch_gossip(situation, &situation.gossip_witness_ids(&self.request));
-        }
-        match self.known_propagation(situation) {
-            Some(Propagation::Failed) if must_watch => Ok(None),
-            Some(Propagation::Failed) => situation
-                .replace_silent_leader(&refusal)
-                .map(Some)
-                .ok_or(cause),
-            _ => Err(refusal),
-        }
-    }
-
-    fn known_propagation(&self, situation: &Situation<'_>) -> Option<Propagation> {
-        let gossip = self.gossip.as_ref()?;
-        (gossip.leader == situation.leader.id).then_some(gossip.propagation)
-    }
-
-    /// Records whether the leader's blocks arrive by gossip. Nothing is watched without a witness.
-    fn watch_gossip(&mut self, situation: &Situation<'_>, witness_ids: &[String]) {
-        let leader = situation.leader.id.clone();
-        let mut propagation = Propagation::Unknown;
-        if !witness_ids.is_empty() {
-            (self.on_event)(Event::WatchingGossip(&leader));
-            propagation = BlockProbe::new(self.connection, situation).watch_gossip(witness_ids);
-            self.step_started = Instant::now();
-        }
-        self.gossip = Some(GossipResult {
-            leader,
-            propagation,
-        });
-    }
-
-    /// Watches the target of a transfer until it has produced a block, and moves leadership back if
-    /// the deadline comes first. These observations end at the deadline even if they are not
-    /// conclusive, so the result of the command is decided from a later, complete one.
-    fn watch_takeover(&mut self) {
-        let Some(deadline) = self.takeover_deadline.take() else {
-            return;
-        };
-        while let Ok(observations) = self.connection.observe(Some(deadline)) {
-            let status = classify(&observations);
-            let Ok(situation) = Situation::new(&observations, &status, &self.task.allowed) else {
-                return;
-            };
-            if !self.is_same_cluster(&observations) {
-                return;
-            }
-            // If the former leader's clock was ahead, the target builds nothing until its own clock
-            // reaches the timestamp of the head. That looks like a halt, but ends by itself.
-            let is_halted =
-                status.production == BlockProduction::Halted && !situation.is_waiting_for_clock();
-            if Instant::now() >= deadline || is_halted {
-                self.move_back(&situation);
-                return;
-            }
-            match &mut self.pending {
-                Some(pending) if pending.is_transfer_to(&situation.leader.id) => {
-                    if pending.find_new_block(&situation).is_some() {
-                        return;
-                    }
-                }
-                _ => return,
-            }
-            sleep(POLL_INTERVAL);
-        }
-    }
-
-    /// Undoes a transfer whose target still leads and has produced no block, if that is safe. Returns
-    /// whether it has sent that call, which is never repeated or undone.
-    fn move_back(&mut self, situation: &Situation<'_>) -> bool {
-        let Some(pending) = &self.pending else {
-            return false;
-        };
-        if !pending.is_transfer_to(&situation.leader.id)
-            || pending.is_return
-            || pending.new_block.is_some()
-        {
-            return false;
-        }
-        let Some(call) = pending
-            .baseline
-            .plan_return(situation, &pending.record.leader)
-        else {
-            return false;
-        };
-        // If other servers have responded slowly, the observation can be several blocks old. The
-        // target may have produced a block since, so its head is read again.
-        let current_head = BlockProbe::new(self.connection, situation).leader_head();
-        if current_head > situation.status.head.map(|head| head.number) {
-            return false;
-        }
-        self.send(situation, call, Purpose::Return);
-        true
     }
 
     /// Sends `call` to the leader, and records it as pending. The next observation decides whether

@@ -3,6 +3,7 @@
 mod requests;
 
 use super::*;
+use crate::member::obstacle::RUN_STATUS;
 use crate::member::tests::{
     drain, evaluate, led_by_b, remove, standby_site, transfer, transfer_call, visible,
 };
