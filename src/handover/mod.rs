@@ -15,6 +15,7 @@
 mod compat;
 mod error;
 mod execution;
+mod hints;
 mod initial_state;
 mod manual_calls;
 pub mod nodes;

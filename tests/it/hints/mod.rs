@@ -244,6 +244,6 @@ fn raw_calls_are_advised_only_where_member_has_another_effect() {
     // A comment beside each of these messages gives the reason.
     assert_eq!(
         files,
-        ["src/handover/error.rs", "src/verify/checks/bootstrap.rs"].map(Path::new)
+        ["src/handover/hints.rs", "src/verify/checks/bootstrap.rs"].map(Path::new)
     );
 }
