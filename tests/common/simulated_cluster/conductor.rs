@@ -54,6 +54,8 @@ pub(crate) struct Conductor {
     pub(super) stale_members: Option<Vec<Member>>,
     /// The time until which a new server receives heartbeats, but does not have the log.
     pub(crate) catches_up_at_ms: u64,
+    /// Whether the server rejects all entries as a follower, although it answers heartbeats.
+    pub(crate) is_disk_full: bool,
     /// Raft messages pass only between servers with the same value.
     pub(crate) partition: usize,
     pub(crate) is_paused: bool,
@@ -85,6 +87,7 @@ impl Conductor {
             cluster: None,
             stale_members: None,
             catches_up_at_ms: 0,
+            is_disk_full: false,
             partition: 0,
             is_paused: false,
             has_override: false,
@@ -105,6 +108,7 @@ impl Conductor {
             cluster: self.cluster,
             stale_members: self.stale_members.take(),
             catches_up_at_ms: self.catches_up_at_ms,
+            is_disk_full: self.is_disk_full,
             partition: self.partition,
             has_proxy: self.has_proxy,
             hides_errors: self.hides_errors,

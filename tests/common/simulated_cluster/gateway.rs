@@ -33,6 +33,7 @@ impl Failure {
         message: "no",
     };
     pub(crate) const BAD_GATEWAY: Failure = Failure::Status("502 Bad Gateway");
+    pub(crate) const RATE_LIMITED: Failure = Failure::GatewayError("429 Too Many Requests");
 
     pub(super) fn response(self, request: &Value) -> Response {
         let (status, message) = match self {

@@ -135,7 +135,10 @@ impl World {
             return;
         };
         let mut receivers = raft.servers();
-        receivers.retain(|&server| self.known_leader(server) == Some(leader));
+        receivers.retain(|&server| {
+            self.known_leader(server) == Some(leader)
+                && !self.servers[server].conductor.is_disk_full
+        });
         let log = self.clusters[cluster].log.as_mut().unwrap();
         let last = *log.committed.last().unwrap();
         let leader_snapshot = log.servers[&leader].snapshot;

@@ -116,6 +116,9 @@ impl World {
             return Err("node is not the leader".into());
         }
         let raft = &self.clusters[self.servers[server].conductor.cluster.unwrap()];
+        if raft.is_transfer_blocked() {
+            return Err("leadership transfer in progress".into());
+        }
         let latest = raft.members_index;
         if version != 0 && version != latest {
             let message = format!("configuration changed since {version} (latest is {latest})");

@@ -31,6 +31,9 @@ pub(crate) struct Member {
     failure_count: u32,
     /// The time of the leader's next attempt.
     pub(crate) retry_at_ms: u64,
+    /// The number of transfers that wait for the server to store its entries. The first fits into a
+    /// channel, and the second blocks on it. (hashicorp/raft replication.go triggerDeferErrorCh)
+    queued_transfer_count: u32,
 }
 
 impl Member {
@@ -44,6 +47,7 @@ impl Member {
             has_latest_entry: true,
             failure_count: 0,
             retry_at_ms: 0,
+            queued_transfer_count: 0,
         }
     }
 
@@ -104,6 +108,13 @@ impl Raft {
             .is_some_and(|member| member.failure_count > 0)
     }
 
+    /// Returns whether the leader rejects every change as "leadership transfer in progress".
+    pub(crate) fn is_transfer_blocked(&self) -> bool {
+        self.members
+            .iter()
+            .any(|member| member.queued_transfer_count > 1)
+    }
+
     pub(crate) fn servers(&self) -> Vec<usize> {
         self.members.iter().map(|member| member.server).collect()
     }
@@ -139,7 +150,25 @@ impl World {
 
     /// Returns whether `member` appends the entries of the server `sender` to its log.
     pub(super) fn stores_entries(&self, cluster: usize, sender: usize, member: &Member) -> bool {
-        self.supports(cluster, sender, member) && member.failure_count == 0
+        self.supports(cluster, sender, member) && self.accepts_entries(member)
+    }
+
+    fn accepts_entries(&self, member: &Member) -> bool {
+        member.failure_count == 0 && !self.servers[member.server].conductor.is_disk_full
+    }
+
+    /// Ends the transfers that wait for a server which no longer rejects entries. The leader reads
+    /// their channel only once a request has succeeded, or has got no response.
+    /// (hashicorp/raft replication.go replicateTo)
+    fn release_queued_transfers(&mut self, cluster: usize, leader: usize) {
+        for index in 0..self.clusters[cluster].members.len() {
+            let member = &self.clusters[cluster].members[index];
+            if !self.servers[member.server].conductor.is_disk_full
+                || !self.reaches(cluster, leader, member)
+            {
+                self.clusters[cluster].members[index].queued_transfer_count = 0;
+            }
+        }
     }
 
     /// Makes the attempts to replicate that are due. (hashicorp/raft replication.go replicateTo)
@@ -171,12 +200,13 @@ impl World {
         }
     }
 
-    /// Returns whether `server` leads, but can commit nothing before its next attempt to replicate.
+    /// Returns whether `server` leads, but can commit nothing until a follower stores its entries.
     pub(super) fn awaits_replication(&self, server: usize) -> bool {
         self.clusters.iter().any(|raft| {
             let voters = raft.members.iter().filter(|member| member.is_voter);
-            let current = voters.clone().filter(|member| member.failure_count == 0);
-            raft.leader == Some(server) && 2 * current.count() <= voters.count()
+            let current = voters.clone().filter(|member| self.accepts_entries(member));
+            raft.leader == Some(server)
+                && (2 * current.count() <= voters.count() || raft.is_transfer_blocked())
         })
     }
 
@@ -239,6 +269,7 @@ impl World {
             } else if raft.has_backoff {
                 self.retry_replication(cluster, leader);
             }
+            self.release_queued_transfers(cluster, leader);
         } else if self.now_ms >= raft.election_at_ms {
             // A member with a wrong address receives no entries, so its log is too old to win.
             let winner = raft.voters_from(raft.favorite).into_iter().find(|&server| {
@@ -256,10 +287,11 @@ impl World {
         }
     }
 
-    /// Returns whether a server finds its own id in the latest configuration.
+    /// Returns whether a server has the log, and finds its own id in the latest configuration.
     fn can_be_elected(&self, cluster: usize, server: usize) -> bool {
         let member = self.clusters[cluster].member(server);
         self.has_latest_members(cluster, server)
+            && !self.servers[server].conductor.is_disk_full
             && member.is_some_and(|member| member.wrong_id.is_none())
     }
 
@@ -274,6 +306,7 @@ impl World {
         for member in &mut self.clusters[cluster].members {
             member.failure_count = 0;
             member.retry_at_ms = 0;
+            member.queued_transfer_count = 0;
         }
         self.append_entry(cluster, server, Content::Noop);
     }
@@ -295,6 +328,7 @@ impl World {
         let successor = members.find(|member| {
             member.is_voter
                 && member.server != leader
+                && !self.servers[member.server].conductor.is_disk_full
                 && (member.has_latest_entry || self.reaches(cluster, leader, member))
         });
         successor.map(|member| member.server)
@@ -314,10 +348,19 @@ impl World {
             return Err("cannot transfer leadership to itself");
         }
         let cluster = self.servers[leader].conductor.cluster.unwrap();
+        if self.clusters[cluster].is_transfer_blocked() {
+            return Err("leadership transfer in progress");
+        }
         self.replicate_members(cluster);
         let successor = target
             .or_else(|| self.pick_successor(cluster, leader))
             .ok_or("cannot find peer")?;
+        if self.servers[successor].conductor.is_disk_full
+            && let Some(member) = self.clusters[cluster].member_mut(successor)
+        {
+            member.queued_transfer_count += 1;
+            return Err("leadership transfer timeout");
+        }
         if !self.clusters[cluster].voters().contains(&successor)
             || self.known_leader(successor) != Some(leader)
             || !self.has_latest_members(cluster, successor)

@@ -17,7 +17,7 @@ pub(super) const GATEWAY_FAILURES: [Failure; 10] = [
     Failure::BAD_GATEWAY,
     Failure::Status("504 Gateway Timeout"),
     Failure::GatewayError("200 OK"),
-    Failure::GatewayError("429 Too Many Requests"),
+    Failure::RATE_LIMITED,
     Failure::GatewayError("500 Internal Server Error"),
     Failure::GatewayError("503 Service Unavailable"),
     Failure::Disconnect,

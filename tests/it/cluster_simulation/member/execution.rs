@@ -73,6 +73,8 @@ impl Interruption {
             change_count: run.random.below(max_change_count),
             call_count: None,
         };
+        // A rate limit rejects a request before it is forwarded.
+        interruption.takes_effect &= interruption.failure != Failure::RATE_LIMITED;
         if run.random.one_in(3) {
             interruption.change_count = run.random.below(max_change_count + 1);
             interruption.call_count = Some(run.random.below(60));

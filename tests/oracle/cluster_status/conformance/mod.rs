@@ -4,6 +4,7 @@
 //! the same op-nodes must receive blocks. On a halted chain, each op-node and each execution client
 //! must also be equally far from the last block.
 
+mod blocked_transfer;
 mod membership;
 pub(super) mod standbys;
 
