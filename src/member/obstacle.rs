@@ -2,7 +2,7 @@
 
 use super::Request;
 use crate::rpc::MemberCallError;
-use crate::status::next_step::NO_OTHER_SEQUENCER;
+use crate::status::next_step::{NO_OTHER_SEQUENCER, UNBLOCK_TRANSFER};
 use crate::status::observation::NoResponse;
 
 pub(super) const RUN_STATUS: &str = "run `status`, and follow its next step";
@@ -132,6 +132,8 @@ pub(crate) enum Obstacle {
     },
     #[error("{target} has not taken over, and {leader} is the leader")]
     TransferFailed { target: String, leader: String },
+    #[error("{0} rejects the call, because a leadership transfer is in progress")]
+    TransferInProgress(String),
     #[error("{target} produced no block, so leadership was moved back to {leader}")]
     MovedBack { target: String, leader: String },
     #[error("{0} is the leader, but its blocks reach no follower by gossip")]
@@ -176,6 +178,7 @@ impl Obstacle {
             Obstacle::NotJoined(_) => "not_joined",
             Obstacle::CallFailed { .. } => "call_failed",
             Obstacle::TransferFailed { .. } => "transfer_failed",
+            Obstacle::TransferInProgress(_) => "transfer_in_progress",
             Obstacle::MovedBack { .. } => "moved_back",
             Obstacle::BlocksNotPropagating(_) | Obstacle::NoFollowerAtHead(_) => {
                 "blocks_not_propagating"
@@ -304,6 +307,10 @@ impl Obstacle {
             Obstacle::CallFailed { .. } => {
                 "repeat this command, which continues where it has ended"
             }
+            Obstacle::TransferInProgress(_) => &format!(
+                "do not repeat this command yet, because an earlier transfer may be blocked. If \
+                 the chain is halted or the leader stays the same, {UNBLOCK_TRANSFER}"
+            ),
             Obstacle::TransferFailed { .. } => {
                 "run `status` on the target's host, and compare its --raft.server.id with `member \
                  list`. Check that the --conductor.rpc of its op-node and the --node.rpc of its \

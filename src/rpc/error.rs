@@ -15,6 +15,8 @@ const NOT_LEADER_MESSAGE: &str = "refusing to proxy request to non-leader sequen
 const BLOCK_REF_MESSAGE: &str = "failed to get L2 block ref";
 /// The code that JSON-RPC 2.0 reserves for a method that does not exist or is not available.
 const METHOD_NOT_FOUND_CODE: i64 = -32601;
+/// The HTTP status with which a gateway rejects a request because of its rate limit.
+pub(crate) const TOO_MANY_REQUESTS: u16 = 429;
 /// The most characters of foreign text that an error message quotes.
 const MAX_MESSAGE_CHARS: usize = 200;
 
@@ -300,7 +302,7 @@ impl RpcError {
         matches!(
             self,
             RpcError::Status {
-                status: 429 | 503,
+                status: TOO_MANY_REQUESTS | 503,
                 ..
             }
         )

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::address::RpcAddress;
-use super::error::{CallError, JsonError};
-use super::status_client::StatusClient;
+use super::error::{CallError, JsonError, TOO_MANY_REQUESTS};
+use super::status_client::{BatchError, StatusClient};
 use crate::raft::Suffrage;
 
 /// A version that no configuration has. It is the highest integer that survives a gateway which
@@ -49,6 +49,10 @@ impl MemberCall {
         } else {
             MemberCall::AddNonvoter { id, address }
         }
+    }
+
+    pub(crate) fn is_transfer(&self) -> bool {
+        matches!(self, MemberCall::Transfer { .. })
     }
 
     pub(crate) fn method(&self) -> &'static str {
@@ -111,12 +115,30 @@ pub(crate) enum MemberCallError {
     OpNodeUnreachable,
     #[error("this op-conductor or its gateway does not offer the method")]
     Unsupported,
+    #[error("the connection was refused")]
+    Refused,
+    /// This is the only HTTP error that a gateway never returns after it has forwarded a call.
+    #[error("a gateway has rejected the call because of its rate limit")]
+    RateLimited,
+    #[error("leadership transfer in progress")]
+    TransferInProgress,
+    /// Raft has stopped waiting for the target, which may still win its election.
+    #[error("leadership transfer timeout")]
+    TransferTimeout,
     /// The call may have had its effect. That includes Raft's error "leadership lost".
     #[error("the response does not show whether the call has had its effect")]
     Unknown,
 }
 
 impl MemberCallError {
+    /// Returns whether the call may have changed something despite this error.
+    pub(crate) fn may_have_had_effect(self) -> bool {
+        matches!(
+            self,
+            MemberCallError::TransferTimeout | MemberCallError::Unknown
+        )
+    }
+
     /// Classifies a JSON-RPC error. (hashicorp/raft configuration.go nextConfiguration,
     /// op-conductor/consensus/raft.go checkTCPPortOpen, op-conductor/conductor/service.go Resume)
     fn new(code: i64, message: &str) -> MemberCallError {
@@ -128,6 +150,10 @@ impl MemberCallError {
             MemberCallError::VersionChanged { latest }
         } else if message.contains("node is not the leader") {
             MemberCallError::NotLeader
+        } else if message.contains("leadership transfer in progress") {
+            MemberCallError::TransferInProgress
+        } else if message.contains("leadership transfer timeout") {
+            MemberCallError::TransferTimeout
         } else if message.starts_with("cannot resume because") {
             MemberCallError::OpNodeUnreachable
         } else if message.contains("dial tcp") && code == SERVER_ERROR_CODE {
@@ -182,11 +208,14 @@ impl MemberClient {
         method: &str,
         params: &Value,
     ) -> Result<(), MemberCallError> {
-        let response = self.0.call(address, ips, method, params);
-        match response.map_err(|_| MemberCallError::Unknown)? {
-            Ok(()) => Ok(()),
-            Err(JsonError::Answer { code, message }) => Err(MemberCallError::new(code, &message)),
-            Err(_) => Err(MemberCallError::Unknown),
+        match self.0.call(address, ips, method, params) {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(JsonError::Answer { code, message })) => {
+                Err(MemberCallError::new(code, &message))
+            }
+            Err(BatchError::Refused) => Err(MemberCallError::Refused),
+            Err(BatchError::HttpStatus(TOO_MANY_REQUESTS)) => Err(MemberCallError::RateLimited),
+            Ok(Err(_)) | Err(_) => Err(MemberCallError::Unknown),
         }
     }
 
@@ -201,7 +230,11 @@ impl MemberClient {
         let removal = MemberCall::Remove { id: String::new() };
         match self.send(address, ips, &removal, IMPOSSIBLE_VERSION) {
             Err(MemberCallError::VersionChanged { latest }) => Ok(Some(latest)),
-            Err(MemberCallError::NotLeader) => Err(MemberCallError::NotLeader),
+            Err(
+                error @ (MemberCallError::NotLeader
+                | MemberCallError::RateLimited
+                | MemberCallError::TransferInProgress),
+            ) => Err(error),
             _ => Ok(None),
         }
     }
@@ -226,6 +259,14 @@ mod tests {
             (
                 "leadership lost while committing log",
                 MemberCallError::Unknown,
+            ),
+            (
+                "leadership transfer timeout",
+                MemberCallError::TransferTimeout,
+            ),
+            (
+                "leadership transfer in progress",
+                MemberCallError::TransferInProgress,
             ),
             ("backend unavailable", MemberCallError::Unknown),
         ] {

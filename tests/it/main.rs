@@ -59,6 +59,8 @@ mod member;
 mod member_draft;
 #[cfg(target_os = "linux")]
 mod member_pause;
+#[cfg(target_os = "linux")]
+mod member_transfer_faults;
 mod monitoring;
 mod output_escaping;
 mod pages;

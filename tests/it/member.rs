@@ -14,11 +14,11 @@ use crate::common::strict_schema;
 use crate::fixtures::site::Site;
 
 impl Site {
-    fn run(&self, line: &str, exit_status: i32) -> RunOutput {
+    pub(crate) fn run(&self, line: &str, exit_status: i32) -> RunOutput {
         run_in(self.dir.path(), &Vec::from_iter(line.split(' '))).expect_exit(exit_status)
     }
 
-    fn member(&self, line: &str, exit_status: i32) -> Value {
+    pub(crate) fn member(&self, line: &str, exit_status: i32) -> Value {
         let line = format!("member {line} --members config.toml --timeout 10s --format json");
         let report = self.run(&line, exit_status).json();
         let schema = if line.starts_with("member list") {
@@ -62,7 +62,7 @@ impl Site {
         fs::write(path, config).unwrap();
     }
 
-    fn change_count(&self) -> usize {
+    pub(crate) fn change_count(&self) -> usize {
         let state = self.cluster.state();
         state.calls.iter().filter(|call| call.is_mutating()).count()
     }
@@ -134,7 +134,7 @@ fn placeholder_is_accepted_only_as_the_id_of_a_member() {
 fn drain_names_the_disks_that_it_cannot_see() {
     Site::start(Layout::SeparateHosts)
         .run("member drain c --members config.toml --timeout 10s", 0)
-        .expect_in_stdout("Not checked: the disks of a, b");
+        .expect_in_stdout("Not checked: the disks and Raft logs of a, b");
 }
 
 #[test]
@@ -310,7 +310,7 @@ fn site_with_silent_leader() -> Site {
 }
 
 /// Returns a healthy site, in which d is down and no health check causes a transfer.
-fn site_without_stray_server() -> Site {
+pub(crate) fn site_without_stray_server() -> Site {
     let site = Site::start(Layout::SeparateHosts);
     {
         let world = &mut site.cluster.state().world;

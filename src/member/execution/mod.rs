@@ -7,7 +7,8 @@
 //! 2. **Supervise** the last call ([`supervision`]). Nothing new is decided until the call has had
 //!    its effect, the chain has survived it, and a new leader has passed the [`gossip_check`].
 //! 3. **Decide** on the next call, with a pure function of the observation.
-//! 4. **Send** that one call. Its response alone never proves success.
+//! 4. **Send** that one call. Its response alone never proves success, but decides whether the call
+//!    [may be repeated](CallRecord::is_repeatable).
 //!
 //! A call is safe only in the state that was observed, and a server can fail during any wait. These
 //! waits make an observation stale, so the round ends after them without a call:
@@ -15,7 +16,7 @@
 //! - the gossip check, which takes several block times;
 //! - a wait for the target of a transfer to catch up, if that wait times out;
 //! - the wait for the leader's last attempt to reach a server that was removed earlier;
-//! - the pause while an obstacle is given time to pass.
+//! - the pause after a failed call, and the one in which an obstacle is given time to pass.
 //!
 //! Three waits lie between an observation and its call. Those for the target to catch up and for
 //! the leader's next block keep reading the heads on which the transfer depends. The wait for a
@@ -56,8 +57,9 @@ const LAST_ATTEMPT_TIME: Duration = Duration::from_secs(12);
 const FIRST_HEARTBEAT_TIME: Duration = Duration::from_secs(1);
 /// The longest wait for the block after which leadership is transferred.
 const MAX_BLOCK_WAIT: Duration = Duration::from_secs(12);
-/// The pause before a failed call is repeated.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after a failed call. Behind a rate limit, it must make room for the requests of the
+/// next observation and for the call.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout for a call. op-conductor waits up to 5 s for a connection, and as long for Raft.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_ATTEMPTS: usize = 3;
@@ -146,6 +148,15 @@ pub(crate) fn run(
         run.slow_targets.clear();
         sleep(POLL_INTERVAL);
     }
+}
+
+/// Returns whether a call that fails with `error` is repeated for the whole wait. The leader's
+/// resolver can take a while to learn a new name, and a rate limit to admit calls again.
+fn is_transient(error: MemberCallError) -> bool {
+    matches!(
+        error,
+        MemberCallError::AddressUnreachable | MemberCallError::RateLimited
+    )
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -306,7 +317,7 @@ impl Run<'_> {
             }
             Step::Send(calls, _) => {
                 if let Some(call) = calls.into_iter().next() {
-                    self.pause_before_retry(&call)?;
+                    self.check_attempts(&call)?;
                     if self.wait_for_target(situation, &call) {
                         self.send(situation, call, Purpose::Request);
                     }
@@ -428,7 +439,7 @@ impl Run<'_> {
             self.report.note_unchecked(Unchecked::Production);
         }
         let client = MemberClient::new(CALL_TIMEOUT.max(self.connection.request_timeout()));
-        let is_transfer = matches!(call, MemberCall::Transfer { .. });
+        let is_transfer = call.is_transfer();
         let mut head = situation.produced_block();
         let interrupts_chain = is_transfer && !is_return && head.is_some();
         if interrupts_chain {
@@ -462,6 +473,12 @@ impl Run<'_> {
         };
         (self.on_event)(Event::Sent(&record));
         self.report.calls.push(record.clone());
+        if record.is_repeatable() {
+            sleep(RETRY_INTERVAL);
+            if is_return {
+                return;
+            }
+        }
         self.pending = Some(Pending {
             record,
             baseline: Baseline::new(situation, head),
@@ -473,7 +490,7 @@ impl Run<'_> {
             self.takeover_deadline =
                 Some(Instant::now() + clock_delay + takeover_time.max(MIN_TAKEOVER_TIME));
         }
-        if result != Err(MemberCallError::AddressUnreachable) {
+        if !result.is_err_and(is_transient) {
             self.step_started = Instant::now();
         }
     }
@@ -504,8 +521,8 @@ impl Run<'_> {
         }
     }
 
-    /// Pauses if `call` has been sent before, and fails if it has been sent too often.
-    fn pause_before_retry(&self, call: &MemberCall) -> Result<(), Obstacle> {
+    /// Fails if `call` has been sent too often.
+    fn check_attempts(&self, call: &MemberCall) -> Result<(), Obstacle> {
         let attempts: Vec<_> = self
             .report
             .calls
@@ -515,22 +532,24 @@ impl Run<'_> {
         let Some(last) = attempts.last() else {
             return Ok(());
         };
-        let cause = last
-            .result
-            .and_then(Result::err)
-            .unwrap_or(MemberCallError::Unknown);
-        // The leader's resolver can take a while to learn a new name.
-        let may_retry = if cause == MemberCallError::AddressUnreachable {
+        let cause = last.error().unwrap_or(MemberCallError::Unknown);
+        let may_retry = if is_transient(cause) {
             self.step_started.elapsed() < self.task.wait
         } else {
             attempts.len() < MAX_ATTEMPTS
         };
-        if !may_retry {
-            let method = call.method();
-            return Err(Obstacle::CallFailed { method, cause });
+        if may_retry {
+            return Ok(());
         }
-        sleep(RETRY_INTERVAL);
-        Ok(())
+        Err(match cause {
+            MemberCallError::TransferInProgress => {
+                Obstacle::TransferInProgress(last.leader.clone())
+            }
+            _ => Obstacle::CallFailed {
+                method: call.method(),
+                cause,
+            },
+        })
     }
 
     /// Returns the version of the membership that was checked, so that Raft refuses the call if

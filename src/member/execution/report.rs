@@ -5,7 +5,9 @@ use crate::member::{Confirmation, Obstacle, Request};
 use crate::raft::Server;
 use crate::rpc::{MemberCall, MemberCallError};
 use crate::status::cluster_view::ClusterView;
+use crate::status::next_step::UNBLOCK_TRANSFER;
 use crate::status::observation::Observations;
+use crate::text::one_line;
 
 /// A call that was sent, or would be.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +18,34 @@ pub(crate) struct CallRecord {
     pub version: u64,
     /// This is `None` in a dry run.
     pub result: Option<Result<(), MemberCallError>>,
+}
+
+impl CallRecord {
+    pub(super) fn error(&self) -> Option<MemberCallError> {
+        self.result?.err()
+    }
+
+    /// Returns whether this is a transfer that may have timed out inside Raft.
+    pub(super) fn may_have_timed_out(&self) -> bool {
+        self.call.is_transfer()
+            && self
+                .error()
+                .is_some_and(MemberCallError::may_have_had_effect)
+    }
+
+    /// Returns whether the call has failed, and a new observation may lead to another attempt.
+    ///
+    /// A transfer to a follower that stores no entries times out, and leaves its request in a
+    /// channel of capacity one. The next transfer to that follower blocks on the channel, and the
+    /// leader rejects every commit meanwhile. (hashicorp/raft raft.go leadershipTransfer) Someone
+    /// else's transfer that is in progress may be about to time out in the same way.
+    pub(super) fn is_repeatable(&self) -> bool {
+        match self.error() {
+            None => false,
+            Some(MemberCallError::TransferInProgress) => !self.call.is_transfer(),
+            Some(_) => !self.may_have_timed_out(),
+        }
+    }
 }
 
 /// Something that a command could not check.
@@ -85,10 +115,38 @@ impl Report {
     /// Returns what the operator can do about the obstacle, if there is one.
     pub(crate) fn hint(&self, request: &Request) -> Option<String> {
         let obstacle = self.obstacle.as_ref()?;
-        if self.is_halted && !self.calls.is_empty() && obstacle.risk().is_none() {
+        if let Some(warning) = self.warn_against_second_transfer() {
+            return Some(warning);
+        }
+        let has_own_way_out =
+            obstacle.risk().is_some() || matches!(obstacle, Obstacle::TransferInProgress(_));
+        if self.is_halted && !self.calls.is_empty() && !has_own_way_out {
             return Some(RUN_STATUS.to_owned());
         }
         Some(obstacle.hint(request))
+    }
+
+    /// Returns the hint for a last call that may have timed out, unless its target has taken over.
+    fn warn_against_second_transfer(&self) -> Option<String> {
+        let last = self.calls.last()?;
+        let MemberCall::Transfer { id, address } = &last.call else {
+            return None;
+        };
+        if !last.may_have_timed_out() || self.leader.as_ref() == Some(id) {
+            return None;
+        }
+        let mut hint = format!(
+            "run `status` on the host of {id} ({address}), which may store no entries because of \
+             its disk or its network. Until you have checked that host, do not repeat this \
+             command or stop another voter, because either can halt the chain"
+        );
+        if self.is_halted {
+            hint += &format!(
+                ". If that host is sound, follow the next step of `status`. If the leader logs \
+                 \"leadership transfer in progress\", {UNBLOCK_TRANSFER}"
+            );
+        }
+        Some(one_line(&hint))
     }
 
     /// Returns whether the command has ended without knowing the effect of its calls.

@@ -8,7 +8,7 @@ use super::{CallRecord, POLL_INTERVAL, Progress, Purpose, Run};
 use crate::member::effect::Baseline;
 use crate::member::situation::Situation;
 use crate::member::{Obstacle, Request};
-use crate::rpc::MemberCall;
+use crate::rpc::{MemberCall, MemberCallError};
 use crate::status::classify;
 use crate::status::cluster_status::BlockProduction;
 
@@ -49,18 +49,23 @@ impl Run<'_> {
         let mut has_new_sequencer = false;
         let mut failure = None;
         if let MemberCall::Transfer { id: target, .. } = &pending.record.call {
-            // To drain or remove a server, any other leader will do.
-            let needs_target = pending.is_return || matches!(self.request, Request::Transfer(_));
+            // To drain or remove a server, any other leader will do. But after a timeout, the quorum
+            // could then depend on a target that stores no entries.
+            let needs_target = pending.is_return
+                || pending.record.may_have_timed_out()
+                || matches!(self.request, Request::Transfer(_));
             let has_moved = *leader != pending.record.leader && (leader == target || !needs_target);
             if has_moved {
                 has_new_sequencer = !situation.is_paused();
-            } else if pending.record.result == Some(Ok(())) || pending.is_return {
+            } else if pending.record.is_repeatable() {
+                return Ok(None);
+            } else if pending.record.error() == Some(MemberCallError::TransferInProgress) {
+                failure = Some(Obstacle::TransferInProgress(pending.record.leader.clone()));
+            } else {
                 failure = Some(Obstacle::TransferFailed {
                     target: target.clone(),
                     leader: leader.clone(),
                 });
-            } else {
-                return Ok(None);
             }
         }
 
@@ -110,7 +115,16 @@ impl Run<'_> {
             let is_halted =
                 status.production == BlockProduction::Halted && !situation.is_waiting_for_clock();
             if Instant::now() >= deadline || is_halted {
-                self.move_back(&situation);
+                // A return that was rejected leaves the transfer pending, and is tried again.
+                if self.move_back(&situation)
+                    && self
+                        .report
+                        .calls
+                        .last()
+                        .is_some_and(CallRecord::is_repeatable)
+                {
+                    continue;
+                }
                 return;
             }
             match &mut self.pending {
@@ -126,7 +140,7 @@ impl Run<'_> {
     }
 
     /// Undoes a transfer whose target still leads and has produced no block, if that is safe. Returns
-    /// whether it has sent that call, which is never repeated or undone.
+    /// whether it has sent that call, which is never undone.
     pub(super) fn move_back(&mut self, situation: &Situation<'_>) -> bool {
         let Some(pending) = &self.pending else {
             return false;
@@ -143,6 +157,15 @@ impl Run<'_> {
         else {
             return false;
         };
+        // The attempts of the transfer itself must not prevent the first attempt to undo it.
+        let is_repetition = self
+            .report
+            .calls
+            .last()
+            .is_some_and(|last| last.call == call);
+        if is_repetition && self.check_attempts(&call).is_err() {
+            return false;
+        }
         // If other servers have responded slowly, the observation can be several blocks old. The
         // target may have produced a block since, so its head is read again.
         let current_head = BlockProbe::new(self.connection, situation).leader_head();

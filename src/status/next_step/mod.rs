@@ -45,6 +45,11 @@ use crate::host::{StartupStage, Supervisor};
 pub(crate) const NO_OTHER_SEQUENCER: &str =
     "no other sequencer is active for this chain (another site, or a handover in progress)";
 
+/// The way out of a transfer that is blocked inside Raft. No query shows that state.
+pub(crate) const UNBLOCK_TRANSFER: &str = "run `status` on each follower's host, to find one that \
+    stores no entries. Stop that follower's op-conductor only if the halt persists, its host shows \
+    the fault, and the sound voters form a quorum. See `explain \"End a blocked transfer\"`";
+
 /// An action that has passed the final check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ChosenStep {

@@ -89,8 +89,8 @@ pub(super) fn render(task: &Task, report: &Report, summary: &str) -> String {
         return text + &wrap("hint: ", 6, &hint);
     }
 
-    let has_changed_members = !task.is_dry_run
-        && (report.calls.iter()).any(|record| !matches!(record.call, MemberCall::Transfer { .. }));
+    let has_changed_members =
+        !task.is_dry_run && (report.calls.iter()).any(|record| !record.call.is_transfer());
     if has_changed_members {
         text += &format!("\n{}\n", render_members(report));
     }
@@ -105,7 +105,10 @@ pub(super) fn render(task: &Task, report: &Report, summary: &str) -> String {
     }
     if !report.unseen_disks.is_empty() {
         let ids = report.unseen_disks.join(", ");
-        let disks = format!("the disks of {} (run `status` there)", one_line(&ids));
+        let disks = format!(
+            "the disks and Raft logs of {} (run `status` there)",
+            one_line(&ids)
+        );
         text += &wrap("Not checked: ", 2, &disks);
     }
     if has_changed_members {

@@ -176,7 +176,7 @@ fn call_outcome_id(result: Option<Result<(), MemberCallError>>) -> &'static str 
     match result {
         None => "planned",
         Some(Ok(())) => "accepted",
-        Some(Err(MemberCallError::Unknown)) => "unknown",
+        Some(Err(error)) if error.may_have_had_effect() => "unknown",
         Some(Err(_)) => "rejected",
     }
 }

@@ -7,7 +7,9 @@ use crate::member::obstacle::RUN_STATUS;
 use crate::member::tests::{
     drain, evaluate, led_by_b, remove, standby_site, transfer, transfer_call, visible,
 };
-use crate::rpc::MemberCallError::{AddressUnreachable, NotLeader, Unknown};
+use crate::rpc::MemberCallError::{
+    AddressUnreachable, NotLeader, RateLimited, TransferInProgress, TransferTimeout, Unknown,
+};
 use crate::status::observation::{ChainProgress, NoResponse};
 use crate::status::observe::StatusTimeouts;
 use crate::status::tests::builder::{Cluster, HEAD, voter};
@@ -117,12 +119,29 @@ fn accepted_transfer_succeeds_only_if_the_right_leader_produces_blocks() {
 }
 
 #[test]
-fn failed_transfer_may_be_repeated_but_its_return_may_not() {
+fn transfer_is_repeated_only_if_it_had_no_effect() {
+    for (error, leader, expected, call_count) in [
+        (RateLimited, "a", "continue", 2),
+        (TransferTimeout, "a", "transfer_failed", 1),
+        (Unknown, "a", "transfer_failed", 1),
+        (TransferInProgress, "a", "transfer_in_progress", 1),
+        (TransferTimeout, "b", "continue", 1),
+        (TransferTimeout, "c", "transfer_failed", 1),
+    ] {
+        with_run(&task(drain("a")), |run| {
+            advance(run, &visible());
+            run.pending.as_mut().unwrap().record = record(Err(error));
+            assert_eq!(advance(run, &taken_over_by(leader)), expected, "{error:?}");
+            assert_eq!(run.report.calls.len(), call_count, "{error:?}");
+        });
+    }
+}
+
+#[test]
+fn return_without_a_response_is_not_repeated() {
     with_run(&task(drain("a")), |run| {
         advance(run, &visible());
         assert!(run.takeover_deadline.take().is_some());
-        let awaited = evaluate(&visible(), |situation| run.follow_pending(situation));
-        assert_eq!(awaited, Ok(None));
 
         let halted_on_b = visible().halted().leader(Some("b"));
         assert_eq!(advance(run, &halted_on_b), "continue");
@@ -187,18 +206,19 @@ fn dry_run_addresses_the_removal_of_a_leader_to_its_successor() {
 }
 
 #[test]
-fn call_is_tried_three_times_unless_the_leader_may_still_learn_the_address() {
+fn call_is_tried_three_times_unless_its_error_passes_with_time() {
     for (cause, count, wait, may_retry) in [
         (NotLeader, 2, Duration::ZERO, true),
         (NotLeader, 3, WAIT, false),
         (AddressUnreachable, 3, WAIT, true),
+        (RateLimited, 3, WAIT, true),
         (AddressUnreachable, 1, Duration::ZERO, false),
     ] {
         let mut task = task(transfer("b"));
         task.wait = wait;
         with_run(&task, |run| {
             run.report.calls = vec![record(Err(cause)); count];
-            let result = run.pause_before_retry(&transfer_call("b"));
+            let result = run.check_attempts(&transfer_call("b"));
             assert_eq!(result.is_ok(), may_retry, "{count} times {cause:?}");
         });
     }

@@ -12,7 +12,7 @@ use crate::payload::Hash;
 use crate::raft::Suffrage;
 use crate::replay::BlockRange;
 use crate::rpc::{MemberCall, PauseCall};
-use crate::status::next_step::PauseReason;
+use crate::status::next_step::{PauseReason, UNBLOCK_TRANSFER};
 use crate::status::observation::{AnnouncedAddress, ChainProgress, Observations, ServerKey};
 use crate::text::one_line;
 
@@ -78,7 +78,8 @@ pub(super) fn transfer_leadership(
     member_command: Option<String>,
 ) -> RenderedStep {
     let mut text = format!(
-        "Transfer leadership from {} to {}",
+        "Transfer leadership from {} to {}. If that times out, do not repeat it before you have \
+         checked the target's host",
         one_line(leader.as_str()),
         one_line(target.as_str())
     );
@@ -98,6 +99,7 @@ pub(super) fn transfer_leadership(
                 one_line(target.as_str())
             );
         }
+        text += &format!(". If a transfer is already \"in progress\", {UNBLOCK_TRANSFER}");
     }
     if member_command.is_some() {
         return step(ActionId::TransferLeadership, &text, member_command);

@@ -255,7 +255,8 @@ pub(super) fn check_dependency(servers: &[ServerKey], dependency: Dependency) ->
         Dependency::BlockCommit => format!(
             "Read the log of op-node on {ids}, whose sequencer is active but completes no block. \
              Also run `status` on every host, because full or failed disks can keep Raft from \
-             committing blocks"
+             committing blocks. If that log says \"leadership transfer in progress\", follow \
+             `explain \"End a blocked transfer\"`"
         ),
     };
     manual_step(ActionId::CheckDependency, &text)
