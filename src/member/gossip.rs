@@ -1,55 +1,27 @@
-//! Decides whether the leader's blocks reach its followers by gossip.
-//!
-//! A follower without gossip still gets the blocks from its watcher, so their arrival proves
-//! nothing. But a watcher pauses for 5 s after each replay. It can therefore deliver one block in
-//! time, but not the block that the leader produces next.
+//! Decides when the leader's blocks must arrive by gossip, and which followers can show that.
+//! [`arrivals`](super::arrivals) decides it for one follower.
 
 use std::time::Duration;
 
 use super::situation::{Situation, Step};
 use super::{Obstacle, Request, Risk};
-use crate::status::observation::{Identity, ServerObservation};
+use crate::status::observation::{Backend, Identity, NoResponse, ServerObservation};
 
-/// The time in which a block must reach a follower.
-pub(super) const MAX_GOSSIP_DELAY: Duration = Duration::from_secs(3);
 /// The time in which a watcher supplies a block. It covers two replays, or one on a busy host.
 pub(super) const MAX_WATCHER_DELAY: Duration = Duration::from_secs(12);
-/// The number of timely blocks in a row that prove gossip, and of late blocks that disprove it.
-const DECISIVE_BLOCK_COUNT: usize = 3;
-/// The number of blocks with an unknown arrival after which a follower is no longer watched.
-const MAX_UNKNOWN_COUNT: usize = 2;
-
-/// The arrival of one block at one follower.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Arrival {
-    Timely,
-    Late,
-    /// A query has failed, or the leader has produced no block.
-    Unknown,
-}
 
 /// Whether the leader's blocks arrive by gossip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Propagation {
     Confirmed,
     Failed,
+    /// Too many queries were rejected, lost or slow. Another attempt may reach a result.
+    Incomplete,
+    /// The cluster has no new blocks, or no follower whose blocks can be seen.
     Unknown,
 }
 
 impl Propagation {
-    /// Returns the result for one follower, or `None` if another block must be watched.
-    pub(super) fn from_arrivals(arrivals: &[Arrival]) -> Option<Propagation> {
-        if arrivals.ends_with(&[Arrival::Timely; DECISIVE_BLOCK_COUNT]) {
-            Some(Propagation::Confirmed)
-        } else if count_arrivals(arrivals, Arrival::Late) >= DECISIVE_BLOCK_COUNT {
-            Some(Propagation::Failed)
-        } else if count_arrivals(arrivals, Arrival::Unknown) >= MAX_UNKNOWN_COUNT {
-            Some(Propagation::Unknown)
-        } else {
-            None
-        }
-    }
-
     /// Returns the result for the leader, from the id and the result of each follower. Any follower
     /// can show that the leader publishes its blocks, but only a witness can show the opposite.
     pub(super) fn from_followers(
@@ -61,6 +33,11 @@ impl Propagation {
             .any(|(_, result)| *result == Propagation::Confirmed)
         {
             Propagation::Confirmed
+        } else if results
+            .iter()
+            .any(|(_, result)| *result == Propagation::Incomplete)
+        {
+            Propagation::Incomplete
         } else if witness_ids
             .iter()
             .any(|id| results.contains(&(id.as_str(), Propagation::Failed)))
@@ -72,13 +49,22 @@ impl Propagation {
     }
 }
 
-fn count_arrivals(arrivals: &[Arrival], kind: Arrival) -> usize {
-    arrivals.iter().filter(|arrival| **arrival == kind).count()
-}
-
 impl<'a> Situation<'a> {
-    /// Returns the followers that should receive the leader's next blocks by gossip.
+    /// Returns the followers that should be seen to receive the leader's next blocks by gossip.
     pub(super) fn gossip_receivers(&self) -> Vec<&'a ServerObservation> {
+        let mut followers = self.followers_of_current_chain();
+        followers.retain(|follower| can_show_gossip(follower));
+        followers
+    }
+
+    /// Returns whether a rejected or timed-out query hides a follower from the gossip check.
+    pub(super) fn has_lost_gossip_receiver(&self) -> bool {
+        let mut followers = self.followers_of_current_chain().into_iter();
+        followers.any(|follower| !can_show_gossip(follower) && has_lost_query(follower))
+    }
+
+    /// Returns the other members, if the leader produces blocks that gossip accepts.
+    fn followers_of_current_chain(&self) -> Vec<&'a ServerObservation> {
         // The blocks of a chain that catches up can be too old for gossip, which rejects them after
         // 60 s. (op-node/p2p/gossip.go BuildBlocksValidator)
         if self.produced_block().is_none() || self.view.observations.chain.is_head_old() {
@@ -86,7 +72,7 @@ impl<'a> Situation<'a> {
         }
         self.view
             .servers()
-            .filter(|server| server.id != self.leader.id && can_show_gossip(server))
+            .filter(|server| server.id != self.leader.id && server.member.is_some())
             .collect()
     }
 
@@ -170,30 +156,21 @@ fn can_show_gossip(server: &ServerObservation) -> bool {
     is_visible && server.member.is_some() && !server.has_failed_backend()
 }
 
+/// Returns whether a query at a known URL of `server` was rejected or has timed out.
+fn has_lost_query(server: &ServerObservation) -> bool {
+    let reason = match (&server.conductor, &server.op_node) {
+        (Err(reason), _) if !server.rpc.is_derived => reason,
+        (_, Backend::Failed(reason)) => reason,
+        _ => return false,
+    };
+    matches!(reason, NoResponse::Timeout | NoResponse::HttpStatus(_))
+}
+
 #[cfg(test)]
 mod tests {
-    use super::Propagation::{Confirmed, Failed, Unknown};
+    use super::Propagation::{Confirmed, Failed, Incomplete, Unknown};
     use super::*;
     use crate::member::tests::{drain, evaluate, standby_site, transfer, visible};
-
-    #[test]
-    fn gossip_may_be_late_twice_but_a_watcher_is_late_again_and_again() {
-        use Arrival::{Late, Timely};
-
-        for (arrivals, expected) in [
-            (vec![Timely, Timely], None),
-            (vec![Late, Late, Arrival::Unknown], None),
-            (vec![Late, Late, Timely, Timely, Timely], Some(Confirmed)),
-            (vec![Timely, Late, Timely, Late, Timely, Late], Some(Failed)),
-            (vec![Arrival::Unknown; 2], Some(Unknown)),
-        ] {
-            assert_eq!(
-                Propagation::from_arrivals(&arrivals),
-                expected,
-                "{arrivals:?}"
-            );
-        }
-    }
 
     #[test]
     fn any_follower_can_confirm_gossip_but_only_a_witness_can_disprove_it() {
@@ -201,12 +178,30 @@ mod tests {
             (Failed, Confirmed, Confirmed),
             (Failed, Unknown, Failed),
             (Unknown, Failed, Unknown),
+            (Failed, Incomplete, Incomplete),
+            (Incomplete, Confirmed, Confirmed),
         ] {
             let results = [("b", witness), ("c", other)];
             assert_eq!(
                 Propagation::from_followers(&results, &["b".to_owned()]),
                 expected
             );
+        }
+    }
+
+    #[test]
+    fn follower_behind_a_rate_limit_is_lost_unlike_one_on_loopback() {
+        for (reason, expected) in [
+            (NoResponse::HttpStatus(429), true),
+            (NoResponse::Refused, false),
+        ] {
+            let cluster = visible().server("b", |server| {
+                server.conductor = Err(reason.clone());
+                server.op_node = Backend::Failed(reason);
+            });
+            evaluate(&cluster, |situation| {
+                assert_eq!(situation.has_lost_gossip_receiver(), expected)
+            });
         }
     }
 

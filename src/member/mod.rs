@@ -8,6 +8,7 @@
 //! Nothing here starts or stops a process or touches a file, and only [`pause`] resumes an
 //! op-conductor.
 
+mod arrivals;
 mod candidate;
 mod decision;
 mod drain_forecast;

@@ -143,6 +143,11 @@ pub(crate) enum Obstacle {
          behind to take over"
     )]
     NoFollowerAtHead(String),
+    #[error(
+        "{0} is the leader, but too many queries were rejected or slow to tell whether its blocks \
+         arrive by gossip"
+    )]
+    GossipUndecided(String),
 }
 
 impl Obstacle {
@@ -180,6 +185,7 @@ impl Obstacle {
             Obstacle::TransferFailed { .. } => "transfer_failed",
             Obstacle::TransferInProgress(_) => "transfer_in_progress",
             Obstacle::MovedBack { .. } => "moved_back",
+            Obstacle::GossipUndecided(_) => "gossip_undecided",
             Obstacle::BlocksNotPropagating(_) | Obstacle::NoFollowerAtHead(_) => {
                 "blocks_not_propagating"
             }
@@ -213,6 +219,10 @@ impl Obstacle {
                 "make sure that `replay --watch` runs on the followers' hosts, and repeat this \
                  command. Then check that the leader's op-node has peers, and the right \
                  --p2p.sequencer.key or remote signer"
+            }
+            Obstacle::GossipUndecided(_) => {
+                "raise the gateway's rate limit, or use a host that is closer to the cluster. Then \
+                 run `member transfer` with the leader's id, which only repeats the check"
             }
             Obstacle::ListedAsNonvoter(_) => "use `member add --nonvoter`, or correct the file",
             Obstacle::UncertainIdentity(_) => {

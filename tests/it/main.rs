@@ -58,6 +58,8 @@ mod member;
 #[cfg(target_os = "linux")]
 mod member_draft;
 #[cfg(target_os = "linux")]
+mod member_gossip;
+#[cfg(target_os = "linux")]
 mod member_pause;
 #[cfg(target_os = "linux")]
 mod member_transfer_faults;

@@ -72,7 +72,7 @@ fn member_obstacles() -> Vec<member::Obstacle> {
         Obstacle::AddressOfLeader, Obstacle::ServerRpcUnknown, Obstacle::OtherCluster,
         Obstacle::OtherFollower, Obstacle::EmptyVoter, Obstacle::OpNodeNotVisible,
         Obstacle::NotJoined, Obstacle::ListedAsNonvoter, Obstacle::BlocksNotPropagating,
-        Obstacle::NoFollowerAtHead, Obstacle::TransferInProgress,
+        Obstacle::NoFollowerAtHead, Obstacle::TransferInProgress, Obstacle::GossipUndecided,
     ];
     obstacles.extend(variants.map(|variant| variant("a".into())));
     obstacles

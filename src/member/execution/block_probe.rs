@@ -1,12 +1,12 @@
-//! Follows single blocks from the leader to its followers, between two observations.
+//! Reads the blocks of the leader and its followers, between two observations.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::ops::RangeInclusive;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::{MAX_BLOCK_WAIT, POLL_INTERVAL};
-use crate::host::threads::map_concurrently;
-use crate::member::gossip::{Arrival, MAX_GOSSIP_DELAY, MAX_WATCHER_DELAY, Propagation};
+use crate::member::arrivals::KnownBlocks;
+use crate::member::gossip::MAX_WATCHER_DELAY;
 use crate::member::situation::Situation;
 use crate::rpc::responses::SyncStatus;
 use crate::rpc::{BatchResponse, CallError, Query};
@@ -14,9 +14,16 @@ use crate::status::observation::ServerObservation;
 use crate::status::observe::{CONTROL_QUERIES, Connection, RefusalTest};
 
 /// The pause between two queries for the leader's next block.
-const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The pause between two queries of a follower, whose op-conductor logs each call that it forwards.
-const FOLLOWER_POLL_INTERVAL: Duration = Duration::from_millis(200);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(125);
+
+/// The reason why a query has shown nothing about the blocks of a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ProbeError {
+    /// The query was rejected on its way, or has timed out.
+    NoAnswer,
+    /// The server has answered, but does not show its blocks.
+    NotVisible,
+}
 
 /// Queries the current blocks of the servers of one observation.
 pub(super) struct BlockProbe<'a> {
@@ -45,12 +52,14 @@ impl<'a> BlockProbe<'a> {
         let deadline = Instant::now() + MAX_WATCHER_DELAY;
         while let Ok(target) = self.situation.member(target_id)
             && let Some(head) = self.leader_head()
-            && self.has_block(target, head) == Some(false)
+            && self
+                .follower_blocks(target, head..=head)
+                .is_ok_and(|blocks| blocks.highest < head)
         {
             if Instant::now() >= deadline {
                 return false;
             }
-            sleep(FOLLOWER_POLL_INTERVAL);
+            sleep(POLL_INTERVAL);
         }
         true
     }
@@ -60,70 +69,15 @@ impl<'a> BlockProbe<'a> {
     /// leader's head, if it is visible.
     pub(super) fn wait_before_transfer(&self) -> Option<u64> {
         let head = self.leader_head()?;
-        Some(
-            self.wait_for_next_block(head, POLL_INTERVAL)
-                .unwrap_or(head),
-        )
+        Some(self.wait_for_next_block(head).unwrap_or(head))
     }
 
-    /// Watches all followers until one of them has received several blocks by gossip, or none can.
-    pub(super) fn watch_gossip(&self, witness_ids: &[String]) -> Propagation {
-        let is_confirmed = AtomicBool::new(false);
-        let followers = self.situation.gossip_receivers();
-        let results = map_concurrently(&followers, |&follower| {
-            let result = self.watch_follower(follower, &is_confirmed);
-            is_confirmed.fetch_or(result == Propagation::Confirmed, Ordering::Relaxed);
-            (follower.id.as_str(), result)
-        });
-        let results: Vec<_> = results.into_iter().flatten().collect();
-        Propagation::from_followers(&results, witness_ids)
-    }
-
-    fn watch_follower(
-        &self,
-        follower: &ServerObservation,
-        is_confirmed: &AtomicBool,
-    ) -> Propagation {
-        if follower.op_node.status().is_none() {
-            let response = self.query_conductor(follower, &CONTROL_QUERIES);
-            if RefusalTest::decode(response.as_ref(), &follower.id) != RefusalTest::PassesErrors {
-                return Propagation::Unknown;
-            }
-        }
-        let mut arrivals = Vec::new();
-        while !is_confirmed.load(Ordering::Relaxed) {
-            arrivals.push(self.time_next_block(follower).unwrap_or(Arrival::Unknown));
-            if let Some(result) = Propagation::from_arrivals(&arrivals) {
-                return result;
-            }
-        }
-        Propagation::Unknown
-    }
-
-    /// Returns whether the block that the leader produces next reaches `follower` in time.
-    fn time_next_block(&self, follower: &ServerObservation) -> Option<Arrival> {
-        let number = self.wait_for_next_block(self.leader_head()?, MAX_GOSSIP_DELAY)?;
-        let deadline = Instant::now() + MAX_GOSSIP_DELAY;
-        loop {
-            // The time is read first, so that a slow response cannot make the block seem late.
-            let is_overdue = Instant::now() >= deadline;
-            if self.has_block(follower, number)? {
-                return Some(Arrival::Timely);
-            }
-            if is_overdue {
-                return Some(Arrival::Late);
-            }
-            sleep(FOLLOWER_POLL_INTERVAL);
-        }
-    }
-
-    /// Returns the leader's next head after `head`, if it appears within a block time and `margin`.
-    fn wait_for_next_block(&self, head: u64, margin: Duration) -> Option<u64> {
+    /// Returns the leader's next head after `head`, if it appears within about a block time.
+    fn wait_for_next_block(&self, head: u64) -> Option<u64> {
         let block_time = self.situation.view.observations.chain.block_time?;
-        let deadline = Instant::now() + block_time.min(MAX_BLOCK_WAIT) + margin;
+        let deadline = Instant::now() + block_time.min(MAX_BLOCK_WAIT) + POLL_INTERVAL;
         while Instant::now() < deadline {
-            let number = self.leader_head()?;
-            if number > head {
+            if let Some(number) = self.leader_head().filter(|number| *number > head) {
                 return Some(number);
             }
             sleep(LEADER_POLL_INTERVAL);
@@ -131,18 +85,70 @@ impl<'a> BlockProbe<'a> {
         None
     }
 
-    /// Returns whether `follower` has the block `number`. If its op-node is not visible, `true` is
-    /// reliable only after [`RefusalTest::PassesErrors`].
-    fn has_block(&self, follower: &ServerObservation, number: u64) -> Option<bool> {
+    /// Checks that `follower` really has the blocks that [`Self::follower_blocks`] reports.
+    pub(super) fn check_visibility(&self, follower: &ServerObservation) -> Result<(), ProbeError> {
+        let is_visible = if follower.op_node.status().is_some() {
+            follower
+                .op_node_rpc
+                .as_ref()
+                .is_some_and(|rpc| rpc.route.is_some())
+        } else {
+            let response = self.query_through_proxy(follower, &CONTROL_QUERIES)?;
+            RefusalTest::decode(Some(&response), &follower.id) == RefusalTest::PassesErrors
+        };
+        if is_visible {
+            Ok(())
+        } else {
+            Err(ProbeError::NotVisible)
+        }
+    }
+
+    /// Returns the blocks of `follower`. Its op-conductor does not return a head, so if its op-node
+    /// is not visible, only the blocks with these `numbers` are looked up.
+    pub(super) fn follower_blocks(
+        &self,
+        follower: &ServerObservation,
+        numbers: RangeInclusive<u64>,
+    ) -> Result<KnownBlocks, ProbeError> {
         if follower.op_node.status().is_some() {
-            return Some(self.op_node_head(follower)? >= number);
+            return self
+                .op_node_head(follower)
+                .map(KnownBlocks::from_head)
+                .ok_or(ProbeError::NoAnswer);
         }
-        let query = Query::OutputAtBlock(number);
-        match self.query_conductor(follower, &[query])?.error(query)? {
-            CallError::BlockNotFound => Some(false),
-            CallError::NotLeader | CallError::OutputUnavailable => Some(true),
-            _ => None,
+        let mut queries = vec![Query::Leader];
+        queries.extend(numbers.clone().map(Query::OutputAtBlock));
+        let response = self.query_through_proxy(follower, &queries)?;
+
+        let mut blocks = KnownBlocks {
+            highest: 0,
+            first_missing: None,
+        };
+        for number in numbers {
+            match response.error(Query::OutputAtBlock(number)) {
+                Some(CallError::NotLeader | CallError::OutputUnavailable) => {
+                    blocks.highest = number
+                }
+                Some(CallError::BlockNotFound) => {
+                    blocks.first_missing = Some(number);
+                    break;
+                }
+                _ => return Err(ProbeError::NotVisible),
+            }
         }
+        Ok(blocks)
+    }
+
+    /// Sends `queries`, which must include [`Query::Leader`]. op-conductor answers that call
+    /// itself, so its failure shows that the errors in the response are those of a gateway.
+    fn query_through_proxy(
+        &self,
+        follower: &ServerObservation,
+        queries: &[Query],
+    ) -> Result<BatchResponse, ProbeError> {
+        self.query_conductor(follower, queries)
+            .filter(|response| response.result::<bool>(Query::Leader).is_some())
+            .ok_or(ProbeError::NoAnswer)
     }
 
     fn op_node_head(&self, server: &ServerObservation) -> Option<u64> {

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::block_probe::BlockProbe;
+use super::gossip_probe::measure_propagation;
 use super::{Event, Progress, Run, Unchecked};
 use crate::member::Obstacle;
 use crate::member::gossip::Propagation;
@@ -30,7 +30,12 @@ impl Run<'_> {
             Some(Propagation::Failed) => {
                 return Err(Obstacle::BlocksNotPropagating(situation.leader.id.clone()));
             }
-            Some(Propagation::Unknown) => self.report.note_unchecked(Unchecked::Propagation),
+            Some(Propagation::Incomplete) if !situation.waives_gossip(&self.request) => {
+                return Err(Obstacle::GossipUndecided(situation.leader.id.clone()));
+            }
+            Some(Propagation::Incomplete | Propagation::Unknown) => {
+                self.report.note_unchecked(Unchecked::Propagation)
+            }
             Some(Propagation::Confirmed) => {}
         }
         Ok(None)
@@ -72,7 +77,7 @@ impl Run<'_> {
         let mut propagation = Propagation::Unknown;
         if !witness_ids.is_empty() {
             (self.on_event)(Event::WatchingGossip(&leader));
-            propagation = BlockProbe::new(self.connection, situation).watch_gossip(witness_ids);
+            propagation = measure_propagation(self.connection, situation, witness_ids);
             self.step_started = Instant::now();
         }
         self.gossip = Some(GossipResult {

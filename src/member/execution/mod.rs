@@ -24,6 +24,7 @@
 
 mod block_probe;
 mod gossip_check;
+mod gossip_probe;
 mod report;
 mod supervision;
 

@@ -149,12 +149,14 @@ impl Report {
         Some(one_line(&hint))
     }
 
-    /// Returns whether the command has ended without knowing the effect of its calls.
+    /// Returns whether the command has ended without knowing the effect of its calls, or the result
+    /// of the gossip check.
     pub(crate) fn is_unknown(&self) -> bool {
         let is_unanswered =
             |record: &CallRecord| record.result == Some(Err(MemberCallError::Unknown));
         match &self.obstacle {
             None => false,
+            Some(Obstacle::GossipUndecided(_)) => true,
             Some(
                 Obstacle::NoLeader | Obstacle::UncertainIdentity(_) | Obstacle::SeveralClusters,
             ) => !self.calls.is_empty(),
