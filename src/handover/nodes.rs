@@ -16,7 +16,7 @@ pub struct OpNode {
 
 impl OpNode {
     /// Returns the op-node at `endpoint`. Calls that stop or start its sequencer time out after
-    /// `timeout`, and queries after a quarter of it.
+    /// `timeout`, and queries after half of it.
     #[must_use]
     pub fn new(endpoint: Endpoint, timeout: Duration) -> OpNode {
         OpNode {

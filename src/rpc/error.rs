@@ -105,7 +105,7 @@ pub enum TransportError {
     #[error("no complete response within {} s", limit.as_secs_f32())]
     Timeout { limit: Duration },
     /// Connecting timed out, so the request was not sent.
-    #[error("no connection within {} s", limit.as_secs_f32())]
+    #[error("no connection within {:.1} s", limit.as_secs_f32())]
     NoConnection { limit: Duration },
     /// The response body is too large.
     #[error("the response exceeds the limit of {limit} bytes")]

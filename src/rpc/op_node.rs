@@ -159,11 +159,11 @@ pub(crate) struct OpNodeControl {
 
 impl OpNodeControl {
     /// Creates a client. Stopping and starting may have to wait for a block, so they get all of
-    /// `timeout`. Queries get a quarter of it.
+    /// `timeout`. Queries get half of it, which by default outlasts a lost packet.
     pub(crate) fn new(endpoint: Endpoint, timeout: Duration) -> OpNodeControl {
         OpNodeControl {
             client: OpNodeClient {
-                endpoint: endpoint.clone().with_timeout(timeout / 4),
+                endpoint: endpoint.clone().with_timeout(timeout / 2),
             },
             endpoint: endpoint.with_timeout(timeout),
         }

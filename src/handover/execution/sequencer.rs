@@ -108,7 +108,8 @@ impl Timeouts {
         if error.is_connection_refused() {
             self.takeover / 4
         } else {
-            self.takeover / 2
+            // This is longer than the timeout of one query, so that a second one follows.
+            self.takeover * 2 / 3
         }
     }
 }

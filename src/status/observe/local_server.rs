@@ -86,7 +86,7 @@ impl LocalConductor {
                 ))
             },
             || {
-                let network = NetworkView::from_root(&process.root, timeouts.first_request);
+                let network = NetworkView::from_root(&process.root, timeouts.request);
                 let members = query_members(process, &network, timeouts.request);
                 (network, members)
             },

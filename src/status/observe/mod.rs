@@ -50,11 +50,12 @@ pub(crate) use target::{RpcTarget, RpcTargetError};
 pub(crate) use watch::CheckRequest;
 
 /// How long the observer waits.
+///
+/// Each request opens a connection, and TCP repeats a lost SYN only after a second. Every timeout
+/// for the network must outlast that second and the round trips of its request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct StatusTimeouts {
-    /// Timeout for a request of the first sample.
-    pub first_request: Duration,
-    /// Timeout for every other request.
+    /// Timeout for a request between the hosts of a cluster, and for the probe of a Raft port.
     pub request: Duration,
     /// Timeout for a request or a name lookup when the user names the cluster by URL.
     pub remote_request: Duration,
@@ -67,9 +68,8 @@ pub(crate) struct StatusTimeouts {
 impl Default for StatusTimeouts {
     fn default() -> StatusTimeouts {
         StatusTimeouts {
-            first_request: Duration::from_millis(500),
-            request: Duration::from_secs(1),
-            remote_request: Duration::from_secs(2),
+            request: Duration::from_secs(2),
+            remote_request: Duration::from_secs(5),
             failover: Duration::from_secs(5),
             files: Duration::from_secs(5),
         }
@@ -80,7 +80,6 @@ impl StatusTimeouts {
     /// Returns the default timeouts, except that every request may take `timeout`.
     pub(crate) fn from_request_timeout(timeout: Duration) -> StatusTimeouts {
         StatusTimeouts {
-            first_request: timeout,
             request: timeout,
             remote_request: timeout,
             ..StatusTimeouts::default()

@@ -14,7 +14,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long a sample waits for a response once other addresses have responded quickly.
+/// How long a sample waits for a response once other addresses have responded quickly. Slower
+/// responses add to this time, so that it always leaves room for a lost packet.
 const MIN_WAIT: Duration = Duration::from_secs(2);
 /// How often a waiting sample checks whether other addresses have responded.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -148,7 +149,7 @@ impl<K: Clone + PartialEq + Send + 'static> SilentAddresses<K> {
                 Err(RecvTimeoutError::Timeout) => {}
             }
             let slowest_response = lock(&self.0).slowest_response;
-            let max_wait = slowest_response.map(|slowest| MIN_WAIT.max(2 * slowest));
+            let max_wait = slowest_response.map(|slowest| MIN_WAIT + 2 * slowest);
             if max_wait.is_some_and(|max_wait| max_wait < timeout && max_wait < began.elapsed()) {
                 return None;
             }

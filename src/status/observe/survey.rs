@@ -86,7 +86,7 @@ pub(super) fn with_sampler(
     access: &ClusterAccess,
     survey: impl FnOnce(Sampler<'_>) -> Survey,
 ) -> Survey {
-    let timeouts = StatusTimeouts::from_request_timeout(StatusTimeouts::default().remote_request);
+    let timeouts = StatusTimeouts::from_request_timeout(StatusTimeouts::default().request);
     match access {
         ClusterAccess::Local(process) => {
             let local = LocalConductor::inspect(process, timeouts);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::GLITCH;
-use crate::status::observation::{Backend, NoResponse, Observations, ServerKey};
+use crate::status::observation::{Backend, NoResponse, Observations, PortState, ServerKey};
 use crate::status::problem::Problem;
 
 /// The id of a problem with one of its servers, or with `None` if it concerns the cluster.
@@ -79,6 +79,7 @@ enum Receiver {
     OpNode,
     /// op-node and the execution client, through op-conductor.
     Proxy,
+    RaftPort,
 }
 
 /// The failures of the requests to one program.
@@ -126,7 +127,7 @@ impl LostRequests {
     /// Like [`Self::has_any`], but only for the responses of op-nodes and execution clients.
     pub(super) fn has_any_to_backend(&self, now: Duration) -> bool {
         self.failures.iter().any(|((_, receiver), failures)| {
-            *receiver != Receiver::Conductor && self.is_lost(failures, now)
+            matches!(receiver, Receiver::OpNode | Receiver::Proxy) && self.is_lost(failures, now)
         })
     }
 
@@ -152,6 +153,9 @@ impl LostRequests {
 fn failed_receivers(observations: &Observations) -> BTreeSet<(ServerKey, Receiver)> {
     let mut failed = BTreeSet::new();
     for server in observations.all_servers() {
+        if server.raft_port == PortState::Unreachable {
+            failed.insert((server.key(), Receiver::RaftPort));
+        }
         let proxy_failure = match &server.execution_client {
             Backend::Failed(reason) => Some(reason),
             _ => None,

@@ -8,7 +8,7 @@ use crate::common::program::program;
 use crate::common::simulated_cluster::{Liveness, World};
 
 /// The time limit for a request to a URL without `--timeout`.
-const DEFAULT_TIMEOUT_MS: u64 = 2_000;
+const DEFAULT_TIMEOUT_MS: u64 = 5_000;
 /// The longest `--healthy-for` that is passed, which keeps runs short.
 const MAX_HEALTHY_FOR_MS: u64 = 15_000;
 

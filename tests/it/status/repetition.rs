@@ -141,7 +141,7 @@ fn stopped_op_node_is_found_before_the_health_check_finds_it() {
 #[test]
 fn timeout_allows_for_a_slow_gateway() {
     let servers = TestCluster::start();
-    servers.state().gateway(Process::Conductor(0)).delay = Duration::from_millis(2500);
+    servers.state().gateway(Process::Conductor(0)).delay = Duration::from_millis(5500);
     let url = &servers.conductor_urls[0];
     assert_state(&status(url), "unknown", 2);
     assert_state(&status(&format!("{url} --timeout 1m")), "healthy", 0);

@@ -146,7 +146,7 @@ struct ClusterOptions {
     #[command(flatten)]
     rpc: ClusterRpcOptions,
 
-    /// Time limit for each query, for slow gateways [default: 2s for a URL, and otherwise 1s]
+    /// Time limit for each query, for slow gateways [default: 5s for a URL, and otherwise 2s]
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
     timeout: Option<Duration>,
 }

@@ -113,7 +113,7 @@ pub(crate) struct Options {
     #[arg(long, conflicts_with = "wait")]
     watch: bool,
 
-    /// Time limit for each request, for slow gateways [default: 2s for a URL, and otherwise 1s]
+    /// Time limit for each request, for slow gateways [default: 5s for a URL, and otherwise 2s]
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
     timeout: Option<Duration>,
 

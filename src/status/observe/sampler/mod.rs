@@ -89,7 +89,7 @@ impl<'a> Sampler<'a> {
         let request_timeout = if roster.has_user_targets() {
             timeouts.remote_request
         } else {
-            timeouts.first_request
+            timeouts.request
         };
         Sampler {
             network,
@@ -172,8 +172,6 @@ impl<'a> Sampler<'a> {
         }
         count_each_sequencer_once(&mut observations);
         self.observe_local_servers(&mut observations, LogExtent::Tail);
-        // Only the first sample uses the short timeout. A slow server gets more time in the next.
-        self.request_timeout = self.request_timeout.max(self.timeouts.request);
         Sample {
             observations,
             taken_at,

@@ -76,7 +76,7 @@ impl Sampler<'_> {
 
     pub(super) fn poll_raft_port(&self, endpoints: Vec<SocketAddr>) -> PortState {
         let destination = Destination::RaftPort(endpoints.clone());
-        let timeout = self.timeouts.first_request;
+        let timeout = self.timeouts.request;
         let state = self.silent_addresses.send(&destination, timeout, move || {
             let started = Instant::now();
             let state = probe_raft_port(&endpoints, timeout);
