@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -15,7 +16,7 @@ use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body};
 
 use super::address::RpcAddress;
-use super::error::{CallError, JsonError, truncate_message};
+use super::error::{CallError, JsonError, TOO_MANY_REQUESTS, truncate_message};
 use super::identify_program::NodeProgram;
 use super::jsonrpc::{decode_result, request_object};
 use super::system_resolver::FixedResolver;
@@ -25,6 +26,13 @@ use super::transport::base_config;
 
 /// The most bytes that are read of a response. A block's list of transaction hashes is the largest.
 const MAX_RESPONSE_LEN: u64 = 8 << 20;
+/// The code with which proxyd rejects a call, inside a batch whose HTTP status is 200.
+/// (proxyd/backend.go ErrOverRateLimit)
+const RATE_LIMIT_CODE: i64 = -32016;
+/// The pause before a query that a rate limit has rejected is repeated.
+const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
+/// The time for which such a query is repeated. Gateways count the requests of each second.
+const RATE_LIMIT_WINDOW: Duration = Duration::from_secs(1);
 
 /// A read-only call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -102,6 +110,8 @@ pub(crate) enum BatchError {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct BatchResponse {
     calls: BTreeMap<Query, Result<Value, CallError>>,
+    /// Whether a gateway has rejected any of the calls because of its rate limit.
+    is_rate_limited: bool,
     /// The server's time from the `Date` header, in seconds since the Unix epoch.
     pub clock: Option<i64>,
 }
@@ -140,6 +150,7 @@ impl BatchResponse {
             let query = *queries.get(id)?;
             if let Some(message) = response.pointer("/error/message").and_then(Value::as_str) {
                 let code = response.pointer("/error/code").and_then(Value::as_i64);
+                decoded.is_rate_limited |= code == Some(RATE_LIMIT_CODE);
                 decoded
                     .calls
                     .insert(query, Err(CallError::new(code, message)));
@@ -157,12 +168,13 @@ impl BatchResponse {
     ) -> BatchResponse {
         BatchResponse {
             calls: calls.into_iter().collect(),
-            clock: None,
+            ..BatchResponse::default()
         }
     }
 }
 
-/// A client that can send nothing but the calls of [`Query`]. Failed requests are not repeated.
+/// A client that can send nothing but the calls of [`Query`]. A query is repeated only if a rate
+/// limit has rejected it.
 #[derive(Debug)]
 pub(crate) struct StatusClient {
     timeout: Duration,
@@ -188,8 +200,30 @@ impl StatusClient {
         ips: &[IpAddr],
         queries: &[Query],
     ) -> Result<BatchResponse, BatchError> {
+        let started = Instant::now();
+        loop {
+            match self.query_once(address, ips, queries) {
+                Err(BatchError::HttpStatus(TOO_MANY_REQUESTS))
+                    if started.elapsed() < RATE_LIMIT_WINDOW =>
+                {
+                    sleep(RATE_LIMIT_PAUSE)
+                }
+                result => return result,
+            }
+        }
+    }
+
+    fn query_once(
+        &self,
+        address: &RpcAddress,
+        ips: &[IpAddr],
+        queries: &[Query],
+    ) -> Result<BatchResponse, BatchError> {
         let (body, clock) = self.send(address, ips, &encode_queries(queries))?;
         let decoded = BatchResponse::decode(queries, &body).ok_or(BatchError::InvalidResponse)?;
+        if decoded.is_rate_limited {
+            return Err(BatchError::HttpStatus(TOO_MANY_REQUESTS));
+        }
         Ok(BatchResponse { clock, ..decoded })
     }
 

@@ -64,6 +64,8 @@ mod member_pause;
 #[cfg(target_os = "linux")]
 mod member_transfer_faults;
 mod monitoring;
+#[cfg(target_os = "linux")]
+mod observer_link;
 mod output_escaping;
 mod pages;
 mod public_api;

@@ -53,9 +53,12 @@ fn is_omitted_for_voter(
             });
             server.op_node_rpc_failure.is_some() && server.response().is_some() && !is_explained
         }
-        OptionalCheck::ExecutionClient if view.is_leader(server) => {
-            server.proxy == ProxyState::Enabled && server.execution_client == Backend::NotVisible
-        }
+        OptionalCheck::ExecutionClient if view.is_leader(server) => match server.execution_client {
+            Backend::NotVisible => server.proxy == ProxyState::Enabled,
+            // The failure of a gateway says nothing about the client.
+            Backend::Failed(_) => !server.execution_client.seems_down(),
+            Backend::Responding(()) | Backend::Reachable => false,
+        },
         OptionalCheck::ExecutionClient => {
             server.client_sync == ClientSync::Unknown
                 && server.response().is_some()

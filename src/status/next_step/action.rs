@@ -127,6 +127,9 @@ pub(crate) enum Action {
     CheckLeaderLog { leader: Option<ServerKey> },
     /// Run `status` on the hosts of these servers, where more can be seen.
     RunStatusOn { servers: Vec<ServerKey> },
+    /// Run `status` on the hosts of these servers, because the requests to their backends may time
+    /// out only on the link from this host.
+    CheckLink { servers: Vec<ServerKey> },
     /// Bring back one of these voters, because the clients of the others are syncing. `status` on
     /// its host shows how.
     BringBackVoters { servers: Vec<ServerKey> },

@@ -93,6 +93,7 @@ impl<'a> SequencerEffect<'a> {
             | Action::WatchCluster
             | Action::CheckLeaderLog { .. }
             | Action::RunStatusOn { .. }
+            | Action::CheckLink { .. }
             | Action::BringBackVoters { .. }
             | Action::RunStatusAsRoot
             | Action::CheckReachability { .. }

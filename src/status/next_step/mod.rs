@@ -75,7 +75,9 @@ pub(crate) fn choose_next_step(
         .iter()
         .filter(|problem| !is_irrelevant(&view, problem))
         .flat_map(|problem| actions_for(&view, status, problem))
-        .find(|action| is_safe(&view, status, action))
+        .filter(|action| is_safe(&view, status, action))
+        // A fault of the cluster comes before one that may be the observer's own.
+        .min_by_key(|action| matches!(action, Action::CheckLink { .. }))
         .unwrap_or_else(|| action_without_cause(&view, status));
     let action = inspect_absent_server(&view, &action).unwrap_or(action);
     // These two kinds of action change nothing, so they pass the check too.
@@ -277,9 +279,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::ConductorStarting => {
             repair_dependency(view, status, &affected, Dependency::ConductorStartup)
         }
-        ProblemCause::BackendUnresponsive => {
-            repair_dependency(view, status, &affected, Dependency::OpNodeOrExecutionClient)
-        }
+        ProblemCause::BackendUnresponsive => examine_timeouts(view, status, &affected),
         ProblemCause::ConductorDisabled
         | ProblemCause::AdminApiMissing
         | ProblemCause::P2pDisabled => {
@@ -323,6 +323,28 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             Vec::from_iter(repair_servers(view, status, &problem.cause, &affected))
         }
     }
+}
+
+/// Returns the actions for servers whose backends time out.
+///
+/// A link that drops large packets lets op-conductor's short responses through, but not those of its
+/// backends. While the chain advances, a remote server that calls itself healthy is therefore
+/// believed. If its health check hangs too, only its own host shows that.
+fn examine_timeouts(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    affected: &[&ServerObservation],
+) -> Vec<Action> {
+    let mut faulty = affected.to_vec();
+    if view.is_advancing() {
+        faulty.retain(|server| server.local.is_some() || server.is_healthy() != Some(true));
+    }
+    if faulty.is_empty() {
+        return vec![Action::CheckLink {
+            servers: server_keys(affected),
+        }];
+    }
+    repair_dependency(view, status, &faulty, Dependency::OpNodeOrExecutionClient)
 }
 
 /// Returns the only server that has the head of a stalled chain, and the reason why it has no

@@ -1,6 +1,6 @@
 //! Situations in which the most visible problem is not the cause.
 
-use super::builder::{ALL, Cluster, HEAD, check, ids, key};
+use super::builder::{ALL, Cluster, HEAD, check, ids, key, transfer_from_a_to};
 use crate::raft::Suffrage;
 use crate::status::cluster_status::{OptionalCheck, State};
 use crate::status::next_step::{Action, Dependency, Runbook};
@@ -18,6 +18,29 @@ fn old_blocks_lead_to_neither_a_pause_nor_a_start() {
     for cluster in [syncing.clone(), syncing.paused(&ALL)] {
         assert_eq!(cluster.status().state, State::Unknown);
         cluster.assert_step(Action::WaitForCatchUp { leader: key("a") });
+    }
+}
+
+#[test]
+fn timeouts_are_blamed_on_a_remote_leader_only_if_something_confirms_them() {
+    let cluster = Cluster::healthy()
+        .with_members_file()
+        .server("a", |server| {
+            server.execution_client = Backend::Failed(NoResponse::Timeout);
+        });
+    cluster.assert_step(Action::CheckLink {
+        servers: ids(&["a"]),
+    });
+    cluster
+        .clone()
+        .behind("b", 60)
+        .assert_step(check(&["b"], Dependency::BlockImport));
+    for confirmed in [
+        cluster.clone().unhealthy(&["a"]),
+        cluster.clone().on_host("a"),
+        cluster.halted(),
+    ] {
+        confirmed.assert_confirmed_step(transfer_from_a_to("b"));
     }
 }
 

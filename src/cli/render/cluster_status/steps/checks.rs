@@ -4,6 +4,7 @@ use super::{DISCARD_BLOCKS, MANUAL_START, hosts_of, manual_step, step};
 use crate::cli::render::actions::{ActionId, RenderedStep};
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::shell_quote;
+use crate::rpc::TOO_MANY_REQUESTS;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{Dependency, Runbook};
 use crate::status::observation::{NoResponse, Observations, ServerKey};
@@ -101,6 +102,16 @@ pub(super) fn run_status_on(servers: &[ServerKey]) -> RenderedStep {
     manual_step(ActionId::VerifyOtherServers, &text)
 }
 
+pub(super) fn check_link(servers: &[ServerKey]) -> RenderedStep {
+    let text = format!(
+        "Run `op-conductor-init status` on {}, because the timeouts may be due to the network. If \
+         it finds no problem there, check the link from this host, or run `status` with a \
+         higher --timeout",
+        hosts_of(servers)
+    );
+    manual_step(ActionId::VerifyOtherServers, &text)
+}
+
 pub(super) fn bring_back_voters(servers: &[ServerKey]) -> RenderedStep {
     let text = format!(
         "Bring back {}, because the other voters lack blocks and cannot sequence. Run `status` on \
@@ -137,6 +148,12 @@ pub(super) fn check_reachability(
         .any(|server| server.conductor == Err(NoResponse::Unconfirmed))
     {
         text += ". To say which URL belongs to which server, use `status --members`";
+    }
+    if silent
+        .iter()
+        .any(|server| server.conductor == Err(NoResponse::HttpStatus(TOO_MANY_REQUESTS)))
+    {
+        text += ". A gateway has rejected the requests, so raise its rate limit";
     }
     if is_quorum_at_risk {
         text += ". If these servers are lost, follow `explain runbooks/disaster-recovery`";

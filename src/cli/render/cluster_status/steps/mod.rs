@@ -14,7 +14,7 @@ use calls::{
     transfer_leadership, update_raft_address,
 };
 use checks::{
-    bring_back_voters, check_dependency, check_leader_log, check_raft_connectivity,
+    bring_back_voters, check_dependency, check_leader_log, check_link, check_raft_connectivity,
     check_reachability, check_urls, compare_heads, expose_op_node, follow_runbook, keep_override,
     keep_paused, read_conductor_log, run_status_on, wait_for_catch_up, watch_cluster,
 };
@@ -162,6 +162,7 @@ fn render_action(
         Action::CompareHeads { unseen } => compare_heads(unseen),
         Action::CheckLeaderLog { leader } => check_leader_log(leader.as_ref(), status),
         Action::RunStatusOn { servers } => run_status_on(servers),
+        Action::CheckLink { servers } => check_link(servers),
         Action::BringBackVoters { servers } => bring_back_voters(servers),
         Action::RunStatusAsRoot => run_as_root(),
         Action::CheckReachability {
