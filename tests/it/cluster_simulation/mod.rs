@@ -15,6 +15,7 @@ mod history;
 mod member;
 mod operator;
 mod options;
+mod phrases;
 mod problems;
 mod repairs;
 mod replay;

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::access::Access;
 use super::faults::settle_ms;
 use super::member::execute;
+use super::phrases::says;
 use super::repairs::{repair_conductor, repair_host, repair_node, repair_raft_address};
 use super::run::{Run, Violation, elements};
 use super::runbooks::{
@@ -45,8 +46,8 @@ pub(super) fn read_changes(
     world: &World,
     cluster: &SimulatedCluster,
 ) -> Result<Vec<Change>, Violation> {
-    let text = step["text"].as_str().unwrap_or_default().to_lowercase();
-    let is_return_to_raft = text.contains("halt to return to raft");
+    let text = step["text"].as_str().unwrap_or_default();
+    let is_return_to_raft = says(text, "halt to return to raft");
     let mut command = &step["command"];
     if let Some(only_if) = step.get("only_if") {
         // A return to Raft stops the sequencers of all members, so none of them is another one.
@@ -87,7 +88,7 @@ pub(super) fn read_changes(
                 Process::Conductor(server) if conditions(step).contains(&"op_node_restarted") => {
                     changes.insert(0, Change::RestartNode(server));
                 }
-                Process::Node(server) if text.contains("afterwards, restart") => {
+                Process::Node(server) if says(text, "afterwards, restart") => {
                     later_restarts.push(Change::RestartNode(server));
                 }
                 _ => {}
@@ -238,9 +239,8 @@ pub(super) fn apply(world: &World, changes: &[Change]) -> World {
 pub(super) fn follow_instructions(world: &mut World, step: &Value, access: &Access) {
     let text = step["text"].as_str().unwrap_or_default();
     let servers = access.servers_named_in(world, text);
-    let text = text.to_lowercase();
     match step["action"].as_str().unwrap_or_default() {
-        "check_dependency" => check_dependency(world, &text, &servers),
+        "check_dependency" => check_dependency(world, text, &servers),
         // The log of op-conductor names the program that fails its health check or its calls.
         "check_logs" | "check_unhealthy_server" => {
             for server in servers {
@@ -253,7 +253,7 @@ pub(super) fn follow_instructions(world: &mut World, step: &Value, access: &Acce
             }
         }
         "verify_other_servers" | "start_servers" | "transfer_leadership" => {
-            if text.contains("leader's host") {
+            if says(text, "leader's host") {
                 run_status_on_hosts(world, &Vec::from_iter(world.clusters[0].leader));
             } else {
                 run_status_on_hosts(world, &servers);
@@ -271,29 +271,29 @@ pub(super) fn follow_instructions(world: &mut World, step: &Value, access: &Acce
         }
         "choose_branch" => resolve_fork(world),
         "compare_unsafe_heads" => start_manually(world),
-        "follow_runbook" => follow_runbook(world, &text),
+        "follow_runbook" => follow_runbook(world, text),
         _ => {}
     }
 }
 
 fn check_dependency(world: &mut World, text: &str, servers: &[usize]) {
-    if text.contains("discard invalid blocks") {
+    if says(text, "discard invalid blocks") {
         discard_invalid_blocks(world);
     }
-    if text.contains("l1 ") {
+    if says(text, "l1 ") {
         for server in &mut world.servers {
             server.node.is_l1_down = false;
         }
     }
     for &server in servers {
-        if text.contains("op-node") || text.contains("execution client") {
+        if says(text, "op-node") || says(text, "execution client") {
             repair_node(world, server);
         }
-        if text.contains("restart op-conductor") || text.contains("restart its op-conductor") {
+        if says(text, "restart op-conductor") {
             world.restart(Process::Conductor(server));
         }
     }
-    if text.contains("run `status` there") && !produces_steadily(&mut world.clone()) {
+    if says(text, "run `status` there") && !produces_steadily(&mut world.clone()) {
         run_status_on_hosts(world, servers);
     }
 }
@@ -316,19 +316,18 @@ fn run_status_on_hosts(world: &mut World, servers: &[usize]) {
 }
 
 fn follow_runbook(world: &mut World, text: &str) {
-    if text.contains("start the sequencer manually") {
+    if says(text, "start the sequencer manually") {
         start_manually(world);
-    } else if text.contains("replay blocks") {
+    } else if says(text, "replay blocks") {
         replay_blocks(world);
     }
     // These procedures begin by finding the server, in the membership or by its own cluster.
     for server in world.clusters[0].servers() {
-        let can_change_address =
-            world.clusters[0].leader.is_some() || text.contains("recover plan");
-        if text.contains("address") && can_change_address {
+        let can_change_address = world.clusters[0].leader.is_some() || says(text, "recover plan");
+        if says(text, "address") && can_change_address {
             repair_raft_address(world, server);
         }
-        if text.contains("runbooks/replace-server")
+        if says(text, "runbooks/replace-server")
             && world.servers[server].conductor.cluster != Some(0)
         {
             repair_conductor(world, server);

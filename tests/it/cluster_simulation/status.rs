@@ -10,6 +10,7 @@ use super::faults::settle_ms;
 use super::history::History;
 use super::operator::{Change, apply, follow_instructions};
 use super::options::Options;
+use super::phrases::says;
 use super::problems::check_problems;
 use super::run::{Run, Violation, elements, label, run_program};
 use super::scenario::{Scenario, Timeline};
@@ -177,7 +178,7 @@ fn follow_steps(
         let mut changes = observation.step_changes(run, world, cluster)?;
         // If a transfer has not ended the halt, its step refers to the leader's host first.
         let is_transfer = step["action"] == "transfer_leadership";
-        if is_transfer && has_just_transferred && step["text"].to_string().contains("`status`") {
+        if is_transfer && has_just_transferred && says(&step["text"].to_string(), "`status`") {
             changes.clear();
         }
         has_just_transferred = is_transfer && !changes.is_empty();

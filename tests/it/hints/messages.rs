@@ -4,7 +4,7 @@ use std::str::Chars;
 
 /// Returns the string literals of `source` that have several words. Comments, raw strings, tests
 /// and the notes of deprecated items are left out.
-pub(super) fn messages_in(source: &str) -> Vec<String> {
+pub(crate) fn messages_in(source: &str) -> Vec<String> {
     let mut messages = Vec::new();
     let production = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
     let mut chars = production.chars();

@@ -5,7 +5,7 @@
 //! else the commands that print the message. Text that is inserted at run time is not checked.
 
 mod command_line;
-mod messages;
+pub(crate) mod messages;
 mod printers;
 
 use std::path::Path;
