@@ -1,4 +1,8 @@
 //! Predicts what the survey of a halted cluster would show, without disturbing a running one.
+//!
+//! A follower that is upgraded between two rehearsals can hide errors for [`CONTROL_INTERVAL`] before
+//! that is noticed. Neither the leader nor an op-node gets the control request, so a gateway in
+//! front of them that rejects only `optimism_outputAtBlock` is not detected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -83,7 +83,7 @@ fn summarize(watcher: &WatcherStatus, outlook: Option<HaltOutlook>) -> String {
             "needs an operator; nothing to replay".to_owned()
         }
         (None, Some(_)) if watcher.state == WatcherState::NoRecentRecord => {
-            format!("{state} (not running, cannot write, or release 0.7.0)")
+            format!("{state} (not running, or cannot write)")
         }
         (None, Some(reason)) => format!("{state} ({})", reason.id()),
         (None, None) => state.to_owned(),

@@ -1,7 +1,9 @@
 //! Finds out where the `--node.rpc` and the `--execution.rpc` of the local servers lead.
 //!
 //! If a follower has a copy of the leader's `--node.rpc`, the only sequencer appears as a second one
-//! that must be stopped.
+//! that must be stopped. Without the URL of the leader's op-node, the copy is recognized only if it
+//! leads to the leader's host and responds like the leader's op-node. An op-node on a third host is
+//! reported as a second sequencer, with the step to check `--node.rpc` first.
 
 use std::net::IpAddr;
 

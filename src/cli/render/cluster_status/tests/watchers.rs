@@ -54,7 +54,7 @@ fn one_line_has_the_worst_state_and_verbose_output_has_the_details() {
         (vec![protected.clone(); 3], "Watcher: protected", "--paused"),
         (
             vec![Err(NoRecord::Missing); 3],
-            "0.7.0",
+            "not running",
             "op-conductor-replay/c",
         ),
         (
