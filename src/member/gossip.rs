@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::situation::{Situation, Step};
 use super::{Obstacle, Request, Risk};
-use crate::status::observation::{Backend, Identity, NoResponse, ServerObservation};
+use crate::status::observation::{Identity, ServerObservation};
 
 /// The time in which a watcher supplies a block. It covers two replays, or one on a busy host.
 pub(super) const MAX_WATCHER_DELAY: Duration = Duration::from_secs(12);
@@ -60,7 +60,7 @@ impl<'a> Situation<'a> {
     /// Returns whether a rejected or timed-out query hides a follower from the gossip check.
     pub(super) fn has_lost_gossip_receiver(&self) -> bool {
         let mut followers = self.followers_of_current_chain().into_iter();
-        followers.any(|follower| !can_show_gossip(follower) && has_lost_query(follower))
+        followers.any(|follower| !can_show_gossip(follower) && follower.has_lost_query())
     }
 
     /// Returns the other members, if the leader produces blocks that gossip accepts.
@@ -156,21 +156,12 @@ fn can_show_gossip(server: &ServerObservation) -> bool {
     is_visible && server.member.is_some() && !server.has_failed_backend()
 }
 
-/// Returns whether a query at a known URL of `server` was rejected or has timed out.
-fn has_lost_query(server: &ServerObservation) -> bool {
-    let reason = match (&server.conductor, &server.op_node) {
-        (Err(reason), _) if !server.rpc.is_derived => reason,
-        (_, Backend::Failed(reason)) => reason,
-        _ => return false,
-    };
-    matches!(reason, NoResponse::Timeout | NoResponse::HttpStatus(_))
-}
-
 #[cfg(test)]
 mod tests {
     use super::Propagation::{Confirmed, Failed, Incomplete, Unknown};
     use super::*;
     use crate::member::tests::{drain, evaluate, standby_site, transfer, visible};
+    use crate::status::observation::{Backend, NoResponse};
 
     #[test]
     fn any_follower_can_confirm_gossip_but_only_a_witness_can_disprove_it() {
@@ -190,14 +181,18 @@ mod tests {
     }
 
     #[test]
-    fn follower_behind_a_rate_limit_is_lost_unlike_one_on_loopback() {
-        for (reason, expected) in [
-            (NoResponse::HttpStatus(429), true),
-            (NoResponse::Refused, false),
+    fn follower_behind_a_failing_gateway_is_lost_unlike_one_with_a_private_port() {
+        for (reason, is_derived, expected) in [
+            (NoResponse::HttpStatus(429), true, true),
+            (NoResponse::ConnectionFailed, false, true),
+            (NoResponse::Timeout, false, true),
+            (NoResponse::Timeout, true, false),
+            (NoResponse::Refused, false, false),
         ] {
             let cluster = visible().server("b", |server| {
-                server.conductor = Err(reason.clone());
-                server.op_node = Backend::Failed(reason);
+                server.rpc.is_derived = is_derived;
+                server.conductor = Err(reason);
+                server.op_node = Backend::NotVisible;
             });
             evaluate(&cluster, |situation| {
                 assert_eq!(situation.has_lost_gossip_receiver(), expected)

@@ -128,6 +128,15 @@ impl<'a> Situation<'a> {
         is_producing.then_some(op_node.unsafe_head.number)
     }
 
+    /// Returns the head of the chain that a transfer would interrupt, unless no blocks are produced.
+    /// If a lost query hides the leader's op-node, the followers still show that head.
+    pub(super) fn head_before_transfer(&self) -> Option<u64> {
+        if self.leader.has_lost_query() && self.status.production == BlockProduction::Producing {
+            return self.status.head.map(|head| head.number);
+        }
+        self.produced_block()
+    }
+
     /// Returns the extra time that the server `id` is given for its first block as the leader.
     ///
     /// If the leader's clock is ahead, a successor builds nothing until its own clock has reached

@@ -17,6 +17,8 @@ const BLOCK_REF_MESSAGE: &str = "failed to get L2 block ref";
 const METHOD_NOT_FOUND_CODE: i64 = -32601;
 /// The HTTP status with which a gateway rejects a request because of its rate limit.
 pub(crate) const TOO_MANY_REQUESTS: u16 = 429;
+/// The HTTP status of an overloaded gateway. By default, nginx also uses it for its rate limit.
+pub(crate) const SERVICE_UNAVAILABLE: u16 = 503;
 /// The most characters of foreign text that an error message quotes.
 const MAX_MESSAGE_CHARS: usize = 200;
 
@@ -302,7 +304,7 @@ impl RpcError {
         matches!(
             self,
             RpcError::Status {
-                status: TOO_MANY_REQUESTS | 503,
+                status: TOO_MANY_REQUESTS | SERVICE_UNAVAILABLE,
                 ..
             }
         )

@@ -54,7 +54,7 @@ pub(crate) use container_http::send_to_container;
 pub(crate) use curl::Curl;
 pub use endpoint::Endpoint;
 pub(crate) use endpoint::MAX_RESPONSE_LEN;
-pub(crate) use error::{CallError, TOO_MANY_REQUESTS, truncate_message};
+pub(crate) use error::{CallError, SERVICE_UNAVAILABLE, TOO_MANY_REQUESTS, truncate_message};
 pub use error::{JsonError, RpcError, TransportError};
 pub(crate) use execution_client::ExecutionClient;
 pub(crate) use identify_program::{NodeProgram, Program};

@@ -16,7 +16,9 @@ use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body};
 
 use super::address::RpcAddress;
-use super::error::{CallError, JsonError, TOO_MANY_REQUESTS, truncate_message};
+use super::error::{
+    CallError, JsonError, SERVICE_UNAVAILABLE, TOO_MANY_REQUESTS, truncate_message,
+};
 use super::identify_program::NodeProgram;
 use super::jsonrpc::{decode_result, request_object};
 use super::system_resolver::FixedResolver;
@@ -174,7 +176,7 @@ impl BatchResponse {
 }
 
 /// A client that can send nothing but the calls of [`Query`]. A query is repeated only if a rate
-/// limit has rejected it.
+/// limit may have rejected it.
 #[derive(Debug)]
 pub(crate) struct StatusClient {
     timeout: Duration,
@@ -203,7 +205,7 @@ impl StatusClient {
         let started = Instant::now();
         loop {
             match self.query_once(address, ips, queries) {
-                Err(BatchError::HttpStatus(TOO_MANY_REQUESTS))
+                Err(BatchError::HttpStatus(TOO_MANY_REQUESTS | SERVICE_UNAVAILABLE))
                     if started.elapsed() < RATE_LIMIT_WINDOW =>
                 {
                     sleep(RATE_LIMIT_PAUSE)

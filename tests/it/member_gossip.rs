@@ -103,3 +103,18 @@ fn one_follower_that_answers_is_enough() {
     reject_head_queries(&site, &[0]);
     assert_eq!(site.member("transfer b", 0)["not_checked"], json!([]));
 }
+
+#[test]
+fn gossip_is_checked_although_a_rate_limit_hides_the_head_of_the_old_leader() {
+    let site = site_without_stray_server();
+    replace_gossip_of_b_with_watchers(&site);
+    site.cluster.state().intercept(|world, call, _| {
+        let is_hidden = world.is_raft_leader(0) && call.process.server() == 0;
+        (is_hidden && call.method == "optimism_syncStatus").then(|| Failure::RATE_LIMITED.into())
+    });
+    let report = site.member("transfer a", 2);
+    assert!(report["hint"].as_str().unwrap().contains("429"), "{report}");
+
+    let report = site.member("transfer b --yes", 1);
+    assert_eq!(report["reason"], "blocks_not_propagating", "{report}");
+}

@@ -18,9 +18,10 @@
 //! - the wait for the leader's last attempt to reach a server that was removed earlier;
 //! - the pause after a failed call, and the one in which an obstacle is given time to pass.
 //!
-//! Three waits lie between an observation and its call. Those for the target to catch up and for
-//! the leader's next block keep reading the heads on which the transfer depends. The wait for a
-//! first heartbeat precedes a change of the members, which Raft guards with a version.
+//! Other waits lie between an observation and its call, and end by reading the heads on which a
+//! transfer depends: those for the target to catch up, for the leader's next block, and for a rate
+//! limit before leadership moves back. The wait for a first heartbeat precedes a change of the
+//! members, which Raft guards with a version.
 
 mod block_probe;
 mod gossip_check;
@@ -44,7 +45,7 @@ use crate::raft::Server;
 use crate::rpc::{MemberCall, MemberCallError, MemberClient};
 use crate::status::classify;
 use crate::status::cluster_status::BlockProduction;
-use crate::status::observation::{ClientSync, Observations};
+use crate::status::observation::{ClientSync, Observations, ServerObservation};
 use crate::status::observe::{Candidate, Connection, NoCluster, ServerUrls};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -58,9 +59,8 @@ const LAST_ATTEMPT_TIME: Duration = Duration::from_secs(12);
 const FIRST_HEARTBEAT_TIME: Duration = Duration::from_secs(1);
 /// The longest wait for the block after which leadership is transferred.
 const MAX_BLOCK_WAIT: Duration = Duration::from_secs(12);
-/// The pause after a failed call. Behind a rate limit, it must make room for the requests of the
-/// next observation and for the call.
-const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// The pause after a failed call.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a call. op-conductor waits up to 5 s for a connection, and as long for Raft.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_ATTEMPTS: usize = 3;
@@ -226,6 +226,9 @@ impl Run<'_> {
         self.report.record_membership(observations);
         let status = classify(observations);
         self.report.is_halted = status.production == BlockProduction::Halted;
+        self.report.is_rate_limited = observations
+            .all_servers()
+            .any(ServerObservation::is_rate_limited);
         let task = self.task;
         let situation = Situation::new(observations, &status, &task.allowed)?;
         if self.known_members.is_empty() {
@@ -441,7 +444,11 @@ impl Run<'_> {
         }
         let client = MemberClient::new(CALL_TIMEOUT.max(self.connection.request_timeout()));
         let is_transfer = call.is_transfer();
-        let mut head = situation.produced_block();
+        let mut head = if is_transfer {
+            situation.head_before_transfer()
+        } else {
+            situation.produced_block()
+        };
         let interrupts_chain = is_transfer && !is_return && head.is_some();
         if interrupts_chain {
             head = head.max(BlockProbe::new(self.connection, situation).wait_before_transfer());

@@ -93,6 +93,8 @@ pub(crate) struct Report {
     pub members: Vec<Server>,
     /// Whether the chain was seen to be halted at the last observation.
     pub is_halted: bool,
+    /// Whether a gateway's rate limit hid a server at the last observation.
+    pub is_rate_limited: bool,
     /// The fault tolerance after a removal, if it is known.
     pub fault_tolerance: Option<usize>,
     /// The added server, if the members file has another suffrage for that server.
@@ -123,7 +125,11 @@ impl Report {
         if self.is_halted && !self.calls.is_empty() && !has_own_way_out {
             return Some(RUN_STATUS.to_owned());
         }
-        Some(obstacle.hint(request))
+        let mut hint = obstacle.hint(request);
+        if self.is_rate_limited {
+            hint += ". A gateway has rejected queries with HTTP status 429, so first raise its rate limit";
+        }
+        Some(hint)
     }
 
     /// Returns the hint for a last call that may have timed out, unless its target has taken over.
@@ -138,25 +144,30 @@ impl Report {
         let mut hint = format!(
             "run `status` on the host of {id} ({address}), which may store no entries because of \
              its disk or its network. Until you have checked that host, do not repeat this \
-             command or stop another voter, because either can halt the chain"
+             command or stop another voter, because either can halt the chain. If the chain is \
+             halted and that host is sound, follow the next step of `status`"
         );
         if self.is_halted {
             hint += &format!(
-                ". If that host is sound, follow the next step of `status`. If the leader logs \
-                 \"leadership transfer in progress\", {UNBLOCK_TRANSFER}"
+                ". If the leader logs \"leadership transfer in progress\", {UNBLOCK_TRANSFER}"
             );
         }
         Some(one_line(&hint))
     }
 
-    /// Returns whether the command has ended without knowing the effect of its calls, or the result
-    /// of the gossip check.
+    /// Returns whether the command has ended without knowing the effect of its calls, or without the
+    /// answers that a check needs.
     pub(crate) fn is_unknown(&self) -> bool {
         let is_unanswered =
             |record: &CallRecord| record.result == Some(Err(MemberCallError::Unknown));
         match &self.obstacle {
             None => false,
             Some(Obstacle::GossipUndecided(_)) => true,
+            Some(Obstacle::NoLeader | Obstacle::NotProducing)
+                if self.is_rate_limited && !self.is_halted =>
+            {
+                true
+            }
             Some(
                 Obstacle::NoLeader | Obstacle::UncertainIdentity(_) | Obstacle::SeveralClusters,
             ) => !self.calls.is_empty(),

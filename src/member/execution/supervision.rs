@@ -4,13 +4,14 @@ use std::thread::sleep;
 use std::time::Instant;
 
 use super::block_probe::BlockProbe;
-use super::{CallRecord, POLL_INTERVAL, Progress, Purpose, Run};
+use super::{CallRecord, Progress, Purpose, RETRY_INTERVAL, Run};
 use crate::member::effect::Baseline;
 use crate::member::situation::Situation;
 use crate::member::{Obstacle, Request};
 use crate::rpc::{MemberCall, MemberCallError};
 use crate::status::classify;
 use crate::status::cluster_status::BlockProduction;
+use crate::status::observe::DEADLINE_SAMPLE_INTERVAL;
 
 /// The last call, until an observation shows that the chain has survived the call.
 pub(super) struct Pending {
@@ -135,7 +136,7 @@ impl Run<'_> {
                 }
                 _ => return,
             }
-            sleep(POLL_INTERVAL);
+            sleep(DEADLINE_SAMPLE_INTERVAL.min(deadline.saturating_duration_since(Instant::now())));
         }
     }
 
@@ -163,8 +164,12 @@ impl Run<'_> {
             .calls
             .last()
             .is_some_and(|last| last.call == call);
-        if is_repetition && self.check_attempts(&call).is_err() {
-            return false;
+        if is_repetition {
+            if self.check_attempts(&call).is_err() {
+                return false;
+            }
+            // The observation may have used up the rate limit that rejected the last attempt.
+            sleep(RETRY_INTERVAL);
         }
         // If other servers have responded slowly, the observation can be several blocks old. The
         // target may have produced a block since, so its head is read again.

@@ -328,7 +328,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
 /// Returns the actions for servers whose backends time out.
 ///
 /// A link that drops large packets lets op-conductor's short responses through, but not those of its
-/// backends. While the chain advances, a remote server that calls itself healthy is therefore
+/// backends. Unless the chain stalls, a remote server that calls itself healthy is therefore
 /// believed. If its health check hangs too, only its own host shows that.
 fn examine_timeouts(
     view: &ClusterView<'_>,
@@ -336,7 +336,7 @@ fn examine_timeouts(
     affected: &[&ServerObservation],
 ) -> Vec<Action> {
     let mut faulty = affected.to_vec();
-    if view.is_advancing() {
+    if !view.is_stalled() {
         faulty.retain(|server| server.local.is_some() || server.is_healthy() != Some(true));
     }
     if faulty.is_empty() {

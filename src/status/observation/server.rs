@@ -7,7 +7,7 @@ use super::chain::BlockRef;
 use super::key::ServerKey;
 use super::local::LocalServer;
 use crate::raft::{Server, Suffrage};
-use crate::rpc::{NodeProgram, RpcAddress};
+use crate::rpc::{NodeProgram, RpcAddress, SERVICE_UNAVAILABLE, TOO_MANY_REQUESTS};
 
 /// The facts about one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -170,6 +170,31 @@ impl ServerObservation {
     /// gateway only hides them.
     pub(crate) fn has_failed_backend(&self) -> bool {
         self.op_node.seems_down() || self.execution_client.seems_down() || self.is_client_behind()
+    }
+
+    /// Returns whether op-conductor or op-node may be hidden only because a query was rejected or
+    /// lost. The silence of a derived address does not count, because it may never respond.
+    pub(crate) fn has_lost_query(&self) -> bool {
+        match self.query_failure() {
+            Some(NoResponse::HttpStatus(TOO_MANY_REQUESTS | SERVICE_UNAVAILABLE)) => true,
+            Some(reason) => {
+                reason.may_be_lost_request() && (self.conductor.is_ok() || !self.rpc.is_derived)
+            }
+            None => false,
+        }
+    }
+
+    /// Returns whether a gateway's rate limit hides op-conductor or op-node.
+    pub(crate) fn is_rate_limited(&self) -> bool {
+        self.query_failure() == Some(&NoResponse::HttpStatus(TOO_MANY_REQUESTS))
+    }
+
+    /// Returns why op-conductor, or else op-node, has not responded.
+    fn query_failure(&self) -> Option<&NoResponse> {
+        match (&self.conductor, &self.op_node) {
+            (Err(reason), _) | (_, Backend::Failed(reason)) => Some(reason),
+            _ => None,
+        }
     }
 
     /// Returns whether the execution client lacks a block that its op-node reports.

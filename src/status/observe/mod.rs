@@ -47,7 +47,7 @@ pub(crate) use state_probe::run_state_probe;
 pub(crate) use survey::SurveyedServer;
 pub(crate) use survey::{ClusterAccess, Producer, Survey, survey_cluster};
 pub(crate) use target::{RpcTarget, RpcTargetError};
-pub(crate) use watch::CheckRequest;
+pub(crate) use watch::{CheckRequest, DEADLINE_SAMPLE_INTERVAL};
 
 /// How long the observer waits.
 ///

@@ -15,6 +15,9 @@ pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// The pause between two samples of a cluster that only has to stay healthy. It is less than the
 /// shortest interval of a health check, so that no failed one is missed.
 const HEALTHY_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+/// The pause between two samples before a deadline. The caller may have to send a call then, so the
+/// samples must not use up a gateway's rate limit.
+pub(crate) const DEADLINE_SAMPLE_INTERVAL: Duration = Duration::from_millis(750);
 
 /// The goal of a check, and the receiver of its progress.
 #[derive(Clone, Copy)]
@@ -91,6 +94,9 @@ pub(super) fn watch_status(
                 (request.on_progress)(&awaited);
                 if matches!(awaited, Awaited::HealthyPeriod(_)) {
                     pause = HEALTHY_SAMPLE_INTERVAL;
+                } else if let Some(deadline) = request.deadline {
+                    pause = DEADLINE_SAMPLE_INTERVAL
+                        .min(deadline.saturating_duration_since(Instant::now()));
                 }
             }
         }

@@ -4,7 +4,6 @@ use super::{DISCARD_BLOCKS, MANUAL_START, hosts_of, manual_step, step};
 use crate::cli::render::actions::{ActionId, RenderedStep};
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::shell_quote;
-use crate::rpc::TOO_MANY_REQUESTS;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{Dependency, Runbook};
 use crate::status::observation::{NoResponse, Observations, ServerKey};
@@ -149,10 +148,7 @@ pub(super) fn check_reachability(
     {
         text += ". To say which URL belongs to which server, use `status --members`";
     }
-    if silent
-        .iter()
-        .any(|server| server.conductor == Err(NoResponse::HttpStatus(TOO_MANY_REQUESTS)))
-    {
+    if silent.iter().any(|server| server.is_rate_limited()) {
         text += ". A gateway has rejected the requests, so raise its rate limit";
     }
     if is_quorum_at_risk {
