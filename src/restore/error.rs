@@ -164,13 +164,32 @@ impl Error {
                 "unmount the volume and run the restore. Then replace the volume's contents with \
                  the files that were restored at its mount point, and mount the volume again",
             ),
-            Error::RenameAlone { .. } => Some("restore all servers of the cluster together"),
+            Error::RenameAlone { .. } => Some(
+                "restore all servers of the cluster together. If each host has its own backup, \
+                 pass all of those to `recover plan` instead",
+            ),
             Error::Unreached { .. } => Some(
                 "use --rename-address OLD=NEW to give each member an address that all other \
                  members can reach",
             ),
             _ => None,
         }
+    }
+
+    /// Returns whether the [hint](Error::hint) suggests `recover plan` in place of the restore.
+    pub(crate) fn suggests_recovery(&self) -> bool {
+        matches!(
+            self,
+            Error::RenameAlone { .. }
+                | Error::Durable(durable::Error::MountPoint { .. })
+                | Error::Backup(
+                    backup::Error::AllCorrupt { .. }
+                        | backup::Error::NoBackup {
+                            reason: backup::NoBackup::NoManifest,
+                            ..
+                        }
+                )
+        )
     }
 
     /// Returns whether the message may have several lines. Such a message escapes the names in it.

@@ -43,7 +43,7 @@ pub(crate) use destination::is_replaced;
 pub use error::Error;
 pub use plan::{FileChange, NodeChange, RestorePlan};
 pub(crate) use refused_restore::{
-    RestartMethod, RestoreRemedy, choose_restart_method, choose_restore_remedy,
+    RestartMethod, RestoreRemedy, choose_restart_method, choose_restore_remedy, new_addresses_by_id,
 };
 pub use rename::Rename;
 #[doc(hidden)]

@@ -1,11 +1,15 @@
 //! Decides what to do after a refused restore.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::slice;
 
+use super::rewrite_members::NewNames;
+use super::safety_checks::check_kept_addresses;
 use super::{PreparedRestore, Rename, RestorePlan};
-use crate::backup::{self, Verification};
+use crate::backup::{self, Backup, Verification};
 use crate::durable::parent;
 use crate::payload::Fate;
+use crate::raft::Configuration;
 use crate::report::FindingId;
 use crate::state;
 use crate::verify::{Report, verify_all};
@@ -111,4 +115,35 @@ fn choose_backups_to_recover(plan: &RestorePlan) -> RestartMethod {
         return RestartMethod::RecoverFromServerBackups(selection.backups);
     }
     RestartMethod::RecoverFromBackup
+}
+
+/// Translates `rename` to the ids and new addresses that a recovery from `backups` must set.
+///
+/// Returns `None` if the operator must list the members: if ids change, if an input has no manifest,
+/// or if a restore would reject the renaming, as it does a misspelled or a forgotten address.
+pub(crate) fn new_addresses_by_id(
+    backups: &[impl AsRef<Path>],
+    rename: &Rename,
+) -> Option<Vec<(String, String)>> {
+    let mut servers = Vec::new();
+    for path in backups {
+        servers.extend_from_slice(&Backup::open(path.as_ref()).ok()?.manifest().nodes);
+    }
+    let most_advanced = servers
+        .into_iter()
+        .max_by_key(|server| (server.info.last_term, server.info.highest_index()))?;
+    let members = Configuration {
+        servers: most_advanced.info.configuration?.servers,
+    };
+    if !rename.servers.is_empty()
+        || rename.validate(slice::from_ref(&members)).is_err()
+        || check_kept_addresses(&members, rename).is_some()
+    {
+        return None;
+    }
+    let addresses = members
+        .servers
+        .iter()
+        .filter_map(|member| Some((member.id.clone(), rename.address(&member.address)?)));
+    Some(addresses.collect())
 }

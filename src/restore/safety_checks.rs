@@ -825,7 +825,7 @@ fn partial_restore_finding(restored_ids: &[String], missing_voters: &[String]) -
 /// Such a restore probably creates a copy of the cluster, which would contact the original servers
 /// at the omitted addresses. If most members keep their addresses, it is assumed that only a host
 /// has moved.
-fn check_kept_addresses(members: &Configuration, rename: &Rename) -> Option<Finding> {
+pub(super) fn check_kept_addresses(members: &Configuration, rename: &Rename) -> Option<Finding> {
     let kept: Vec<_> = members
         .servers
         .iter()

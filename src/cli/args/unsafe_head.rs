@@ -231,6 +231,10 @@ pub(crate) struct ClientOptions {
 }
 
 impl ClientOptions {
+    pub(crate) fn is_given(&self) -> bool {
+        self.execution_rpc.is_some()
+    }
+
     /// Returns the execution client, if one was given.
     pub(crate) fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
         match &self.execution_rpc {

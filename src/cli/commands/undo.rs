@@ -9,10 +9,13 @@ use super::restore::RestoreFlags;
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::json::undo::UndoListOutput;
 use crate::cli::render::replacement_notices::undo_command;
-use crate::cli::render::text::{name_list, narrow_table, or_dash, paragraph, shell_quote_path};
+use crate::cli::render::text::{
+    name_list, narrow_table, or_dash, paragraph, shell_quote, shell_quote_path,
+};
 use crate::cluster::find_member_id;
 use crate::durable::parent;
 use crate::restore::{PointContent, UndoPoint, find_undo_points, is_replaced};
+use crate::text::flag_with_value;
 
 const HELP: &str = "\
 Examples:
@@ -94,7 +97,7 @@ impl Options {
             }
         }
         self.flags.format.print(
-            || render_list(&self.state_dir, &listed),
+            || render_list(&self.state_dir, self.flags.node.as_deref(), &listed),
             || UndoListOutput::new(&self.state_dir, &listed),
         )?;
         Ok(Verdict::Passed)
@@ -150,7 +153,11 @@ impl Options {
 }
 
 /// Renders the table of undo points, their problems, and the command that restores one.
-fn render_list(state_dir: &Path, points: &[(UndoPoint, PointContent)]) -> String {
+fn render_list(
+    state_dir: &Path,
+    only_server: Option<&str>,
+    points: &[(UndoPoint, PointContent)],
+) -> String {
     if points.is_empty() {
         return paragraph(&format!(
             "No undo points were found in {}",
@@ -172,9 +179,13 @@ fn render_list(state_dir: &Path, points: &[(UndoPoint, PointContent)]) -> String
             text += &paragraph(&format!("warning: {}: {problem}", point.name));
         }
     }
+    let node_flag = match only_server {
+        Some(id) => format!(" {}", flag_with_value("--node", &shell_quote(id))),
+        None => String::new(),
+    };
     text + &format!(
         "To restore the state from before a command, stop the servers and run:\n  \
-         op-conductor-init undo {} POINT\n",
+         op-conductor-init undo {} POINT{node_flag}\n",
         shell_quote_path(state_dir)
     )
 }

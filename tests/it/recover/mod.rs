@@ -4,6 +4,7 @@
 mod apply;
 mod evidence;
 mod kept_blocks;
+mod kept_flags;
 mod leftovers;
 mod library;
 mod output;

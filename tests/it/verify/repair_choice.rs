@@ -533,7 +533,7 @@ fn servers_that_started_before_their_state_arrived_are_generated_again() {
 
     assert!(
         steps_text(&json_report(dir.path(), "state", &[]))
-            .contains("op-conductor-init generate --force --server-ids a,b,c")
+            .contains("op-conductor-init generate --force --nodes a=")
     );
 }
 

@@ -1,19 +1,41 @@
-//! The hints that suggest what to run after a refused restore.
+//! The hints that suggest what to run instead of a restore.
+//!
+//! A suggested command carries the flags that made the user's command safe, or the hint says to add
+//! them. Without its new addresses, for example, a copy of a cluster would join the original.
 
 use std::path::{Path, PathBuf};
 
-use crate::cli::failure::Message;
-use crate::cli::render::shell::{CLIENTS_NOTE, plan_command};
+use crate::cli::failure::{Failure, Message};
+use crate::cli::render::shell::{CLIENTS_NOTE, NODES_FLAG, NODES_NOTE, apply_notes, plan_command};
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::report::FindingId;
-use crate::restore::{RestartMethod, RestorePlan, RestoreRemedy};
+use crate::restore::{
+    Error, Rename, RestartMethod, RestoreOptions, RestorePlan, RestoreRemedy, new_addresses_by_id,
+};
+use crate::state::RunMode;
 use crate::text::flag_with_value;
+
+/// The restore that the user has requested.
+#[derive(Clone, Copy)]
+pub(super) struct Invocation<'a> {
+    pub(super) options: RestoreOptions<'a>,
+    pub(super) mode: RunMode,
+    /// Whether `--execution-rpc` was passed. Its URL is not printed, because it may hold a secret.
+    pub(super) has_client: bool,
+}
+
+/// A `recover plan` command that takes the place of a restore.
+pub(super) struct PlanSuggestion {
+    /// The sentences that must precede the command.
+    pub(super) notes: String,
+    pub(super) command: String,
+}
 
 /// Returns the hint for a plan that at least one safety check refused.
 pub(super) fn refusal_hint(
     remedy: &RestoreRemedy<'_>,
     plan: &RestorePlan,
-    state_dir: &Path,
+    invocation: &Invocation<'_>,
 ) -> Message {
     match remedy {
         RestoreRemedy::RepairFromLeader => other_leader_hint(),
@@ -21,9 +43,8 @@ pub(super) fn refusal_hint(
             let flags = match rename {
                 // Without the mapping, the servers would connect to the backup's cluster.
                 Some(rename) => format!(
-                    "{}{} --allow {}",
-                    rename_flag("--rename-server", &rename.servers),
-                    rename_flag("--rename-address", &rename.addresses),
+                    "{} --allow {}",
+                    rename_flags(rename),
                     FindingId::RestoreLosesEntries.code()
                 ),
                 None => format!(" --allow {}", plan.refused_by.join(",")),
@@ -41,18 +62,14 @@ pub(super) fn refusal_hint(
             plan.refused_by.join(",")
         )
         .into(),
-        RestoreRemedy::RestoreWithRename(rename) => Message::with_command(
+        RestoreRemedy::RestoreWithRename(rename) => restore_hint(
             "the state directory belongs to another cluster. To replace that cluster with the \
              backup and keep its ids and addresses, run:",
-            &format!(
-                "op-conductor-init restore {} {}{}{}",
-                shell_quote_path(&plan.backup),
-                shell_quote_path(state_dir),
-                rename_flag("--rename-server", &rename.servers),
-                rename_flag("--rename-address", &rename.addresses)
-            ),
+            &plan.backup,
+            rename,
+            invocation,
         ),
-        RestoreRemedy::Restart(method) => restart_hint(method, plan),
+        RestoreRemedy::Restart(method) => restart_hint(method, plan, invocation),
         RestoreRemedy::ExplainCheck => Message::with_command(
             "to learn about this safety check, run:",
             &format!("op-conductor-init explain {}", plan.refused_by[0]),
@@ -69,13 +86,23 @@ pub(crate) fn other_leader_hint() -> Message {
 }
 
 /// Returns the hint on how to restart the servers without the restore.
-pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan) -> Message {
+pub(super) fn restart_hint(
+    method: &RestartMethod,
+    plan: &RestorePlan,
+    invocation: &Invocation<'_>,
+) -> Message {
     let state_dir = plan.root.as_path();
     let verify = format!("op-conductor-init verify {}", shell_quote_path(state_dir));
     match method {
         RestartMethod::RepairServer => Message::with_command(
             "to see how to repair this server without a restore, run:",
             &verify,
+        ),
+        RestartMethod::StartUnchanged if !invocation.options.rename.is_empty() => plan_hint(
+            "the current state is healthy, but was not renamed. Start it only if it already has \
+             the new ids and addresses. Otherwise, create a recovery plan from it",
+            &[state_dir],
+            invocation,
         ),
         RestartMethod::StartUnchanged => Message::with_command(
             "the current state is healthy, so start op-conductor without restoring. To check the \
@@ -90,51 +117,148 @@ pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan) -> Messag
         RestartMethod::RecoverFromCurrentState => plan_hint(
             "create a recovery plan from the current state",
             &[state_dir],
+            invocation,
         ),
         RestartMethod::RecoverFromBackup => plan_hint(
             "the current state is missing or unreadable. Create a recovery plan from the backup, \
              and add any state that is left on a host, even if it is corrupt",
             &[&plan.backup],
+            invocation,
         ),
-        RestartMethod::RecoverFromServerBackups(backups) => recover_from_backups(backups),
+        RestartMethod::RecoverFromServerBackups(backups) => {
+            recover_from_backups(backups, invocation)
+        }
     }
 }
 
 /// Suggests a recovery from several backups that each hold different servers.
-pub(super) fn recover_from_backups(backups: &[PathBuf]) -> Message {
+pub(super) fn recover_from_backups(backups: &[PathBuf], invocation: &Invocation<'_>) -> Message {
     plan_hint(
         "create a recovery plan from the latest backup of each server. If any host still has \
          state, add its directory or its `recover collect` file",
         backups,
+        invocation,
     )
 }
 
 /// Returns the hint `text`, followed by the command that plans a recovery from `inputs`.
-pub(crate) fn plan_hint(text: &str, inputs: &[impl AsRef<Path>]) -> Message {
-    Message::with_command(&format!("{text}. {CLIENTS_NOTE}"), &plan_command(inputs))
+fn plan_hint(text: &str, inputs: &[impl AsRef<Path>], invocation: &Invocation<'_>) -> Message {
+    let PlanSuggestion { notes, command } = suggest_plan(inputs, invocation);
+    Message::with_command(&format!("{text}. {notes}"), &command)
+}
+
+/// Returns the command that plans a recovery from `inputs`, with the names that the user requested.
+pub(super) fn suggest_plan(
+    inputs: &[impl AsRef<Path>],
+    invocation: &Invocation<'_>,
+) -> PlanSuggestion {
+    let rename = invocation.options.rename;
+    let mut command = plan_command(inputs);
+    let mut notes = Vec::new();
+    if !rename.is_empty() {
+        if let Some(addresses) = new_addresses_by_id(inputs, rename) {
+            command += &pairs_flag("--set", &addresses);
+        } else {
+            command += &format!(" {NODES_FLAG}");
+            notes.push(NODES_NOTE.to_owned());
+        }
+        notes.push(
+            "Use the execution clients of the renamed servers, and check the addresses in the \
+             plan."
+                .to_owned(),
+        );
+    }
+    notes.extend(apply_notes(invocation.options.owner, invocation.mode));
+    notes.push(CLIENTS_NOTE.to_owned());
+    PlanSuggestion {
+        notes: notes.join(" "),
+        command,
+    }
 }
 
 /// Suggests an older backup of all servers, as the alternative to a recovery.
-pub(super) fn restore_complete_backup(backup: &Path, state_dir: &Path) -> Message {
-    Message::with_command(
+pub(super) fn restore_complete_backup(backup: &Path, invocation: &Invocation<'_>) -> Message {
+    restore_hint(
         "or restore the latest backup of all servers, which may lack newer blocks:",
-        &format!(
-            "op-conductor-init restore {} {}",
-            shell_quote_path(backup),
-            shell_quote_path(state_dir)
-        ),
+        backup,
+        invocation.options.rename,
+        invocation,
     )
 }
 
-/// Renders `flag` with its `OLD=NEW` pairs and a leading space. Returns an empty string if there
+/// Returns the hint `text`, followed by the user's command with another `backup` and `rename`.
+/// `--force`, `--allow` and `--discard-replaced` are left out, because they were meant for the
+/// refused restore.
+fn restore_hint(
+    text: &str,
+    backup: &Path,
+    rename: &Rename,
+    invocation: &Invocation<'_>,
+) -> Message {
+    let options = &invocation.options;
+    let mut command = format!(
+        "op-conductor-init restore {} {}{}",
+        shell_quote_path(backup),
+        shell_quote_path(options.state_dir),
+        rename_flags(rename)
+    );
+    if let Some(owner) = options.owner {
+        command += &format!(" --owner {}:{}", owner.uid, owner.gid);
+    }
+    if invocation.mode == RunMode::DryRun {
+        command += " --dry-run";
+    }
+    if let Some(id) = options.node {
+        command += &format!(" {}", flag_with_value("--node", &shell_quote(id)));
+    }
+    for dir in options.peer_states {
+        command += &format!(" --peer-state {}", shell_quote_path(dir));
+    }
+    let hint = Message::with_command(text, &command);
+    if invocation.has_client {
+        return hint.followed_by("Add your --execution-rpc to that command.".into());
+    }
+    hint
+}
+
+/// Converts an error into a failure. A hint that leads to a recovery also names the flags to keep.
+pub(super) fn restore_failure(error: Error, invocation: &Invocation<'_>) -> Failure {
+    if error.suggests_recovery()
+        && let Some(hint) = error.hint()
+    {
+        let mut sentences = vec![format!("{hint}.")];
+        if !invocation.options.rename.is_empty() {
+            sentences.push(
+                "Pass the new addresses to `recover plan` with --set ID=HOST:PORT, or list all \
+                 members with --nodes."
+                    .to_owned(),
+            );
+        }
+        sentences.extend(apply_notes(invocation.options.owner, invocation.mode));
+        return Failure::from(error).hint(sentences.join(" "));
+    }
+    match error {
+        Error::UnknownNode { .. } => Failure::from(error).context("--node"),
+        Error::ExecutionClient(cause) => Failure::new(*cause).context("--execution-rpc"),
+        error => error.into(),
+    }
+}
+
+/// Renders the flags of `restore` for `rename`, each with a leading space.
+fn rename_flags(rename: &Rename) -> String {
+    pairs_flag("--rename-server", &rename.servers)
+        + &pairs_flag("--rename-address", &rename.addresses)
+}
+
+/// Renders `flag` with its `KEY=VALUE` pairs and a leading space. Returns an empty string if there
 /// are no pairs.
-fn rename_flag(flag: &str, renames: &[(String, String)]) -> String {
-    if renames.is_empty() {
+fn pairs_flag(flag: &str, pairs: &[(String, String)]) -> String {
+    if pairs.is_empty() {
         return String::new();
     }
-    let pairs: Vec<String> = renames
+    let pairs: Vec<String> = pairs
         .iter()
-        .map(|(old, new)| format!("{old}={new}"))
+        .map(|(key, value)| format!("{key}={value}"))
         .collect();
     format!(" {}", flag_with_value(flag, &shell_quote(&pairs.join(","))))
 }

@@ -11,7 +11,8 @@ use anyhow::anyhow;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
-pub(super) use self::hints::{other_leader_hint, plan_hint};
+pub(super) use self::hints::other_leader_hint;
+use self::hints::{Invocation, restore_failure};
 pub(crate) use self::positional::assign_backup_argument;
 use super::backups::report_skipped;
 use super::discard_replaced::discard_replaced;
@@ -34,7 +35,7 @@ use crate::restore::{
     Restored, SAFETY_CHECKS,
 };
 use crate::rpc::Endpoint;
-use crate::state::Validity;
+use crate::state::{RunMode, Validity};
 
 const HELP: &str = "\
 Examples:
@@ -157,24 +158,28 @@ impl Options {
             })?
         {
             report_skipped(&skipped);
-            return self.flags.conclude(prepared, state_dir, &skipped);
+            return self.flags.conclude(prepared, &options, &skipped);
         }
 
         // An invalid backup is reported before a missing terminal.
-        let (backup, skipped) = self.select_backup()?;
+        let (backup, skipped) = self.select_backup(&self.flags.invocation(&options))?;
         options.backup = &backup;
         self.flags.restore(&options, &skipped)
     }
 
     /// Returns the backup to restore, and the corrupt backups that were skipped in favor of it.
-    fn select_backup(&self) -> Result<(PathBuf, Vec<SkippedBackup>), Failure> {
+    fn select_backup(
+        &self,
+        invocation: &Invocation<'_>,
+    ) -> Result<(PathBuf, Vec<SkippedBackup>), Failure> {
         let BackupChoice { latest, skipped } = with_spinner("verifying backups", || {
             restore::choose_backup(
                 &self.backup_dir,
                 self.flags.node.as_deref(),
                 self.state_dir.path(),
             )
-        })?;
+        })
+        .map_err(|error| restore_failure(error, invocation))?;
         report_skipped(&skipped);
         let (backups, complete) = match latest {
             LatestBackup::Restorable(backup) => return Ok((backup, skipped)),
@@ -184,12 +189,9 @@ impl Options {
             "the latest backups cannot be restored together, because they cover different servers \
              and were created at different times (nothing was changed)"
         );
-        let mut hint = hints::recover_from_backups(&backups);
+        let mut hint = hints::recover_from_backups(&backups, invocation);
         if let Some(complete) = complete {
-            hint = hint.followed_by(hints::restore_complete_backup(
-                &complete,
-                self.state_dir.path(),
-            ));
+            hint = hint.followed_by(hints::restore_complete_backup(&complete, invocation));
         }
         Err(Failure::refused(error).hint(hint))
     }
@@ -212,6 +214,15 @@ impl RestoreFlags {
         options
     }
 
+    /// Returns what the hints must know about a restore with `options` and these flags.
+    fn invocation<'a>(&self, options: &RestoreOptions<'a>) -> Invocation<'a> {
+        Invocation {
+            options: *options,
+            mode: RunMode::from_dry_run(self.dry_run),
+            has_client: self.client.is_given(),
+        }
+    }
+
     /// Returns whether a flag shows that the user expects a replacement, or its dry run.
     pub(super) fn requests_replacement(&self) -> bool {
         self.force || self.dry_run || self.discard_replaced || !self.allow.is_empty()
@@ -226,8 +237,9 @@ impl RestoreFlags {
     ) -> Result<Verdict, Failure> {
         self.ensure_can_confirm()?;
         let client = self.client.endpoint()?;
-        let prepared = prepare(options, client.as_ref()).map_err(prepare_failure)?;
-        self.conclude(prepared, options.state_dir, skipped)
+        let prepared = prepare(options, client.as_ref())
+            .map_err(|error| restore_failure(error, &self.invocation(options)))?;
+        self.conclude(prepared, options, skipped)
     }
 
     /// Stages a backup. Returns `None` if it is corrupt or cannot be read.
@@ -238,7 +250,7 @@ impl RestoreFlags {
         match prepare(options, self.client.endpoint()?.as_ref()) {
             Ok(prepared) if !prepared.is_corrupt => Ok(Some(prepared)),
             Ok(_) | Err(Error::Backup(_)) => Ok(None),
-            Err(error) => Err(prepare_failure(error)),
+            Err(error) => Err(restore_failure(error, &self.invocation(options))),
         }
     }
 
@@ -246,10 +258,11 @@ impl RestoreFlags {
     fn conclude(
         &self,
         prepared: PreparedRestore,
-        state_dir: &Path,
+        options: &RestoreOptions<'_>,
         skipped: &[SkippedBackup],
     ) -> Result<Verdict, Failure> {
         let plan = &prepared.plan;
+        let invocation = self.invocation(options);
         if !plan.left_out.is_empty() {
             notice(format_args!(
                 "note: these files in the backup are not Raft state and will not be restored: {}",
@@ -261,10 +274,10 @@ impl RestoreFlags {
                 restore::choose_restart_method(plan)
             });
             let failure = Failure::from(Error::ClientMismatch { reason });
-            return Err(failure.hint(hints::restart_hint(&method, plan)));
+            return Err(failure.hint(hints::restart_hint(&method, plan, &invocation)));
         }
         if !plan.refused_by.is_empty() {
-            return self.refuse(&prepared, state_dir, skipped);
+            return self.refuse(&prepared, &invocation, skipped);
         }
         warn_if_corrupt(plan);
         if self.discard_replaced {
@@ -273,13 +286,13 @@ impl RestoreFlags {
 
         if self.dry_run {
             self.format.print(
-                || text::render_dry_run(plan),
+                || text::render_dry_run(plan, &invocation),
                 || RestoreOutput::new(RestoreStatus::Planned, plan, skipped, None),
             )?;
             return Ok(Verdict::Passed);
         }
 
-        if !self.force && !self.confirm(plan)? {
+        if !self.force && !self.confirm(plan, &invocation)? {
             notice("The restore was cancelled, and nothing was changed.");
             self.format.print(String::new, || {
                 RestoreOutput::new(RestoreStatus::Declined, plan, skipped, None)
@@ -305,7 +318,7 @@ impl RestoreFlags {
     fn refuse(
         &self,
         prepared: &PreparedRestore,
-        state_dir: &Path,
+        invocation: &Invocation<'_>,
         skipped: &[SkippedBackup],
     ) -> Result<Verdict, Failure> {
         let plan = &prepared.plan;
@@ -322,14 +335,14 @@ impl RestoreFlags {
         let remedy = with_spinner("verifying the current state", || {
             restore::choose_restore_remedy(prepared)
         });
-        let hint = hints::refusal_hint(&remedy, plan, state_dir);
+        let hint = hints::refusal_hint(&remedy, plan, invocation);
         Err(Failure::refused(error).hint(hint).after_printed_result())
     }
 
     /// Shows the planned changes, and returns whether the operator confirms them.
-    fn confirm(&self, plan: &RestorePlan) -> Result<bool, Failure> {
+    fn confirm(&self, plan: &RestorePlan, invocation: &Invocation<'_>) -> Result<bool, Failure> {
         if self.format.get() == Format::Text {
-            print_even_if_quiet(&(text::render_preview(plan) + "\n"))?;
+            print_even_if_quiet(&(text::render_preview(plan, invocation) + "\n"))?;
         }
         confirm(&text::confirmation_question(plan))
     }
@@ -378,14 +391,6 @@ fn prepare(
         ..*options
     };
     restore::prepare(&options, &ProgressBar::bytes("restore"))
-}
-
-fn prepare_failure(error: Error) -> Failure {
-    match error {
-        Error::UnknownNode { .. } => Failure::from(error).context("--node"),
-        Error::ExecutionClient(cause) => Failure::new(*cause).context("--execution-rpc"),
-        error => error.into(),
-    }
 }
 
 /// Refuses `--discard-replaced` if the current state of a server is unreadable.

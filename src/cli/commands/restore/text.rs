@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use super::hints::{Invocation, PlanSuggestion, suggest_plan};
 use crate::backup::NodeInfo;
 use crate::cli::render::copied_state::CopyFindings;
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::replacement_notices::undo_instructions;
-use crate::cli::render::shell::{CLIENTS_NOTE, plan_command};
 use crate::cli::render::text::{
     ResultWord, format_bytes, head_or_none, narrow_table, or_dash, paragraph, pluralize,
     result_line,
@@ -73,7 +73,7 @@ pub(super) fn render_refusal(plan: &RestorePlan) -> String {
 }
 
 /// Renders the planned changes, including those of each file.
-pub(super) fn render_dry_run(plan: &RestorePlan) -> String {
+pub(super) fn render_dry_run(plan: &RestorePlan, invocation: &Invocation<'_>) -> String {
     let summary = format!(
         "would restore {} to {} (dry run)",
         server_count(plan),
@@ -81,20 +81,20 @@ pub(super) fn render_dry_run(plan: &RestorePlan) -> String {
     );
     join_sections(&[
         result_line(success_word(plan), &summary),
-        render_preview(plan),
+        render_preview(plan, invocation),
         files_text(plan),
     ])
 }
 
 /// Renders what the operator needs to know before confirming the restore.
-pub(super) fn render_preview(plan: &RestorePlan) -> String {
+pub(super) fn render_preview(plan: &RestorePlan, invocation: &Invocation<'_>) -> String {
     let mut head_text = unsafe_head_text(plan);
     if !head_text.is_empty() {
+        let PlanSuggestion { notes, command } = suggest_plan(&[&plan.backup], invocation);
         head_text += &paragraph(&format!(
-            "If the chain has advanced since the backup, create a recovery plan instead. \
-             {CLIENTS_NOTE}"
+            "If the chain has advanced since the backup, create a recovery plan instead. {notes}"
         ));
-        head_text += &format!("  {}\n", plan_command(&[&plan.backup]));
+        head_text += &format!("  {command}\n");
     }
     join_sections(&[
         comparison_text(plan),

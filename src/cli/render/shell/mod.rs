@@ -3,15 +3,17 @@
 mod rpc_calls;
 
 use std::path::Path;
+use std::sync::Arc;
 
 pub(crate) use rpc_calls::{direct_curl_command, leader_call_command};
 
 pub(crate) use super::fold::fold_command;
 use super::output_file::{unused_name, unused_plan_name};
 use super::text::{shell_quote, shell_quote_path};
-use crate::durable::parent;
-use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::state::StateDir;
+use crate::durable::{Owner, parent};
+use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, Server, Suffrage};
+use crate::state::{RunMode, StateDir};
+use crate::text::flag_with_value;
 
 /// Returns a command that renames `dir` within its parent directory.
 pub(crate) fn rename_command(dir: &Path, new_name: &str) -> String {
@@ -71,6 +73,11 @@ pub(crate) fn swap_databases_command(dir: &Path) -> String {
 pub(crate) const CLIENTS_FLAG: &str = "--execution-rpc \"$CLIENTS\"";
 /// The sentence that explains [`CLIENTS_FLAG`].
 pub(crate) const CLIENTS_NOTE: &str = "Set CLIENTS to the execution clients: ID=URL,ID=URL,...";
+/// The flag for members that only the operator knows. `recover plan` rejects an empty list.
+pub(crate) const NODES_FLAG: &str = "--nodes \"$NODES\"";
+/// The sentence that explains [`NODES_FLAG`].
+pub(crate) const NODES_NOTE: &str = "Set NODES to all members with their new ids and addresses, as \
+                                     ID=HOST:PORT pairs, and pass any nonvoters in --nonvoters.";
 
 /// Returns the runbook's command that plans a recovery from `inputs` and the execution clients.
 pub(crate) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
@@ -83,6 +90,42 @@ pub(crate) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
         inputs.join(" "),
         unused_plan_name()
     )
+}
+
+/// Returns the flags of `generate` and `recover plan` that describe a cluster of these servers.
+pub(crate) fn member_list_flags(servers: &[Arc<Server>], leader: &str) -> String {
+    let mut pairs = Vec::new();
+    let mut nonvoters = Vec::new();
+    for server in servers {
+        pairs.push(format!("{}={}", server.id, server.address));
+        if server.suffrage != Suffrage::Voter {
+            nonvoters.push(server.id.as_str());
+        }
+    }
+
+    let mut flags = vec![
+        flag_with_value("--nodes", &shell_quote(&pairs.join(","))),
+        flag_with_value("--initial-leader", &shell_quote(leader)),
+    ];
+    if !nonvoters.is_empty() {
+        flags.push(flag_with_value(
+            "--nonvoters",
+            &shell_quote(&nonvoters.join(",")),
+        ));
+    }
+    flags.join(" ")
+}
+
+/// Returns the sentences that carry `--owner` and `--dry-run` past `recover plan`, which has neither.
+pub(crate) fn apply_notes(owner: Option<Owner>, mode: RunMode) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let Some(Owner { uid, gid }) = owner {
+        notes.push(format!("Pass --owner {uid}:{gid} to `recover apply`."));
+    }
+    if mode == RunMode::DryRun {
+        notes.push("For a preview, run `recover apply` with --dry-run.".to_owned());
+    }
+    notes
 }
 
 /// Returns a `member` command with one `argument`, unless that would be taken for a flag. Each of the

@@ -4,13 +4,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::arguments::{
-    MEMBER_PLACEHOLDERS, dir_or_placeholder, members_file_flag, only_flag_suffix, quote_list,
+    MEMBER_PLACEHOLDERS, dir_or_placeholder, members_file_flag, only_flag_suffix,
 };
 use super::{RepairStep, Starts};
 use crate::cli::render::actions::ActionId;
-use crate::cli::render::text::shell_quote;
-use crate::raft::{Server, Suffrage};
-use crate::text::flag_with_value;
+use crate::cli::render::shell::member_list_flags;
+use crate::raft::Server;
 
 /// The place where `generate` writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,30 +60,6 @@ fn generate_command(flags: &str, target: &GenerateTarget) -> String {
         only_flag_suffix(target.only_server.as_deref()),
         dir_or_placeholder(target.output_dir.as_deref())
     )
-}
-
-/// Returns the flags that describe a cluster of these servers.
-fn member_list_flags(servers: &[Arc<Server>], leader: &str) -> String {
-    let mut ids = Vec::new();
-    let mut addresses = Vec::new();
-    let mut nonvoters = Vec::new();
-    for server in servers {
-        ids.push(server.id.clone());
-        addresses.push(server.address.clone());
-        if server.suffrage != Suffrage::Voter {
-            nonvoters.push(server.id.clone());
-        }
-    }
-
-    let mut flags = vec![
-        flag_with_value("--server-ids", &quote_list(&ids)),
-        format!("--nodes {}", quote_list(&addresses)),
-        flag_with_value("--initial-leader", &shell_quote(leader)),
-    ];
-    if !nonvoters.is_empty() {
-        flags.push(flag_with_value("--nonvoters", &quote_list(&nonvoters)));
-    }
-    flags.join(" ")
 }
 
 /// Creates a new backup in place of a corrupt one.

@@ -10,7 +10,6 @@ use clap::ArgGroup;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
 use crate::cli::args::unsafe_head::resolve_clients;
-use crate::cli::commands::restore::plan_hint;
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::{findings_text, set_quiet_findings};
 use crate::cli::render::json::recover::ApplyOutput;
@@ -19,6 +18,7 @@ use crate::cli::render::progress::with_spinner;
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
 };
+use crate::cli::render::shell::{CLIENTS_NOTE, apply_notes, member_list_flags, plan_command};
 use crate::cli::render::text::name_list;
 use crate::durable::{Presence, presence, read_input};
 use crate::recover::{
@@ -152,7 +152,7 @@ impl Options {
         let applied = with_spinner("checking and applying the plan", || {
             recover::apply_with_details(&plan, destination, &options)
         })
-        .map_err(|error| apply_failure(error, directory))?;
+        .map_err(|error| apply_failure(error, directory, &plan, &options))?;
 
         let outcome = ApplyReport {
             plan: &plan,
@@ -241,9 +241,14 @@ fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
 }
 
 /// Converts an error to a failure, with the details and the next step that the command line adds.
-fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
+fn apply_failure(
+    error: recover::Error,
+    directory: &Path,
+    plan: &PlanFile,
+    options: &ApplyOptions<'_>,
+) -> Failure {
     if let Some(id) = error.unseen_server() {
-        let hint = unseen_state_hint(id, directory);
+        let hint = unseen_state_hint(id, directory, plan, options);
         return Failure::from(error).hint(hint);
     }
     match &error {
@@ -270,23 +275,38 @@ fn refusal_hint(refused_by: &[&str]) -> Message {
         );
     }
     format!(
-        "create a new plan with --execution-rpc ID=URL for every server. If the recovered cluster \
-         has produced these blocks, or to discard them, add --allow {}",
+        "create a new plan with the inputs and options of this one, and with --execution-rpc \
+         ID=URL for every server. If the recovered cluster has produced these blocks, or to \
+         discard them, add --allow {}",
         refused_by.join(",")
     )
     .into()
 }
 
 /// Returns the next step if the state of server `id` is not an input of the plan.
-fn unseen_state_hint(id: &str, directory: &Path) -> Message {
+fn unseen_state_hint(
+    id: &str,
+    directory: &Path,
+    plan: &PlanFile,
+    options: &ApplyOptions<'_>,
+) -> Message {
     let text = format!(
         "if the recovered cluster is already running, replace server {id} as `explain \
          runbooks/replace-server` shows. Otherwise, this state may have newer blocks, even if it is \
          corrupt. Create a new plan from the state of every host, including those that have \
          applied this plan. Run `recover collect DIR --output FILE` on the other hosts, and add \
-         those files, and the backups and options of this plan, to the command below"
+         those files, and the backups and other options of this plan, to the command below."
     );
-    plan_hint(&text, &[directory])
+    let mut sentences = vec![text];
+    // The preview is always mentioned, because a dry run must print the refusal of the real run.
+    sentences.extend(apply_notes(options.owner, RunMode::DryRun));
+    sentences.push(CLIENTS_NOTE.to_owned());
+
+    let mut command = plan_command(&[directory]);
+    if plan.members != plan.members_before {
+        command += &format!(" {}", member_list_flags(&plan.members, &plan.leader));
+    }
+    Message::with_command(&sentences.join(" "), &command)
 }
 
 /// Warns about other servers in the directory that still have their old state, in case `--only`
