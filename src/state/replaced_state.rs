@@ -38,6 +38,21 @@ pub(crate) struct ReplacedStates {
     pub unchecked: Vec<Finding>,
 }
 
+impl ReplacedStates {
+    /// Returns whether the undo point `point` is known to be that of the latest replacement.
+    pub(crate) fn is_latest(&self, point: &Path) -> bool {
+        // Points of the same second have the suffixes -2, -3 and so on, so a shorter name is older.
+        let latest = self.readable.iter().max_by_key(|state| {
+            (
+                state.replaced_at(),
+                state.point.as_os_str().len(),
+                &state.point,
+            )
+        });
+        self.unchecked.is_empty() && latest.is_some_and(|state| state.point == point)
+    }
+}
+
 impl ReplacedState {
     /// Finds the earlier states of the server `id` in `server_dir`. They are beside that directory or,
     /// if it is a mounted volume, inside it.

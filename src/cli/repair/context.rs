@@ -1,7 +1,7 @@
 //! The facts from which steps are planned: the report, the command line, and the servers in scope.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::condition;
 use super::step::{self, MemberAddress, RepairStep, ServerDir, VerifyCommand, only_if};
@@ -145,6 +145,15 @@ impl<'a> RepairContext<'a> {
             }
         }
         found
+    }
+
+    /// Returns whether `point` holds the state that was replaced last on each of `servers`. If it
+    /// does not, its blocks may have been discarded on purpose before a later mistake.
+    pub(super) fn is_latest_replacement(&self, point: &Path, servers: &[ServerDir]) -> bool {
+        self.nodes
+            .iter()
+            .filter(|node| servers.iter().any(|server| server.id == node.id))
+            .all(|node| ReplacedState::find(&node.path, &node.id).is_latest(point))
     }
 
     /// Returns the inputs of a recovery plan, which are all directories that can hold its head.

@@ -473,6 +473,27 @@ fn newer_replaced_state_is_a_warning_until_the_server_catches_up() {
     );
 }
 
+#[test]
+fn undo_points_are_listed_unless_the_latest_one_has_the_newest_block() {
+    for (block_counts, command) in [
+        ([2, 5], "undo . 20260131-235959-10\n"),
+        ([5, 2], "undo .\n"),
+        ([5, 0], "undo .\n"),
+    ] {
+        let cluster = identical_servers(&block_chain(0));
+        for (suffix, block_count) in [9, 10].into_iter().zip(block_counts) {
+            let point = cluster
+                .path()
+                .join(format!(".replaced-20260131-235959-{suffix}"));
+            fs::create_dir(&point).unwrap();
+            let replaced = identical_servers(&block_chain(block_count));
+            fs::rename(replaced.path().join("a"), point.join("a")).unwrap();
+        }
+        let steps = steps_text(&json_report(cluster.path(), ".", &[]));
+        assert!(steps.contains(command), "{block_counts:?}: {steps}");
+    }
+}
+
 /// Copies of running servers look like this: the last copy has the blocks that were produced since
 /// the first.
 #[test]

@@ -17,11 +17,6 @@ impl Site<'_> {
             self.hold_elections();
         }
 
-        let tree = &self.cluster.world.tree;
-        let is_behind_abandoned_head = self
-            .abandoned_heads
-            .iter()
-            .any(|head| tree.timestamp(*head) > tree.timestamp(before.head));
         for (dir, _) in self.hosts() {
             let report = self.run(&format!("verify {dir}"));
             let mut commands = items(&report.json["what_to_do"]["steps"])
@@ -32,9 +27,9 @@ impl Site<'_> {
                 self.check("verify: prints the undo of a mistake", false);
                 return;
             };
-            // Exemption: only the operator knows that the newest block was abandoned on purpose.
-            let undo = if is_behind_abandoned_head {
-                let situation = "situation: a mistake soon after a rollback on purpose";
+            // From a list of undo points, the operator chooses that of the mistake.
+            let undo = if undo == format!("undo {dir}") {
+                let situation = "situation: verify lists the undo points";
                 self.world().count(situation.to_owned(), 1);
                 self.latest_undo_command(&dir)
             } else {
@@ -124,7 +119,6 @@ impl Site<'_> {
                 is_back,
             );
         } else {
-            self.abandoned_heads.push(before.head);
             self.cluster.now = old;
             self.cluster.finish_reorg();
         }

@@ -71,8 +71,6 @@ struct Site<'a> {
     backups: Vec<(String, Moment)>,
     /// The ids of the servers that have a directory.
     installed_ids: Vec<String>,
-    /// The heads that the operator has rolled back on purpose.
-    abandoned_heads: Vec<Block>,
 }
 
 impl World {
@@ -90,7 +88,6 @@ impl World {
             layout,
             backups: Vec::new(),
             installed_ids: Vec::new(),
-            abandoned_heads: Vec::new(),
         };
         if !site.world().random.one_in(3) {
             site.generate(site.now().head, "");

@@ -285,7 +285,11 @@ fn fix_storage_warnings(context: &RepairContext<'_>) -> Vec<RepairStep> {
         }
     }
     for (replaced_dir, servers) in context.newer_replaced_state() {
-        let restore = step::restore_replaced_state(&servers, &replaced_dir);
+        let restore = if context.is_latest_replacement(&replaced_dir, &servers) {
+            step::restore_replaced_state(&servers, &replaced_dir)
+        } else {
+            step::choose_undo_point(&servers, &replaced_dir)
+        };
         steps.push(restore.only_if(condition::replaced_by_mistake()));
     }
     steps
