@@ -230,6 +230,25 @@ tests:
               summary: The metrics of `op-conductor-init backups list` are missing.
               runbook: docs/guides/monitoring.md#alert-with-prometheus
 
+  - name: new backups of one server keep the same block
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="frozen"}', values: 0x1500 90000x10 }
+      - { series: 'op_conductor_init_latest_backup_block_timestamp_seconds{directory="/backups",server="frozen"}', values: 0x1511 }
+      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="current"}', values: 0x1500 90000x10 }
+      - { series: 'op_conductor_init_latest_backup_block_timestamp_seconds{directory="/backups",server="current"}', values: 0x1500 89998x10 }
+      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="stopped"}', values: 0x1511 }
+      - { series: 'op_conductor_init_latest_backup_block_timestamp_seconds{directory="/backups",server="stopped"}', values: 0x1511 }
+    alert_rule_test:
+      - { alertname: OpConductorBackupDataTooOld, eval_time: 25h, exp_alerts: [] }
+      - alertname: OpConductorBackupDataTooOld
+        eval_time: 25h5m
+        exp_alerts:
+          - exp_labels: { directory: /backups, server: frozen, severity: warning }
+            exp_annotations:
+              summary: The latest block of frozen was more than a day old when it was backed up to /backups.
+              runbook: docs/guides/backup-restore.md#create-a-backup
+
   - name: the backups of one server stop, and another directory is empty
     interval: 1m
     input_series:

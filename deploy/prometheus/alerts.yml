@@ -163,6 +163,17 @@ groups:
           summary: The latest backup of {{ $labels.server }} in {{ $labels.directory }} is older than 26 hours.
           runbook: docs/guides/backup-restore.md#create-a-backup
 
+      # The age is measured at the time of the backup, so a job that has stopped fires only the previous alert.
+      - alert: OpConductorBackupDataTooOld
+        expr: |
+          op_conductor_init_latest_backup_timestamp_seconds
+            - op_conductor_init_latest_backup_block_timestamp_seconds > 24 * 60 * 60
+        labels:
+          severity: warning
+        annotations:
+          summary: The latest block of {{ $labels.server }} was more than a day old when it was backed up to {{ $labels.directory }}.
+          runbook: docs/guides/backup-restore.md#create-a-backup
+
       - alert: OpConductorBackupMissing
         expr: op_conductor_init_backups unless ignoring (server) op_conductor_init_latest_backup_timestamp_seconds
         for: 1h

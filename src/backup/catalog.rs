@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use jiff::{SignedDuration, Timestamp};
 
 use super::SUMS_FILE;
+use super::activity::HeadTimestamps;
 use super::condition::Condition;
 use super::error::Error;
 use super::info::BackupInfo;
@@ -50,6 +51,7 @@ pub(crate) struct CatalogEntry {
     pub(super) servers: Vec<NodeEntry>,
     /// The ids of the servers that had lost their state when they were backed up.
     empty_ids: BTreeSet<String>,
+    head_timestamps: HeadTimestamps,
     condition: OnceCell<Condition>,
 }
 
@@ -83,6 +85,8 @@ pub(super) struct Advancement {
 pub(crate) struct LatestBackupTime<'a> {
     pub(crate) server_id: &'a str,
     pub(crate) created: Timestamp,
+    /// The Unix time of the server's unsafe head, if the manifest records it.
+    pub(crate) head_timestamp: Option<u64>,
     /// The address of the cluster's first member, if another cluster has a later backup of a
     /// server with the same id.
     pub(crate) other_cluster: Option<&'a str>,
@@ -175,6 +179,7 @@ impl Catalog {
                 times.push(LatestBackupTime {
                     server_id: &server.id,
                     created,
+                    head_timestamp: entry.head_timestamps.get(&server.id).copied(),
                     other_cluster,
                 });
             }
@@ -236,6 +241,9 @@ impl CatalogEntry {
             cluster: None,
             servers,
             empty_ids: BTreeSet::new(),
+            head_timestamps: opened
+                .map(|backup| backup.head_timestamps)
+                .unwrap_or_default(),
             condition: OnceCell::new(),
         })
     }

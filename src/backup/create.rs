@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::activity::{HeadTimestamps, StateActivity, head_timestamps};
 use super::archive::{self, EXTENSION};
 use super::destination::Destination;
 use super::error::Error;
@@ -17,7 +18,7 @@ use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, Presence, pr
 use crate::host::Processes;
 use crate::report::{Finding, Progress, Severity};
 use crate::state::origin::real_locations;
-use crate::state::{CLUSTER_FILE, Node, PathKind, ServerDirs, StateDir, dir};
+use crate::state::{CLUSTER_FILE, PathKind, ServerDirs, StateDir, dir};
 use crate::verify::check_unmounted_volumes;
 
 /// The name of the archive in the stage.
@@ -79,14 +80,14 @@ pub fn backup(
     Ok(new_backup)
 }
 
-/// Creates one backup of the servers in all `state_dirs`. Also returns whether any of those
-/// servers has ever run.
+/// Creates one backup of the servers in all `state_dirs`. Also returns whether those servers were
+/// receiving blocks.
 pub(crate) fn backup_all(
     state_dirs: &[&Path],
     destination: Destination<'_>,
     lock_timeout: Duration,
     progress: &dyn Progress,
-) -> Result<(NewBackup, bool), Error> {
+) -> Result<(NewBackup, StateActivity), Error> {
     let _locks = lock_sources(&find_sources(state_dirs)?, lock_timeout)?;
     // The command that held a lock may have added servers, so they are searched again.
     let sources = find_sources(state_dirs)?;
@@ -121,9 +122,10 @@ pub(crate) fn backup_all(
     check_databases_not_replaced(&server_dirs)?;
 
     let (output, manifest) = writer.finish();
-    let path = publish(output, &manifest, destination, progress)?;
+    let timestamps = head_timestamps(&report.nodes);
+    let path = publish(output, &manifest, &timestamps, destination, progress)?;
     let left_out = sources.iter().flat_map(find_excluded_files).collect();
-    let has_run = report.nodes.iter().any(Node::has_been_used);
+    let activity = StateActivity::new(&report.nodes, manifest.created);
     Ok((
         NewBackup {
             path,
@@ -131,7 +133,7 @@ pub(crate) fn backup_all(
             findings: report.findings,
             left_out,
         },
-        has_run,
+        activity,
     ))
 }
 
@@ -282,10 +284,11 @@ fn find_cluster_file(sources: &[ServerDirs]) -> Result<Option<PathBuf>, IoError>
 fn publish(
     mut output: AtomicCreate,
     manifest: &Manifest,
+    head_timestamps: &HeadTimestamps,
     destination: Destination<'_>,
     progress: &dyn Progress,
 ) -> Result<PathBuf, Error> {
-    let manifest_bytes = manifest.encode();
+    let manifest_bytes = manifest.encode_with(head_timestamps);
     output.write_file(
         Path::new(STAGED_DIR).join(MANIFEST_FILE),
         &manifest_bytes,

@@ -9,6 +9,7 @@ use std::io::ErrorKind::{InvalidInput, Unsupported};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::activity::StateActivity;
 use super::create::{NewBackup, backup_all};
 use super::destination::Destination;
 use super::error::Error;
@@ -22,8 +23,7 @@ pub(crate) struct StagedArchive {
     file: File,
     /// The description of the archive. Its path no longer exists.
     pub(crate) backup: NewBackup,
-    /// Whether any of the servers has ever run.
-    pub(crate) has_run: bool,
+    pub(crate) activity: StateActivity,
 }
 
 /// The reason why an archive cannot be staged.
@@ -55,7 +55,7 @@ impl StagedArchive {
         progress: &dyn Progress,
     ) -> Result<StagedArchive, StagingError> {
         let stage = temp_dir("stream").map_err(Error::from)?;
-        let (backup, has_run) = backup_all(
+        let (backup, activity) = backup_all(
             state_dirs,
             Destination::in_directory(stage.path(), BackupFormat::Archive),
             lock_timeout,
@@ -73,7 +73,7 @@ impl StagedArchive {
         Ok(StagedArchive {
             file,
             backup,
-            has_run,
+            activity,
         })
     }
 

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::activity::HeadTimestamps;
 use super::checksum_file;
 use crate::durable::utc_now;
 use crate::raft::{Server, SnapshotMeta};
@@ -244,8 +245,25 @@ impl Manifest {
 
     /// Encodes the manifest as indented JSON.
     pub fn encode(&self) -> Vec<u8> {
+        self.encode_with(&HeadTimestamps::new())
+    }
+
+    /// Encodes the manifest with the optional key `head_timestamps`. That key is not a field,
+    /// because programs construct [`Manifest`] and its parts.
+    pub(super) fn encode_with(&self, head_timestamps: &HeadTimestamps) -> Vec<u8> {
+        #[derive(Serialize)]
+        struct Stored<'a> {
+            #[serde(flatten)]
+            manifest: &'a Manifest,
+            #[serde(skip_serializing_if = "HeadTimestamps::is_empty")]
+            head_timestamps: &'a HeadTimestamps,
+        }
+        let stored = Stored {
+            manifest: self,
+            head_timestamps,
+        };
         let mut bytes =
-            serde_json::to_vec_pretty(self).expect("a manifest has only strings and numbers");
+            serde_json::to_vec_pretty(&stored).expect("a manifest has only strings and numbers");
         bytes.push(b'\n');
         bytes
     }
@@ -283,6 +301,16 @@ impl Manifest {
         let actual = checksum_file::parse(&text);
         actual.is_some() && actual == checksum_file::parse(&self.format_checksums(manifest_sha256))
     }
+}
+
+/// Decodes the key that [`Manifest::encode_with`] adds. Releases up to 0.10.0 did not write it.
+pub(super) fn decode_head_timestamps(manifest_bytes: &[u8]) -> HeadTimestamps {
+    #[derive(Default, Deserialize)]
+    struct Stored {
+        head_timestamps: HeadTimestamps,
+    }
+    let stored: Stored = serde_json::from_slice(manifest_bytes).unwrap_or_default();
+    stored.head_timestamps
 }
 
 /// Returns whether `path` is the directory of the server `id`, or lies in that directory.

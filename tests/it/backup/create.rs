@@ -350,7 +350,7 @@ fn several_sources_form_one_backup_and_the_target_must_not_hold_state() {
 /// Returns whether a command warns that the state may not be the one that op-conductor uses.
 fn warns_of_unused_state(dir: &Path, args: &[&str]) -> bool {
     let stderr = run_in(dir, args).expect_exit(0).stderr;
-    stderr.contains("--raft.storage.dir")
+    stderr.contains("has not used this state")
 }
 
 #[test]

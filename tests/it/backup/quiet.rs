@@ -1,10 +1,14 @@
 //! `--quiet` hides nothing that a scheduled job must know about its backups.
 
+use jiff::Timestamp;
+use op_conductor_init::payload::Envelope;
+use op_conductor_init::raft::LogType;
+
 use super::{back_up, run_backup};
 use crate::common::log_corruption::corrupt_block;
 use crate::common::state::{V3_PAYLOAD, create_test_cluster};
 use crate::common::temp_dir;
-use crate::fixtures::cluster::{block_chain, identical_servers};
+use crate::fixtures::cluster::{BLOCK_NUMBER_OFFSET, identical_servers, patched};
 use crate::fixtures::command_line::run_line;
 
 #[test]
@@ -40,14 +44,41 @@ fn prune_warns_if_no_backup_is_valid() {
 }
 
 #[test]
-fn backup_warns_only_if_the_state_is_unused() {
+fn backup_warns_if_the_state_is_unused() {
     let dir = temp_dir();
     let backups = dir.path().join("backups");
     run_backup(&create_test_cluster(dir.path()), &backups, &["--quiet"])
         .expect_exit(0)
         .expect_in_stderr("warning");
+}
 
-    let used = identical_servers(&block_chain(1));
-    let output = run_backup(used.path(), &backups, &["--quiet"]).expect_exit(0);
-    assert_eq!(output.stderr, "");
+/// Returns a valid block that was built about `hours` ago.
+fn block_of_age(hours: i64) -> Envelope {
+    // The gas limit and the used gas lie between the number and the timestamp.
+    const TIMESTAMP_OFFSET: usize = BLOCK_NUMBER_OFFSET + 24;
+    let time = Timestamp::now().as_second() - hours * 3600;
+    let parent = patched(V3_PAYLOAD, TIMESTAMP_OFFSET, &time.to_le_bytes());
+    Envelope::decode(&parent).unwrap().child().unwrap()
+}
+
+#[test]
+fn age_of_the_latest_block_is_a_metric_and_after_a_day_a_warning() {
+    for (hours, flags, is_stale) in [
+        (-1, &["-q"][..], false),
+        (23, &["-q"], false),
+        (25, &["-q"], true),
+        (25, &["-q", "--archive"], true),
+    ] {
+        let dir = temp_dir();
+        let block = block_of_age(hours);
+        let used = identical_servers(&[(2, (LogType::Command, block.encode()))]);
+        let output = run_backup(used.path(), &dir.path().join("backups"), flags).expect_exit(0);
+        assert_eq!(!output.stderr.is_empty(), is_stale, "{output}");
+
+        let labels = r#"{directory="backups",server="b"}"#;
+        let time = block.head().timestamp;
+        run_line(dir.path(), "backups list backups --format prometheus").expect_in_stdout(
+            &format!("_latest_backup_block_timestamp_seconds{labels} {time}\n"),
+        );
+    }
 }

@@ -60,10 +60,13 @@ fn archive_restores_the_state_and_the_report_goes_to_standard_error() {
             .capture_lossy()
             .expect_exit(0);
         host.assert_no_files_remain();
+        // The block of the fixture is old.
+        let (warning, report) = output.stderr.split_once('\n').unwrap();
+        assert!(warning.starts_with("warning: "), "{output}");
         match flags {
-            ["--quiet"] => assert_eq!(output.stderr, ""),
+            ["--quiet"] => assert_eq!(report, ""),
             ["--json"] => {
-                let report: Value = serde_json::from_str(&output.stderr).unwrap();
+                let report: Value = serde_json::from_str(report).unwrap();
                 assert_matches_schema("backup", &report);
                 assert_eq!(report["backup"], "-");
             }

@@ -212,11 +212,11 @@ fn answers_on<const N: usize>(
 }
 
 /// Returns whether a command succeeds with `--quiet` and prints nothing, as a cron job requires.
-/// The warning about unused state does not count, because such state is valid.
+/// The warnings about unused or old state do not count, because such state is valid.
 fn is_silent(args: &[&str]) -> bool {
     let output = run(&[args, &["--quiet"]].concat());
     let mut lines = output.stderr.lines();
-    output.status.success() && lines.all(|line| line.contains("has not used this state"))
+    output.status.success() && lines.all(|line| line.contains("--raft.storage.dir"))
 }
 
 fn has_no_error<E>(result: Result<Report, E>) -> bool {

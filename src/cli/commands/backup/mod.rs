@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::backup::{self, BackupFormat, Destination, Error, NewBackup};
+use crate::backup::{self, BackupFormat, Destination, Error, NewBackup, StateActivity};
 use crate::cli::args::path_url::looks_remote;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption};
 use crate::cli::args::standard_streams::STREAM_PATH;
@@ -18,7 +18,7 @@ use crate::cli::render::interruption;
 use crate::cli::render::json::backup::BackupOutput;
 use crate::cli::render::output::{error_if_quiet, notice, warn_even_if_quiet};
 use crate::cli::render::progress::ProgressBar;
-use crate::cli::render::text::limited_lines;
+use crate::cli::render::text::{limited_lines, name_list};
 use crate::durable;
 use crate::report::{Finding, FindingId};
 use crate::state::Validity;
@@ -95,7 +95,7 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let (created, is_state_used) = if self.backup_dir.as_os_str() == STREAM_PATH {
+        let (created, activity) = if self.backup_dir.as_os_str() == STREAM_PATH {
             self.back_up_to_stdout()?
         } else {
             self.back_up_to_directory()?
@@ -106,8 +106,15 @@ impl Options {
                 "note: {path} is not Raft state and was not backed up"
             ));
         }
-        if !is_state_used {
-            warn_even_if_quiet(format_args!("warning: {UNUSED_STATE}"));
+        match activity {
+            StateActivity::Unused => warn_even_if_quiet(format_args!("warning: {UNUSED_STATE}")),
+            StateActivity::Stale(ids) => warn_even_if_quiet(format_args!(
+                "warning: the latest block of {} is more than a day old. Unless the chain is \
+                 halted, check that op-conductor's --raft.storage.dir is the directory that was \
+                 backed up, and run `status` on its host",
+                name_list(&ids)
+            )),
+            StateActivity::Current => {}
         }
         if !Validity::new(&created.findings).passes() {
             warn_even_if_quiet(
@@ -134,8 +141,8 @@ impl Options {
         Ok(Verdict::Passed)
     }
 
-    /// Creates a backup in `--backup-dir`. Returns it, and whether the state has been used.
-    fn back_up_to_directory(&self) -> Result<(NewBackup, bool), Failure> {
+    /// Creates a backup in `--backup-dir`. Returns it, and the activity of its servers.
+    fn back_up_to_directory(&self) -> Result<(NewBackup, StateActivity), Failure> {
         let backup_format = if self.archive {
             BackupFormat::Archive
         } else {

@@ -8,14 +8,14 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use anyhow::anyhow;
 
 use super::{Options, backup_failure, refusal_with_findings};
-use crate::backup::{NewBackup, StagedArchive, StagingError};
+use crate::backup::{NewBackup, StagedArchive, StagingError, StateActivity};
 use crate::cli::failure::{Failure, upload_hint};
 use crate::cli::render::interruption;
 use crate::cli::render::progress::{ProgressBar, with_spinner};
 
 impl Options {
-    /// Writes an archive to stdout. Returns its description, and whether the state has been used.
-    pub(super) fn back_up_to_stdout(&self) -> Result<(NewBackup, bool), Failure> {
+    /// Writes an archive to stdout. Returns its description, and the activity of its servers.
+    pub(super) fn back_up_to_stdout(&self) -> Result<(NewBackup, StateActivity), Failure> {
         let mut stdout = open_stdout()?;
         interruption::print_on_ctrl_c(format!(
             "note: the backup was interrupted, so the archive is incomplete. Its files may remain \
@@ -37,7 +37,7 @@ impl Options {
             path: self.backup_dir.clone(),
             ..archive.backup
         };
-        Ok((backup, archive.has_run))
+        Ok((backup, archive.activity))
     }
 }
 

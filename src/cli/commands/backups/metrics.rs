@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use crate::backup::{AuditResult, AuditedBackup, Catalog};
 use crate::cli::render::prometheus::Gauge;
 
-/// Renders the number of readable backups, and the time of each server's latest backup.
+/// Renders the number of readable backups, and the times of each server's latest backup and of the
+/// latest block in that backup.
 pub(super) fn render_list_metrics(catalog: &Catalog) -> String {
     let directory = catalog.directory.display().to_string();
 
@@ -22,6 +23,10 @@ pub(super) fn render_list_metrics(catalog: &Catalog) -> String {
         "latest_backup_timestamp_seconds",
         "Unix time of the latest readable backup that contains the server.",
     );
+    let mut block = Gauge::new(
+        "latest_backup_block_timestamp_seconds",
+        "Unix time of the server's latest block in its latest backup.",
+    );
     for time in catalog.latest_times() {
         let mut labels = vec![
             ("directory", directory.as_str()),
@@ -29,8 +34,11 @@ pub(super) fn render_list_metrics(catalog: &Catalog) -> String {
         ];
         labels.extend(time.other_cluster.map(|address| ("other_cluster", address)));
         latest.set(&labels, time.created.as_second());
+        if let Some(timestamp) = time.head_timestamp {
+            block.set(&labels, timestamp);
+        }
     }
-    format!("{count}{latest}")
+    format!("{count}{latest}{block}")
 }
 
 /// Renders whether each backup is valid, and how many in each directory could not be checked.
