@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::conductor_flags::{ConductorFlags, is_similarly_named_program};
 use super::directory_id::DirectoryId;
 use super::file_probe::read_file_with_timeout;
+use super::moved_stores::is_moved;
 use super::open_stores::OpenStore;
 use super::processes::{Freeze, ProcessDir, Processes};
 use super::supervisor::Supervisor;
@@ -88,27 +89,9 @@ impl Processes {
     }
 
     /// Describes the process `pid`, or returns `None` if it is not an op-conductor.
-    ///
-    /// The command name must start with `op-conductor`, so that a binary such as
-    /// `op-conductor-v0.9` is found too. Related tools such as `op-conductor-init` are excluded by
-    /// their command line, because the kernel truncates the command name. An op-conductor whose
-    /// binary has another name, or whose command line cannot be read, is not found.
     pub(super) fn inspect_conductor(&self, pid: u32) -> Option<ConductorProcess> {
         let process = self.process(pid);
-        if !process.command_name().starts_with("op-conductor") {
-            return None;
-        }
-        let cmdline = process.read_text("cmdline");
-        let environ = process.read_text("environ");
-        let mut args = cmdline.strip_suffix('\0')?.split('\0');
-        if is_similarly_named_program(args.next()?) {
-            return None;
-        }
-
-        let env_vars = environ
-            .split('\0')
-            .filter_map(|entry| entry.split_once('='));
-        let flags = ConductorFlags::parse(args, env_vars);
+        let flags = read_flags(&process)?;
         let file_system = FileSystemView {
             processes: self,
             pid: Some(pid),
@@ -124,6 +107,29 @@ impl Processes {
             conductor.stage = StartupStage::PermissionDenied;
         }
         Some(conductor)
+    }
+
+    /// Returns the open databases of the op-conductor `pid` that are no longer where its flags say.
+    /// Each is described as deleted from that place. This blocks if the volume does not respond.
+    pub(crate) fn moved_stores(&self, pid: u32) -> Vec<OpenStore> {
+        let process = self.process(pid);
+        let Some(dir) = own_server_dir(&process) else {
+            return Vec::new();
+        };
+        let mut moved = Vec::new();
+        for store in self.open_stores(pid).unwrap_or_default() {
+            let path = dir.join(store.name);
+            if is_moved(&process, store.fd, &path) {
+                moved.push(OpenStore {
+                    path: self.to_local_path(pid, &path),
+                    is_deleted: true,
+                    // The lock does not cover a file that has taken the place of this one.
+                    is_locked: false,
+                    ..store
+                });
+            }
+        }
+        moved
     }
 
     /// Describes an op-conductor that would start with `flags` in `working_dir`.
@@ -238,9 +244,13 @@ impl ConductorProcess {
         false
     }
 
-    /// Returns the open databases that were deleted while op-conductor was running.
-    pub(crate) fn deleted_stores(&self) -> impl Iterator<Item = &OpenStore> {
-        self.stores.iter().filter(|store| store.is_deleted)
+    /// Returns whether a database was deleted or moved while op-conductor was running. This blocks
+    /// if the volume does not respond.
+    pub(crate) fn has_displaced_stores(&self) -> bool {
+        self.stores.iter().any(|store| store.is_deleted)
+            || self
+                .pid
+                .is_some_and(|pid| !Processes::local().moved_stores(pid).is_empty())
     }
 }
 
@@ -271,6 +281,38 @@ impl FileSystemView<'_> {
             None => path.to_owned(),
         }
     }
+}
+
+/// Returns the flags of a process, or `None` if it is not an op-conductor.
+///
+/// The command name must start with `op-conductor`, so that a binary such as
+/// `op-conductor-v0.9` is found too. Related tools such as `op-conductor-init` are excluded by
+/// their command line, because the kernel truncates the command name. An op-conductor whose
+/// binary has another name, or whose command line cannot be read, is not found.
+fn read_flags(process: &ProcessDir) -> Option<ConductorFlags> {
+    if !process.command_name().starts_with("op-conductor") {
+        return None;
+    }
+    let cmdline = process.read_text("cmdline");
+    let environ = process.read_text("environ");
+    let mut args = cmdline.strip_suffix('\0')?.split('\0');
+    if is_similarly_named_program(args.next()?) {
+        return None;
+    }
+
+    let env_vars = environ
+        .split('\0')
+        .filter_map(|entry| entry.split_once('='));
+    Some(ConductorFlags::parse(args, env_vars))
+}
+
+/// Returns the state directory of an op-conductor as a path in its own file system.
+fn own_server_dir(process: &ProcessDir) -> Option<PathBuf> {
+    let flags = read_flags(process)?;
+    let storage_dir = process
+        .read_link("cwd")?
+        .join(flags.get("raft.storage.dir")?);
+    Some(storage_dir.join(flags.get("raft.server.id")?))
 }
 
 /// Returns the server's state directory, which is named after its id.

@@ -10,6 +10,7 @@ mod discovery;
 #[cfg(test)]
 mod fake_proc;
 mod file_probe;
+mod moved_stores;
 mod open_stores;
 mod own_address;
 mod processes;

@@ -20,6 +20,8 @@ const O_RDONLY: u32 = 0;
 pub(crate) struct OpenStore {
     /// The file descriptor in that process.
     pub fd: u32,
+    /// The name under which op-conductor opens this database.
+    pub name: &'static str,
     /// The path by which this process reaches the file. For a container, it leads through /proc.
     pub path: PathBuf,
     /// Whether the file was deleted or replaced after it was opened.
@@ -57,7 +59,7 @@ impl Processes {
     }
 
     /// Returns a process that writes to a database which has been deleted from one of `server_dirs`,
-    /// or replaced by another file.
+    /// moved away, or replaced by another file.
     pub(crate) fn find_writer_of_deleted<'a>(
         &self,
         server_dirs: impl IntoIterator<Item = &'a Path>,
@@ -96,7 +98,12 @@ impl Processes {
             if own_executable.is_some() && process.read_link("exe") == own_executable {
                 continue;
             }
-            for store in self.open_stores(pid).unwrap_or_default() {
+            let mut stores = self.open_stores(pid).unwrap_or_default();
+            if !stores.is_empty() {
+                // A moved database concerns both its present and its former directory.
+                stores.extend(self.moved_stores(pid));
+            }
+            for store in stores {
                 if store.is_in_any(&server_dirs) {
                     users.push(StoreUser {
                         pid,
@@ -148,20 +155,27 @@ impl Processes {
         let process = self.process(pid);
         let target = target.to_str()?;
         let path = Path::new(target.strip_suffix(DELETED_SUFFIX).unwrap_or(target));
-        if !path.ends_with(LOG_FILE) && !path.ends_with(STABLE_FILE) {
-            return None;
-        }
+        let file_name = path.file_name()?.to_str()?;
+        let name = [LOG_FILE, STABLE_FILE]
+            .into_iter()
+            .find(|name| file_name.contains(name.trim_end_matches(".db")))?;
 
         let fdinfo = process.read_text(&format!("fdinfo/{fd}"));
+        let is_locked = fdinfo.contains("FLOCK");
+        // Only the lock tells a database that was renamed to raft-log.db.old from a copy in progress.
+        if file_name != name && !is_locked {
+            return None;
+        }
         let open_flags = fdinfo
             .lines()
             .find_map(|line| u32::from_str_radix(line.strip_prefix("flags:")?.trim(), 8).ok());
         Some(OpenStore {
             fd,
+            name,
             path: self.to_local_path(pid, path),
             is_deleted: target.ends_with(DELETED_SUFFIX),
             is_writable: open_flags.is_none_or(|flags| flags & O_ACCMODE != O_RDONLY),
-            is_locked: fdinfo.contains("FLOCK"),
+            is_locked,
         })
     }
 }

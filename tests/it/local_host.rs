@@ -4,6 +4,7 @@
 
 use crate::common::output::Capture;
 use crate::common::program::{HIDE_CONDUCTORS, PROGRAM, launcher};
+use crate::common::state::V3_PAYLOAD_PATH;
 use crate::common::temp_dir;
 
 /// Prepares a working directory with the generated state of server `a` in `state`.
@@ -378,6 +379,83 @@ fn conductor_in_a_container_needs_no_access_to_the_parent_directories_on_the_hos
         &run_on_new_host(&format!("{LOCK_FUNCTIONS}{script}")),
         &["warning NODE-007; volumes/state/a: note NODE-032;"],
     );
+}
+
+/// Starts an op-conductor that has the databases of `a` open for writing. It runs in a container, in
+/// which an absolute link leads to the storage directory.
+const START_WRITING_CONDUCTOR: &str = r#"
+    mkdir host && ln -s "$PWD/host/state" link
+    unshare --mount sh -ec "mount --bind . host
+        exec 3<>link/a/raft-log.db 4<>link/a/raft-stable.db; flock 3; flock 4
+        exec $(conductor a "$PWD/link")" & wait_for_start
+"#;
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn databases_that_were_moved_under_a_running_server_count_as_deleted() {
+    for change in [
+        "mv state old; cp -a old state",
+        "mv state/a old; cp -a old state/a",
+        "mv state/a/raft-log.db state/a/raft-log.old; cp state/a/raft-log.old state/a/raft-log.db",
+    ] {
+        let output = run_on_new_host(&format!(
+            r#"{LOCK_FUNCTIONS}
+            (exec 3<>state/a/raft-log.db 4<>state/a/raft-stable.db; flock 3; flock 4
+                exec $(conductor a state)) & wait_for_start
+            echo before: $(run backup state backups | tail -n 1)
+            {change}
+            echo backup: $(run backup state backups | tail -n 1)
+            echo restore: $(run restore backups state --force | tail -n 1)
+            run status --json"#
+        ));
+        assert_contains(
+            &output,
+            &[
+                "before: status 0",
+                "backup: status 1",
+                "restore: status 1",
+                "databases_deleted",
+                "/state/a/raft-log.db &&",
+            ],
+        );
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn link_inside_a_container_is_not_taken_for_moved_databases() {
+    let output = run_on_new_host(&format!(
+        "{LOCK_FUNCTIONS}{START_WRITING_CONDUCTOR}run status --json"
+    ));
+    assert_contains(&output, &["\"problems\""]);
+    assert!(!output.contains("databases_deleted"), "{output}");
+}
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn databases_are_not_copied_back_beside_the_snapshot_of_an_older_copy() {
+    for (copy, is_rescued) in [("older", false), ("current", true)] {
+        // Each recovery writes a snapshot, and a log that starts after it.
+        let output = run_on_new_host(&format!(
+            r#"{LOCK_FUNCTIONS}
+            for name in older current; do
+                "$BINARY" recover plan -q state -o $name.json --allow RECOVER-001 \
+                    --unsafe-head '{V3_PAYLOAD_PATH}'
+                "$BINARY" recover apply -q $name.json state
+                cp -a state $name
+            done
+            (exec 3<>state/a/raft-log.db 4<>state/a/raft-stable.db; flock 3; flock 4
+                exec $(conductor a)) & wait_for_start
+            mv state moved; mv {copy} state
+            run status --json"#
+        ));
+        assert_contains(&output, &["databases_deleted"]);
+        assert_eq!(
+            output.contains("restore_deleted_databases"),
+            is_rescued,
+            "{output}"
+        );
+    }
 }
 
 /// Defines the stopped services of two clusters, whose servers both have the id `a`.

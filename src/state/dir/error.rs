@@ -122,7 +122,7 @@ pub enum Error {
 /// Returns the end of the message of [`Error::InUse`].
 fn describe_use(process: &str, is_deleted: bool) -> String {
     if is_deleted {
-        format!("was deleted or replaced, but {process} is still writing to it")
+        format!("was deleted, moved or replaced, but {process} is still writing to it")
     } else {
         format!("is in use by {process}")
     }
@@ -166,8 +166,9 @@ impl Error {
             Error::InUse {
                 is_deleted: true, ..
             } => {
-                "copy the deleted files back from /proc before you stop the process, because it \
-                 holds the only copy. Run `status` on this host for the command"
+                "if the files were moved, move them back. Otherwise, copy the deleted files back \
+                 from /proc before you stop the process, because it holds the only copy. Run \
+                 `status` on this host for the command"
             }
             Error::InUse { .. } => "stop that process first",
             Error::Bolt { .. } => {

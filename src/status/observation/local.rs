@@ -93,7 +93,7 @@ pub(crate) enum StateCondition {
     Unresponsive,
 }
 
-/// The databases that were deleted while op-conductor still has them open.
+/// The databases that were deleted or moved while op-conductor still has them open.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DeletedDatabases {
     pub files: Vec<DeletedDatabase>,

@@ -270,17 +270,27 @@ impl LocalConductor {
         self.process.dir.as_deref()
     }
 
-    fn find_deleted_databases(&self, timeout: Duration) -> Option<DeletedDatabases> {
+    /// Returns the open databases that were deleted or moved, each with the path where it belongs.
+    fn find_deleted_databases(&mut self, timeout: Duration) -> Option<DeletedDatabases> {
         let pid = self.process.pid?;
+        if self.process.stores.is_empty() {
+            return None;
+        }
+        let moved_fds = self
+            .probe(&ProbeRequest::MovedDatabases { pid }, timeout)
+            .moved_fds;
         let dir = self.responsive_dir()?;
-        let files: Vec<DeletedDatabase> = self
-            .process
-            .deleted_stores()
-            .map(|store| DeletedDatabase {
-                fd: store.fd,
-                path: store.path.clone(),
-            })
-            .collect();
+        let mut files = Vec::new();
+        for store in &self.process.stores {
+            let path = if store.is_deleted {
+                store.path.clone()
+            } else if moved_fds.contains(&store.fd) {
+                dir.join(store.name)
+            } else {
+                continue;
+            };
+            files.push(DeletedDatabase { fd: store.fd, path });
+        }
         let first_file = descriptor_path(pid, files.first()?.fd);
         let owner = first_file
             .metadata()
@@ -305,7 +315,7 @@ impl LocalConductor {
         for store in &self.process.stores {
             symlink(
                 descriptor_path(pid, store.fd),
-                links.path().join(store.path.file_name()?),
+                links.path().join(store.name),
             )
             .ok()?;
         }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::raft_log::{LogExtent, observe_log};
 use crate::durable::parent;
-use crate::host::{SubprocessError, UserAccount, run_self_with_timeout};
+use crate::host::{Processes, SubprocessError, UserAccount, run_self_with_timeout};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, Index, LogType, Server};
 use crate::report::{Finding, FindingId, Severity};
@@ -53,8 +53,10 @@ pub(super) enum ProbeRequest {
     Verify { user: Option<String> },
     /// Checks only that the term, both ends of the log and the start of the history can be read.
     Presence,
-    /// Checks whether the log starts at index 1 or a snapshot exists.
+    /// Checks whether the log starts at index 1 or a snapshot covers the entries before it.
     History,
+    /// Finds the open databases of the op-conductor `pid` that are no longer in its directory.
+    MovedDatabases { pid: u32 },
 }
 
 /// The result of a [`ProbeRequest`]. Only the fields for that request are set, unless reading
@@ -68,6 +70,7 @@ pub(super) struct ProbeResponse {
     pub(super) replaced_blocks: Option<ReplacedBlocks>,
     pub(super) condition: Option<StateCondition>,
     pub(super) has_complete_history: Option<bool>,
+    pub(super) moved_fds: Vec<u32>,
 }
 
 impl ProbeRequest {
@@ -122,6 +125,10 @@ impl ProbeRequest {
                 response.condition = is_state_present(dir).then_some(StateCondition::Present);
             }
             ProbeRequest::History => response.has_complete_history = has_complete_history(dir),
+            ProbeRequest::MovedDatabases { pid } => {
+                let moved = Processes::local().moved_stores(*pid);
+                response.moved_fds = moved.iter().map(|store| store.fd).collect();
+            }
         }
         response
     }
@@ -240,9 +247,17 @@ fn is_state_present(dir: &Path) -> bool {
 
 fn has_complete_history(dir: &Path) -> Option<bool> {
     let bounds = Entries::open(dir, Index(0)).ok()?.bounds().ok()?;
-    let has_snapshot = snapshots::list(&StateDir::new(dir).snapshots_path())
-        .is_ok_and(|snapshots| !snapshots.listed.is_empty());
-    Some(has_snapshot || bounds.is_some_and(|(first, _)| first == Index(1)))
+    let first_index = bounds.map(|(first, _)| first);
+    // If an older copy has replaced the directory, its snapshots can end long before the log starts.
+    let required_index = first_index.map_or(0, |first| first.0.saturating_sub(1));
+    let has_snapshot =
+        snapshots::list(&StateDir::new(dir).snapshots_path()).is_ok_and(|snapshots| {
+            snapshots
+                .listed
+                .first()
+                .is_some_and(|newest| newest.index.0 >= required_index)
+        });
+    Some(has_snapshot || first_index == Some(Index(1)))
 }
 
 /// Looks up the `User=` of a systemd service.

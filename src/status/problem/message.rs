@@ -22,7 +22,7 @@ impl fmt::Display for Problem {
             ProblemCause::MultipleSequencers => write!(f, "several sequencers are active: {ids}"),
             ProblemCause::DatabasesDeleted => write!(
                 f,
-                "the databases of {ids} were deleted while op-conductor has them open"
+                "the databases of {ids} were deleted or moved while op-conductor has them open"
             ),
             ProblemCause::WrongUrl => {
                 write!(f, "a URL of {ids} leads to a program of another server")

@@ -38,7 +38,7 @@ impl Problem {
 pub(crate) enum ProblemCause {
     /// Several op-nodes are sequencing.
     MultipleSequencers,
-    /// A running op-conductor's databases were deleted.
+    /// A running op-conductor's databases were deleted or moved.
     DatabasesDeleted,
     /// A URL that was given for these servers leads to a program of another server.
     WrongUrl,

@@ -363,7 +363,7 @@ fn running_cluster_takes_priority(
 ) -> bool {
     let has_deleted_databases = conductors
         .iter()
-        .any(|conductor| conductor.deleted_stores().next().is_some());
+        .any(ConductorProcess::has_displaced_stores);
     let needs_action = clusters
         .iter()
         .any(|cluster| cluster.verdict() == Verdict::Failed);
