@@ -1,5 +1,9 @@
 //! The retention policy of `backups prune`, which removes old backups but keeps the last valid one
 //! and the most advanced one.
+//!
+//! The limit counts a server's backups regardless of its address. The two exceptions apply to each
+//! address separately, because a server with the same id and another address can belong to another
+//! cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -28,6 +32,9 @@ pub struct PruneReport {
     /// The backups that are kept beyond the limit, because a server is more advanced in them than
     /// in its newer backups.
     pub most_advanced: Vec<String>,
+    /// The backups that are kept beyond the limit, because a server has another address in them than
+    /// in the newer backups. They may belong to another cluster.
+    pub former_address: Vec<String>,
     /// The backups that are kept beyond the limit, because Raft cannot start from any backup of
     /// their servers.
     pub none_sound: Vec<String>,
@@ -54,6 +61,7 @@ impl PruneReport {
                 return;
             }
             Retention::KeepWithinLimit => {}
+            Retention::KeepFormerAddress => self.former_address.push(name.clone()),
             Retention::KeepFromFuture => self.from_the_future.push(name.clone()),
             Retention::KeepMostAdvanced => self.most_advanced.push(name.clone()),
             Retention::KeepBetterThanNewer => self.last_sound.push(name.clone()),
@@ -75,6 +83,8 @@ enum Retention {
     /// The backup is in better condition than every newer one. That preserves the newest backup
     /// that passes verification, the newest fully verified one, and the one that `restore` chooses.
     KeepBetterThanNewer,
+    /// Like [`Retention::KeepBetterThanNewer`], among the backups with a former address.
+    KeepFormerAddress,
     /// Raft cannot start from any backup of these servers, so any of them may be needed for
     /// salvage.
     KeepBecauseAllUnusable,
@@ -82,6 +92,13 @@ enum Retention {
     KeepMostAdvanced,
     /// The age of the backup is unknown.
     KeepFromFuture,
+}
+
+/// Whether some backups have the addresses of the newest backup of their servers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Addresses {
+    Current,
+    Former,
 }
 
 /// A backup, and what happens to it.
@@ -104,7 +121,8 @@ type ServerSet = BTreeSet<ServerIdentity>;
 
 /// Removes all but the newest `keep` backups of each set of servers, but never the newest one of a
 /// set that passes [`verify`](super::verify), nor the most advanced valid backup of any server of
-/// any cluster. With `dry_run`, only reports what would be removed.
+/// any cluster. Both exceptions apply to each address that a server has had. With `dry_run`, only
+/// reports what would be removed.
 ///
 /// # Errors
 /// Fails without removing anything if a backup cannot be read because of an I/O error. A corrupt
@@ -151,7 +169,8 @@ fn plan_retention(catalog: &Catalog, keep: usize) -> Result<PruneReport, Error> 
             });
         } else {
             // Empty backups are counted separately, so that they displace no others.
-            let group = (server_set(entry), entry.cluster, entry.is_empty(None));
+            let ids: BTreeSet<&str> = entry.servers.iter().map(|node| node.id.as_str()).collect();
+            let group = (ids, entry.cluster, entry.is_empty(None));
             groups.entry(group).or_default().push(entry);
         }
     }
@@ -171,6 +190,42 @@ fn plan_retention(catalog: &Catalog, keep: usize) -> Result<PruneReport, Error> 
 /// Decides about the backups of one set of servers, which are sorted oldest first.
 fn apply_limit<'a>(entries: &[&'a CatalogEntry], keep: usize) -> Result<Vec<Decision<'a>>, Error> {
     let excess_count = entries.len().saturating_sub(keep);
+    let mut positions_by_addresses: BTreeMap<ServerSet, Vec<usize>> = BTreeMap::new();
+    for (position, entry) in entries.iter().enumerate() {
+        positions_by_addresses
+            .entry(server_set(entry))
+            .or_default()
+            .push(position);
+    }
+
+    let mut decisions = BTreeMap::new();
+    for positions in positions_by_addresses.into_values() {
+        let series: Vec<_> = positions
+            .iter()
+            .map(|&position| entries[position])
+            .collect();
+        let excess_in_series = positions.partition_point(|&position| position < excess_count);
+        let addresses = if positions.contains(&(entries.len() - 1)) {
+            Addresses::Current
+        } else {
+            Addresses::Former
+        };
+        decisions.extend(positions.into_iter().zip(remove_excess(
+            &series,
+            excess_in_series,
+            addresses,
+        )?));
+    }
+    Ok(decisions.into_values().collect())
+}
+
+/// Decides about backups with the same ids and addresses, of which the first `excess_count` are
+/// beyond the limit.
+fn remove_excess<'a>(
+    entries: &[&'a CatalogEntry],
+    excess_count: usize,
+    addresses: Addresses,
+) -> Result<Vec<Decision<'a>>, Error> {
     let mut best_grade = Grade::Unusable;
     let mut better_than_newer = Vec::new();
     for (position, entry) in entries.iter().enumerate().rev() {
@@ -184,17 +239,21 @@ fn apply_limit<'a>(entries: &[&'a CatalogEntry], keep: usize) -> Result<Vec<Deci
         }
     }
 
-    let lacks_valid_backup = excess_count > 0 && best_grade < Grade::UncheckedBlocks;
+    // No later backup could end a warning about a former address.
+    let lacks_valid_backup =
+        excess_count > 0 && addresses == Addresses::Current && best_grade < Grade::UncheckedBlocks;
     let mut decisions = Vec::new();
     for (position, &entry) in entries.iter().enumerate() {
         let retention = if position >= excess_count {
             Retention::KeepWithinLimit
         } else if best_grade == Grade::Unusable {
             Retention::KeepBecauseAllUnusable
-        } else if better_than_newer.contains(&position) {
-            Retention::KeepBetterThanNewer
-        } else {
+        } else if !better_than_newer.contains(&position) {
             Retention::Remove
+        } else if addresses == Addresses::Former {
+            Retention::KeepFormerAddress
+        } else {
+            Retention::KeepBetterThanNewer
         };
         decisions.push(Decision {
             entry,
@@ -205,7 +264,7 @@ fn apply_limit<'a>(entries: &[&'a CatalogEntry], keep: usize) -> Result<Vec<Deci
     Ok(decisions)
 }
 
-/// Keeps at most one more backup for each server of each cluster, regardless of dates and limits.
+/// Keeps at most one more backup for each address of each server, regardless of dates and limits.
 ///
 /// That is the most advanced valid backup. If it is kept anyway or there is none, it is the most
 /// advanced backup from which Raft can start.
@@ -214,7 +273,7 @@ fn keep_most_advanced(decisions: &mut [Decision<'_>]) -> Result<(), Error> {
     for (position, &Decision { entry, .. }) in decisions.iter().enumerate() {
         for server in &entry.servers {
             positions_by_server
-                .entry((entry.cluster, server.id.as_str()))
+                .entry((entry.cluster, server.id.as_str(), own_address(server)))
                 .or_default()
                 .push(position);
         }
@@ -225,7 +284,7 @@ fn keep_most_advanced(decisions: &mut [Decision<'_>]) -> Result<(), Error> {
         .iter()
         .map(|decision| decision.retention != Retention::Remove)
         .collect();
-    for ((_, id), mut positions) in positions_by_server {
+    for ((_, id, _), mut positions) in positions_by_server {
         if positions.iter().all(|&position| is_kept[position]) {
             continue;
         }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use op_conductor_init::durable;
+use op_conductor_init::raft::LogType;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -18,6 +19,7 @@ use crate::common::output::Capture;
 use crate::common::program::program;
 use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
+use crate::fixtures::cluster::{block_chain, encode_members, identical_servers};
 
 /// A cluster of three servers, and a directory for its backups.
 struct Fixture {
@@ -245,6 +247,31 @@ fn server_at_another_address_belongs_to_another_cluster() {
         fixture.prune(&["--keep", "1"])["kept"],
         json!([kept[1], moved])
     );
+}
+
+/// Backs up a server `a` that has this address and `block_count` blocks after the first one.
+fn back_up_at(fixture: &Fixture, address: &str, block_count: usize) -> String {
+    let members = encode_members(&[("a", address), ("b", "b:1"), ("c", "c:1")]);
+    let mut entries = vec![(2, (LogType::Configuration, members))];
+    entries.extend(block_chain(block_count));
+    fixture.backup(&identical_servers(&entries).path().join("a"), &[])
+}
+
+#[test]
+fn former_address_keeps_only_its_latest_valid_and_its_most_advanced_backup() {
+    let fixture = Fixture::new();
+    let former = [1, 5, 2, 3, 4].map(|block_count| back_up_at(&fixture, "old:1", block_count));
+    fixture.corrupt(&former[4]);
+    let current = [6, 7, 8].map(|block_count| back_up_at(&fixture, "new:1", block_count));
+
+    let pruned = fixture.prune(&["--keep", "3"]);
+    assert_eq!(
+        pruned["kept"],
+        json!([former[1], former[3], current[0], current[1], current[2]])
+    );
+    assert_eq!(pruned["most_advanced"], json!([former[1]]));
+    assert_eq!(pruned["former_address"], json!([former[3]]));
+    assert_eq!(fixture.prune(&["--keep", "3"])["removed"], json!([]));
 }
 
 #[test]

@@ -40,10 +40,10 @@ pub(super) struct PruneOptions {
 
 /// Parses the value of `--keep`, which must be positive.
 fn parse_keep_count(text: &str) -> Result<usize, &'static str> {
-    text.parse()
-        .ok()
-        .filter(|keep| *keep > 0)
-        .ok_or("the value must be at least 1, because the latest backup is always kept")
+    text.parse().ok().filter(|keep| *keep > 0).ok_or(
+        "expected a number of backups. It must be at least 1, because the latest backup is \
+             always kept",
+    )
 }
 
 impl PruneOptions {
@@ -79,7 +79,14 @@ impl PruneOptions {
         }
         for name in &pruned.most_advanced {
             notice(format_args!(
-                "note: also kept {name}, because it is more advanced than the newer backups"
+                "note: also kept {name}, because it is more advanced than the newer backups of \
+                 the same servers and addresses"
+            ));
+        }
+        for name in &pruned.former_address {
+            notice(format_args!(
+                "note: also kept {name}, because a server has another address in it, so it may \
+                 belong to another cluster. If the server has only moved, you can delete it"
             ));
         }
         if !pruned.none_valid.is_empty() {
