@@ -246,6 +246,9 @@ fn run(args: &[OsString]) -> ExitCode {
     for warning in &warnings {
         notice(warning);
     }
+    for warning in args::unread_archives::warnings(&argv) {
+        output::warn_even_if_quiet(warning);
+    }
 
     let mut result = cli.subcommand.run(&argv);
     if let Some(default_dir) = &default_dir {

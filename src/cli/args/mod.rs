@@ -39,5 +39,6 @@ pub(crate) mod shared;
 pub(crate) mod special_flags;
 pub(crate) mod standard_streams;
 pub(crate) mod state_source;
+pub(crate) mod unread_archives;
 pub(crate) mod unsafe_head;
 pub(crate) mod values;

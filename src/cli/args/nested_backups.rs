@@ -10,7 +10,7 @@ use crate::cli::failure::Message;
 use crate::cli::render::text::shell_quote_path;
 
 /// The subcommands whose first path may be a directory of backups.
-const READERS: [&str; 7] = [
+pub(super) const READERS: [&str; 7] = [
     "backups verify",
     "gate",
     "info",

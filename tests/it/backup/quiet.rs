@@ -1,5 +1,7 @@
 //! `--quiet` hides nothing that a scheduled job must know about its backups.
 
+use std::fs;
+
 use jiff::Timestamp;
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::LogType;
@@ -81,4 +83,35 @@ fn age_of_the_latest_block_is_a_metric_and_after_a_day_a_warning() {
             &format!("_latest_backup_block_timestamp_seconds{labels} {time}\n"),
         );
     }
+}
+
+#[test]
+fn encrypted_archives_are_named_and_never_deleted() {
+    let dir = temp_dir();
+    let backups = dir.path().join("backups");
+    let plain = back_up(&create_test_cluster(dir.path()), &backups, &["--archive"]);
+    let encrypted = "raft-backup-20200101-000000.tar.zst.age";
+    let files = [
+        backups.join(encrypted),
+        backups.join(format!("{encrypted}.sha256")),
+        plain.with_extension("zst.gpg"),
+    ];
+    for path in &files {
+        fs::write(path, "ciphertext").unwrap();
+    }
+
+    for line in [
+        "backups list backups",
+        "backups verify backups",
+        "backups prune backups --keep 1",
+        "verify backups",
+        "restore backups new --force",
+        "recover plan backups --allow RECOVER-001,RECOVER-002",
+    ] {
+        let output = run_line(dir.path(), &format!("{line} --quiet"))
+            .expect_exit(0)
+            .expect_in_stderr(encrypted);
+        assert_eq!(output.stderr.matches("raft-backup-").count(), 1, "{output}");
+    }
+    assert!(files.iter().all(|path| path.exists()));
 }

@@ -12,7 +12,8 @@ use super::finding_ids::{
     SERVER_DESCRIPTION_WRONG,
 };
 use super::{
-    Verification, back_up, cluster_with_snapshots, create_fifo, has_hint_of, verify_backup,
+    Verification, back_up, cluster_with_snapshots, create_fifo, has_hint_of, run_backups_verify,
+    verify_backup,
 };
 use crate::common::command::run;
 use crate::common::state::create_test_cluster;
@@ -233,4 +234,21 @@ fn archive_packed_by_another_tool_is_refused_with_its_format() {
     run(&["backups", "verify", "/etc/passwd"])
         .expect_exit(1)
         .expect_in_stderr(&NoBackup::OtherFile.to_string());
+}
+
+#[test]
+fn archive_may_start_with_a_skippable_frame_but_not_be_empty() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let archive = back_up(&state, &backups, &["--archive"]);
+    let frames = [
+        b"\x50\x2a\x4d\x18\x04\0\0\0size".to_vec(),
+        fs::read(&archive).unwrap(),
+    ];
+    fs::write(&archive, frames.concat()).unwrap();
+    assert_eq!(verify_backup(&archive), Verification::CLEAN);
+
+    fs::write(&archive, "").unwrap();
+    run_backups_verify(&archive)
+        .expect_exit(1)
+        .expect_in_stdout(&NoBackup::EmptyFile.to_string());
 }

@@ -68,7 +68,8 @@ impl PruneOptions {
     fn report_exceptions(&self, pruned: &PruneReport) {
         if pruned.kept.is_empty() {
             notice(
-                "note: only backups whose names begin with raft-backup- are counted and removed",
+                "note: only directories and .tar.zst archives whose names begin with raft-backup- \
+                 are counted and removed",
             );
         }
         for name in &pruned.last_sound {
