@@ -8,8 +8,8 @@ use std::os::unix::fs::MetadataExt;
 use super::leftover_snapshots::creation_time_ms;
 use crate::raft::{Configuration, SnapshotMeta};
 use crate::report::{Finding, FindingId, Severity};
-use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use crate::state::{Node, StateOrigin};
 use crate::verify::history::{LogHistory, ServerLog, ServerLogs};
 use crate::verify::node_queries::newest_snapshot;
 use crate::verify::vote_records::stored_vote;
@@ -117,10 +117,14 @@ impl<'a> Fingerprint<'a> {
     /// looks like a copy of the other.
     fn check_distinct_from(&self, other: &Fingerprint<'_>) -> Option<Finding> {
         let id = &other.node.id;
+        // No server runs on a backup, and deduplication turns its equal files into hard links.
         if let Some(shared) = self
             .databases
             .iter()
             .find(|database| other.databases.contains(database))
+            && [self.node, other.node]
+                .iter()
+                .any(|node| StateOrigin::of(node) != StateOrigin::Backup)
         {
             let message = format!(
                 "this server and server {id} share one {} file, but each server needs its own \

@@ -18,6 +18,7 @@ use super::{
 use crate::common::command::run;
 use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
+use crate::fixtures::cluster::{block_chain, identical_servers};
 
 #[test]
 fn checksum_list_may_be_in_any_order() {
@@ -251,4 +252,17 @@ fn archive_may_start_with_a_skippable_frame_but_not_be_empty() {
     run_backups_verify(&archive)
         .expect_exit(1)
         .expect_in_stdout(&NoBackup::EmptyFile.to_string());
+}
+
+#[test]
+fn servers_may_share_a_database_only_in_a_backup() {
+    let dir = crate::common::temp_dir();
+    let cluster = identical_servers(&block_chain(2));
+    let backup = back_up(cluster.path(), &dir.path().join("backups"), &[]);
+    for (root, exit_status) in [(backup.as_path(), 0), (cluster.path(), 1)] {
+        fs::remove_file(root.join("b/raft-log.db")).unwrap();
+        fs::hard_link(root.join("a/raft-log.db"), root.join("b/raft-log.db")).unwrap();
+        run(&["verify", root.to_str().unwrap()]).expect_exit(exit_status);
+    }
+    assert_eq!(verify_backup(&backup), Verification::CLEAN);
 }
