@@ -8,7 +8,7 @@ use std::path::Path;
 
 use crate::backup::manifest::NodeEntry;
 use crate::raft::LOG_FILE;
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::{StateDir, Store, Validity};
 use crate::verify::Report;
 
@@ -22,7 +22,8 @@ pub(super) fn servers_to_copy_again<'d>(
     if report.findings.iter().any(is_permanent_error) {
         return Vec::new();
     }
-    let has_errors = !Validity::new(&report.findings).passes();
+    let has_timing_errors =
+        report.nodes.len() > 1 && report.findings.iter().any(may_be_timing_error);
     let suspect_ids = suspect_servers(report);
 
     let mut outdated = Vec::new();
@@ -37,7 +38,7 @@ pub(super) fn servers_to_copy_again<'d>(
             .iter()
             .any(|entry| entry.id == copy.id && entry.running);
         let is_outdated = if was_running {
-            suspect_ids.contains(dir.id()) || (has_errors && has_restarted_or_voted)
+            suspect_ids.contains(dir.id()) || (has_timing_errors && has_restarted_or_voted)
         } else {
             has_restarted_or_voted || may_have_changed(&dir.log_path(), &copy.log_store)
         };
@@ -68,9 +69,29 @@ fn may_have_changed(source: &Path, copy: &Store) -> bool {
     !Store::read(source).is_ok_and(|current| current.txid == copy.txid)
 }
 
-/// Returns whether `finding` is corruption within one log, which every further copy would have too.
-/// Where a log starts or has a gap is judged by the snapshots, which are copied later.
+/// Returns whether `finding` is an error that can result from copying servers at different times.
+/// Any other error, such as a server that has bootstrapped itself, would be in a new copy too.
+fn may_be_timing_error(finding: &Finding) -> bool {
+    finding.severity == Severity::Error
+        && finding.is_any(&[
+            FindingId::ConfigurationsDiffer,
+            FindingId::FreshServerInUsedCluster,
+            FindingId::NoElectableServer,
+            FindingId::CandidacyLost,
+            FindingId::InitialLeaderUncertain,
+            FindingId::ServersRolledBack,
+            FindingId::QuorumNotPresent,
+            FindingId::LeaderEntryMissing,
+        ])
+}
+
+/// Returns whether `finding` is corruption within one log or one finished snapshot, which every
+/// further copy would have too. Where a log starts or has a gap is judged by the snapshots, which
+/// are copied later.
 fn is_permanent_error(finding: &Finding) -> bool {
+    if finding.is(FindingId::SnapshotChecksumMismatch) {
+        return finding.severity == Severity::Error;
+    }
     finding.is_corrupt_database()
         && finding.place.file.as_deref() == Some(LOG_FILE)
         && !finding.is_any(&[FindingId::LogStartUncovered, FindingId::LogGap])

@@ -11,12 +11,14 @@ use op_conductor_init::bolt::Reader;
 use op_conductor_init::raft::{CONF_BUCKET, Index, LogType};
 use op_conductor_init::state::{CheckLevel, Node, StateDir, lock};
 
+use super::passes::PhaseLog;
 use super::{
     Verification, back_up, backup_path, cluster_with_snapshots, create_backup, run_backup,
     run_backups_verify, verify_backup,
 };
 use crate::common::ProgressCallback;
 use crate::common::state::{add_snapshot, append_log_entry, put_store_value};
+use crate::fixtures::cluster::{ABC, block_chain, encode_members, identical_servers};
 
 /// Switches a server between two snapshots until `done` is set. Like Raft, it writes each snapshot
 /// elsewhere, renames it into place, and then removes the previous one.
@@ -348,4 +350,51 @@ fn server_whose_open_database_was_replaced_is_refused() {
         assert_eq!(streamed.stdout, "");
         run_backup(&state.join("a"), &backups, &[]).expect_exit(0);
     }
+}
+
+#[test]
+fn lasting_error_does_not_cause_another_copy() {
+    // No server can reach c at this address.
+    let members = encode_members(&[("a", "a:1"), ("b", "b:1"), ("c", "0.0.0.0:1")]);
+    let mut entries = block_chain(1);
+    entries.push((2, (LogType::Configuration, members)));
+    let cluster = identical_servers(&entries);
+    let dirs: Vec<_> = ABC
+        .iter()
+        .map(|id| StateDir::new(cluster.path().join(id)))
+        .collect();
+    let _locks = lock(&dirs, Duration::ZERO).unwrap();
+    let backups = crate::common::temp_dir();
+
+    let has_new_term = AtomicBool::new(false);
+    let log = PhaseLog::new(|| {
+        // Server a sees a new term once it has been copied, which is when the copy of b exists.
+        let mut stages = fs::read_dir(backups.path()).unwrap();
+        if stages.any(|stage| stage.unwrap().path().join("backup/b").exists())
+            && !has_new_term.swap(true, Ordering::Relaxed)
+        {
+            put_store_value(
+                &dirs[0].stable_path(),
+                CONF_BUCKET,
+                b"CurrentTerm",
+                &3_u64.to_be_bytes(),
+            );
+        }
+    });
+    let created = backup::backup(
+        cluster.path(),
+        backups.path(),
+        BackupFormat::Directory,
+        Duration::ZERO,
+        &log,
+    )
+    .unwrap();
+
+    assert!(has_new_term.load(Ordering::Relaxed));
+    assert_eq!(verify_backup(&created.path).code, 1);
+    let copies = log
+        .into_phases()
+        .into_iter()
+        .filter(|phase| phase.name == "copying");
+    assert_eq!(copies.count(), dirs.len());
 }
