@@ -30,7 +30,7 @@ const RETAINED_FLAGS: [(&str, &str); 19] = [
 ];
 
 /// The flags that take no separate value. (op-conductor/flags/flags.go, op-service/*/cli.go)
-const SWITCHES: [&str; 13] = [
+pub(crate) const SWITCHES: [&str; 13] = [
     "healthcheck.execution-p2p-enabled",
     "healthcheck.safe-enabled",
     "log.color",

@@ -23,6 +23,8 @@ mod unit_environment;
 mod wildcard;
 
 pub(crate) use accounts::{UserAccount, find_group_id};
+#[cfg(feature = "gate")]
+pub(crate) use conductor_flags::SWITCHES;
 pub(crate) use conductor_process::{ConductorProcess, StartupStage};
 pub(crate) use database_lock::DatabaseLock;
 pub(crate) use discovery::{Discovery, VisibilityGap};

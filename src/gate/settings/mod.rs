@@ -15,6 +15,7 @@ use self::release_settings::{DEFAULTS, parse_number};
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
 use super::RPC_PORT;
 use super::conductor_help::FlagVariables;
+use crate::host::SWITCHES;
 
 /// Flags that the gate sets itself, because they describe the test network or the log that it reads.
 const RESERVED_FLAGS: [&str; 13] = [
@@ -559,9 +560,7 @@ fn has_invalid_value(setting: &Setting) -> bool {
 /// Returns whether a flag or a variable with this name is a boolean.
 fn is_switch(name: &str) -> bool {
     let name = canonical_name(name);
-    name.ends_with("_ENABLED")
-        || name.starts_with("RPC_ENABLE_")
-        || ["PAUSED", "RAFT_BOOTSTRAP"].contains(&name.as_str())
+    SWITCHES.iter().any(|switch| canonical_name(switch) == name)
 }
 
 /// Returns whether `value` is a number, a duration or a boolean in Go's syntax, and so cannot be an

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use super::is_switch;
+use super::{is_go_boolean, is_switch};
 
 /// Prefix of op-conductor's environment variables.
 pub(super) const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_";
@@ -72,6 +72,11 @@ pub(crate) enum SettingsError {
         "line {line}: op-conductor cannot parse the value of {name}; its --help shows the type"
     )]
     InvalidValue { line: usize, name: String },
+    #[error(
+        "line {line}: op-conductor ignores the separate value of --{name}, and all flags after it; \
+         write --{name}=true or --{name}=false"
+    )]
+    SeparateSwitchValue { line: usize, name: String },
 }
 
 #[derive(Debug)]
@@ -149,7 +154,7 @@ impl<'a> Parser<'a> {
                 // The key of a ConfigMap or a Secret is often named after the variable.
                 "key:" => _ = self.next_on_line(line),
                 word if is_variable(word) => self.read_variable(word, line)?,
-                word if is_flag(word) => self.read_flag(word, line),
+                word if is_flag(word) => self.read_flag(word, line)?,
                 word if is_malformed_setting(word) => return Err(SettingsError::Syntax { line }),
                 _ => {}
             }
@@ -202,14 +207,30 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads `--name=value`, `--name value` or a boolean `--name`.
-    fn read_flag(&mut self, word: &str, line: usize) {
+    fn read_flag(&mut self, word: &str, line: usize) -> Result<(), SettingsError> {
         let flag = word.trim_start_matches('-');
         let (name, value) = match flag.split_once('=') {
             Some((name, value)) => (name, value),
+            // Go's flag package stops at the first word that is neither a flag nor its value.
+            None if is_switch(flag) && self.is_boolean_next() => {
+                return Err(SettingsError::SeparateSwitchValue {
+                    line,
+                    name: flag.to_owned(),
+                });
+            }
             None if is_switch(flag) => (flag, "true"),
             None => (flag, self.next_flag_value().unwrap_or("true")),
         };
         self.add(format!("--{name}"), parse_value(value), line);
+        Ok(())
+    }
+
+    /// Returns whether the next word or list item is meant as the value of a switch.
+    fn is_boolean_next(&self) -> bool {
+        let next = self.tokens.iter().find(|token| token.text != ITEM_START);
+        next.is_some_and(|token| {
+            is_go_boolean(&token.text) || ["yes", "no", "on", "off"].contains(&token.text.as_str())
+        })
     }
 
     /// Takes the next word if it can be a flag's value. In a YAML list, the value is the next item.

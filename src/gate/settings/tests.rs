@@ -266,3 +266,18 @@ fn required_setting_is_supplied_and_its_absence_is_a_warning() {
     );
     assert!(selection.warnings[0].contains("next-healthcheck-url"));
 }
+
+#[test]
+fn every_switch_is_read_as_op_conductor_reads_it() {
+    for switch in SWITCHES {
+        for text in [
+            format!("{}=yes", variable_for_flag(switch)),
+            format!("--{switch} true --raft.trailing-logs=1"),
+            format!("args:\n  - --{switch}\n  - \"false\""),
+        ] {
+            assert!(Settings::new(None, &text, Vec::new()).is_err(), "{text}");
+        }
+        let settings = parse_settings(&format!("--{switch} --raft.trailing-logs 1"));
+        assert_eq!(settings.from_file.len(), 2, "{switch}");
+    }
+}
