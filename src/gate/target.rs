@@ -92,6 +92,15 @@ impl Target {
         }
     }
 
+    /// Returns whether the target is `release`, either by name or as its official image.
+    pub(crate) fn is_release(&self, release: &Release) -> bool {
+        match self {
+            Target::Conductor(own) => own.name == release.name,
+            Target::Image(image) => *image == release.image(),
+            Target::Raft(_) => false,
+        }
+    }
+
     /// Returns the upstream image that must be tested instead, if the target is a release that
     /// cannot be built from source.
     pub(crate) fn required_upstream_image(&self) -> Option<String> {

@@ -413,3 +413,37 @@ fn backup_is_verified_like_the_state_that_it_contains() {
         "{refused}"
     );
 }
+
+#[test]
+#[cfg(feature = "gate")]
+fn upgrade_that_latest_makes_empty_is_refused() {
+    let dir = temp_dir();
+    let image = op_conductor_init::payload::Release::newest().image();
+    for (upgrade, is_planned) in [
+        ("v0.9.4..latest", false),
+        ("v1.19.2..latest", false),
+        ("v1.19.6..latest", false),
+        (&format!("{image}..latest"), false),
+        ("latest..latest", false),
+        ("latest..v0.9.4", false),
+        ("v0.9.3..latest", true),
+        ("latest..v1.19.6", true),
+        ("v0.9.4..v0.9.4", true),
+    ] {
+        let output = command(
+            dir.path(),
+            &["gate", "--sample", "--json", "--upgrade", upgrade],
+        )
+        .env(
+            "DOCKER_HOST",
+            format!("unix://{}/absent.sock", dir.path().display()),
+        )
+        .capture()
+        .expect_exit(2);
+        assert_eq!(
+            output.json()["targets"][0].is_object(),
+            is_planned,
+            "{output}"
+        );
+    }
+}

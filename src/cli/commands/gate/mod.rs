@@ -282,6 +282,9 @@ impl Options {
             return Ok(Verdict::Passed);
         }
         check_distinct_reports(self.junit.as_deref(), self.html.as_deref())?;
+        for upgrade in &self.upgrade {
+            upgrade.refuse_empty()?;
+        }
 
         // Signals are handled from here on, so that an interrupt leaves no container or temporary
         // file behind.
@@ -465,6 +468,20 @@ impl Options {
         self.target.is_empty() && self.image.is_empty() && self.upgrade.is_empty()
     }
 
+    /// Returns whether the user has named no release or `latest`, and may take that for the newest.
+    fn expects_newest_release(&self) -> bool {
+        let targets = self.target.iter().map(|target| target.text.as_str());
+        let sides = self
+            .upgrade
+            .iter()
+            .flat_map(Spelled::sides)
+            .map(|(name, _)| name);
+        self.uses_default_target()
+            || targets
+                .chain(sides)
+                .any(|name| name == target_names::LATEST)
+    }
+
     /// Returns the requested jobs, in the order of the output.
     fn jobs(&self) -> Vec<Job> {
         if self.uses_default_target() {
@@ -557,7 +574,8 @@ impl Options {
 
     /// Returns commands that test the images of releases which cannot be built from source.
     ///
-    /// These are the requested releases, and after a successful default run also the newer ones.
+    /// These are the requested releases, and after a successful run of the default release or of
+    /// `latest` also the newer ones.
     fn suggest_commands(
         &self,
         tested_state: &TestedState,
@@ -588,7 +606,7 @@ impl Options {
         let all_passed = reports
             .iter()
             .all(|report| report.outcome == Status::Passed);
-        if self.uses_default_target() && all_passed {
+        if self.expects_newest_release() && all_passed {
             let newer = Release::all()
                 .iter()
                 .copied()
@@ -675,7 +693,25 @@ fn start_runtime() -> Result<Runtime, Failure> {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
+    use clap::{CommandFactory, FromArgMatches};
+
+    use super::*;
+
+    #[test]
+    fn newer_release_is_suggested_unless_the_user_has_chosen_a_version() {
+        for (line, is_suggested) in [
+            ("gate", true),
+            ("gate --target latest", true),
+            ("gate --upgrade v0.9.3..latest", true),
+            ("gate --target v0.9.4", false),
+        ] {
+            let command = Options::augment_args(clap::Command::new("gate"));
+            let options =
+                Options::from_arg_matches(&command.get_matches_from(line.split(' '))).unwrap();
+            let commands = options.suggest_commands(&TestedState::Sample, &[]);
+            assert_eq!(!commands.is_empty(), is_suggested, "{line}");
+        }
+    }
 
     #[test]
     fn help_names_the_default_release() {

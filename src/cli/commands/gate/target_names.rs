@@ -7,6 +7,10 @@ use anyhow::anyhow;
 
 use crate::cli::failure::Failure;
 use crate::gate::{self, Target, TargetMeaning, Upgrade};
+use crate::payload::Release;
+
+/// The name of the default release, which is not the newest one that upstream has published.
+pub(super) const LATEST: &str = "latest";
 
 /// A parsed value of a flag, together with the text that the user wrote.
 #[derive(Debug, Clone)]
@@ -32,6 +36,34 @@ impl Spelled<Upgrade> {
         self.text
             .splitn(2, "..")
             .zip([&self.value.from, &self.value.to])
+    }
+
+    /// Fails if `latest` leaves no upgrade to test. An explicit `A..A` is accepted, because a
+    /// pipeline may compare two images that turn out to be the same.
+    pub(super) fn refuse_empty(&self) -> Result<(), Failure> {
+        let default = Release::newest();
+        let is_empty = match self.text.split_once("..") {
+            Some((_, LATEST)) => Release::all()
+                .iter()
+                .skip_while(|release| **release != default)
+                .any(|release| self.value.from.is_release(release)),
+            Some((LATEST, _)) => self.value.to.is_release(&default),
+            _ => false,
+        };
+        if !is_empty {
+            return Ok(());
+        }
+        let error = anyhow!(
+            "--upgrade {} tests no upgrade, because {LATEST} always means {}",
+            self.text,
+            default.name
+        );
+        let newest = Release::all().last().unwrap_or(&default);
+        Err(Failure::new(error).hint(format!(
+            "name the new release or its image, as in --upgrade {}..{}. To find and test the newest \
+             release in a scheduled job, see `explain guides/ci`",
+            default.name, newest.image()
+        )))
     }
 }
 
