@@ -8,9 +8,11 @@ use std::sync::Mutex;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::common::command::run_in;
 use crate::common::http_server::{Response, serve, serve_tls};
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::program;
+use crate::common::state::V3_PAYLOAD_PATH;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::split_args;
 
@@ -422,4 +424,24 @@ fn https_trusts_the_authority_in_ssl_cert_file() {
 
     let error = dry_run(&args, &[]).stderr;
     assert!(error.contains("UnknownIssuer"), "{error}");
+}
+
+#[test]
+fn missing_head_is_among_the_json_warnings() {
+    let dir = temp_dir();
+    let args = [
+        "generate",
+        "--nodes=a=a:1,b=b:1,c=c:1",
+        "--leader=a",
+        "--dry-run",
+        "--json",
+    ];
+    for (flags, is_missing) in [
+        (&[][..], true),
+        (&["--unsafe-head", V3_PAYLOAD_PATH], false),
+    ] {
+        let output = run_in(dir.path(), &[&args[..], flags].concat()).expect_exit(0);
+        let warnings = output.json()["warnings"].to_string();
+        assert_eq!(warnings.contains("PAY-002"), is_missing, "{output}");
+    }
 }

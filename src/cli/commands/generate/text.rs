@@ -1,6 +1,7 @@
 //! The text output of `generate`: the result, the servers, the next steps and the warnings.
 
 use super::Options;
+use crate::cli::render::json::generate::MISSING_HEAD_WARNING;
 use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::text::{
@@ -232,10 +233,9 @@ fn missing_head_warning(plan: &Plan<'_>, options: &Options) -> String {
     } else {
         "stop sequencing first, because a migration without downtime requires at least 3 voters"
     };
-    let headline = "warning[PAY-002]: no unsafe head. The cluster will elect a leader, but will \
-                    not produce blocks.";
+    let headline = format!("warning[PAY-002]: {MISSING_HEAD_WARNING}");
     [
-        wrap("", 2, headline),
+        wrap("", 2, &headline),
         wrap("  New or stopped chain: ", 24, stopped_chain),
         wrap("  Live chain:           ", 24, live_chain),
     ]

@@ -12,6 +12,10 @@ use crate::plan::{NodePlan, Plan, Role};
 use crate::raft::{Index, Log, Suffrage, Term};
 use crate::state::Node;
 
+/// The warning PAY-002, which the text output shares.
+pub(crate) const MISSING_HEAD_WARNING: &str =
+    "no unsafe head. The cluster will elect a leader, but will not produce blocks.";
+
 /// The output of `generate`.
 #[derive(Serialize)]
 pub(crate) struct GenerateOutput {
@@ -44,6 +48,16 @@ impl GenerateOutput {
             nodes.push(GeneratedServer::new(&node, output_dir, change));
         }
 
+        let mut warnings: Vec<String> = plan
+            .spec()
+            .warnings()
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        if plan.payload().is_none() {
+            warnings.push(format!("PAY-002: {MISSING_HEAD_WARNING}"));
+        }
+
         GenerateOutput {
             dry_run: outcome.is_none(),
             output_dir: path_string(output_dir),
@@ -57,12 +71,7 @@ impl GenerateOutput {
             foreign: outcome
                 .map(|outcome| outcome.foreign.clone())
                 .unwrap_or_default(),
-            warnings: plan
-                .spec()
-                .warnings()
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            warnings,
         }
     }
 }
