@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::directory_id::DirectoryId;
 use super::subprocess::{SubprocessError, allow_running_self, run_self_with_timeout};
+use crate::durable::free_space;
 
 /// The name of the hidden subcommand. Its arguments are the name of a [`Probe`] and a path.
 const SUBCOMMAND: &str = "__probe-file";
@@ -130,10 +131,7 @@ impl Probe {
         match self {
             Probe::ReadFile => read_text(path),
             Probe::ListDirectory => list_names(path),
-            Probe::FreeSpace => {
-                let volume = rustix::fs::statvfs(path).map_err(io::Error::from)?;
-                Ok(volume.f_bavail.saturating_mul(volume.f_frsize).to_string())
-            }
+            Probe::FreeSpace => Ok(free_space(path).map_err(io::Error::from)?.to_string()),
             Probe::DirectoryId => {
                 let id = DirectoryId::from_path(path).ok_or(FileError::Other)?;
                 Ok(format!("{id:?}"))
@@ -256,5 +254,14 @@ mod tests {
             &dir.path().join("link/n2"),
             LONG_TIMEOUT
         ));
+    }
+
+    #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+    fn volume_that_reports_no_size_is_not_full() {
+        assert_eq!(
+            free_space_with_timeout(Path::new("/proc"), LONG_TIMEOUT).unwrap(),
+            u64::MAX
+        );
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use super::event::error_chain;
-use crate::durable::IoError;
+use crate::durable::{self, IoError};
 use crate::payload::Block;
 use crate::raft::Index;
 use crate::replay::decision::{find_doubt, find_intervention, find_unseen_member};
@@ -219,8 +219,7 @@ fn check_free_space(dir: &Path, free_len: u64, block_len: u64) -> Result<(), Rea
 /// Creates `dir` if it is missing, and returns the number of bytes that can be written to it.
 fn free_space(dir: &Path) -> io::Result<u64> {
     std::fs::create_dir_all(dir)?;
-    let volume = rustix::fs::statvfs(dir)?;
-    Ok(volume.f_bavail.saturating_mul(volume.f_frsize))
+    Ok(durable::free_space(dir)?)
 }
 
 /// Returns the reason for an error in the watcher's own directory.
@@ -305,5 +304,11 @@ mod tests {
             assert_eq!(check.tried_addresses(&obstacle).join(" "), addresses);
             assert!(check.describe(&obstacle).hint.contains(flag), "{obstacle}");
         }
+    }
+
+    #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+    fn volume_that_reports_no_size_is_not_full() {
+        assert_eq!(free_space(Path::new("/proc")).unwrap(), u64::MAX);
     }
 }
