@@ -9,11 +9,10 @@
 //! 4. The owner of the output directory.
 //!
 //! Only root can give a file away, so the last two apply only to root. For other users,
-//! `state::access` keeps the state accessible through its group.
+//! `state::access` keeps the state accessible to its former owner.
 
 use std::collections::HashMap;
 use std::fs::Metadata;
-use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -97,20 +96,13 @@ impl Owners {
         }
         let may_take_over =
             self.may_take_over_copies && self.requested.is_none() && !geteuid().is_root();
+        let lacks_only_group =
+            self.requested.is_none() && current.is_some_and(|stat| stat.st_uid == owner.uid);
+        // The directory's owner is only a guess. Root in a container may lack CAP_CHOWN or a mapping
+        // for that user, and must still be able to write to a shared directory.
+        let is_optional = required.is_none() || lacks_only_group || may_take_over;
         match disk.set_owner(entry, owner) {
-            // The directory's owner is only a guess. Root in a container may lack CAP_CHOWN or a
-            // mapping for that user, and must still be able to write to a shared directory.
-            Err(Error::Io(error))
-                if (required.is_none() || may_take_over)
-                    && matches!(
-                        error.kind(),
-                        ErrorKind::PermissionDenied
-                            | ErrorKind::InvalidInput
-                            | ErrorKind::Unsupported
-                    ) =>
-            {
-                Ok(())
-            }
+            Err(Error::Io(error)) if is_optional && error.is_denied() => Ok(()),
             result => result,
         }
     }

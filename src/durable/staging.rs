@@ -9,6 +9,7 @@ use std::path::{Component, Path, PathBuf};
 use super::directory::Directory;
 use super::disk::{Disk, EntryRef, Owner};
 use super::error::{Error, IoError};
+use super::file_access::FileAccess;
 use super::fingerprint::EntryFingerprint;
 use super::journal::{Journal, JournalEntry};
 use super::names::{
@@ -145,6 +146,16 @@ impl Staging {
     pub(crate) fn set_mode_only(&mut self, path: &Path, mode: u32) -> Result<(), Error> {
         let (parent, name) = self.new_tree.top().open_parent(path)?;
         self.root.disk.set_mode(EntryRef::new(&parent, name), mode)
+    }
+
+    /// Sets the access control lists of a staged path, which also sets its permission bits.
+    pub(crate) fn set_lists(&mut self, path: &Path, access: &FileAccess) -> Result<(), Error> {
+        let (parent, name) = self.new_tree.top().open_parent(path)?;
+        self.root
+            .disk
+            .change_permissions(EntryRef::new(&parent, name), |file| {
+                access.write_lists(file)
+            })
     }
 
     /// Keeps the subdirectory `name` in place. From now on, a path that starts with `name` replaces

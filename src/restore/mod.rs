@@ -227,6 +227,11 @@ impl Request for RestoreOptions<'_> {
         };
         progress.begin_phase("checking the cluster");
         safety_checks::run_live_checks(&mut prepared, self)?;
+        if prepared.plan.refused_by.is_empty()
+            && let Some(stage) = &mut prepared.stage
+        {
+            stage.keep_accessible(prepared.operation)?;
+        }
         Ok(prepared)
     }
 }

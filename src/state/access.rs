@@ -1,12 +1,18 @@
 //! Keeps new state accessible to op-conductor, for all commands that write state.
 //!
-//! op-conductor reaches its files as their owner, or through their group, as on a volume with
-//! Kubernetes' `fsGroup`. The `owner` module chooses the owner, which only root can set. This module
-//! then applies one rule, before the commit:
+//! The `owner` module chooses the owner, which only root can set. This module then applies one rule:
+//! new files keep the access that the old ones gave, through their mode, their group and their
+//! access control list. They give more only where the former owner needs it, or the group of a shared
+//! volume, as with Kubernetes' `fsGroup`. A group or a list that cannot be set is left out, unless
+//! the former owner depends on it. The command is then refused.
 //!
-//! 1. A new entry keeps the mode and the group of the entry that it replaces.
-//! 2. If the old databases were shared, or their owner cannot be kept, all new entries are shared.
-//! 3. If sharing would not give the former owner access, the command is refused.
+//! The rule has these limits:
+//!
+//! - Only replaced files pass on their lists. A backup, a copy in another directory and the undo
+//!   record of an empty directory have just the mode, whose group bits were the list's mask.
+//! - Such a copy keeps its mode even if it cannot get the group of its original.
+//! - In a directory without databases, mode 0600 masks the entries of an inherited list.
+//! - A user who owns the server's directory is taken for op-conductor's user, and is never refused.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
@@ -14,10 +20,9 @@ use std::path::Path;
 
 use rustix::process::{getegid, geteuid, getgroups};
 
-use super::default_acl;
 use super::dir::StateDir;
 use super::owner::read_metadata;
-use crate::durable::{self, IoError, Root, Staging};
+use crate::durable::{self, FileAccess, IoError, Owner, Root, Staging};
 use crate::host::UserAccount;
 use crate::raft::SNAPSHOTS_DIR;
 
@@ -30,65 +35,18 @@ const SETGID: u32 = 0o2000;
 const STICKY: u32 = 0o1000;
 
 /// The users who need the same access to a server's new files as their owner.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sharing {
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Sharing {
+    #[default]
     OwnerOnly,
+    /// The user with this id, through an access control list.
+    User(u32),
     /// The members of the group with this id.
     Group(u32),
     AllUsers,
 }
 
 impl Sharing {
-    /// Chooses the sharing for the state that `staging` writes to the server directory `dir`.
-    ///
-    /// # Errors
-    /// Fails if the owner of the existing databases could not open the new ones, or cannot be
-    /// determined.
-    pub(super) fn choose(staging: &Staging, dir: &StateDir) -> Result<Sharing, IoError> {
-        if staging.has_requested_owner() {
-            return Ok(Sharing::OwnerOnly);
-        }
-        let creator_uid = staging.creator_uid()?;
-        let directory = read_metadata(dir.path())?;
-        let Some(database) = database_metadata(dir)? else {
-            let volume = directory.or(read_metadata(staging.root().path())?);
-            return Ok(volume.map_or(Sharing::OwnerOnly, |volume| {
-                Sharing::from_volume(&volume, creator_uid)
-            }));
-        };
-        if database.mode() & OTHERS_WRITE != 0 {
-            return Ok(Sharing::AllUsers);
-        }
-
-        let gid = database.gid();
-        let can_set_group = geteuid().is_root() || is_own_group(gid);
-        let changes_owner = !geteuid().is_root() && ![0, creator_uid].contains(&database.uid());
-        // The owner of the directory is the best guess for op-conductor's user, as in `verify`.
-        let is_service_user = directory.is_some_and(|directory| directory.uid() == creator_uid);
-        if changes_owner
-            && !is_service_user
-            && (!can_set_group || is_outside_group(database.uid(), gid))
-        {
-            // Only the databases' group counts, because a container lacks the owner's other groups.
-            let owner_gid = account_groups(database.uid())
-                .is_none_or(|groups| groups.contains(&gid))
-                .then_some(gid);
-            let parents = [staging.root().path(), dir.path()];
-            if parents
-                .iter()
-                .all(|parent| default_acl::grants_access(parent, database.uid(), owner_gid))
-            {
-                // The new files inherit that entry, and their group permissions are its mask.
-                return Ok(Sharing::Group(getegid().as_raw()));
-            }
-            return Err(IoError::owner_change_denied(dir.path()));
-        }
-        if can_set_group && (changes_owner || database.mode() & GROUP_WRITE != 0) {
-            return Ok(Sharing::Group(gid));
-        }
-        Ok(Sharing::OwnerOnly)
-    }
-
     /// Returns the sharing in a directory without databases. op-conductor may reach the directory
     /// through its group if the creator of the files does, or if it was assigned to another group
     /// than the creator's.
@@ -108,85 +66,227 @@ impl Sharing {
         }
     }
 
-    /// Sets the group and the mode of the staged `path`. `replaced` is the entry whose place it takes.
+    /// Extends the owner's permissions in `access` to these users.
+    fn extend(self, access: &mut FileAccess) {
+        let owner_bits = access.mode & OWNER_BITS;
+        match self {
+            Sharing::OwnerOnly => {}
+            Sharing::User(uid) => _ = access.users.insert(uid, owner_bits >> 6),
+            Sharing::Group(gid) => {
+                access.owner.gid = gid;
+                access.mode |= owner_bits >> 3;
+            }
+            Sharing::AllUsers => access.mode |= (owner_bits >> 3) | (owner_bits >> 6),
+        }
+    }
+}
+
+/// The access that the new state of one server must give.
+#[derive(Debug, Clone, Default)]
+pub(super) struct AccessPlan {
+    sharing: Sharing,
+    /// The owner of the old databases, if that user depends on `sharing`.
+    former_uid: Option<u32>,
+    /// The access of the old databases, if they have a list. An entry that replaces nothing, such as
+    /// a new snapshot, needs that list too.
+    listed_database: Option<FileAccess>,
+}
+
+impl AccessPlan {
+    /// Plans the access to the state that `staging` writes to the server directory `dir`.
+    ///
+    /// # Errors
+    /// Fails if the owner of the existing databases could not open the new ones, or cannot be
+    /// determined.
+    pub(super) fn new(staging: &Staging, dir: &StateDir) -> Result<AccessPlan, IoError> {
+        let database = read_database_access(dir)?;
+        let mut plan = AccessPlan {
+            listed_database: database.clone().filter(FileAccess::has_list),
+            ..AccessPlan::default()
+        };
+        if staging.has_requested_owner() {
+            return Ok(plan);
+        }
+        let creator_uid = staging.creator_uid()?;
+        let Some(database) = database else {
+            if let Some(volume) =
+                read_metadata(dir.path())?.or(read_metadata(staging.root().path())?)
+            {
+                plan.sharing = Sharing::from_volume(&volume, creator_uid);
+            }
+            return Ok(plan);
+        };
+
+        let Owner { uid, gid } = database.owner;
+        let directory = read_access(dir.path())?;
+        let uses_lists =
+            database.has_list() || directory.as_ref().is_some_and(FileAccess::has_list);
+        let changes_owner = !geteuid().is_root() && ![0, creator_uid].contains(&uid);
+        if changes_owner && directory.is_none_or(|directory| directory.owner.uid != creator_uid) {
+            plan.former_uid = Some(uid);
+        }
+        plan.sharing = if database.mode & OTHERS_WRITE != 0 {
+            Sharing::AllUsers
+        } else if changes_owner && uses_lists {
+            Sharing::User(uid)
+        } else if plan.former_uid.is_some() && (!is_own_group(gid) || is_outside_group(uid, gid)) {
+            let reason = format!("you and that user are not both in the files' group {gid}");
+            return Err(IoError::owner_locked_out(dir.path(), uid, &reason));
+        } else if changes_owner || database.mode & GROUP_WRITE != 0 {
+            Sharing::Group(gid)
+        } else {
+            Sharing::OwnerOnly
+        };
+        Ok(plan)
+    }
+
+    /// Returns whether other users than the new owner get full access.
+    pub(super) fn is_shared(&self) -> bool {
+        self.sharing != Sharing::OwnerOnly
+    }
+
+    /// Sets the group, the mode and the lists of the staged `path`. `old` is the access to keep.
     pub(super) fn apply(
-        self,
+        &self,
         staging: &mut Staging,
         path: &Path,
-        replaced: Option<&Metadata>,
+        old: Option<FileAccess>,
     ) -> Result<(), durable::Error> {
         let location = staging.staged_path(path);
-        let staged = location
+        let metadata = location
             .symlink_metadata()
             .map_err(IoError::context("inspecting", &location))?;
-        let replaced = replaced.filter(|old| old.file_type() == staged.file_type());
+        let staged = FileAccess::from_mode(&metadata);
+        let old = match (old, &self.listed_database) {
+            (Some(old), _) if old.is_dir == staged.is_dir => Some(old),
+            (_, Some(database)) if staged.is_dir => Some(database.for_directory()),
+            (_, database) => database.clone(),
+        };
 
-        let mut mode = replaced.unwrap_or(&staged).mode() | (staged.mode() & OWNER_BITS);
-        if staging.has_requested_owner() {
-            // op-conductor is known to be the owner, so it needs no old permissions of other users.
-            mode &= staged.mode() | !OTHERS_BITS;
-        }
-        let mut has_same_owner = false;
-        if let Some(old) = replaced {
-            if old.gid() == staged.gid() && staged.mode() & GROUP_WRITE != 0 {
-                // A backup records that the group shared this entry. A manual copy may have lost that.
-                mode |= staged.mode() & GROUP_BITS;
-            }
-            if try_keep_group(staging, path, &staged, old) {
-                has_same_owner = old.uid() == staged.uid();
-            } else {
-                // The permissions of the old group are not meant for the new one.
-                mode &= staged.mode() | !GROUP_BITS;
-            }
+        let mut new = match &old {
+            Some(old) => inherit_access(staging, &staged, old),
+            None => staged.clone(),
+        };
+        if old.as_ref().is_none_or(|old| old.owner != new.owner) {
+            self.sharing.extend(&mut new);
         }
 
-        if !has_same_owner {
-            let owner_bits = mode & OWNER_BITS;
-            match self {
-                Sharing::OwnerOnly => {}
-                Sharing::Group(gid) => {
-                    staging.set_group(path, gid)?;
-                    mode |= owner_bits >> 3;
-                }
-                Sharing::AllUsers => mode |= (owner_bits >> 3) | (owner_bits >> 6),
+        if was_denied(staging.set_group(path, new.owner.gid))? {
+            if let Sharing::Group(gid) = self.sharing {
+                self.refuse_lockout(
+                    staging,
+                    path,
+                    &format!("their group cannot be set to {gid}"),
+                )?;
             }
+            if new.has_list() {
+                *new.groups.entry(new.owner.gid).or_default() |= (new.mode & GROUP_BITS) >> 3;
+            }
+            // The members of the group that the entry has instead had only the access of others.
+            new.mode &= (new.mode << 3) | !GROUP_BITS;
         }
-
-        mode &= if staged.is_dir() {
+        new.mode &= if new.is_dir {
             SETGID | STICKY | 0o777
         } else {
             0o777
         };
-        if mode == staged.mode() & 0o7777 {
-            return Ok(());
+        if new.mode != staged.mode {
+            staging.set_mode_only(path, new.mode)?;
         }
-        staging.set_mode_only(path, mode)
+
+        // A list that the entry has inherited from its directory must give way to the old access.
+        let needs_lists =
+            new.has_list() || (old.is_some() && FileAccess::read(&location, &metadata)?.has_list());
+        if needs_lists
+            && was_denied(staging.set_lists(path, &new))?
+            && matches!(self.sharing, Sharing::User(_))
+        {
+            self.refuse_lockout(staging, path, "their access control list cannot be set")?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a former owner depends on the sharing of `path`, which has failed for `reason`.
+    fn refuse_lockout(&self, staging: &Staging, path: &Path, reason: &str) -> Result<(), IoError> {
+        match self.former_uid {
+            Some(uid) => Err(IoError::owner_locked_out(
+                &staging.root().path().join(path),
+                uid,
+                reason,
+            )),
+            None => Ok(()),
+        }
     }
 }
 
-/// Returns the metadata of the entry that the staged `path` replaces in `root`, if there is one.
-pub(super) fn replaced_metadata(root: &Root, path: &Path) -> Result<Option<Metadata>, IoError> {
-    match read_metadata(&root.locate_after_recovery(&path.to_string_lossy())) {
+/// Returns the access of `old`, as it applies to the entry `staged` that takes its place.
+fn inherit_access(staging: &Staging, staged: &FileAccess, old: &FileAccess) -> FileAccess {
+    let mut new = old.clone();
+    new.owner.uid = staged.owner.uid;
+    new.mode |= staged.mode & OWNER_BITS;
+    if staging.has_requested_owner() {
+        // op-conductor is known to be the owner, so it needs no old permissions of other users.
+        new.mode &= staged.mode | !OTHERS_BITS;
+    }
+
+    let changes_owner = old.owner.uid != staged.owner.uid;
+    if staging.has_requested_owner() || (changes_owner && geteuid().is_root()) {
+        // An owner that `--owner` or root has chosen comes with a group of its own.
+        if old.owner.gid != staged.owner.gid {
+            new.owner.gid = staged.owner.gid;
+            new.mode &= staged.mode | !GROUP_BITS;
+        }
+    } else if old.has_list() {
+        if changes_owner {
+            Sharing::User(old.owner.uid).extend(&mut new);
+        }
+    } else if old.owner.is_superuser()
+        && old.owner == staged.owner
+        && staged.mode & GROUP_WRITE != 0
+    {
+        // A service reaches root's files only through their group. The backup records that access,
+        // which a manual copy may have lost.
+        new.mode |= staged.mode & GROUP_BITS;
+    }
+    new
+}
+
+/// Returns whether a change of a group or a list was denied. Any other error is passed on.
+fn was_denied(result: Result<(), durable::Error>) -> Result<bool, durable::Error> {
+    match result {
+        Err(durable::Error::Io(error)) if error.is_denied() => Ok(true),
+        result => result.map(|()| false),
+    }
+}
+
+/// Returns the access of the entry that the staged `path` replaces in `root`, if there is one.
+pub(super) fn read_replaced_access(
+    root: &Root,
+    path: &Path,
+) -> Result<Option<FileAccess>, IoError> {
+    match read_access(&root.locate_after_recovery(&path.to_string_lossy())) {
         // A damaged or unreadable snapshot must not block the restore that replaces it.
         Err(_) if path.iter().any(|name| name == SNAPSHOTS_DIR) => Ok(None),
         result => result,
     }
 }
 
-/// Returns the metadata of a database in `dir`, or `None` if both are absent.
-fn database_metadata(dir: &StateDir) -> Result<Option<Metadata>, IoError> {
-    match read_metadata(&dir.log_path())? {
+/// Returns the access of a database in `dir`, or `None` if both are absent.
+fn read_database_access(dir: &StateDir) -> Result<Option<FileAccess>, IoError> {
+    match read_access(&dir.log_path())? {
         Some(log) => Ok(Some(log)),
-        None => read_metadata(&dir.stable_path()),
+        None => read_access(&dir.stable_path()),
     }
 }
 
-/// Gives the staged `path` the group of the `old` entry, and returns whether it now has that group.
-/// A new owner that `--owner` or root has chosen comes with a group of its own.
-fn try_keep_group(staging: &mut Staging, path: &Path, staged: &Metadata, old: &Metadata) -> bool {
-    let has_chosen_owner =
-        staging.has_requested_owner() || (geteuid().is_root() && old.uid() != staged.uid());
-    old.gid() == staged.gid() || (!has_chosen_owner && staging.set_group(path, old.gid()).is_ok())
+/// Returns the access of `path`, or `None` if it is neither a regular file nor a directory.
+fn read_access(path: &Path) -> Result<Option<FileAccess>, IoError> {
+    match read_metadata(path)? {
+        Some(metadata) if metadata.is_file() || metadata.is_dir() => {
+            FileAccess::read(path, &metadata).map(Some)
+        }
+        _ => Ok(None),
+    }
 }
 
 /// Returns whether this process is a member of the group `gid`.

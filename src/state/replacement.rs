@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::geteuid;
 
-use super::access::{Sharing, replaced_metadata};
+use super::access::{AccessPlan, read_replaced_access};
 use super::copy::{CopiedAs, visit_state_files};
 use super::dir::{self, StateDir, is_backup, parent_and_name};
 use super::fingerprint::StateFingerprint;
@@ -26,7 +26,7 @@ use super::replacement_record::{
 use super::server_dirs::refuse_inside_server;
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{
-    self, Committed, IoError, LockRequest, Owner, Presence, Recovery, Root, Staging,
+    self, Committed, FileAccess, IoError, LockRequest, Owner, Presence, Recovery, Root, Staging,
     open_file_no_follow, presence,
 };
 use crate::host::Processes;
@@ -316,19 +316,24 @@ impl Replacement {
         if let Some(owner) = cluster_owner(&targets.root, &dirs)? {
             files.set_default_owner(PathBuf::new(), owner);
         }
-        let mut sharing = BTreeMap::new();
+        let mut access_plans = BTreeMap::new();
         for (name, dir) in targets.names.iter().zip(&dirs) {
-            sharing.insert(targets.path(name, ""), Sharing::choose(&files, dir)?);
+            access_plans.insert(targets.path(name, ""), AccessPlan::new(&files, dir)?);
             if let Some(owner) = server_owner(dir)? {
                 files.set_default_owner(targets.path(name, ""), owner);
             }
         }
-        if sharing.values().all(|users| *users != Sharing::OwnerOnly) {
+        if access_plans.values().all(AccessPlan::is_shared) {
             files.allow_taking_over_copies();
+        }
+        if access_plans.is_empty() {
+            // cluster.json keeps its access even if no server is replaced with it.
+            access_plans.insert(CLUSTER_FILE.into(), AccessPlan::default());
         }
         Ok(Stage {
             files,
-            sharing,
+            access_plans,
+            restored_lists: BTreeMap::new(),
             targets,
             locks,
             recovered,
@@ -354,8 +359,10 @@ fn wait_until_no_writer(dirs: &[StateDir], deadline: Instant) -> Result<(), dir:
 pub(crate) struct Stage {
     /// The staged files, by their paths relative to the root.
     pub files: Staging,
-    /// The sharing of each server, by the path of its directory in `files`.
-    sharing: BTreeMap<PathBuf, Sharing>,
+    /// The plans that are yet to be applied, by the path of the server's directory in `files`.
+    access_plans: BTreeMap<PathBuf, AccessPlan>,
+    /// The access that an undo has yet to restore for the paths that had a list.
+    restored_lists: BTreeMap<PathBuf, FileAccess>,
     targets: ReplacementTargets,
     locks: ServerLocks,
     recovered: Vec<Recovery>,
@@ -461,43 +468,47 @@ impl Stage {
         })
     }
 
-    /// Gives the staged state the groups and modes with which op-conductor keeps its access.
-    fn keep_accessible(&mut self, operation: Operation) -> Result<(), durable::Error> {
+    /// Makes an undo give the staged `path` the access control lists that it had.
+    pub(crate) fn restore_lists(&mut self, path: PathBuf, access: FileAccess) {
+        self.restored_lists.insert(path, access);
+    }
+
+    /// Gives the complete staged state the permissions with which op-conductor keeps its access. The
+    /// commit does so too, but a caller with a preview of its own must see a refusal earlier.
+    pub(crate) fn keep_accessible(&mut self, operation: Operation) -> Result<(), durable::Error> {
         // An undo brings back the old modes and, if root runs it, the old owners.
         let is_undo = operation == Operation::Undo;
         if is_undo && geteuid().is_root() {
-            return Ok(());
+            self.access_plans.clear();
         }
         for path in self.files.new_paths()? {
-            let Some(sharing) = self.sharing_of(&path) else {
-                continue;
-            };
-            let replaced = if is_undo {
-                None
-            } else {
-                replaced_metadata(self.files.root(), &path)?
-            };
-            sharing.apply(&mut self.files, &path, replaced.as_ref())?;
+            let plan = self.access_plan_of(&path).cloned();
+            if let Some(old) = self.restored_lists.remove(&path) {
+                plan.unwrap_or_default()
+                    .apply(&mut self.files, &path, Some(old))?;
+            } else if let Some(plan) = plan {
+                let old = if is_undo {
+                    None
+                } else {
+                    read_replaced_access(self.files.root(), &path)?
+                };
+                plan.apply(&mut self.files, &path, old)?;
+            }
         }
+        self.access_plans.clear();
         Ok(())
     }
 
-    /// Returns the sharing of a staged path, unless neither op-conductor nor its start check needs it.
-    fn sharing_of(&self, path: &Path) -> Option<Sharing> {
+    /// Returns the plan for a staged path, unless neither op-conductor nor its start check needs it.
+    fn access_plan_of(&self, path: &Path) -> Option<&AccessPlan> {
         if path == CLUSTER_FILE {
-            return Some(
-                self.sharing
-                    .values()
-                    .next()
-                    .copied()
-                    .unwrap_or(Sharing::OwnerOnly),
-            );
+            return self.access_plans.values().next();
         }
-        let (server_dir, sharing) = path
+        let (server_dir, plan) = path
             .ancestors()
-            .find_map(|dir| self.sharing.get_key_value(dir))?;
+            .find_map(|dir| self.access_plans.get_key_value(dir))?;
         let kind = PathKind::from_path(path.strip_prefix(server_dir).ok()?);
-        (kind.is_state_file() || kind.is_state_directory()).then_some(*sharing)
+        (kind.is_state_file() || kind.is_state_directory()).then_some(plan)
     }
 
     /// Discards the staged files. Returns the interrupted replacements that were recovered before
@@ -513,13 +524,13 @@ impl Stage {
     /// Fails if a server has started since it was locked, if another process has changed the old
     /// state, or on I/O errors.
     pub(crate) fn commit(mut self, operation: Operation) -> Result<Committed, dir::Error> {
+        self.keep_accessible(operation)?;
         if self.mode == RunMode::DryRun {
             return Ok(Committed {
                 replaced: None,
                 recovered: self.abort(),
             });
         }
-        self.keep_accessible(operation)?;
         let Committed {
             replaced,
             recovered,

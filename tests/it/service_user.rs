@@ -303,42 +303,140 @@ fn shared_volume_without_databases_is_filled_for_the_service_user() {
     }
 }
 
+/// Runs the program as a user who shares no group with the service user.
+const AS_OUTSIDER: &str = "setpriv --reuid 4712 --regid 4712 --clear-groups ./tool";
+
 #[test]
 #[ignore = "extended: needs root and setfacl"]
 fn state_that_is_shared_through_access_control_lists_stays_usable() {
-    for command in REPLACING_COMMANDS {
-        let host = shared_host("4711:4711");
-        let line = format!("setpriv --reuid 4712 --regid 4712 --clear-groups ./tool {command}");
-        host.expect(0, "setfacl -R -m u:4712:rwX,d:u:4712:rwX state");
-        host.run(&line).expect_exit(2).expect_in_stderr("as root");
+    for (owner, entries, program) in [
+        ("4711:4713", "u:4712:rwX,d:u:4712:rwX", AS_OUTSIDER),
+        ("4712:4713", "u:4711:rwX", "$SERVICE"),
+        ("4712:4713", "u:4711:rwX", "./tool"),
+    ] {
+        for command in REPLACING_COMMANDS {
+            let host = shared_host(owner);
+            host.expect(0, &format!("setfacl -R -m g::rX,{entries} state"));
+            let line = format!("{program} {command} --json");
+            let result = host.run(&line).expect_exit(0).json();
+            assert_listed_access_is_kept(&host, &line);
 
-        host.expect(0, &format!("setfacl -R -m d:u:4711:rwX state; {line}"));
-        assert_service_user_can_write(&host, command);
+            let point = result["replaced"].as_str().unwrap();
+            host.expect(0, &format!("{program} restore {point} --force"));
+            assert_listed_access_is_kept(&host, &format!("undo of {line}"));
+        }
+    }
+}
+
+/// Asserts that the users 4711 and 4712 can write to the state, and that the group 4713 can only read.
+#[track_caller]
+fn assert_listed_access_is_kept(host: &Host, context: &str) {
+    assert_service_user_can_write(host, context);
+    host.expect(0, "$SERVICE generate $CLUSTER --if-absent --only a");
+    for (id, violation) in [
+        (4712, "! -writable"),
+        (4713, "-writable"),
+        (4713, "! -readable"),
+    ] {
+        let found = host.run(&format!(
+            "setpriv --reuid {id} --regid {id} --clear-groups \
+             find state/* -name '.*' -prune -o {violation} -print"
+        ));
+        assert_eq!(
+            found.expect_exit(0).stdout,
+            "",
+            "{id} {violation}: {context}"
+        );
     }
 }
 
 #[test]
 #[ignore = "extended: needs root and setfacl"]
-fn access_control_list_counts_only_if_it_gives_the_owner_full_access() {
-    let restore =
-        "setpriv --reuid 4712 --regid 4712 --clear-groups ./tool restore old state --force";
-    for (entries, exit_status) in [
-        ("d:g:4711:rwX", 0),
-        ("d:g:4711:rw", 2),
-        ("d:u:4711:rw", 2),
-        ("d:g:4713:rwX", 2),
-        ("d:g:4711:rwX,d:u:4711:rX", 2),
+fn former_owner_and_group_keep_their_access_whatever_the_default_list_says() {
+    for (owner, entries) in [
+        ("4711:4711", "d:u:4711:rwX"),
+        ("4711:4711", "d:g:4711:rwX"),
+        ("4711:4711", "d:g:4711:rw"),
+        ("4711:4711", "d:u:4711:rw"),
+        ("4711:4711", "d:g:4713:rwX"),
+        ("4711:4711", "d:g:4711:rwX,d:u:4711:rX"),
+        ("daemon:4711", "d:g:4713:rwX"),
     ] {
-        let host = shared_host("4711:4711");
+        let host = shared_host(owner);
         host.expect(0, &format!("setfacl -R -m u:4712:rwX,{entries} state"));
-        host.expect(exit_status, restore);
+        host.expect(0, &format!("{AS_OUTSIDER} restore old state --force"));
         assert_service_user_can_write(&host, entries);
     }
+}
 
-    // The account `daemon` shows that this owner is not in the databases' group.
-    let host = shared_host("daemon:4713");
-    host.expect(0, "setfacl -R -m u:4712:rwX,d:g:4713:rwX state");
-    host.run(restore).expect_exit(2).expect_in_stderr("as root");
+#[test]
+#[ignore = "extended: needs root and setfacl"]
+fn neither_a_backup_nor_a_default_list_widens_the_access_to_a_database() {
+    for preparation in [
+        "setfacl -R -m u:4712:rwX state; ./tool backup state old",
+        "chmod 660 state/*/*.db; ./tool backup state old; chmod 600 state/*/*.db",
+        "chmod 660 state/*/*.db; ./tool backup state old; setfacl -R -m d:u:4712:rwX state",
+    ] {
+        let host = Host::new();
+        host.expect(0, preparation);
+        let list = "getfacl state/a state/a/*.db";
+        let before = host.run(list).expect_exit(0).stdout;
+        host.expect(0, "./tool restore old state --force");
+        assert_eq!(host.run(list).stdout, before, "{preparation}");
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn owner_replaces_state_although_its_group_cannot_be_set() {
+    for command in REPLACING_COMMANDS {
+        let host = shared_host("4711:0");
+        host.expect(0, &format!("chmod -R g-s state; $SERVICE {command}"));
+        assert_service_user_can_write(&host, command);
+        let widened = host.run("find state/*/*.db -gid 4711 -perm /070");
+        assert_eq!(widened.expect_exit(0).stdout, "", "{command}");
+    }
+    Host::new().expect(
+        0,
+        "chgrp -R 0 state; $SERVICE salvage state/a -o backups/1
+         $SERVICE compact state -o backups/2",
+    );
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn empty_volume_is_filled_although_its_group_cannot_be_set() {
+    let host = shared_host("0:4711");
+    host.expect(
+        0,
+        "rm -r state/*; chmod g-s state
+         setpriv --bounding-set -all --inh-caps -all --clear-groups ./tool generate $CLUSTER",
+    );
+    assert_eq!(host.run("stat -c %a state/a/raft-log.db").stdout, "600\n");
+}
+
+#[test]
+#[ignore = "extended: needs root, setfacl and strace"]
+fn denied_group_or_list_is_fatal_only_if_it_locks_the_owner_out() {
+    for (preparation, syscall) in [
+        ("chmod -R g-s state", "fchownat"),
+        ("setfacl -R -m u:4712:rwX state", "fsetxattr"),
+    ] {
+        let host = shared_host("4711:4711");
+        host.expect(0, preparation);
+        let strace = format!("strace -f -o /dev/null -e inject={syscall}:error=EOPNOTSUPP");
+        for command in [
+            "restore old state --force",
+            "restore old state --dry-run",
+            "recover apply plan state --dry-run",
+        ] {
+            host.run(&format!("{strace} {AS_MEMBER} {command}"))
+                .expect_exit(2)
+                .expect_in_stderr("--owner");
+        }
+        assert_eq!(host.run("find state ! -uid 4711").stdout, "");
+        host.expect(0, &format!("{strace} $SERVICE restore old state --force"));
+    }
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Rebuilds the old state in a stage: every kept file, directory and symbolic link, with its mode
-//! and its owner.
+//! Rebuilds the old state in a stage: every kept file, directory and symbolic link, with its mode,
+//! its owner and its access control lists.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -7,7 +7,7 @@ use std::{fs, io};
 use rustix::fs::{Access, access};
 
 use super::{KeptState, has_entry};
-use crate::durable::{IoError, Owner, Presence, Root, open_file_no_follow, presence};
+use crate::durable::{FileAccess, IoError, Owner, Presence, Root, open_file_no_follow, presence};
 use crate::raft::SNAPSHOTS_DIR;
 use crate::report::Progress;
 use crate::restore::Error;
@@ -36,6 +36,8 @@ pub(super) struct StagePlan {
     missing_directories: Vec<(String, Attributes)>,
     /// The files, directories and links to create, parents before their children.
     entries: Vec<PlannedEntry>,
+    /// The access of those entries that have an access control list.
+    lists: Vec<(PathBuf, FileAccess)>,
     /// Entries that did not exist in the old state.
     removals: Vec<String>,
     /// Parts of the old state that were never replaced. They stay, and are verified together with
@@ -176,6 +178,9 @@ impl StagePlan {
         for entry in self.entries.iter().rev() {
             entry.set_attributes(stage)?;
         }
+        for (path, access) in &self.lists {
+            stage.restore_lists(path.clone(), access.clone());
+        }
         for name in &self.removals {
             stage.files.remove(name)?;
         }
@@ -242,6 +247,10 @@ impl StagePlan {
         if self.is_left_out(source, &metadata, &path) {
             self.left_out.push(path.display().to_string());
             return Ok(());
+        }
+        let access = FileAccess::read(source, &metadata)?;
+        if access.has_list() {
+            self.lists.push((path.clone(), access));
         }
         if metadata.is_file() {
             let content = EntryContent::File {
