@@ -128,6 +128,7 @@ impl Subcommand {
                 "note: {reason}. Make sure that no op-conductor is using these state directories"
             ));
         }
+        self.prepare_for_ctrl_c();
 
         match self {
             Subcommand::Generate(options) => options.run().map(|()| Verdict::Passed),
@@ -159,6 +160,24 @@ impl Subcommand {
                     "build with --features gate, or use the image that docker/build.sh builds",
                 ))
             }
+        }
+    }
+
+    /// Makes a file command say what it leaves behind if it is interrupted.
+    fn prepare_for_ctrl_c(&self) {
+        if self.replaces_state() {
+            render::interruption::print_on_ctrl_c(
+                "note: the command was interrupted. If it was writing state, its files remain in a \
+                 hidden directory in the destination, until the next command writes there. Run \
+                 `verify` on the destination before you start op-conductor".to_owned());
+        } else if matches!(
+            self,
+            Subcommand::Info(_)
+                | Subcommand::Verify(_)
+                | Subcommand::Log(_)
+                | Subcommand::Backups(_)
+        ) {
+            render::interruption::report_temp_dirs_on_ctrl_c();
         }
     }
 

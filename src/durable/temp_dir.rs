@@ -5,6 +5,7 @@ use std::fs::Permissions;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::atomic_create::remove_abandoned_stages;
 use super::directory::Directory;
@@ -16,6 +17,9 @@ use super::flock::{LockKind, try_flock};
 const PREFIX: &str = "op-conductor-init~tmp-";
 /// The maximum number of attempts, if other processes remove a directory before it is locked.
 const MAX_ATTEMPTS: u32 = 100;
+
+/// The number of temporary directories that this process has.
+static DIR_COUNT: AtomicUsize = AtomicUsize::new(0);
 
 /// A temporary directory that no other user can enter, and that is removed on drop.
 #[derive(Debug)]
@@ -50,6 +54,7 @@ impl TempDir {
             if is_ours && dir.path().try_exists()? {
                 let path = dir.path().join(purpose);
                 std::fs::create_dir(&path)?;
+                DIR_COUNT.fetch_add(1, Ordering::SeqCst);
                 return Ok(TempDir {
                     path,
                     _dir: dir,
@@ -65,6 +70,17 @@ impl AsRef<Path> for TempDir {
     fn as_ref(&self) -> &Path {
         self.path()
     }
+}
+
+impl Drop for TempDir {
+    fn drop(&mut self) {
+        DIR_COUNT.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+/// Returns whether this process would leave a directory in `TMPDIR` if it were killed now.
+pub(crate) fn has_temp_dirs() -> bool {
+    DIR_COUNT.load(Ordering::SeqCst) > 0
 }
 
 /// Creates a directory in `TMPDIR`. `purpose` becomes part of its name.

@@ -28,14 +28,22 @@ pub(crate) fn with_spinner<T>(name: &'static str, work: impl FnOnce() -> T) -> T
 
 /// Hides the current bar while `write` prints to the terminal.
 pub(super) fn suspend<T>(write: impl FnOnce() -> T) -> T {
-    let current = CURRENT_BAR
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .clone();
-    match current.and_then(|bar| bar.upgrade()) {
+    match current_bar() {
         Some(bar) => bar.suspend(write),
         None => write(),
     }
+}
+
+/// Removes the current bar from the terminal for good.
+pub(super) fn clear() {
+    if let Some(bar) = current_bar() {
+        bar.finish_and_clear();
+    }
+}
+
+fn current_bar() -> Option<indicatif::ProgressBar> {
+    let current = CURRENT_BAR.lock().unwrap_or_else(PoisonError::into_inner);
+    current.as_ref()?.upgrade()
 }
 
 /// A progress bar that appears only on a terminal, and is cleared when it is dropped.

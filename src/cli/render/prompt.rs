@@ -12,8 +12,8 @@ use std::thread;
 use anyhow::anyhow;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use signal_hook::low_level::emulate_default_handler;
 
+use super::interruption;
 use super::output::notice;
 use crate::cli::failure::{Failure, Verdict};
 
@@ -90,9 +90,10 @@ fn forward_signals(sender: Sender<PromptEvent>, has_reply: Arc<AtomicBool>) -> i
         for signal in &mut signals {
             if has_reply.load(Ordering::SeqCst) || sender.send(PromptEvent::Signal(signal)).is_err()
             {
-                _ = emulate_default_handler(signal);
+                interruption::end_by_signal(signal);
             }
         }
     })?;
+    interruption::yield_to_prompt();
     Ok(())
 }

@@ -4,6 +4,8 @@ mod catalog;
 mod create;
 mod destinations;
 pub(crate) mod finding_ids;
+#[cfg(target_os = "linux")]
+mod interruption;
 mod list;
 mod passes;
 mod prune;

@@ -17,11 +17,9 @@ impl Options {
     /// Writes an archive to stdout. Returns its description, and the activity of its servers.
     pub(super) fn back_up_to_stdout(&self) -> Result<(NewBackup, StateActivity), Failure> {
         let mut stdout = open_stdout()?;
-        interruption::print_on_ctrl_c(format!(
-            "note: the backup was interrupted, so the archive is incomplete. Its files may remain \
-             in {}, and the next backup to standard output removes them",
-            std::env::temp_dir().display()
-        ));
+        interruption::print_on_ctrl_c(
+            "note: the backup was interrupted, so the archive is incomplete".to_owned(),
+        );
         let mut archive = StagedArchive::create(
             &self.state_dirs(),
             self.lock_timeout.get(),

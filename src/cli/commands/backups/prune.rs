@@ -7,6 +7,7 @@ use clap::Args;
 use crate::backup::{self, PruneReport};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::interruption;
 use crate::cli::render::json::backups::PruneOutput;
 use crate::cli::render::output::{notice, warn_even_if_quiet};
 use crate::cli::render::progress::with_spinner;
@@ -48,6 +49,13 @@ fn parse_keep_count(text: &str) -> Result<usize, &'static str> {
 
 impl PruneOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
+        if !self.dry_run {
+            interruption::print_on_ctrl_c(format!(
+                "note: pruning was interrupted. A partly deleted backup may remain in a hidden \
+                 directory in {}, which the next run removes",
+                self.backup_dir.display()
+            ));
+        }
         let pruned = with_spinner("verifying and pruning", || {
             backup::prune(&self.backup_dir, self.keep, self.dry_run)
         })?;
