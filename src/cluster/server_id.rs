@@ -73,6 +73,10 @@ pub(super) fn check_user_id(id: &str) -> Result<(), NameError> {
 /// Checks the id of a new server, which must not have special, invisible or misleading characters.
 pub(crate) fn check_new_id(id: &str) -> Result<(), NameError> {
     check_user_id(id)?;
+    // In a list with one server on each line, this is a line that was commented out.
+    if id.starts_with('#') {
+        return Err(NameError::Character { found: '#' });
+    }
 
     // In an id that is written in another script, letters that resemble ASCII are intentional.
     let uses_other_script = id

@@ -86,3 +86,22 @@ fn invalid_pairs_are_refused_with_the_responsible_flag() {
         assert!(read_file_tree(dir.path()).is_empty(), "{flags}");
     }
 }
+
+#[test]
+fn commented_line_or_placeholder_does_not_become_a_voter() {
+    let cluster = identical_servers(&block_chain(1));
+    for command in [
+        &["generate", "-o", "new", "--dry-run"][..],
+        &["recover", "plan", "."],
+    ] {
+        for id in ["#b", "# b", "${ID}"] {
+            let nodes = format!("a=a:1\n{id}=b:1\nc=c:1");
+            run_in(
+                cluster.path(),
+                &[command, &["--leader=a", "--nodes", &nodes]].concat(),
+            )
+            .expect_exit(2)
+            .expect_in_stderr("--nodes");
+        }
+    }
+}

@@ -78,7 +78,9 @@ impl MemberOptions {
         inputs: &[Input],
     ) -> Result<Members, Failure> {
         let mut servers = if let Some(nodes) = &self.nodes {
-            voters_from_flags(nodes, self.server_ids.as_deref())?
+            let voters = voters_from_flags(nodes, self.server_ids.as_deref())?;
+            check_new_ids(&voters, inputs)?;
+            voters
         } else if let Some((path, file)) = file {
             let list = self
                 .select_network(file, inputs)
@@ -124,6 +126,26 @@ fn voters_from_flags(
         Some(pairs) => voters_from_lists(&pairs.ids, &pairs.addresses),
         None => voters_from_lists(ids.unwrap_or_default(), nodes),
     }
+}
+
+/// Checks the ids that no input knows, as `--add` does.
+fn check_new_ids(servers: &[Arc<Server>], inputs: &[Input]) -> Result<(), Failure> {
+    for id in servers.iter().map(|server| &server.id) {
+        if let Err(error) = check_new_id(id)
+            && !inputs.iter().any(|input| knows_server(input, id))
+        {
+            return Err(Failure::new(anyhow!("--nodes: the id {id:?} {error}")));
+        }
+    }
+    Ok(())
+}
+
+fn knows_server(input: &Input, id: &str) -> bool {
+    input.facts.id == id
+        || input
+            .facts
+            .members()
+            .is_some_and(|members| members.server(id).is_some())
 }
 
 /// Returns a voter for each id and the address at the same position.
