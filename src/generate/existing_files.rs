@@ -113,8 +113,9 @@ pub(crate) fn find_paths_of_other_owner(root: &Path, ids: &[&str], owner: Owner)
     paths
 }
 
+/// Compares only the users, because Kubernetes' `fsGroup` changes the group at every start.
 fn has_other_owner(path: &Path, owner: Owner) -> bool {
-    fs::metadata(path).is_ok_and(|metadata| Owner::from_metadata(&metadata) != owner)
+    fs::metadata(path).is_ok_and(|metadata| Owner::from_metadata(&metadata).uid != owner.uid)
 }
 
 /// Returns whether `path` is a regular file with exactly these bytes. A file of another size is not

@@ -177,6 +177,9 @@ impl Normalizer {
             }
             InvalidValue::Remote => {
                 hints.push("if you mean a local path with this name, prefix it with ./".into());
+                if arg.get_id() == "members" && self.subcommand == "generate" {
+                    hints.push("to list the servers as ID=HOST:PORT pairs, use --nodes".into());
+                }
                 if self.is_backup_destination(arg) {
                     hints.push(upload_hint());
                 }

@@ -199,9 +199,9 @@ fn leadership_text(node: &Node) -> String {
                 "leader or candidate in term {term}. It voted for itself, but a vote is not a win."
             )
         }
-        VoteEvidence::ForOther(term) => format!(
-            "follower in term {term}. It voted for another server, but a vote is not a win."
-        ),
+        VoteEvidence::ForOther(term) => {
+            format!("follower in term {term}. It voted for another server.")
+        }
         VoteEvidence::NoVote(term) => {
             format!("not the leader of term {term}, because it has not voted in that term.")
         }
