@@ -30,6 +30,7 @@ pub(crate) mod salvage;
 mod schema;
 pub(crate) mod simulated_cluster;
 pub(crate) mod state;
+pub(crate) mod strace;
 
 pub(crate) use bolt_corruption::repair_meta_checksum;
 pub(crate) use concurrent::for_each_concurrently;

@@ -5,17 +5,16 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
 use op_conductor_init::durable;
 
 use crate::common::command::run;
 use crate::common::output::{Capture, RunOutput};
-use crate::common::program::{PROGRAM, launcher, program};
 use crate::common::state::{
     COPY_MARK, FileTree, add_snapshot, create_test_cluster, read_file_tree,
 };
+use crate::common::strace::{command_with_fault, kill_at_syscall};
 use crate::history_oracle::copy_tree;
 
 /// The system calls that change the disk. strace counts each call separately.
@@ -81,35 +80,6 @@ fn entry_names(dir: &Path) -> Vec<String> {
 fn reset_state(state: &Path, pristine: &Path) {
     fs::remove_dir_all(state).unwrap();
     copy_tree(pristine, state);
-}
-
-/// Returns a command that runs the program under strace, which injects `fault` into call number
-/// `nth` of `syscalls`.
-///
-/// The command has its own PID namespace. The program opens files of every process that it can see,
-/// which would otherwise make the count unpredictable.
-fn command_with_fault(syscalls: &str, fault: &str, nth: u32, trace_path: &Path) -> Command {
-    let mut command = launcher("unshare");
-    command
-        .args(["--pid", "--fork", "--mount-proc", "strace", "-f", "-qq"])
-        .args(["-e", &format!("trace={syscalls}")])
-        .args(["-e", &format!("inject={syscalls}:{fault}:when={nth}")])
-        .arg("-o")
-        .arg(trace_path)
-        .arg(PROGRAM);
-    command
-}
-
-/// Runs the program, and kills it at call number `nth` of `syscalls`. Returns `false` if the
-/// program finished before that call.
-fn kill_at_syscall(args: &[&str], syscalls: &str, nth: u32) -> bool {
-    let status = command_with_fault(syscalls, "signal=SIGKILL", nth, Path::new("/dev/null"))
-        .args(args)
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status()
-        .unwrap();
-    !status.success()
 }
 
 /// Runs the program, and makes call number `nth` of `syscalls` fail with `errno`. Returns `None` if
@@ -469,28 +439,6 @@ fn restore_succeeds_if_the_target_is_the_root_of_a_volume() {
         files.keys().collect::<Vec<_>>(),
         ["lost+found/", "raft-log.db", "raft-stable.db", "snapshots/"]
     );
-}
-
-#[test]
-fn restore_killed_after_any_delay_can_be_repeated() {
-    let dir = tempfile::tempdir().unwrap();
-    let state = create_test_cluster(dir.path());
-    let backup = create_backup(&state, &dir.path().join("backups"));
-    let expected_files = visible_files(&state);
-    let args = restore_args(&backup, &state);
-
-    for round in 0..20 {
-        let mut child = program().args(args).stdout(Stdio::null()).spawn().unwrap();
-        let deadline = Instant::now() + Duration::from_millis(3 * round);
-        while Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        let _ = child.kill();
-        child.wait().unwrap();
-
-        run(&args).expect_exit(0);
-        assert!(visible_files(&state) == expected_files);
-    }
 }
 
 /// Returns the inode number and the change time of `path`. They reveal a rename even if it was

@@ -40,7 +40,6 @@ DEFERRED_ORACLE_TESTS=(
 
     # The soak test and random searches.
     active_cluster_soak::
-    backup_restore_faults::restore_killed_after_any_delay_
     cluster_histories::
     late_servers::
     repair_advice::random_faults::

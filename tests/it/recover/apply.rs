@@ -2,8 +2,7 @@
 //! interrupted.
 
 use std::fs;
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
 use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
@@ -11,8 +10,8 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use super::kept_blocks::main_branch;
 use super::{LATER_TERM, NOT_PLANNED_STATE, StoppedCluster};
 use crate::common::command::run;
-use crate::common::program::program;
 use crate::common::state::{put_store_value, read_file_tree};
+use crate::common::strace::kill_at_syscall;
 
 #[test]
 fn apply_warns_about_neighbors_that_keep_their_old_state() {
@@ -120,9 +119,9 @@ fn verify_suggests_apply_for_servers_without_the_planned_state() {
     );
 }
 
-/// Whenever the command is killed, each server has either its old or its planned state, and the
-/// next invocation completes the recovery.
+/// Whenever the command is killed, the next invocation completes the recovery.
 #[test]
+#[ignore = "extended: needs root and strace"]
 fn killed_apply_is_finished_by_the_next_one() {
     let stopped = StoppedCluster::new();
     stopped.plan(&[
@@ -134,35 +133,31 @@ fn killed_apply_is_finished_by_the_next_one() {
     let state = stopped.state_dir();
     let original = stopped.path("before");
     fs::rename(state, &original).unwrap();
-    let mut killed_count = 0;
-    for step in 0..25 {
-        assert!(
-            Command::new("cp")
-                .args(["-a", &original, state])
-                .status()
-                .unwrap()
-                .success()
-        );
+    let apply = ["recover", "apply", &plan, state];
+    let mut half_replaced_count = 0;
+    for syscalls in ["/^mkdir", "/^rename", "/^unlink"] {
+        for nth in 1.. {
+            let copy = Command::new("cp").args(["-a", &original, state]).status();
+            assert!(copy.unwrap().success());
+            let was_killed = kill_at_syscall(&apply, syscalls, nth);
+            let is_old = ["a", "b", "c"].map(|id| {
+                fs::read(format!("{state}/{id}/{LOG_FILE}")).ok()
+                    == fs::read(format!("{original}/{id}/{LOG_FILE}")).ok()
+            });
+            half_replaced_count += usize::from(is_old.contains(&true) && is_old.contains(&false));
 
-        // Kill the command a little later in each round.
-        let mut command = program();
-        command.args(["recover", "apply", &plan, "--state-dir", state]);
-        let mut child = command.stdout(Stdio::null()).spawn().unwrap();
-        std::thread::sleep(Duration::from_millis(step * 4));
-        let _ = child.kill();
-        killed_count += usize::from(!child.wait().unwrap().success());
-
-        // The next invocation completes the recovery.
-        let output = run(&["recover", "apply", &plan, "--state-dir", state]);
-        assert_eq!(output.exit_code(), 0, "after {step}: {output}");
-        let output = run(&["verify", "--state-dir", state, "--expect", &plan]);
-        assert_eq!(output.exit_code(), 0, "after {step}: {output}");
-        fs::remove_dir_all(state).unwrap();
+            for args in [apply, ["verify", state, "--expect", &plan]] {
+                let output = run(&args);
+                assert_eq!(output.exit_code(), 0, "call {nth} of {syscalls}: {output}");
+            }
+            fs::remove_dir_all(state).unwrap();
+            if !was_killed {
+                break;
+            }
+            assert!(nth < 200, "the command never succeeds under strace");
+        }
     }
-    assert!(
-        killed_count > 0,
-        "no invocation was killed before it finished"
-    );
+    assert!(half_replaced_count > 0, "no kill interrupted the swap");
 }
 
 #[test]
