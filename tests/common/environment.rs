@@ -39,11 +39,11 @@ pub(crate) fn create_unreadable_file(path: &Path) {
 }
 
 /// Returns the CPU time of the current thread, which does not depend on the load of the host.
-/// Outside Linux, returns zero, because a limit on elapsed time would fail on a busy host.
 pub(crate) fn thread_cpu_time() -> Duration {
-    let schedstat = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    let first_field = schedstat.split(' ').next().unwrap_or_default();
-    Duration::from_nanos(first_field.parse().unwrap_or(0))
+    nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID
+        .now()
+        .unwrap()
+        .into()
 }
 
 /// Returns the number in the environment variable `name`, or `default` if it is not set. Longer

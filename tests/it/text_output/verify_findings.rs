@@ -180,11 +180,7 @@ fn long_lists_of_findings_and_members_are_abridged() {
     }
 
     let text = transcript(cluster.path(), &["verify --state-dir . --ignore PAY-002"]);
-    let lines: Vec<&str> = text
-        .lines()
-        .filter(|line| !line.contains("not here") && !line.contains(": Voter at"))
-        .collect();
-    assert_snapshot!(lines.join("\n"));
+    assert_snapshot!(text);
 }
 
 /// The directories of a real op-conductor hardly ever have these problems.
