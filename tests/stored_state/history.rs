@@ -295,9 +295,10 @@ impl<'a> Cluster<'a> {
                 let (_, members) = survivor.members().unwrap();
                 let head = survivor.applied_head().unwrap();
                 let dir = self.world.write_disks(&[survivor]);
-                self.world.run(&format!(
-                    "recover plan {dir} --output {dir}.json --allow RECOVER-001,RECOVER-002"
-                ));
+                self.world.run_and_accept(
+                    &format!("recover plan {dir} --output {dir}.json"),
+                    &["RECOVER-001", "RECOVER-002"],
+                );
                 let apply = format!("recover apply {dir}.json");
                 self.now = self.world.read_new_state(&apply, &members, head);
                 self.save_moment();

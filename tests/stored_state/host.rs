@@ -218,6 +218,28 @@ impl World {
         outcome
     }
 
+    /// Runs a command. If some of the checks `accepted` refuse it, runs it again with their overrides.
+    pub(super) fn run_and_accept(&mut self, arguments: &str, accepted: &[&str]) -> Outcome {
+        let outcome = self.run(arguments);
+        let flags = self.accept_refusals(&outcome, accepted);
+        if flags.is_empty() {
+            return outcome;
+        }
+        self.run(&format!("{arguments}{flags}"))
+    }
+
+    /// Counts those of the checks `accepted` that have refused a command, and returns their overrides.
+    pub(super) fn accept_refusals(&mut self, outcome: &Outcome, accepted: &[&str]) -> String {
+        let mut flags = String::new();
+        for id in outcome.refused_by() {
+            if accepted.contains(&id) {
+                self.count(format!("override: {id}"), 1);
+                flags += &format!(" --allow {id}");
+            }
+        }
+        flags
+    }
+
     /// Decides whether the next command runs through [`World::run_and_kill`].
     pub(super) fn inject_kill(&mut self, rarity: u64) -> bool {
         self.inject_if(*HAS_STRACE, "kill", rarity)

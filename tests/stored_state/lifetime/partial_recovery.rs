@@ -30,6 +30,15 @@ impl Site<'_> {
         if are_disks_lost && !self.world().tree.branch(before.head).contains(&backup_head) {
             let situation = "situation: the only input is on an abandoned branch";
             self.world().count(situation.to_owned(), 1);
+            let unguided = self.run(&format!("recover plan {} {flags}", inputs.join(" ")));
+            let names_conflict = unguided
+                .refused_by()
+                .iter()
+                .any(|id| ["RECOVER-003", "RECOVER-016"].contains(id));
+            self.check(
+                "recover: an abandoned branch is not continued silently",
+                names_conflict || planned_head(&unguided) == Some(before.head),
+            );
             flags = format!("{flags} --execution-rpc {}", clients[0].url());
         }
         let Some(plan) = self.plan_and_accept_risks(&inputs, &flags) else {

@@ -17,15 +17,6 @@ impl AcceptedPlan {
             .map(|check| check["id"].as_str().unwrap())
             .collect()
     }
-
-    /// Returns `recover apply` with `arguments`, and with the override that it must repeat.
-    fn apply_command(&self, arguments: &str) -> String {
-        let mut command = format!("recover apply {} {arguments}", self.file);
-        if self.overrides().contains(&"RECOVER-016") {
-            command += " --allow RECOVER-016";
-        }
-        command
-    }
 }
 
 impl Site<'_> {
@@ -61,7 +52,7 @@ impl Site<'_> {
     /// Applies a plan on every host.
     pub(super) fn apply(&mut self, plan: &AcceptedPlan, client_flag: &str) {
         for (dir, only) in self.hosts() {
-            let outcome = self.replace(&plan.apply_command(&format!("{dir} {only} {client_flag}")));
+            let outcome = self.run_apply(plan, &format!("{dir} {only} {client_flag}"));
             let rule = "recover: the plan can be applied on every host";
             self.check(rule, outcome.is_success());
         }
@@ -75,6 +66,17 @@ impl Site<'_> {
         client_flag: &str,
     ) -> Outcome {
         let dir = self.storage_dir(id);
-        self.replace(&plan.apply_command(&format!("{dir} --only {id} {client_flag}")))
+        self.run_apply(plan, &format!("{dir} --only {id} {client_flag}"))
+    }
+
+    /// Runs `recover apply`. After a refusal, repeats the plan's override for the clients' blocks.
+    fn run_apply(&mut self, plan: &AcceptedPlan, arguments: &str) -> Outcome {
+        let command = format!("recover apply {} {arguments}", plan.file);
+        let outcome = self.replace(&command);
+        if outcome.status != Some(1) || !plan.overrides().contains(&"RECOVER-016") {
+            return outcome;
+        }
+        self.world().count("override: RECOVER-016".to_owned(), 1);
+        self.run(&format!("{command} --allow RECOVER-016"))
     }
 }

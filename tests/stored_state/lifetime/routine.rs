@@ -88,14 +88,21 @@ impl Site<'_> {
 
     /// Replaces the directories of most servers with their salvaged state.
     pub(super) fn salvage_and_move_in(&mut self) {
-        // Exemption: `salvage` may doubt a log with a reorg, which looks like pages of another log.
-        for disk in self.now().disks[1..]
-            .iter()
-            .filter(|disk| !disk.has_reorg())
-        {
+        for disk in &self.now().disks[1..] {
             let dir = self.server_dir(&disk.id);
             let output = self.world().host.new_name("salvaged");
-            let outcome = self.replace(&format!("salvage {dir} --output-dir {output}"));
+            let command = format!("salvage {dir} --output-dir {output}");
+            // Exemption: `salvage` may doubt a log with a reorg, which looks like pages of another log.
+            if disk.has_reorg() {
+                let is_doubted = self.run(&command).status == Some(1);
+                let salvaged = self.world().host.path(&output).join(&disk.id);
+                self.check(
+                    "salvage: a log with a reorg is kept or doubted",
+                    is_doubted || disk.is_salvaged_in(&salvaged),
+                );
+                continue;
+            }
+            let outcome = self.replace(&command);
             let is_kept = disk.is_salvaged_in(&self.world().host.path(&output).join(&disk.id));
             if self.check(
                 "salvage: intact state is kept",

@@ -121,8 +121,10 @@ fn prepare_operation(world: &mut World, dir: &str, present: &Moment) -> Option<S
             let backup = world.back_up(std::slice::from_ref(leader))?;
             let server_dir = format!("{dir}/{}", leader.id);
             world.maybe_link_server(&server_dir);
-            let allowed = overrides_for_one_server(world, present, leader).join(",");
-            format!("restore {backup} {server_dir} --force --allow {allowed} {discard}")
+            let command = format!("restore {backup} {server_dir} --force {discard}");
+            let preview = world.run(&format!("{command} --dry-run"));
+            let accepted = overrides_for_one_server(world, present, leader);
+            command + &world.accept_refusals(&preview, &accepted)
         }
         Operation::Recover => {
             world.run(&format!("recover plan {dir} --output plan.json"));
@@ -131,7 +133,7 @@ fn prepare_operation(world: &mut World, dir: &str, present: &Moment) -> Option<S
     })
 }
 
-/// Returns the checks that refuse to restore only `server`, although it has the most advanced log.
+/// Returns the checks that may refuse to restore only `server`, although it has the most advanced log.
 fn overrides_for_one_server(world: &World, present: &Moment, server: &Disk) -> Vec<&'static str> {
     let mut overrides = vec!["GUARD-005"];
     // Exemption: a server that missed an election looks like one that has lost its vote in it.

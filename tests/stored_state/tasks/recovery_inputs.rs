@@ -121,7 +121,7 @@ impl Input {
 fn restore_copy(world: &mut World, disk: &Disk) -> Option<String> {
     let backup = world.back_up(slice::from_ref(disk))?;
     let dir = world.host.new_name("restored");
-    let outcome = world.run(&format!("restore {backup} {dir} --force --allow GUARD-005"));
+    let outcome = world.run_and_accept(&format!("restore {backup} {dir} --force"), &["GUARD-005"]);
     outcome.is_success().then(|| format!("{dir}/{}", disk.id))
 }
 

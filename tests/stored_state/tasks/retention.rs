@@ -207,8 +207,8 @@ fn restore_latest(world: &mut World, mut backups: Vec<Backup>) {
         world.host.make_unreadable(&backup.path());
     }
 
-    let command = "restore all restored --force --allow GUARD-005";
-    let mut restore = world.run(command);
+    let command = "restore all restored --force";
+    let mut restore = world.run_and_accept(command, &["GUARD-005"]);
     if !has_unreadable_backup && is_refused_for_two_clusters(&restore, &backups) {
         // Exemption: a refusal is accepted, because nothing in the backups of two clusters says
         // which one is wanted. The hint says to move the other cluster's backups away.
@@ -217,7 +217,7 @@ fn restore_latest(world: &mut World, mut backups: Vec<Backup>) {
             fs::rename(host.path(&foreign.path()), host.path(&foreign.name)).unwrap();
         }
         backups.retain(|backup| !backup.is_foreign());
-        restore = world.run(command);
+        restore = world.run_and_accept(command, &["GUARD-005"]);
     }
     let restored_path = text(&restore.json["plan"]["backup"]);
     let restored = backups
