@@ -8,7 +8,7 @@
 spec:
   inputs:
     image:
-      description: The CI image of op-conductor-init, which is published with each release
+      description: The CI image of op-conductor-init, which the release workflow builds in your copy of the repository
     state-dir:
       description: State to test, either a directory with one subdirectory per server or a backup
       default: ""

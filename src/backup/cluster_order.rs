@@ -1,6 +1,9 @@
 //! Orders the clusters in a directory of backups by their state.
 //!
-//! Dates alone cannot do that, because the timer of a retired host keeps backing up frozen state.
+//! Dates alone cannot do that, because the timer of a retired host keeps backing up frozen state. The
+//! later cluster has the unsafe head with the later timestamp or, if the heads are equal, the higher
+//! term. A cluster that was rebuilt with `generate` therefore looks older than the retired one until
+//! a backup has one of its new blocks.
 
 use std::cmp::Reverse;
 

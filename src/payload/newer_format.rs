@@ -3,6 +3,17 @@
 //! A hard fork changes every block from its activation on, whereas corruption hits single blocks.
 //! Only the blocks after the last valid one can therefore have a newer format. Corruption inside
 //! those blocks, or directly before them, cannot be detected.
+//!
+//! A block counts as newer if no valid block follows it, except through a reorg to a block before
+//! the fork, and if one of these conditions holds:
+//!
+//! - Its fixed-size part is longer than that of V4, and not longer than that of its child. The
+//!   offsets of the other fields agree with that length, and its hash does not fit the layout of V4.
+//! - At least [`MIN_HARD_FORK_BLOCKS`] blocks fail the hash check, and each is the child of the one
+//!   before.
+//!
+//! A snapshot's block is checked against its server's log. A last block whose length and content are
+//! both corrupt can pass as newer until the next block arrives.
 
 use super::{EnvelopeError, HashMatch, Head};
 use crate::report::{Finding, FindingId};

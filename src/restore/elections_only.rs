@@ -5,6 +5,10 @@
 //! barriers carry no data. If every member goes back at once, the cluster is as if those elections
 //! had never been held. That includes the nonvoters, which would otherwise keep entries that a new
 //! leader of the same term writes differently. The blocks are left to the final check.
+//!
+//! An unused copy of a server counts as that server. If a host has the generated directories of all
+//! members but runs only one, a restore there can therefore discard that server's term and vote
+//! while the others run elsewhere. It still cannot discard a block.
 
 use std::collections::BTreeSet;
 

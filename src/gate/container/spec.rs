@@ -140,7 +140,7 @@ fn publish_rpc_port(host_config: &mut HostConfig) {
 /// While a container is stopped, its name does not resolve on the network. An external name server
 /// would resolve that name to the real server, which must never be contacted. So lookups go to a
 /// loopback address at which no name server listens. Podman forwards them from the host, whose own
-/// name server may be on 127.0.0.1.
+/// name server may be on 127.0.0.1. A name server on the wildcard address still answers them.
 fn disable_external_dns(host_config: &mut HostConfig) {
     const UNUSED_ADDRESS: &str = "127.0.0.254";
 

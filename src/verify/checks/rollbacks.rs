@@ -1,5 +1,9 @@
 //! Reports the rollbacks that [`crate::verify::majority`] detects, and entries at the end of a log
 //! that fewer than a quorum have.
+//!
+//! Servers that were restored from one backup of running servers may lag without an error. That also
+//! excuses a running server which really was rolled back before the backup. A further copy of the
+//! restored state does not record that origin, so its lag is reported as a rollback again.
 
 use super::wording::servers_with_verb;
 use crate::raft::{Configuration, Index};
