@@ -74,6 +74,10 @@ fn improve_suggestions(error: &mut clap::Error, argv: &Argv<'_>) {
     if error.kind() == ErrorKind::InvalidSubcommand {
         tip = tip.or_else(|| suggestions::nested_subcommands_tip(argv));
     }
+    // `--node` is an alias of `--only`, but is easily taken for the singular of `--nodes`.
+    if argv.flag("--nodes").is_some() && argv.values_of("--only").len() > 1 {
+        tip = Some("to list the servers, use --nodes ID=HOST:PORT,ID=HOST:PORT,...".to_owned());
+    }
     if let Some(tip) = tip {
         error.remove(ContextKind::SuggestedArg);
         error.insert(

@@ -105,3 +105,15 @@ fn commented_line_or_placeholder_does_not_become_a_voter() {
         }
     }
 }
+
+#[test]
+fn pairs_in_another_flag_lead_to_nodes() {
+    for flags in [
+        "--node a=a:1 --node b=b:1",
+        "--members a=a.example:1,b=b.example:1",
+    ] {
+        run_line(temp_dir().path(), &format!("generate --leader a {flags}"))
+            .expect_exit(2)
+            .expect_in_stderr("use --nodes");
+    }
+}
