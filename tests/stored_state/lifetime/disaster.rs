@@ -156,7 +156,7 @@ impl Site<'_> {
 
     /// Returns whether `server` ends in an acknowledged block that a reorg has replaced, and an
     /// up-to-date peer has compacted its log beyond the last entry of `server`.
-    fn has_missed_compacted_reorg(&self, server: &Disk, moment: &Moment) -> bool {
+    pub(super) fn has_missed_compacted_reorg(&self, server: &Disk, moment: &Moment) -> bool {
         let branch = self.cluster.world.tree.branch(moment.head);
         let is_replaced = server.head().is_some_and(|head| {
             self.cluster.acknowledged.contains(&head) && !branch.contains(&head)

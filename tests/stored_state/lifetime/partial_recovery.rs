@@ -81,6 +81,7 @@ impl Site<'_> {
     /// Applies a plan from some of the hosts until another host refuses it. The operator then plans
     /// again from the state of every host, as the hint says.
     pub(super) fn plan_again_after_partial_apply(&mut self) {
+        let backed_up = self.now();
         let backup = self.back_up_and_continue();
         let before = self.now();
         let (_clients, mut client_flag) = self.start_clients(Some(before.head));
@@ -121,7 +122,9 @@ impl Site<'_> {
         if self.world().inject("collect files", 2) {
             inputs = inputs.iter().map(|dir| self.collect(dir)).collect();
         }
+        let mut input_disks = before.disks.clone();
         if self.world().inject("backup in the second plan", 2) {
+            input_disks.extend(backed_up.disks);
             inputs.push(backup);
         }
         let Some(second) = self.plan_and_accept_risks(&inputs, &flags) else {
@@ -137,6 +140,17 @@ impl Site<'_> {
             if !is_one_branch {
                 overrides.retain(|id| *id != "RECOVER-003");
                 let situation = "situation: a half-applied plan is on another branch";
+                self.world().count(situation.to_owned(), 1);
+            }
+            // Exemption: as in a disaster, no input shows that a compacted reorg has replaced the
+            // committed blocks of a server that missed it.
+            if overrides == ["RECOVER-003"]
+                && input_disks
+                    .iter()
+                    .any(|disk| self.has_missed_compacted_reorg(disk, &before))
+            {
+                overrides.clear();
+                let situation = "situation: a server has missed a compacted reorg";
                 self.world().count(situation.to_owned(), 1);
             }
             let rule = "recover: an intact quorum beside a half-applied plan needs no --allow";
