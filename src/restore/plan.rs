@@ -11,7 +11,7 @@ use crate::payload::Head;
 use crate::raft::{META_FILE, STATE_FILE};
 use crate::report::{Finding, FindingId, lossy_path};
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::{ReplacementTargets, Stage, StateDir};
+use crate::state::{ReplacementTargets, Stage, StateDir, Validity};
 
 /// The safety checks which report that a restore could lose data.
 const DATA_LOSS_CHECKS: [FindingId; 5] = [
@@ -100,9 +100,24 @@ impl RestorePlan {
 
     /// Returns whether the restore is refused only because servers whose state was read would go back.
     pub(super) fn is_refused_only_for_rollback(&self) -> bool {
-        let mut refusals = self.refused_by.iter();
+        let mut refusals = self.refused_by.clone();
+        if self.is_invalid_only_for_reorg() {
+            refusals.retain(|id| *id != FindingId::RestoreBackupInvalid.code());
+        }
         !self.is_refused_by(FindingId::RestoreCurrentStateUnreadable)
-            && refusals.all(|id| DATA_LOSS_CHECKS.iter().any(|check| check.code() == *id))
+            && refusals
+                .iter()
+                .all(|id| DATA_LOSS_CHECKS.iter().any(|check| check.code() == *id))
+    }
+
+    /// Returns whether GUARD-007 objects only to a log that ends during a reorg, as that of a lagging
+    /// server can. That check has further findings if an undo point was modified.
+    fn is_invalid_only_for_reorg(&self) -> bool {
+        let mut errors: Vec<&Finding> = Validity::new(&self.findings).restore_blockers().collect();
+        let has_reorg = errors.iter().any(|error| error.is(FindingId::ChainReorged));
+        errors
+            .retain(|error| !error.is(FindingId::ChainReorged) && !error.is_any(&DATA_LOSS_CHECKS));
+        has_reorg && matches!(errors[..], [only] if only.is(FindingId::RestoreBackupInvalid))
     }
 
     /// Returns the highest unsafe head that any server has after the restore.
