@@ -63,12 +63,24 @@ impl Site<'_> {
     fn check_metrics(&mut self) {
         let now = self.now();
         let metrics = self.world().run_for_metrics("backups list backups");
-        let watched: BTreeSet<&str> = metrics
+        let mut watched: BTreeSet<&str> = metrics
             .lines()
             .filter(|line| line.starts_with("op_conductor_init_latest_backup_timestamp_seconds{"))
             .filter_map(|line| line.split("server=\"").nth(1)?.split('"').next())
             .collect();
         let members: BTreeSet<&str> = now.disks.iter().map(|disk| &*disk.id).collect();
+        // Exemption: backups from before a change of all addresses look like those of another
+        // cluster, whose servers stay in the metrics until the operator moves those backups away.
+        for (_, earlier) in &self.backups {
+            if earlier.members.servers.iter().all(|old| {
+                now.members
+                    .servers
+                    .iter()
+                    .all(|new| new.address != old.address)
+            }) {
+                watched.retain(|id| members.contains(id) || earlier.members.server(id).is_none());
+            }
+        }
         // Exemption: a removed server may stay while the latest backup is behind an earlier one,
         // because that backup may be of a server which has missed a change of the members.
         let is_most_advanced = (self.backups.iter())
