@@ -11,6 +11,7 @@ mod discovery;
 mod fake_proc;
 mod file_probe;
 mod moved_stores;
+mod name_follower;
 mod open_stores;
 mod own_address;
 mod processes;
@@ -32,6 +33,7 @@ pub(crate) use file_probe::{
     FileError, free_space_with_timeout, list_directory_with_timeout, read_file_with_timeout,
     run_hidden_subcommand,
 };
+pub(crate) use name_follower::{NameFollower, SYSTEM_LOOKUP_TIMEOUT};
 pub(crate) use open_stores::StoreUser;
 pub(crate) use own_address::is_own_address;
 pub(crate) use processes::{Freeze, Processes};

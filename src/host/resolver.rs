@@ -37,7 +37,7 @@ pub(crate) enum LookupError {
 }
 
 /// The addresses of a host, of which there is at least one.
-type LookupResult = Result<Vec<IpAddr>, LookupError>;
+pub(super) type LookupResult = Result<Vec<IpAddr>, LookupError>;
 
 /// A caching resolver that is configured by `/etc/hosts` and `/etc/resolv.conf`.
 #[derive(Debug, Default)]

@@ -92,3 +92,4 @@ mod verdicts;
 mod verify;
 #[cfg(target_os = "linux")]
 mod watcher_checks;
+mod watcher_names;

@@ -5,21 +5,21 @@ pub(super) mod tests;
 
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde_json::Value;
 
 use super::Obstacle;
+use crate::host::NameFollower;
 use crate::payload::Hash;
 use crate::rpc::responses::{BlockInfo, ExecutionBlock, RollupConfig, SyncProgress, SyncStatus};
 use crate::rpc::{
     BatchResponse, CallError, Query, ReplayCallError, ReplayClient, RpcAddress, StatusClient,
 };
 use crate::status::observation::NoResponse;
-use crate::status::observe::NetworkView;
 
-/// Timeout for a name lookup, and for a request that changes nothing.
+/// Timeout for the first lookup of a name, and for a request that changes nothing.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 const HTTP_CONTENT_TOO_LARGE: u16 = 413;
 
@@ -33,11 +33,10 @@ pub(crate) struct Node {
 #[derive(Debug)]
 struct Program {
     address: RpcAddress,
-    /// The root of the file system whose settings resolve the host name, if it is not this one.
-    root: Option<PathBuf>,
-    /// The addresses of the host. They are looked up again after a failure, because a restarted
-    /// container can have a new one.
-    ips: Mutex<Vec<IpAddr>>,
+    names: Arc<NameFollower>,
+    /// The addresses of the last request, if it has succeeded. They are used if the name has none,
+    /// because Kubernetes removes the name of a pod that runs but is not ready.
+    working_ips: Mutex<Vec<IpAddr>>,
 }
 
 /// The responses of the op-node.
@@ -53,9 +52,10 @@ pub(super) struct OpNodeState {
 impl Node {
     /// Creates a node whose host names are resolved as in the file system at `root`, if it is given.
     pub(crate) fn new(op_node: RpcAddress, client: RpcAddress, root: Option<PathBuf>) -> Node {
+        let names = root.map_or_else(NameFollower::system, NameFollower::from_root);
         Node {
-            op_node: Program::new(op_node, root.clone()),
-            client: Program::new(client, root),
+            op_node: Program::new(op_node, Arc::clone(&names)),
+            client: Program::new(client, names),
         }
     }
 
@@ -182,11 +182,11 @@ fn call_obstacle(error: ReplayCallError) -> Obstacle {
 }
 
 impl Program {
-    fn new(address: RpcAddress, root: Option<PathBuf>) -> Program {
+    fn new(address: RpcAddress, names: Arc<NameFollower>) -> Program {
         Program {
             address,
-            root,
-            ips: Mutex::default(),
+            names,
+            working_ips: Mutex::default(),
         }
     }
 
@@ -199,21 +199,20 @@ impl Program {
         &self,
         request: impl FnOnce(&RpcAddress, &[IpAddr]) -> Result<T, E>,
     ) -> Result<T, E> {
+        let mut ips = self.names.resolve(&self.address.host, QUERY_TIMEOUT);
+        if ips.is_empty() {
+            ips.clone_from(&self.lock_working_ips());
+        }
         // The lock is not held during a request, which would make the watcher's threads wait for
         // each other.
-        let mut ips = self.lock_ips().clone();
-        if ips.is_empty() {
-            let network = match &self.root {
-                Some(root) => NetworkView::from_root(root, QUERY_TIMEOUT),
-                None => NetworkView::from_system(QUERY_TIMEOUT),
-            };
-            ips = network.resolve(&self.address.host);
-            self.lock_ips().clone_from(&ips);
-        }
-        request(&self.address, &ips).inspect_err(|_| self.lock_ips().clear())
+        let result = request(&self.address, &ips);
+        *self.lock_working_ips() = if result.is_ok() { ips } else { Vec::new() };
+        result
     }
 
-    fn lock_ips(&self) -> MutexGuard<'_, Vec<IpAddr>> {
-        self.ips.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_working_ips(&self) -> MutexGuard<'_, Vec<IpAddr>> {
+        self.working_ips
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::sync::Arc;
 
 use serde_json::json;
 use tempfile::TempDir;

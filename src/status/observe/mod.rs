@@ -38,7 +38,6 @@ pub(crate) use durability::{
 };
 pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_local};
 pub(crate) use local_server::run_beside;
-pub(crate) use network::NetworkView;
 pub(crate) use refusal::{CONTROL_QUERIES, RefusalTest};
 pub(crate) use rehearsal::Rehearsal;
 pub(crate) use remote::is_of_other_cluster;

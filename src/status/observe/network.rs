@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::responses::{CONDUCTOR_QUERIES, decode_conductor};
-use crate::host::{NameResolver, is_own_address};
+use crate::host::{NameFollower, NameResolver, is_own_address};
 use crate::raft::Server;
 use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient, resolve_with_system};
 use crate::status::observation::{ConductorObservation, NoResponse, PortState};
@@ -18,6 +18,7 @@ use crate::status::observation::{ConductorObservation, NoResponse, PortState};
 pub(crate) enum NetworkView {
     /// Names are resolved by the system's resolver.
     System {
+        lookup: fn(&str, Duration) -> Vec<IpAddr>,
         timeout: Duration,
         cache: Mutex<BTreeMap<String, Vec<IpAddr>>>,
     },
@@ -28,6 +29,17 @@ pub(crate) enum NetworkView {
 impl NetworkView {
     pub(crate) fn from_system(timeout: Duration) -> NetworkView {
         NetworkView::System {
+            lookup: resolve_with_system,
+            timeout,
+            cache: Mutex::default(),
+        }
+    }
+
+    /// Returns the system's network with the addresses that this process has last found, so that an
+    /// outage of DNS does not hide the cluster from the watcher.
+    pub(super) fn from_followed_names(timeout: Duration) -> NetworkView {
+        NetworkView::System {
+            lookup: |host, timeout| NameFollower::system().resolve(host, timeout),
             timeout,
             cache: Mutex::default(),
         }
@@ -42,11 +54,15 @@ impl NetworkView {
     pub(crate) fn resolve(&self, host: &str) -> Vec<IpAddr> {
         match self {
             NetworkView::Conductor(resolver) => resolver.lookup(host).unwrap_or_default(),
-            NetworkView::System { timeout, cache } => {
+            NetworkView::System {
+                lookup,
+                timeout,
+                cache,
+            } => {
                 if let Some(cached) = lock(cache).get(host) {
                     return cached.clone();
                 }
-                let ips = resolve_with_system(host, *timeout);
+                let ips = lookup(host, *timeout);
                 lock(cache).insert(host.to_owned(), ips.clone());
                 ips
             }

@@ -1,7 +1,5 @@
 //! Observes a cluster through the URLs that the user names.
 
-use std::time::Duration;
-
 use super::StatusTimeouts;
 use super::local_host::merge_duplicates;
 use super::local_server::{LocalConductor, run_beside};
@@ -11,7 +9,7 @@ use super::sampler::Sampler;
 use super::target::RpcTarget;
 use super::watch::{CheckRequest, watch_status};
 use crate::host::threads::map_concurrently;
-use crate::host::{ConductorProcess, StartupStage};
+use crate::host::{ConductorProcess, SYSTEM_LOOKUP_TIMEOUT, StartupStage};
 use crate::status::observation::{Observations, Vantage};
 
 /// Observes the cluster of the op-conductors that the user named.
@@ -27,6 +25,7 @@ pub(super) fn observe_targets(
     request: CheckRequest<'_>,
 ) -> Observations {
     with_target_sampler(
+        &system_network(timeouts),
         targets,
         local_conductors,
         own_netns_id,
@@ -44,20 +43,20 @@ pub(super) fn observe_targets(
 /// server is queried at the addresses in its own flags, and its files are read too. Local
 /// op-conductors that match no target are left out.
 pub(super) fn with_target_sampler<T>(
+    network: &NetworkView,
     targets: &[RpcTarget],
     local_conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
     timeouts: StatusTimeouts,
     observe: impl FnOnce(Sampler<'_>) -> T,
 ) -> T {
-    let network = system_network(timeouts);
-    let mut targets = distinct_targets(targets, &network);
+    let mut targets = distinct_targets(targets, network);
     let inspected = map_concurrently(local_conductors, |process| {
         let mut local = run_beside(process, own_netns_id, || {
             LocalConductor::inspect(process, timeouts)
         })
         .ok()?;
-        find_target(&local, &targets, own_netns_id, &network)?;
+        find_target(&local, &targets, own_netns_id, network)?;
         local.check_state(timeouts);
         Some(local)
     });
@@ -66,7 +65,7 @@ pub(super) fn with_target_sampler<T>(
     let mut vantage = Vantage::Remote;
     let mut members = Vec::new();
     for local in &locals {
-        let Some(index) = find_target(local, &targets, own_netns_id, &network) else {
+        let Some(index) = find_target(local, &targets, own_netns_id, network) else {
             continue;
         };
         let own = local.target(own_netns_id);
@@ -81,12 +80,11 @@ pub(super) fn with_target_sampler<T>(
     }
 
     let roster = Roster::new(members, targets);
-    observe(Sampler::new(&network, roster, locals, vantage, timeouts))
+    observe(Sampler::new(network, roster, locals, vantage, timeouts))
 }
 
 pub(super) fn system_network(timeouts: StatusTimeouts) -> NetworkView {
-    // By default, the system repeats a lost DNS query after 5 s, and waits as long again.
-    NetworkView::from_system(timeouts.remote_request.max(Duration::from_secs(10)))
+    NetworkView::from_system(timeouts.remote_request.max(SYSTEM_LOOKUP_TIMEOUT))
 }
 
 /// Returns whether the local `process` is seen to belong to another cluster than that of `targets`.
@@ -220,6 +218,7 @@ pub(super) fn distinct_targets(targets: &[RpcTarget], network: &NetworkView) -> 
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
 
     use super::*;
     use crate::status::tests::builder::listening_process;

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use super::StatusTimeouts;
 use super::local_server::LocalConductor;
+use super::network::NetworkView;
 use super::remote::with_target_sampler;
 use super::roster::Roster;
 use super::sampler::{BlockLookup, Sampler};
 use super::target::RpcTarget;
 use super::watch::SAMPLE_INTERVAL;
-use crate::host::ConductorProcess;
 use crate::host::threads::map_concurrently;
+use crate::host::{ConductorProcess, SYSTEM_LOOKUP_TIMEOUT};
 use crate::payload::{Hash, Head};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{BlockRef, Identity, Observations, ServerObservation, Vantage};
@@ -101,7 +102,10 @@ pub(super) fn with_sampler(
             ))
         }
         ClusterAccess::Named(targets) if targets.is_empty() => Survey::default(),
-        ClusterAccess::Named(targets) => with_target_sampler(targets, &[], None, timeouts, survey),
+        ClusterAccess::Named(targets) => {
+            let network = NetworkView::from_followed_names(SYSTEM_LOOKUP_TIMEOUT);
+            with_target_sampler(&network, targets, &[], None, timeouts, survey)
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::remote::{observe_targets, with_target_sampler};
+use super::remote::{observe_targets, system_network, with_target_sampler};
 use super::{CheckRequest, RpcTarget, StatusTimeouts};
 use crate::host::ConductorProcess;
 use crate::http_server::{ErrorObject, Response, serve};
@@ -71,14 +71,22 @@ fn local_process(mock: &MockCluster, server: usize, flags: &str) -> ConductorPro
 /// Takes one sample of an advancing chain, on the host of `processes`.
 fn sample(targets: &[RpcTarget], processes: &[ConductorProcess]) -> Cluster {
     let timeouts = StatusTimeouts::from_request_timeout(LONG_TIMEOUT);
-    let observations = with_target_sampler(targets, processes, None, timeouts, |mut sampler| {
-        loop {
-            let sample = sampler.sample();
-            if !sample.has_open_requests {
-                return sample.observations;
+    let network = system_network(timeouts);
+    let observations = with_target_sampler(
+        &network,
+        targets,
+        processes,
+        None,
+        timeouts,
+        |mut sampler| {
+            loop {
+                let sample = sampler.sample();
+                if !sample.has_open_requests {
+                    return sample.observations;
+                }
             }
-        }
-    });
+        },
+    );
     Cluster(observations).progress(ChainProgress::Advancing)
 }
 

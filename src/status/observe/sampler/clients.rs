@@ -318,8 +318,9 @@ mod tests {
     use crate::http_server::{Response, serve};
     use crate::raft::Suffrage;
     use crate::status::observation::Vantage;
+    use crate::status::observe::StatusTimeouts;
+    use crate::status::observe::network::NetworkView;
     use crate::status::observe::roster::Roster;
-    use crate::status::observe::{NetworkView, StatusTimeouts};
     use crate::status::tests::builder::{Cluster, HEAD, block};
 
     /// A timeout that a busy machine does not reach.
