@@ -8,6 +8,7 @@ readonly USAGE="Usage: run.sh [OPTION]... SUBCOMMAND [ARGUMENT]...
   --writable       Mount the claim with write access
   --upload FILE    Copy this local file into the working directory of the pod. Repeatable
   --download NAME  If the subcommand succeeds, copy this file from there to the current directory
+  --try-images     First run the other images of the StatefulSet. The subcommand is then optional
 
 The pod uses the image and the user of the init container 'state' in the StatefulSet \$STATEFULSET (default: op-conductor).
 If the script itself fails, the exit status is 2."
@@ -19,6 +20,7 @@ claim=
 read_only=true
 uploads=()
 download=
+tries_images=false
 pod=
 
 fail() {
@@ -59,6 +61,7 @@ substitute() {
 render() {
     text=$(grep -v '^ *#' "$tools_dir/$1")
     substitute IMAGE "$image"
+    substitute CONDUCTOR_IMAGE "$conductor_image"
     substitute SHELL_IMAGE "${shell_image:-busybox:1.37.0-musl}"
     substitute SECURITY_CONTEXT "$security_context"
     substitute POD_SECURITY_CONTEXT "$pod_security_context"
@@ -74,6 +77,7 @@ read_statefulset() {
     image=$(template_field 'initContainers[?(@.name=="state")].image')
     [ -n "$image" ] || fail "the StatefulSet $statefulset has no init container named state"
     security_context=$(template_field 'initContainers[?(@.name=="state")].securityContext')
+    conductor_image=$(template_field 'containers[?(@.name=="op-conductor")].image')
     shell_image=$(template_field 'containers[?(@.name=="readiness")].image')
     pod_security_context=$(template_field securityContext)
     image_pull_secrets=$(template_field imagePullSecrets)
@@ -105,6 +109,10 @@ create_pod() {
         render transfer-patch.yaml
         manifest=$(kubectl patch --local --filename - --patch "$text" --output yaml <<<"$manifest")
     fi
+    if $tries_images; then
+        render images-patch.yaml
+        manifest=$(kubectl patch --local --filename - --patch "$text" --output yaml <<<"$manifest")
+    fi
     pod=$(kubectl create --filename - --output 'jsonpath={.metadata.name}' <<<"$manifest")
 }
 
@@ -131,7 +139,7 @@ upload_files() {
         kubectl cp --container upload --no-preserve "$file" "$pod:/work/$(basename "$file")"
     done
     # The container exits as soon as the file exists, which can end the command with an error.
-    kubectl exec "$pod" --container upload -- touch /work/.uploaded || true
+    kubectl exec "$pod" --container upload -- touch /work/.uploaded 2>/dev/null || true
 }
 
 # Prints the log until op-conductor-init exits, and sets the variable `exit_status`.
@@ -167,12 +175,16 @@ while [ $# -gt 0 ]; do
     --upload) uploads+=("$2") && shift ;;
     --download) download=$2 && shift ;;
     --writable) read_only=false ;;
+    --try-images) tries_images=true ;;
     --help) echo "$USAGE" && exit ;;
     -*) fail "unknown option $1"$'\n\n'"$USAGE" ;;
     *) break ;;
     esac
     shift
 done
+if $tries_images && [ $# -eq 0 ]; then
+    set -- --version
+fi
 [ $# -gt 0 ] || fail "a subcommand is required"$'\n\n'"$USAGE"
 [ ! -e "$download" ] || fail "$download already exists"
 arguments=$(yaml_list "$@")
