@@ -8,6 +8,14 @@ resources:
   - first-start.yaml
   - backup.yaml
   - watcher-check.yaml
+# The guide says when to enable each of these components.
+components:
+  # - placement
+  # - metrics
+  # - migration
+configMapGenerator:
+  # The name is fixed, so that running pods see a changed file.
+  - { name: op-conductor-members, files: [config.toml], options: { disableNameSuffixHash: true } }
 labels:
   - pairs: { app.kubernetes.io/part-of: op-conductor }
 images:

@@ -19,6 +19,8 @@ spec:
       # op-conductor would mistake the environment variables that Kubernetes sets for services for its own settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
+      # `status` finds the flags and the files of op-conductor through its process, as it does on a host.
+      shareProcessNamespace: true
       # The init container and op-conductor must run as the same user, because only the owner of the databases can read them.
       securityContext:
         runAsNonRoot: true
@@ -182,14 +184,22 @@ spec:
             - { name: OP_CONDUCTOR_INIT_REPLAY_NODE_RPC, value: "http://op-node-$(POD_INDEX).op-node:8545" }
             - { name: OP_CONDUCTOR_INIT_REPLAY_EXECUTION_RPC, value: "http://op-reth-$(POD_INDEX).op-reth:8545" }
             - { name: OP_CONDUCTOR_INIT_REPLAY_CONDUCTOR_RPC, value: "http://127.0.0.1:8547" }
+            # These settings are for `status`, which the guide runs in this container.
+            - { name: OP_CONDUCTOR_INIT_STATUS_MEMBERS, value: /members/config.toml }
+            - { name: OP_CONDUCTOR_INIT_STATUS_SAVED_BLOCKS, value: /data-replay }
+            - { name: TMPDIR, value: /dev/shm }
           volumeMounts:
             - { name: data, mountPath: /data, readOnly: true }
             # The saved blocks share the server's volume, because a claim cannot be added to an existing StatefulSet.
             - { name: data, mountPath: /data-replay, subPath: .replay }
+            - { name: members, mountPath: /members, readOnly: true }
       volumes:
         # Contains rollup.json, and head.json for the first start. docs/guides/kubernetes.md explains how to create them.
         - name: chain
           configMap: { name: op-conductor-chain }
+        # Contains config.toml. op-conductor does not need that file, so the pod also starts without it.
+        - name: members
+          configMap: { name: op-conductor-members, optional: true }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -11,13 +11,13 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 import images
 import paths
-from kube import Unavailable, create, expect, get_pod, kubectl, pod_address, rpc, rpc_at, wait_until
+from kube import Unavailable, create, expect, get_pod, kubectl, pod_address, rpc, rpc_at, volume_dir, wait_until
 
 PORT = 8545
 BLOCK_TIME_SECONDS = 2
@@ -27,6 +27,9 @@ OP_NODES = [f"op-node-{index}" for index in range(3)]
 CLIENTS = [f"op-reth-{index}" for index in range(3)]
 GENESIS_TEMPLATES = paths.REPOSITORY / "oracle/stack"
 ROLLUP_CONFIG = paths.STATE / "rollup.json"
+SIGNING_KEY = "ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"
+# If the volume of an op-node has this file, the op-node signs with the key in it.
+SIGNING_KEY_FILE = "signing-key"
 
 GETH = (
     "op-geth --datadir=/data --state.scheme=hash --gcmode=archive --cache=32 --history.logs.disable --ipcdisable"
@@ -46,7 +49,7 @@ OP_NODE_SCRIPT = (
     " --rpc.addr=0.0.0.0 --rpc.port=8545 --rpc.enable-admin"
     " --sequencer.enabled --sequencer.stopped --sequencer.l1-confs=0 --verifier.l1-confs=0"
     " --p2p.no-discovery --p2p.peerstore.path=memory --p2p.discovery.path=memory"
-    " --p2p.sequencer.key=ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"
+    f" --p2p.sequencer.key=`cat {SIGNING_KEY_FILE} 2>/dev/null || echo {SIGNING_KEY}`"
     # Without a boot node, op-node would look up the names of the public ones.
     " --p2p.bootnodes=enode://25c99a6354c683cfcadd25d33495571c2f392afaf8313bae5bdc17cb22bbc06d"
     "c30b0b824ba84054b775c010f2388b2f2b2a59ff5e160282de82ecf5491999bf@127.0.0.1:9"
@@ -118,6 +121,26 @@ def try_connect_op_nodes() -> bool:
         identity = rpc(peer, PORT, "opp2p_self")["peerID"]
         rpc(node, PORT, "opp2p_connectPeer", f"/ip4/{pod_address(peer)}/tcp/9222/p2p/{identity}")
     return True
+
+
+@contextmanager
+def reconnecting_peers() -> Iterator[None]:
+    """Connects restarted op-nodes and clients to their peers, for the duration of a `with` block."""
+    stop = threading.Event()
+    thread = threading.Thread(target=reconnect_until, args=[stop])
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+def reconnect_until(stop: threading.Event) -> None:
+    while not stop.wait(3):
+        with suppress(Unavailable):
+            connect_clients()
+            try_connect_op_nodes()
 
 
 @contextmanager
@@ -193,7 +216,7 @@ def crash_clients() -> Any:
 
 def client_dir(client: str) -> Path:
     """Returns the data directory of an execution client on the node."""
-    return Path("/var/lib/kubelet/pods") / get_pod(client)["metadata"]["uid"] / "volumes/kubernetes.io~empty-dir/data"
+    return volume_dir(f"data-{client}")
 
 
 def signal_client(client: str, signal: str) -> None:
@@ -206,7 +229,7 @@ class GapMonitor:
 
     def __init__(self) -> None:
         self.longest_seconds = 0.0
-        self._addresses = [pod_address(client) for client in CLIENTS]
+        self._addresses: dict[str, str] = {}
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._watch)
 
@@ -222,16 +245,19 @@ class GapMonitor:
         highest = 0
         last_block_time = time.monotonic()
         while not self._stop.wait(0.2):
-            height = max(self._height(address) for address in self._addresses)
+            height = max(self._height(client) for client in CLIENTS)
             now = time.monotonic()
             self.longest_seconds = max(self.longest_seconds, now - last_block_time)
             if height > highest:
                 highest = height
                 last_block_time = now
 
-    @staticmethod
-    def _height(address: str) -> int:
+    def _height(self, client: str) -> int:
         try:
-            return int(rpc_at(address, PORT, "eth_blockNumber"), 16)
+            if client not in self._addresses:
+                self._addresses[client] = pod_address(client)
+            # The address of a deleted pod does not respond, and waiting for it would count as a gap.
+            return int(rpc_at(self._addresses[client], PORT, "eth_blockNumber", timeout=0.5), 16)
         except Unavailable:
+            self._addresses.pop(client, None)
             return 0

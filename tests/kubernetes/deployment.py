@@ -1,7 +1,6 @@
 """Queries the op-conductor pods, and establishes the states in which the scenarios begin."""
 
 import shutil
-from pathlib import Path
 
 import chain
 import guide
@@ -13,6 +12,7 @@ PORT = 8547
 VOTER = 0
 PODS = [f"op-conductor-{index}" for index in range(3)]
 SELECTOR = "app.kubernetes.io/name=op-conductor"
+ZONE_LABEL = "topology.kubernetes.io/zone"
 MANIFESTS = paths.WORKSTATION / "deploy/kubernetes"
 # This file exists while the cluster runs the shipped manifests, and no scenario has failed on it.
 REUSE_MARKER = paths.WORKSTATION / ".cluster-is-reusable"
@@ -51,10 +51,6 @@ def pod_uid(pod: str) -> str | None:
     except Unavailable:
         return None
     return None if "deletionTimestamp" in metadata else str(metadata["uid"])
-
-
-def volume_dir(claim: str) -> Path:
-    return paths.VOLUMES / kubectl("get", "pvc", claim, "--output=jsonpath={.spec.volumeName}")
 
 
 def is_healthy() -> bool:
@@ -105,19 +101,39 @@ def require_cluster() -> None:
         wait_until_healthy()
         return
     require_single_sequencer()
-    prepare_first_start()
-    guide.run("Start the cluster", "kubectl apply")
+    enable_components()
+    try_manifests()
+    stop_sequencer()
+    release_servers()
     complete_first_start()
 
 
-def prepare_first_start() -> None:
-    guide.run("Start the cluster", "admin_stopSequencer")
+def enable_components() -> None:
+    """Enables the metrics, and the placement rules for zones. The only node has no zone, so it can hold all servers."""
+    guide.run("Alert with Prometheus")
+    guide.run("Keep the servers on separate nodes")
+    for file in (MANIFESTS / "placement").iterdir():
+        file.write_text(file.read_text().replace("- topologyKey: kubernetes.io/hostname", f"- topologyKey: {ZONE_LABEL}"))
+
+
+def try_manifests(exit_status: int = 0) -> None:
+    guide.run("Start the cluster", "kubectl apply", exit_status=exit_status)
+
+
+def stop_sequencer() -> None:
     guide.run("Start the cluster", "op-node-patch.yaml")
+    chain.connect_op_nodes()
+    chain.wait_for_blocks()
+    guide.run("Start the cluster", "admin_stopSequencer")
     chain.connect_op_nodes()
 
 
+def release_servers() -> None:
+    guide.run("Start the cluster", "--from-file=head.json")
+
+
 def complete_first_start() -> None:
-    guide.run("Start the cluster", "status")
+    guide.run("Start the cluster", "run.sh status")
     guide.run("Start the cluster", "first-start.yaml")
     expect(not is_marker_set(), "the first-start marker is cleared")
     wait_until_healthy()

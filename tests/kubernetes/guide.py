@@ -1,4 +1,4 @@
-"""Extracts the command blocks from the Kubernetes guide and runbook, and runs them unchanged."""
+"""Extracts the command blocks from the Kubernetes guide, runbook and rehearsal, and runs them."""
 
 import os
 import re
@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import paths
 from kube import Failure, expect
 
-TIMEOUT_SECONDS = 600
+TIMEOUT_SECONDS = 1800
 
 
 @dataclass(frozen=True)
@@ -33,6 +33,9 @@ def parse_blocks(document: str) -> list[Block]:
 
 DOCUMENTS = ["docs/guides/kubernetes.md", "docs/runbooks/kubernetes.md"]
 BLOCKS = [block for document in DOCUMENTS for block in parse_blocks((paths.REPOSITORY / document).read_text())]
+REHEARSAL = "On Kubernetes"
+REHEARSAL_PAGE = paths.REPOSITORY / "docs/guides/failover-rehearsal.md"
+BLOCKS += [block for block in parse_blocks(REHEARSAL_PAGE.read_text()) if block.section == REHEARSAL]
 executed: set[Block] = set()
 
 
@@ -54,7 +57,8 @@ def take_commands(section: str, containing: str) -> str:
     matches = [block for block in BLOCKS if block.section == section and containing in block.commands]
     expect(len(matches) == 1, f"one block in '{section}' contains '{containing}', but {len(matches)} do")
     executed.add(matches[0])
-    return matches[0].commands
+    # The manual prescribes this change for a script.
+    return matches[0].commands.replace("|| break", "|| exit 1")
 
 
 def run_commands(commands: str, exit_status: int, variables: dict[str, str]) -> str:

@@ -34,7 +34,7 @@ def build_all() -> None:
 
     paths.IMAGES.mkdir(parents=True)
     build(PAUSE_IMAGE, shell, {"Entrypoint": ["sleep", "86400"], "User": "65535"})
-    build(STACK_IMAGE, shell | stack, {})
+    build(STACK_IMAGE, shell | stack | {"bin/op-reth": paths.TEST_DIR / "op-reth.sh"}, {})
     build(kustomized_image("busybox"), shell, {"Cmd": ["sh"]})
     # The remaining images have no shell, so that the manifests cannot come to depend on one.
     build(kustomized_image("kubectl"), {"bin/kubectl": programs / "kubectl"}, {"Entrypoint": ["kubectl"]})

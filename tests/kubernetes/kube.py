@@ -8,6 +8,7 @@ import subprocess
 import time
 import urllib.request
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import paths
@@ -88,6 +89,10 @@ def pod_address(name: str) -> str:
     return address
 
 
+def volume_dir(claim: str) -> Path:
+    return paths.VOLUMES / kubectl("get", "pvc", claim, "--output=jsonpath={.spec.volumeName}")
+
+
 def is_ready(name: str) -> bool:
     conditions = get_pod(name)["status"].get("conditions", [])
     return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
@@ -102,11 +107,11 @@ def rpc(pod: str, port: int, method: str, *parameters: object) -> Any:
     return rpc_at(pod_address(pod), port, method, *parameters)
 
 
-def rpc_at(address: str, port: int, method: str, *parameters: object) -> Any:
+def rpc_at(address: str, port: int, method: str, *parameters: object, timeout: float = 3) -> Any:
     body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}).encode()
     request = urllib.request.Request(f"http://{address}:{port}", body, {"Content-Type": "application/json"})
     try:
-        with urllib.request.urlopen(request, timeout=3) as response:
+        with urllib.request.urlopen(request, timeout=timeout) as response:
             reply = json.load(response)
     except (OSError, http.client.HTTPException) as error:
         raise Unavailable(f"{method} at {address}: {error}") from error

@@ -11,7 +11,10 @@ import chain
 import deployment
 import guide
 import images
+import monitoring
 import paths
+import placement
+import rehearsal
 from deployment import PODS, PORT
 from kube import (
     TIMEOUT_SECONDS,
@@ -24,21 +27,24 @@ from kube import (
     pod_address,
     rpc,
     rpc_at,
+    volume_dir,
     wait_until,
 )
 
 RECOVERY = "Recover from a lost quorum or a backup"
+ROLLOUT = "Roll out a new image"
 
 
 def existing_stateful_set() -> None:
     """The init container can be added to a cluster that op-conductor bootstrapped itself."""
     deployment.require_single_sequencer()
-    deployment.prepare_first_start()
+    deployment.stop_sequencer()
     bootstrap_without_init_container()
     blocks = chain.latest_blocks()
 
     guide.run("Add the init container to an existing StatefulSet")
-    roll_out()
+    lines = guide.take_commands(ROLLOUT, "").splitlines(keepends=True)
+    roll_out("".join(line for line in lines if "kubectl exec" not in line))
     for pod in PODS:
         expect("already has Raft state" in kubectl("logs", pod, "-c", "state"), f"{pod} keeps its state")
     chain.expect_blocks_kept(blocks)
@@ -67,6 +73,7 @@ def migrate() -> None:
     """A live sequencer hands over to a new cluster, and then joins it."""
     section = "Migrate a live sequencer"
     deployment.require_single_sequencer()
+    deployment.enable_components()
     guide.run(section, "op-node-patch.yaml")
     chain.connect_op_nodes()
     chain.wait_for_blocks()
@@ -81,41 +88,78 @@ def migrate() -> None:
         deployment.complete_first_start()
     print(f"  longest gap between blocks during the migration: {monitor.longest_seconds:.1f} s")
 
-    roll_out()
+    roll_out(guide.take_commands(ROLLOUT, ""))
+    for pod in PODS:
+        expect(placement.RULES_LABEL in get_pod(pod)["metadata"]["labels"], f"{pod} keeps the placement rules")
+    monitoring.wait_until_protected()
     expect(not any(rpc(pod, PORT, "conductor_paused") for pod in PODS), "no restarted op-conductor is paused")
     chain.expect_blocks_kept(blocks)
 
 
-def roll_out() -> None:
-    """Runs the rollout of the guide. Its loop exits with 0 even if it ends early."""
+def roll_out(commands: str) -> None:
     old_uids = {deployment.pod_uid(pod) for pod in PODS}
-    output = guide.run("Roll out a new image")
-    healthy_count = sum(line.startswith("HEALTHY") for line in output.splitlines())
-    expect(healthy_count == len(PODS), f"the cluster is healthy after each restart:\n{output}")
+    guide.run_commands(commands, 0, {})
     expect(old_uids.isdisjoint(deployment.pod_uid(pod) for pod in PODS), "every pod is recreated")
 
 
-def retry_first_start() -> None:
-    """A first start whose job cannot set the marker succeeds when it is retried."""
+def rejected_pods() -> None:
+    """A default limit that is too low and a missing image each fail the first step, while the old sequencer runs."""
     deployment.require_single_sequencer()
-    deployment.prepare_first_start()
-    working_image = "newName: {}, newTag: {}".format(*images.kustomized_image("kubectl").split(":"))
-    image_without_kubectl = "newName: {}, newTag: {}".format(*images.kustomized_image("busybox").split(":"))
-    deployment.edit_manifest("kustomization.yaml", working_image, image_without_kubectl)
-    guide.run("Start the cluster", "kubectl apply")
+    limits = {"limits": [{"type": "Container", "default": {"memory": "256Mi"}}]}
+    create(json.dumps({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "low"}, "spec": limits}))
+    try:
+        deployment.try_manifests(exit_status=1)
+    finally:
+        kubectl("delete", "limitrange", "low")
+
+    guide.run("Delete the cluster")
+    deployment.edit_manifest("kustomization.yaml", images.kustomized_image("op-conductor").split(":")[0], "missing.invalid/none")
+    deployment.try_manifests(exit_status=2)
+    chain.wait_for_blocks()
+
+
+def way_back() -> None:
+    """A single sequencer continues the highest block, although the cluster has passed the saved head."""
+    section = "Return to a single sequencer"
+    deployment.require_cluster()
+    deployment.discard_cluster()
+    guide.run(section, "--replicas=0")
+    chain.connect_op_nodes()
+    results = [json.loads(line)["result"] for line in guide.run(section, "admin_sequencerActive").splitlines()]
+    expect(results[:3] == [False] * 3, "no sequencer is active")
+    heights = [int(number, 16) for number in results[3:]]
+    highest = heights.index(max(heights))
+    blocks = chain.latest_blocks()
+
+    op_node = chain.OP_NODES[highest]
+    wait_until("op-node finds its head", lambda: rpc(op_node, chain.PORT, "optimism_syncStatus")["unsafe_l2"]["number"])
+    guide.run(section, "admin_startSequencer", N=str(highest))
+    guide.run("Delete the cluster")
+    chain.expect_blocks_kept(blocks)
+
+
+def retry_first_start() -> None:
+    """A first start without the marker succeeds when it is retried. This cluster has none of the optional components."""
+    deployment.require_single_sequencer()
+    deployment.try_manifests()
+    deployment.stop_sequencer()
+    kubectl("delete", "configmap", "op-conductor-first-start")
+    deployment.release_servers()
     wait_until("the init containers fail", lambda: all(has_failed_init_container(pod) for pod in PODS))
 
-    deployment.edit_manifest("kustomization.yaml", image_without_kubectl, working_image)
     guide.run("Retry a failed first start")
     deployment.complete_first_start()
+    deployment.discard_cluster()
 
 
 def first_start() -> None:
     """The initial leader wins the first election, and continues the chain from the saved unsafe head."""
     deployment.require_single_sequencer()
-    deployment.prepare_first_start()
+    deployment.enable_components()
+    deployment.try_manifests()
+    deployment.stop_sequencer()
     head = json.loads((paths.WORKSTATION / "head.json").read_text())["result"]
-    guide.run("Start the cluster", "kubectl apply")
+    deployment.release_servers()
     deployment.complete_first_start()
 
     first_elections = {pod: first_election_won(pod) for pod in PODS}
@@ -141,12 +185,12 @@ def clear_marker() -> None:
 def diagnose() -> None:
     """`status` and `verify` work from a workstation, and the scripts report failures by their exit status."""
     deployment.require_cluster()
-    expect(guide.run("Check the cluster").startswith("HEALTHY"), "status reports a healthy cluster")
+    expect(guide.run("Check the cluster", "run.sh").startswith("HEALTHY"), "status reports a healthy cluster")
     expect("op-conductor-1" in guide.run("Check the volume of a pod"), "verify finds the state of a running server")
 
     follower = next(pod for pod in PODS if pod != deployment.leader())
     rpc(follower, PORT, "conductor_pause")
-    expect(guide.run("Check the cluster", exit_status=1).startswith("DEGRADED"), "status reports the paused server")
+    expect(guide.run("Check the cluster", "run.sh", exit_status=1).startswith("DEGRADED"), "status reports the paused server")
     rpc(follower, PORT, "conductor_resume")
 
     guide.run_commands("deploy/kubernetes/tools/run.sh --claim misspelled verify /data\n", 2, {})
@@ -224,7 +268,8 @@ def restart_all() -> None:
     """Readiness requires a leader, but that does not prevent a restart of all pods at once."""
     deployment.require_cluster()
     blocks = chain.latest_blocks()
-    kubectl("delete", "pod", *PODS)
+    kubectl("delete", "pod", *PODS, "--wait=false")
+    wait_until("the pods are replaced", lambda: all(deployment.pod_uid(pod) for pod in PODS))
     deployment.wait_until_healthy()
     chain.expect_blocks_kept(blocks)
 
@@ -236,7 +281,7 @@ def unattended_replay() -> None:
     # A follower may get the blocks from its peers before its own watcher acts.
     expect("has imported block" in guide.run("The watcher"), "a watcher has replayed blocks")
     for pod in PODS:
-        expect(any((deployment.volume_dir(f"data-{pod}") / ".replay" / pod).glob("*.ssz")), f"{pod} has saved blocks")
+        expect(any((volume_dir(f"data-{pod}") / ".replay" / pod).glob("*.ssz")), f"{pod} has saved blocks")
 
 
 def manual_replay() -> None:
@@ -280,7 +325,7 @@ def watcher_check() -> None:
     wait_until("the check passes", passes_watcher_check)
     guide.run("Check the watchers")
 
-    stop_marker = deployment.volume_dir(f"data-{pod}") / ".replay" / "stopped"
+    stop_marker = volume_dir(f"data-{pod}") / ".replay" / "stopped"
     stop_marker.touch()
     wait_until("the check fails", lambda: not passes_watcher_check())
     expect("no recent record" in guide.run("Check the watchers", exit_status=1), "the check names the cause")
@@ -312,7 +357,7 @@ def corrupt_volume() -> None:
     deployment.require_cluster()
     deployment.make_follower(pod)
     # The running server keeps the replaced file open, so only its next start reads the new content.
-    database = deployment.volume_dir(f"data-{pod}") / pod / "raft-log.db"
+    database = volume_dir(f"data-{pod}") / pod / "raft-log.db"
     database.unlink()
     database.write_bytes(b"corrupt" * 4096)
     kubectl("delete", "pod", pod)
@@ -357,7 +402,7 @@ def backup() -> None:
     """The log of a finished backup job can be read, and rclone copies the backup to a remote."""
     deployment.require_cluster()
     guide.run("Backups", "kubectl create job")
-    archive = max(deployment.volume_dir("op-conductor-backups").glob("raft-backup-*.tar.zst"))
+    archive = max(volume_dir("op-conductor-backups").glob("raft-backup-*.tar.zst"))
     output = guide.run("Backups", "kubectl logs")
     expect(f"/backups/{archive.name}" in output, "the log of the job names the backup")
 
@@ -382,11 +427,7 @@ def lost_quorum() -> None:
     """The cluster is recovered from the only surviving volume."""
     deployment.require_cluster()
     lose_volumes(PODS[1:])
-    # Without a leader, no op-conductor forwards requests to its op-node, so `status` cannot see the chain.
-    # DNS caches the absence of the restarted pod's name.
-    wait_until("status reaches the survivor", lambda: "none of the 3" not in guide.run("Check the cluster", exit_status=2))
-    status = " ".join(guide.run("Check the cluster", exit_status=2).split())
-    expect(status.startswith("UNKNOWN") and "there is no leader" in status, "status reports that there is no leader")
+    expect(guide.run("Check the cluster", "run.sh", exit_status=1).startswith("HALTED"), "status reports the halt")
     recover("recover collect")
 
 
@@ -404,7 +445,7 @@ def lose_volumes(pods: list[str]) -> None:
     kubectl("scale", "statefulset/op-conductor", "--replicas=0")
     kubectl("wait", "--for=delete", "pod", "-l", deployment.SELECTOR, f"--timeout={TIMEOUT_SECONDS}s")
     for pod in pods:
-        shutil.rmtree(deployment.volume_dir(f"data-{pod}") / pod)
+        shutil.rmtree(volume_dir(f"data-{pod}") / pod)
     kubectl("scale", "statefulset/op-conductor", "--replicas=3")
     wait_until("the pods without state are stuck", lambda: all(has_failed_init_container(pod) for pod in pods))
     for pod in pods:
@@ -425,14 +466,19 @@ def recover(plan_command: str) -> None:
     chain.expect_blocks_kept(blocks)
 
 
-# The scenarios that replace the cluster come first, so that the others can share one cluster.
+# The scenarios that replace the cluster come first, so that the others can share one cluster. The delay of the
+# clients stays in place, so it is added near the end.
 SCENARIOS: dict[str, Callable[[], None]] = {
     "existing-statefulset": existing_stateful_set,
     "migrate": migrate,
+    "way-back": way_back,
+    "rejected-pods": rejected_pods,
     "retry-first-start": retry_first_start,
     "first-start": first_start,
     "clear-marker": clear_marker,
     "diagnose": diagnose,
+    "metrics": monitoring.metrics,
+    "missing-gossip": monitoring.missing_gossip,
     "transfer": transfer,
     "delete-leader": delete_leader,
     "drain": drain,
@@ -447,4 +493,7 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "network-policy": network_policy,
     "lost-quorum": lost_quorum,
     "lost-all-volumes": lost_all_volumes,
+    "client-delay": rehearsal.client_delay,
+    "rehearsal": rehearsal.rehearse,
+    "placement": placement.separate_servers,
 }

@@ -22,3 +22,8 @@ spec:
     - from:
         - podSelector: { matchLabels: { app.kubernetes.io/name: op-node } }
       ports: [{ port: 8547 }]
+    # Prometheus scrapes the component `metrics`.
+    - from:
+        - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+          podSelector: { matchLabels: { app.kubernetes.io/name: prometheus } }
+      ports: [{ port: 7310 }]

@@ -33,7 +33,8 @@ spec:
               args:
                 - copy
                 - /backups
-                # For an object store, the first part of the path is the name of the bucket.
+                # For an object store, the first part of the path is the name of the bucket. Give each chain its own path,
+                # because the backups of clusters with the same ids and addresses count as those of one cluster.
                 - offsite:op-conductor-backups
                 - --include=/raft-backup-*.tar.zst
                 - --config=/config/rclone.conf
