@@ -70,6 +70,23 @@ connect_all_servers() {
     wait_until connect_servers 2 3
 }
 
+# with_reconnecting_peers COMMAND...: runs a command that restarts op-nodes or clients, and connects them as static peers would.
+with_reconnecting_peers() {
+    local marker=$SCRATCH/reconnecting connector status=0
+    touch "$marker"
+    while [ -e "$marker" ]; do
+        connect_servers 1 2 || true
+        connect_servers 1 3 || true
+        connect_servers 2 3 || true
+        sleep 5
+    done >/dev/null 2>&1 &
+    connector=$!
+    "$@" || status=$?
+    rm "$marker"
+    wait "$connector"
+    return "$status"
+}
+
 # Prints the latest block of each execution client, one on each line.
 latest_blocks() {
     local client

@@ -4,11 +4,12 @@
 BLOCKS_DIR=$SCRATCH/blocks
 BLOCK_TIMEOUT_SECONDS=600
 
-# extract_guide_blocks FILE: writes each `sh` block to the file BLOCKS_DIR/HEADING.NUMBER.sh. The numbers start at 1 in each section.
+# extract_guide_blocks FILE [HEADING]: writes each `sh` block to the file BLOCKS_DIR/HEADING.NUMBER.sh. The numbers start at 1 in each section.
+# With a heading, the other sections are left out.
 extract_guide_blocks() {
-    mkdir "$BLOCKS_DIR"
-    awk -v dir="$BLOCKS_DIR" '
-        /^ *```/ { file = ($1 == "```sh") ? dir "/" heading "." (++number) ".sh" : ""; next }
+    mkdir -p "$BLOCKS_DIR"
+    awk -v dir="$BLOCKS_DIR" -v only="${2:-}" '
+        /^ *```/ { file = ($1 == "```sh" && (only == "" || only == heading)) ? dir "/" heading "." (++number) ".sh" : ""; next }
         file { print > file; next }
         /^## / { heading = substr($0, 4); number = 0 }
     ' "$1"

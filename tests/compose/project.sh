@@ -33,10 +33,14 @@ create_project() {
     build_image conductor 'CMD ["/op-conductor"]'
     add_program "$SCRATCH/images/stack" op-node "$ORACLE_BIN/op-node"
     add_program "$SCRATCH/images/stack" op-geth "$ORACLE_BIN/op-geth"
+    # The entry point that delays a client needs these three programs.
+    add_program "$SCRATCH/images/stack" bin/sh /bin/sh
+    add_program "$SCRATCH/images/stack" bin/sleep "$(command -v sleep)"
+    ln -s /op-geth "$SCRATCH/images/stack/bin/op-reth"
     build_image stack 'CMD ["/op-geth"]'
 
     mkdir -p "$PROJECT_DIR/chain"
-    cp docker/{compose.yaml,config.toml,rpc.sh,backup.sh} "$PROJECT_DIR"
+    cp docker/{compose.yaml,config.toml,rpc.sh,status.sh,backup.sh} "$PROJECT_DIR"
     cp tests/compose/stack.yaml "$PROJECT_DIR/compose.override.yaml"
     cp oracle/stack/{l1,l2,rollup}.json "$PROJECT_DIR/chain"
     cat >"$PROJECT_DIR/.env" <<END

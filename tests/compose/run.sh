@@ -77,6 +77,7 @@ create_project
 
 if [ "$PART" != drills ]; then
     extract_guide_blocks "$REPOSITORY/docs/guides/docker-compose.md"
+    extract_guide_blocks "$REPOSITORY/docs/guides/failover-rehearsal.md" "$REHEARSAL"
     replace_crontab
     cd "$PROJECT_DIR"
     create_chain

@@ -5,6 +5,7 @@
 SCENARIOS=(
     initial_leader_starts_the_chain
     status_reports_a_paused_server
+    status_script_reads_the_files_of_its_server
     rpc_script_reports_failures_by_its_exit_status
     leadership_moves_to_a_standby
     rolling_restart_recreates_every_server
@@ -17,12 +18,16 @@ SCENARIOS=(
     corrupt_server_is_replaced
     lost_quorum_is_recovered_from_the_surviving_server
     lost_state_is_recovered_from_an_old_backup
+    delay_is_added_to_one_client_at_a_time
+    crashed_client_returns_after_another_server_has_taken_over
+    rehearsal_leaves_every_watcher_protected
     every_block_of_the_guide_was_run
 )
 
 SERVERS=(sequencer-1 sequencer-2 sequencer-3)
 WATCHERS=(replay-1 replay-2 replay-3)
 RECOVERY="Recover from a lost quorum or a backup"
+REHEARSAL="With Docker Compose"
 
 op_conductor_init() {
     docker compose --progress quiet run --rm op-conductor-init "$@"
@@ -75,6 +80,17 @@ status_reports_a_paused_server() {
     rpc "$server:8547" conductor_resume
     expect_contains DEGRADED "$report"
     wait_until_healthy
+}
+
+status_script_reads_the_files_of_its_server() {
+    local metrics
+    wait_until watchers_have_states "protected protected protected"
+    wait_until follow_guide "Check the cluster" 2
+    metrics=$(./status.sh sequencer-2 --format prometheus)
+    # This metric exists only if the Raft log was searched.
+    expect_contains 'replaced_blocks{cluster="compose",server="sequencer-2"} 0' "$metrics"
+    expect_contains 'server="sequencer-2",state="protected"} 1' "$metrics"
+    expect_status 2 ./status.sh misspelled
 }
 
 rpc_script_reports_failures_by_its_exit_status() {
@@ -258,5 +274,53 @@ recover_from() {
     CLIENTS=$(guide_block "$RECOVERY" 2 | sed -n 's/^ *CLIENTS=//p')
     follow_guide "$RECOVERY" 3
     follow_guide "$RECOVERY" 4
+    expect_chain_continues "$blocks"
+}
+
+delay_is_added_to_one_client_at_a_time() {
+    local blocks entrypoint settings old_containers output
+    blocks=$(latest_blocks)
+    entrypoint=$(grep -o 'entrypoint: .*' "$REPOSITORY/docs/guides/docker-compose.md")
+    settings=$(<compose.override.yaml)
+    echo "${settings/"entrypoint: [op-reth]"/"$entrypoint"}" >compose.override.yaml
+
+    old_containers=$(docker compose ps --quiet "${CLIENTS_OF_CHAIN[@]}")
+    output=$(with_reconnecting_peers follow_guide "Delay the start of the clients" 1)
+    echo "$output"
+    expect_equal 3 "$(grep -c '^HEALTHY' <<<"$output")"
+    expect_equal 3 "$(docker compose ps --quiet "${CLIENTS_OF_CHAIN[@]}" | grep -cvxF "$old_containers")"
+    expect_chain_continues "$blocks"
+}
+
+crashed_client_returns_after_another_server_has_taken_over() {
+    local blocks old_leader number
+    old_leader=$(leader)
+    number=${old_leader#sequencer-}
+    blocks=$(latest_blocks)
+    # Docker would not restart the container after `docker kill`.
+    kill -KILL "$(docker top "$(docker compose ps --quiet "op-reth-$number")" -o pid | awk 'NR == 2 { print $1 }')"
+    wait_until block "op-reth-$number" latest
+    expect_equal false "$(rpc "op-node-$number:8545" admin_sequencerActive)"
+    connect_all_servers
+    expect_chain_continues "$blocks"
+    wait_until_healthy
+}
+
+rehearsal_leaves_every_watcher_protected() {
+    local -x N
+    local blocks output
+    blocks=$(latest_blocks)
+    op_conductor_init member transfer sequencer-1 --members /config.toml
+    follow_guide "$REHEARSAL" 1
+    output=$(follow_guide "$REHEARSAL" 2)
+    echo "$output"
+    expect_equal 3 "$(grep -c '^OK' <<<"$output")"
+    for N in 1 2 3; do
+        output=$(expect_status 1 follow_guide "$REHEARSAL" 3)
+        expect_contains DEGRADED "$output"
+        expect_contains "2 of 3 voters ready" "$output"
+        with_reconnecting_peers follow_guide "$REHEARSAL" 4
+    done
+    wait_until watchers_have_states "protected protected protected"
     expect_chain_continues "$blocks"
 }

@@ -22,8 +22,15 @@ x-geth-settings: &geth-settings
 
 x-client: &client
   <<: *service
-  entrypoint: [/op-geth, --syncmode=full, --networkid=901, --authrpc.addr=0.0.0.0, "--authrpc.vhosts=*", --authrpc.jwtsecret=/chain/jwt]
-  environment: *geth-settings
+  restart: on-failure
+  entrypoint: [op-reth]
+  environment:
+    <<: *geth-settings
+    GETH_SYNCMODE: full
+    GETH_NETWORKID: "901"
+    GETH_AUTHRPC_ADDR: 0.0.0.0
+    GETH_AUTHRPC_VHOSTS: "*"
+    GETH_AUTHRPC_JWTSECRET: /chain/jwt
 
 x-op-node: &op-node
   <<: *service
