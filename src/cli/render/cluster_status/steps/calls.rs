@@ -78,15 +78,16 @@ pub(super) fn transfer_leadership(
     member_command: Option<String>,
 ) -> RenderedStep {
     let mut text = format!(
-        "Transfer leadership from {} to {}. If that times out, do not repeat it before you have \
-         checked the target's host",
+        "Transfer leadership from {} to {}",
         one_line(leader.as_str()),
         one_line(target.as_str())
     );
-    // No server can start if Raft ends at another block than the op-nodes, which no query shows.
-    if observations.chain.progress != ChainProgress::Advancing {
-        text += ". If the chain stays halted, follow `status` on the leader's host before you \
-                 transfer again";
+    if observations.chain.progress == ChainProgress::Advancing {
+        text += ". If that fails, follow `status` on the target's host before you transfer again";
+    } else {
+        // No server can start if Raft ends at another block than the op-nodes, which no query shows.
+        text += ". If that fails or the chain stays halted, follow `status` on both hosts before \
+                 you transfer again";
         // With a voter down, one full disk keeps Raft from committing, and only its host shows that.
         let mut servers = observations.servers.iter();
         if let Some(silent) =
@@ -99,7 +100,13 @@ pub(super) fn transfer_leadership(
                 one_line(target.as_str())
             );
         }
-        text += &format!(". If a transfer is already \"in progress\", {UNBLOCK_TRANSFER}");
+        // Such a leader would have stepped down by itself, unless Raft blocks its transfers.
+        let should_have_stepped_down = observations.find(leader).is_some_and(|leader| {
+            leader.is_healthy() == Some(false) && leader.is_paused() == Some(false)
+        });
+        if should_have_stepped_down {
+            text += &format!(". If a transfer is already \"in progress\", {UNBLOCK_TRANSFER}");
+        }
     }
     if member_command.is_some() {
         return step(ActionId::TransferLeadership, &text, member_command);
