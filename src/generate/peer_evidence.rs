@@ -17,8 +17,8 @@ use crate::raft::Configuration;
 use crate::rpc::{ConductorClient, Endpoint, MembershipError, RpcError};
 use crate::state::Node;
 
-/// Timeout for each RPC call.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for each RPC call. TCP repeats a lost connection request after a second.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for a leader. An election takes a few seconds.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two rounds of queries while waiting for a leader.
