@@ -28,7 +28,7 @@ const DECISIVE_COUNT: usize = 3;
 /// The most blocks that are examined, in case a server reports an absurd head.
 const MAX_BLOCK_COUNT: usize = 1_000;
 
-/// What a response shows about the blocks of a server.
+/// The evidence of one response about the blocks of a server.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct KnownBlocks {
     /// The highest block that the server is seen to have.
@@ -181,8 +181,8 @@ mod tests {
         readings
     }
 
-    /// Judges a follower that has, at each millisecond, the leader's blocks up to `supplied_until`.
-    fn judge(
+    /// Classifies a follower that has, at each millisecond, the leader's blocks up to `supplied_until`.
+    fn classify(
         block_ms: u64,
         links: [Link; 2],
         supplied_until: impl Fn(u64) -> u64,
@@ -199,9 +199,9 @@ mod tests {
                 .into_iter()
                 .flat_map(|leader| ALL_LINKS.map(|follower| [leader, follower]))
             {
-                assert_ne!(judge(block_ms, links, |now| now - 2_500), Some(Failed));
+                assert_ne!(classify(block_ms, links, |now| now - 2_500), Some(Failed));
                 for (period, phase) in [(5_000, 0), (5_000, 1_001), (5_300, 700), (6_000, 1)] {
-                    let result = judge(block_ms, links, |now| now - (now + phase) % period);
+                    let result = classify(block_ms, links, |now| now - (now + phase) % period);
                     assert_ne!(
                         result,
                         Some(Confirmed),
@@ -216,8 +216,8 @@ mod tests {
     fn distant_observer_reaches_the_result_of_a_near_one() {
         for block_ms in BLOCK_TIMES_MS {
             for links in [[NEAR; 2], [FAR; 2]] {
-                let gossip = judge(block_ms, links, |now| now - 500);
-                let watcher = judge(block_ms, links, |now| now - now % 5_300 - 300);
+                let gossip = classify(block_ms, links, |now| now - 500);
+                let watcher = classify(block_ms, links, |now| now - now % 5_300 - 300);
                 assert_eq!(
                     [gossip, watcher],
                     [Some(Confirmed), Some(Failed)],
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn one_interruption_of_gossip_is_tolerated() {
         for block_ms in BLOCK_TIMES_MS {
-            let result = judge(block_ms, [NEAR; 2], |now| {
+            let result = classify(block_ms, [NEAR; 2], |now| {
                 if now < 20_000 { now.min(13_000) } else { now }
             });
             assert_eq!(result, Some(Confirmed), "{block_ms} ms");

@@ -195,7 +195,7 @@ mod tests {
                 server.op_node = Backend::NotVisible;
             });
             evaluate(&cluster, |situation| {
-                assert_eq!(situation.has_lost_gossip_receiver(), expected)
+                assert_eq!(situation.has_lost_gossip_receiver(), expected);
             });
         }
     }

@@ -208,7 +208,7 @@ impl StatusClient {
                 Err(BatchError::HttpStatus(TOO_MANY_REQUESTS | SERVICE_UNAVAILABLE))
                     if started.elapsed() < RATE_LIMIT_WINDOW =>
                 {
-                    sleep(RATE_LIMIT_PAUSE)
+                    sleep(RATE_LIMIT_PAUSE);
                 }
                 result => return result,
             }

@@ -127,7 +127,7 @@ impl<'a> BlockProbe<'a> {
         for number in numbers {
             match response.error(Query::OutputAtBlock(number)) {
                 Some(CallError::NotLeader | CallError::OutputUnavailable) => {
-                    blocks.highest = number
+                    blocks.highest = number;
                 }
                 Some(CallError::BlockNotFound) => {
                     blocks.first_missing = Some(number);

@@ -34,7 +34,7 @@ impl Run<'_> {
                 return Err(Obstacle::GossipUndecided(situation.leader.id.clone()));
             }
             Some(Propagation::Incomplete | Propagation::Unknown) => {
-                self.report.note_unchecked(Unchecked::Propagation)
+                self.report.note_unchecked(Unchecked::Propagation);
             }
             Some(Propagation::Confirmed) => {}
         }

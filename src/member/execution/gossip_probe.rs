@@ -67,7 +67,7 @@ struct Follower<'a> {
     answers: Mutex<Answers>,
 }
 
-/// What one follower has answered so far.
+/// A follower, and its answers so far.
 #[derive(Default)]
 struct Answers {
     readings: Readings,
@@ -82,7 +82,7 @@ impl GossipProbe<'_> {
                 let results: Vec<_> = self
                     .followers
                     .iter()
-                    .map(|follower| (follower.server.id.as_str(), self.judge(follower)))
+                    .map(|follower| (follower.server.id.as_str(), self.classify(follower)))
                     .collect();
                 let propagation = Propagation::from_followers(&results, witness_ids);
                 if propagation != Propagation::Incomplete || self.started.elapsed() > time_limit {
@@ -100,7 +100,7 @@ impl GossipProbe<'_> {
         })
     }
 
-    fn judge(&self, follower: &Follower<'_>) -> Propagation {
+    fn classify(&self, follower: &Follower<'_>) -> Propagation {
         let answers = lock(&follower.answers);
         if answers.invisible_count >= MAX_INVISIBLE_COUNT {
             return Propagation::Unknown;
