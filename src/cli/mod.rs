@@ -218,7 +218,7 @@ pub fn main() -> ExitCode {
     }
     resource_limits::raise_open_file_limit();
     resource_limits::handle_file_size_signal();
-    trace::start_if_requested();
+    trace::install_logger();
     run(&args)
 }
 

@@ -1,20 +1,24 @@
-//! Prints the library's log records to stderr, if the user asks for a trace.
+//! Prints the library's warnings to stderr, and its other log records if the user asks for a trace.
 
-use log::{LevelFilter, Log, Metadata, Record};
+use log::{Level, LevelFilter, Log, Metadata, Record};
 
 use super::args::env::TRACE_ENV_VAR;
-use super::render::output::print_error;
+use super::render::output::{print_error, warn_even_if_quiet};
 use crate::text::one_line;
 
-/// Starts the trace, unless its variable is unset, empty, `0` or `false`.
-pub(super) fn start_if_requested() {
+/// Installs the logger. The trace is on unless its variable is unset, empty, `0` or `false`.
+pub(super) fn install_logger() {
     let value = std::env::var(TRACE_ENV_VAR).unwrap_or_default();
     let is_off = matches!(
         value.trim().to_ascii_lowercase().as_str(),
         "" | "0" | "false"
     );
-    if !is_off && log::set_logger(&TraceLogger).is_ok() {
-        log::set_max_level(LevelFilter::Debug);
+    if log::set_logger(&TraceLogger).is_ok() {
+        log::set_max_level(if is_off {
+            LevelFilter::Warn
+        } else {
+            LevelFilter::Debug
+        });
     }
 }
 
@@ -27,7 +31,12 @@ impl Log for TraceLogger {
     }
 
     fn log(&self, record: &Record<'_>) {
-        if self.enabled(record.metadata()) {
+        if !self.enabled(record.metadata()) {
+            return;
+        }
+        if record.level() <= Level::Warn {
+            warn_even_if_quiet(format_args!("warning: {}", record.args()));
+        } else {
             let time = jiff::Timestamp::now();
             let message = record.args().to_string();
             print_error(format_args!("trace: {time:.3} {}", one_line(&message)));

@@ -90,6 +90,12 @@ impl FileAccess {
         !self.users.is_empty() || !self.groups.is_empty()
     }
 
+    /// Returns the three bits of the narrowest mask that limits neither the group nor a named entry.
+    pub(crate) fn mask(&self) -> u32 {
+        let named = self.users.values().chain(self.groups.values());
+        named.fold((self.mode >> 3) & 0o7, |mask, bits| mask | bits)
+    }
+
     /// Returns the same access for a directory, which everybody who may read it can also enter.
     pub(crate) fn for_directory(&self) -> FileAccess {
         let mut access = self.clone();
@@ -130,12 +136,7 @@ impl FileAccess {
                 .map(|(&id, &bits)| (NAMED_GROUP_TAG, bits, id)),
         );
         if self.has_named_entries() {
-            let named = self.users.values().chain(self.groups.values());
-            entries.push((
-                MASK_TAG,
-                named.fold(group_bits, |mask, bits| mask | bits),
-                NO_ID,
-            ));
+            entries.push((MASK_TAG, self.mask(), NO_ID));
         }
         entries.push((OTHERS_TAG, self.mode, NO_ID));
 

@@ -4,7 +4,8 @@
 //! new files keep the access that the old ones gave, through their mode, their group and their
 //! access control list. They give more only where the former owner needs it, or the group of a shared
 //! volume, as with Kubernetes' `fsGroup`. A group or a list that cannot be set is left out, unless
-//! the former owner depends on it. The command is then refused.
+//! the former owner depends on it. The command is then refused. If only other users lose access, a
+//! warning is logged, because op-conductor may be one of them.
 //!
 //! The rule has these limits:
 //!
@@ -12,6 +13,7 @@
 //!   record of an empty directory have just the mode, whose group bits were the list's mask.
 //! - Such a copy keeps its mode even if it cannot get the group of its original.
 //! - In a directory without databases, mode 0600 masks the entries of an inherited list.
+//! - If only the server's directory has a list, a new snapshot is not shared with the group.
 //! - A user who owns the server's directory is taken for op-conductor's user, and is never refused.
 
 use std::fs::Metadata;
@@ -24,7 +26,7 @@ use super::dir::StateDir;
 use super::owner::read_metadata;
 use crate::durable::{self, FileAccess, IoError, Owner, Root, Staging};
 use crate::host::UserAccount;
-use crate::raft::SNAPSHOTS_DIR;
+use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 
 const OWNER_BITS: u32 = 0o700;
 const GROUP_BITS: u32 = 0o070;
@@ -181,6 +183,8 @@ impl AccessPlan {
             }
             if new.has_list() {
                 *new.groups.entry(new.owner.gid).or_default() |= (new.mode & GROUP_BITS) >> 3;
+            } else if old.is_some() && new.mode & (GROUP_WRITE | OTHERS_WRITE) == GROUP_WRITE {
+                warn_of_lost_access(staging, path, "group");
             }
             // The members of the group that the entry has instead had only the access of others.
             new.mode &= (new.mode << 3) | !GROUP_BITS;
@@ -197,11 +201,15 @@ impl AccessPlan {
         // A list that the entry has inherited from its directory must give way to the old access.
         let needs_lists =
             new.has_list() || (old.is_some() && FileAccess::read(&location, &metadata)?.has_list());
-        if needs_lists
-            && was_denied(staging.set_lists(path, &new))?
-            && matches!(self.sharing, Sharing::User(_))
-        {
-            self.refuse_lockout(staging, path, "their access control list cannot be set")?;
+        if needs_lists && was_denied(staging.set_lists(path, &new))? {
+            if matches!(self.sharing, Sharing::User(_)) {
+                self.refuse_lockout(staging, path, "their access control list cannot be set")?;
+            }
+            warn_of_lost_access(staging, path, "access control list");
+            // The inherited list is the best substitute, and takes effect only within the mask.
+            if FileAccess::read(&location, &metadata)?.has_list() {
+                staging.set_mode_only(path, new.mode | (new.mask() << 3))?;
+            }
         }
         Ok(())
     }
@@ -216,6 +224,17 @@ impl AccessPlan {
             )),
             None => Ok(()),
         }
+    }
+}
+
+/// Warns that `path` cannot keep its `attribute`. The databases stand for all files of a server.
+fn warn_of_lost_access(staging: &Staging, path: &Path, attribute: &str) {
+    if path.ends_with(LOG_FILE) || path.ends_with(STABLE_FILE) {
+        log::warn!(
+            "{} cannot keep its {attribute}. Unless op-conductor runs as the file's owner, restore \
+             its access to the whole directory before you start it",
+            staging.root().path().join(path).display()
+        );
     }
 }
 

@@ -440,6 +440,33 @@ fn denied_group_or_list_is_fatal_only_if_it_locks_the_owner_out() {
 }
 
 #[test]
+#[ignore = "extended: needs root"]
+fn lost_access_of_the_group_is_reported_even_with_quiet() {
+    for command in ["restore old state --force", "compact state --in-place"] {
+        let host = shared_host("0:4711");
+        host.expect(0, "chmod -R g-s state");
+        let without_capabilities = "setpriv --bounding-set -all --inh-caps -all --clear-groups";
+        host.run(&format!("{without_capabilities} ./tool {command} --quiet"))
+            .expect_exit(0)
+            .expect_in_stderr("cannot keep its group");
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root, setfacl and unshare"]
+fn inherited_list_takes_the_place_of_one_that_cannot_be_copied() {
+    let host = shared_host("0:0");
+    host.expect(
+        0,
+        "chmod -R g= state; setfacl -R -m u:4711:rwX -m d:u:4711:rwx state",
+    );
+    host.run("unshare --map-root-user ./tool recover apply plan state")
+        .expect_exit(0)
+        .expect_in_stderr("cannot keep its access control list");
+    assert_service_user_can_write(&host, "in a user namespace");
+}
+
+#[test]
 #[ignore = "extended: needs root and strace"]
 fn transient_io_error_does_not_lock_the_service_user_out() {
     let host = Host::new();
