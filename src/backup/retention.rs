@@ -1,9 +1,10 @@
 //! The retention policy of `backups prune`, which removes old backups but keeps the last valid one
 //! and the most advanced one.
 //!
-//! The limit counts a server's backups regardless of its address. The two exceptions apply to each
-//! address separately, because a server with the same id and another address can belong to another
-//! cluster.
+//! A server with the same id and another address can belong to another cluster, so the two
+//! exceptions apply to each address separately. The backups of a later address count toward the
+//! limit of a former one. Addresses whose backups alternate are all in use, and each has its own
+//! limit: the timer of a retired host must not displace the backups of its successor.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -94,7 +95,7 @@ enum Retention {
     KeepFromFuture,
 }
 
-/// Whether some backups have the addresses of the newest backup of their servers.
+/// Whether the backups with other addresses have succeeded those with these addresses.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Addresses {
     Current,
@@ -189,7 +190,6 @@ fn plan_retention(catalog: &Catalog, keep: usize) -> Result<PruneReport, Error> 
 
 /// Decides about the backups of one set of servers, which are sorted oldest first.
 fn apply_limit<'a>(entries: &[&'a CatalogEntry], keep: usize) -> Result<Vec<Decision<'a>>, Error> {
-    let excess_count = entries.len().saturating_sub(keep);
     let mut positions_by_addresses: BTreeMap<ServerSet, Vec<usize>> = BTreeMap::new();
     for (position, entry) in entries.iter().enumerate() {
         positions_by_addresses
@@ -199,22 +199,29 @@ fn apply_limit<'a>(entries: &[&'a CatalogEntry], keep: usize) -> Result<Vec<Deci
     }
 
     let mut decisions = BTreeMap::new();
-    for positions in positions_by_addresses.into_values() {
+    for positions in positions_by_addresses.values() {
         let series: Vec<_> = positions
             .iter()
             .map(|&position| entries[position])
             .collect();
-        let excess_in_series = positions.partition_point(|&position| position < excess_count);
-        let addresses = if positions.contains(&(entries.len() - 1)) {
+        let successor_count: usize = positions_by_addresses
+            .values()
+            .filter(|other| other.first() > positions.last())
+            .map(Vec::len)
+            .sum();
+        let excess_count = series
+            .len()
+            .saturating_sub(keep.saturating_sub(successor_count));
+        let addresses = if successor_count == 0 {
             Addresses::Current
         } else {
             Addresses::Former
         };
-        decisions.extend(positions.into_iter().zip(remove_excess(
-            &series,
-            excess_in_series,
-            addresses,
-        )?));
+        decisions.extend(
+            positions
+                .iter()
+                .zip(remove_excess(&series, excess_count, addresses)?),
+        );
     }
     Ok(decisions.into_values().collect())
 }

@@ -275,6 +275,21 @@ fn former_address_keeps_only_its_latest_valid_and_its_most_advanced_backup() {
 }
 
 #[test]
+fn timer_of_a_retired_host_displaces_no_backup_of_its_successor() {
+    let fixture = Fixture::new();
+    let [first_night, ..] = [2, 3, 4].map(|block_count| {
+        [
+            back_up_at(&fixture, "new:1", block_count),
+            back_up_at(&fixture, "old:1", 1),
+        ]
+    });
+
+    let pruned = fixture.prune(&["--keep", "2"]);
+    assert_eq!(pruned["removed"], json!(first_night));
+    assert_eq!(pruned["former_address"], json!([]));
+}
+
+#[test]
 fn nothing_is_removed_if_no_backup_verifies() {
     let fixture = Fixture::new();
     let created = [(); 3].map(|()| fixture.backup_all());

@@ -95,7 +95,7 @@ impl PruneOptions {
         for name in &pruned.former_address {
             notice(format_args!(
                 "note: also kept {name}, because a server has another address in it, so it may \
-                 belong to another cluster. If the server has only moved, you can delete it"
+                 belong to another cluster. You can delete it if no server has that address any more"
             ));
         }
         if !pruned.none_valid.is_empty() {
