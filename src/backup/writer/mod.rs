@@ -95,6 +95,7 @@ impl<'a> BackupWriter<'a> {
         }
 
         let mut dirs_to_copy: Vec<&StateDir> = dirs.iter().collect();
+        let mut previous_findings = Vec::new();
         let mut round = 1;
         loop {
             for dir in &dirs_to_copy {
@@ -107,13 +108,19 @@ impl<'a> BackupWriter<'a> {
                 self.progress,
             )?;
 
-            dirs_to_copy = recopy::servers_to_copy_again(dirs, &self.manifest.nodes, &report);
+            dirs_to_copy = recopy::servers_to_copy_again(
+                dirs,
+                &self.manifest.nodes,
+                &report,
+                &previous_findings,
+            );
             if dirs_to_copy.is_empty() || round == MAX_ROUNDS {
                 return self.complete_manifest(report);
             }
             for dir in &dirs_to_copy {
                 self.remove_server(dir.id())?;
             }
+            previous_findings = report.findings;
             sleep(ROUND_DELAY * round);
             round += 1;
         }

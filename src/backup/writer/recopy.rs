@@ -13,13 +13,15 @@ use crate::state::{StateDir, Store, Validity};
 use crate::verify::Report;
 
 /// Returns the servers in `dirs` for which a new copy may be better. `copied` and `report` describe
-/// the present copies.
+/// the present copies, and `previous_findings` those of the previous round.
 pub(super) fn servers_to_copy_again<'d>(
     dirs: &'d [StateDir],
     copied: &[NodeEntry],
     report: &Report,
+    previous_findings: &[Finding],
 ) -> Vec<&'d StateDir> {
-    if report.findings.iter().any(is_permanent_error) {
+    let mut findings = report.findings.iter();
+    if findings.any(|finding| is_permanent_error(finding, previous_findings)) {
         return Vec::new();
     }
     let has_timing_errors =
@@ -86,13 +88,15 @@ fn may_be_timing_error(finding: &Finding) -> bool {
 }
 
 /// Returns whether `finding` is corruption within one log or one finished snapshot, which every
-/// further copy would have too. Where a log starts or has a gap is judged by the snapshots, which
-/// are copied later.
-fn is_permanent_error(finding: &Finding) -> bool {
+/// further copy would have too.
+fn is_permanent_error(finding: &Finding, previous_findings: &[Finding]) -> bool {
+    let is_error = finding.severity == Severity::Error;
     if finding.is(FindingId::SnapshotChecksumMismatch) {
-        return finding.severity == Severity::Error;
+        return is_error;
     }
-    finding.is_corrupt_database()
-        && finding.place.file.as_deref() == Some(LOG_FILE)
-        && !finding.is_any(&[FindingId::LogStartUncovered, FindingId::LogGap])
+    // One copy can miss the snapshot that covers the missing entries, if Raft replaces it meanwhile.
+    if finding.is_any(&[FindingId::LogStartUncovered, FindingId::LogGap]) {
+        return is_error && previous_findings.contains(finding);
+    }
+    finding.is_corrupt_database() && finding.place.file.as_deref() == Some(LOG_FILE)
 }

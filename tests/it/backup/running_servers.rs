@@ -398,3 +398,30 @@ fn lasting_error_does_not_cause_another_copy() {
         .filter(|phase| phase.name == "copying");
     assert_eq!(copies.count(), dirs.len());
 }
+
+#[test]
+fn log_whose_snapshot_is_lost_is_copied_only_twice() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let node = state.join("a");
+    append_next(&node, &AtomicU64::new(10));
+    let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
+
+    let log = PhaseLog::new(|| {});
+    let result = backup::backup(
+        &node,
+        &backups,
+        BackupFormat::Directory,
+        Duration::ZERO,
+        &log,
+    );
+
+    assert!(matches!(result, Err(Error::NotSound { .. })), "{result:?}");
+    let phases = log.into_phases();
+    assert_eq!(
+        phases
+            .iter()
+            .filter(|phase| phase.name == "copying")
+            .count(),
+        2
+    );
+}
