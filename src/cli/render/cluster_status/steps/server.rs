@@ -81,8 +81,9 @@ pub(super) fn restore_deleted_databases(
         Supervisor::Unknown => " Start op-conductor again afterwards.",
     };
     let text = format!(
-        "Copy the databases of {} back with this command, and do not stop op-conductor in any \
-         other way.{restart} If the command fails, resume the process with `kill -CONT`",
+        "Move the files of {} back if they were only moved. Otherwise, copy the databases back \
+         with this command, and do not stop op-conductor in any other way.{restart} If the \
+         command fails, resume the process with `kill -CONT`",
         one_line(server.as_str())
     );
     step(
@@ -102,8 +103,8 @@ pub(super) fn keep_running(server: &ServerKey, reason: KeepRunningReason) -> Ren
             "They cannot be read at the moment, so run `status` again, as root"
         }
         KeepRunningReason::SnapshotLost => {
-            "Their snapshot is lost too, so remove the server while it runs, and re-add it. Follow \
-             `explain runbooks/replace-server`"
+            "If its files were only moved, move them back. Otherwise, the snapshot is lost too, so \
+             remove the server while it runs, and re-add it. Follow `explain runbooks/replace-server`"
         }
     };
     let text = format!(
