@@ -212,7 +212,7 @@ impl<'a> Parser<'a> {
         let (name, value) = match flag.split_once('=') {
             Some((name, value)) => (name, value),
             // Go's flag package stops at the first word that is neither a flag nor its value.
-            None if is_switch(flag) && self.is_boolean_next() => {
+            None if is_switch(flag) && self.is_boolean_next() && !self.is_final_true_next() => {
                 return Err(SettingsError::SeparateSwitchValue {
                     line,
                     name: flag.to_owned(),
@@ -225,12 +225,21 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Returns whether the next word or list item is meant as the value of a switch.
+    /// Returns whether the next word or list item is meant as the value of a switch. An unexpanded
+    /// variable does not count, because it may hold further flags.
     fn is_boolean_next(&self) -> bool {
         let next = self.tokens.iter().find(|token| token.text != ITEM_START);
         next.is_some_and(|token| {
             is_go_boolean(&token.text) || ["yes", "no", "on", "off"].contains(&token.text.as_str())
         })
+    }
+
+    /// Returns whether the next word is `true`, and no flag follows. op-conductor ignores that word,
+    /// but the result is the intended one.
+    fn is_final_true_next(&self) -> bool {
+        let mut rest = self.tokens.iter().filter(|token| token.text != ITEM_START);
+        rest.next().is_some_and(|token| token.text == "true")
+            && rest.all(|token| !token.text.starts_with('-'))
     }
 
     /// Takes the next word if it can be a flag's value. In a YAML list, the value is the next item.

@@ -279,5 +279,7 @@ fn every_switch_is_read_as_op_conductor_reads_it() {
         }
         let settings = parse_settings(&format!("--{switch} --raft.trailing-logs 1"));
         assert_eq!(settings.from_file.len(), 2, "{switch}");
+        let settings = parse_settings(&format!("--raft.trailing-logs 1 --{switch} true"));
+        assert_eq!(settings.from_file.len(), 2, "{switch}");
     }
 }
