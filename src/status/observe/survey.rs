@@ -104,6 +104,12 @@ pub(super) fn with_sampler(
         ClusterAccess::Named(targets) if targets.is_empty() => Survey::default(),
         ClusterAccess::Named(targets) => {
             let network = NetworkView::from_followed_names(SYSTEM_LOOKUP_TIMEOUT);
+            // If DNS hangs, the timeouts of the first lookups must not add up.
+            let addresses: Vec<_> = targets
+                .iter()
+                .flat_map(|target| target.op_node.iter().chain([&target.conductor]))
+                .collect();
+            map_concurrently(&addresses, |address| network.resolve(&address.host));
             with_target_sampler(&network, targets, &[], None, timeouts, survey)
         }
     }
