@@ -442,7 +442,7 @@ fn denied_group_or_list_is_fatal_only_if_it_locks_the_owner_out() {
 #[test]
 #[ignore = "extended: needs root"]
 fn lost_access_of_the_group_is_reported_even_with_quiet() {
-    for command in ["restore old state --force", "compact state --in-place"] {
+    for command in ["recover apply plan state", "compact state --in-place"] {
         let host = shared_host("0:4711");
         host.expect(0, "chmod -R g-s state");
         let without_capabilities = "setpriv --bounding-set -all --inh-caps -all --clear-groups";
