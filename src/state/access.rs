@@ -12,6 +12,7 @@
 //! - Only replaced files pass on their lists. A backup, a copy in another directory and the undo
 //!   record of an empty directory have just the mode, whose group bits were the list's mask.
 //! - Such a copy keeps its mode even if it cannot get the group of its original.
+//! - If a list cannot be set, the inherited list applies, and may admit other users than the old one.
 //! - In a directory without databases, mode 0600 masks the entries of an inherited list.
 //! - If only the server's directory has a list, a new snapshot is not shared with the group.
 //! - A user who owns the server's directory is taken for op-conductor's user, and is never refused.
@@ -231,8 +232,8 @@ impl AccessPlan {
 fn warn_of_lost_access(staging: &Staging, path: &Path, attribute: &str) {
     if path.ends_with(LOG_FILE) || path.ends_with(STABLE_FILE) {
         log::warn!(
-            "{} cannot keep its {attribute}. Unless op-conductor runs as the file's owner, restore \
-             its access to the whole directory before you start it",
+            "{} cannot keep its {attribute}, so the users with access may have changed. Before you \
+             start op-conductor, check who can access the whole directory, including op-conductor's user",
             staging.root().path().join(path).display()
         );
     }
