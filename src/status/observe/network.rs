@@ -15,7 +15,7 @@ use crate::status::observation::{ConductorObservation, NoResponse, PortState};
 
 /// The network as the user or a local op-conductor sees it.
 #[derive(Debug)]
-pub(crate) enum NetworkView {
+pub(super) enum NetworkView {
     /// Names are resolved by the system's resolver.
     System {
         lookup: fn(&str, Duration) -> Vec<IpAddr>,
@@ -27,7 +27,7 @@ pub(crate) enum NetworkView {
 }
 
 impl NetworkView {
-    pub(crate) fn from_system(timeout: Duration) -> NetworkView {
+    pub(super) fn from_system(timeout: Duration) -> NetworkView {
         NetworkView::System {
             lookup: resolve_with_system,
             timeout,
@@ -46,12 +46,12 @@ impl NetworkView {
     }
 
     /// Returns the network of an op-conductor whose file system starts at `root`.
-    pub(crate) fn from_root(root: &Path, timeout: Duration) -> NetworkView {
+    pub(super) fn from_root(root: &Path, timeout: Duration) -> NetworkView {
         NetworkView::Conductor(NameResolver::from_root(root, timeout))
     }
 
     /// Returns the addresses of `host`, or none if the lookup fails. Each name is looked up once.
-    pub(crate) fn resolve(&self, host: &str) -> Vec<IpAddr> {
+    pub(super) fn resolve(&self, host: &str) -> Vec<IpAddr> {
         match self {
             NetworkView::Conductor(resolver) => resolver.lookup(host).unwrap_or_default(),
             NetworkView::System {
@@ -109,7 +109,7 @@ impl NetworkView {
         self.resolve(host).into_iter().any(is_own_address)
     }
 
-    pub(crate) fn query(
+    pub(super) fn query(
         &self,
         address: &RpcAddress,
         queries: &[Query],
