@@ -5,6 +5,9 @@
 //! exceptions apply to each address separately. The backups of a later address count toward the
 //! limit of a former one. Addresses whose backups alternate are all in use, and each has its own
 //! limit: the timer of a retired host must not displace the backups of its successor.
+//!
+//! With a limit of one, a run can leave a single backup of each address, which no longer alternate.
+//! Until the next backup, the older one is then reported as having a former address. It is still kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -95,7 +98,8 @@ enum Retention {
     KeepFromFuture,
 }
 
-/// Whether the backups with other addresses have succeeded those with these addresses.
+/// Whether the servers in a series of backups still have the same addresses. The addresses are
+/// former ones if a series with other addresses began after this series ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Addresses {
     Current,

@@ -60,6 +60,8 @@ impl NameFollower {
     }
 
     /// Returns a follower that resolves names like a process whose file system starts at `root`.
+    ///
+    /// Each lookup reads the resolver's files again, because a container runtime may rewrite them.
     pub(crate) fn from_root(root: PathBuf) -> Arc<NameFollower> {
         NameFollower::new(Box::new(move |host| {
             NameResolver::from_root(&root, QUERY_TIMEOUT).lookup(host)

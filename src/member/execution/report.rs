@@ -83,7 +83,7 @@ pub(crate) enum Event<'a> {
 pub(crate) struct Report {
     pub calls: Vec<CallRecord>,
     pub obstacle: Option<Obstacle>,
-    /// What a real run would ask, if this is a dry run.
+    /// In a dry run, the confirmation that a real run would ask for.
     pub confirmation: Option<Confirmation>,
     pub unchecked: Vec<Unchecked>,
     /// The voters on which a drain or a removal relies without seeing that they can write.

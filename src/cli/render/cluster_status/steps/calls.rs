@@ -100,7 +100,7 @@ pub(super) fn transfer_leadership(
                 one_line(target.as_str())
             );
         }
-        // Such a leader would have stepped down by itself, unless Raft blocks its transfers.
+        // An unhealthy, unpaused leader steps down by itself, unless Raft blocks its transfers.
         let should_have_stepped_down = observations.find(leader).is_some_and(|leader| {
             leader.is_healthy() == Some(false) && leader.is_paused() == Some(false)
         });
