@@ -40,7 +40,7 @@ type bootStep struct {
 	Method      string   `json:"method"`
 	Params      []any    `json:"params"`
 	// CommitCount is the number of blocks to commit. If the step starts servers, it first waits
-	// until all running servers have applied the same entries.
+	// until the logs of all running servers end with the same entry.
 	CommitCount int `json:"apply"`
 }
 

@@ -316,16 +316,20 @@ func (f *firstLeaderRecorder) get() string {
 	return f.id
 }
 
-// awaitAgreement waits until all running servers follow the same leader and have applied the same
-// entries, or until the time is up.
+// awaitAgreement waits until all running servers follow the same leader and have the same last log
+// entry, or until the time is up.
+//
+// The applied indexes cannot show this, because they are all zero between the first heartbeat and
+// the first commit. A server that has bootstrapped itself can then still elect itself.
 func (c *bootedCluster) awaitAgreement() {
 	deadline := time.Now().Add(max(minCatchUpWait, c.timeout))
 	for time.Now().Before(deadline) {
-		views := map[string]bool{}
+		views := map[[3]string]bool{}
 		allHaveLeader := true
 		for _, n := range c.running {
 			_, leader := n.raft.LeaderWithID()
-			views[fmt.Sprint(leader, n.raft.AppliedIndex())] = true
+			stats := n.raft.Stats()
+			views[[3]string{string(leader), stats["last_log_index"], stats["last_log_term"]}] = true
 			allHaveLeader = allHaveLeader && leader != ""
 		}
 		if len(views) == 1 && allHaveLeader {
