@@ -274,11 +274,12 @@ rolling_restart_restarts_every_unit() {
 }
 
 verify_names_the_unit_of_a_running_server() {
-    local report
-    # op-conductor has the database open, so it keeps running while the file is elsewhere.
-    on_host 2 mv "$STATE_DIR/sequencer-2/raft-stable.db" /var/lib/raft-stable.db
+    local report store=$STATE_DIR/sequencer-2/raft-stable.db
+    # op-conductor uses this database only in an election, so it keeps running while the file is corrupt.
+    on_host 2 cp "$store" /var/lib/raft-stable.db
+    on_host 2 dd if=/dev/zero of="$store" bs=4096 count=2 conv=notrunc status=none
     report=$(expect_status 1 on_host 2 op-conductor-init verify "$STATE_DIR" --format json)
-    on_host 2 mv /var/lib/raft-stable.db "$STATE_DIR/sequencer-2"
+    on_host 2 dd if=/var/lib/raft-stable.db of="$store" conv=notrunc status=none
     expect_contains "systemctl stop op-conductor" "$(jq .what_to_do <<<"$report")"
 }
 
