@@ -137,8 +137,11 @@ fn status_commands() -> BTreeSet<&'static str> {
 
 /// Returns the command in a line of a shell loop. The loop would hide a failure, or never end.
 fn without_loop(line: &str) -> &str {
-    let command = line.split([';', '|']).next().unwrap();
-    command.trim_start_matches("until ").trim_end()
+    let mut parts = line.split([';', '|']).map(str::trim);
+    let command = parts.find(|part| part.contains(" status")).unwrap();
+    command
+        .trim_start_matches("until ")
+        .trim_start_matches("do ")
 }
 
 /// Returns a script that runs the jobs of the guide's crontab, without its `PATH`.
