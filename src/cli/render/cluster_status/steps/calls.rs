@@ -90,9 +90,8 @@ pub(super) fn transfer_leadership(
                  you transfer again";
         // With a voter down, one full disk keeps Raft from committing, and only its host shows that.
         let mut servers = observations.servers.iter();
-        if let Some(silent) =
-            servers.find(|server| server.is_voter() && server.response().is_none())
-        {
+        let silent_voter = servers.find(|server| server.is_voter() && server.response().is_none());
+        if let Some(silent) = silent_voter {
             text += &format!(
                 ". If the transfer fails, bring {} back, and run `status` on {}, whose disk may \
                  be full",
@@ -105,7 +104,12 @@ pub(super) fn transfer_leadership(
             leader.is_healthy() == Some(false) && leader.is_paused() == Some(false)
         });
         if should_have_stepped_down {
-            text += &format!(". If a transfer is already \"in progress\", {UNBLOCK_TRANSFER}");
+            text += ". If a transfer is already \"in progress\", ";
+            // With a voter down, the quorum can rarely spare another one, so a reference is enough.
+            text += match silent_voter {
+                Some(_) => "see `explain \"End a blocked transfer\"`",
+                None => UNBLOCK_TRANSFER,
+            };
         }
     }
     if member_command.is_some() {
