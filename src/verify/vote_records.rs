@@ -1,4 +1,8 @@
 //! The votes that servers have stored, and what these votes prove about the candidates.
+//!
+//! Two clusters that were generated with the same addresses can have different candidates in one
+//! term. If their servers are checked together, the votes look like those of exchanged addresses,
+//! and `verify` reports an unreachable member beside the diverging logs.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -131,6 +131,19 @@ pub(super) fn follow_verify(world: &mut World) {
         if !command.starts_with("recover plan ") {
             continue;
         }
+        let mut command = command.to_owned();
+        // Exemption: the votes of two generations in one term look like those of exchanged
+        // addresses. `verify` then asks for an address, and the operator enters the current one.
+        if has_conflicting_entries(&inputs) {
+            for member in &present.members.servers {
+                let placeholder = format!("{}=HOST:PORT", member.id);
+                if command.contains(&placeholder) {
+                    world.count("situation: verify asks for an address".to_owned(), 1);
+                    command =
+                        command.replace(&placeholder, &format!("{}={}", member.id, member.address));
+                }
+            }
+        }
         // The operator fills in the URLs of the execution clients.
         let mut head = HeadFlags::default();
         let mut arguments = Vec::new();
