@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::slice::from_ref;
 use std::thread;
 
+use jiff::Timestamp;
 use serde_json::Value;
 
 use super::cluster::LocalCluster;
@@ -32,8 +33,10 @@ const IN_CONTAINER: &str = "unshare --pid --fork --mount-proc op-conductor-init"
 const REPLACEMENTS: [(&str, &str); 18] = [
     ("ssh \"$server\" ", ""),
     (
-        "kubectl exec $pod -c replay -- /op-conductor-init",
-        IN_CONTAINER,
+        // The containers of a pod share their processes, and statefulset.yaml sets these variables.
+        "kubectl exec $pod -c replay -- /",
+        "OP_CONDUCTOR_INIT_STATUS_MEMBERS=config.toml \
+         OP_CONDUCTOR_INIT_STATUS_SAVED_BLOCKS=raft-state-replay ",
     ),
     ("sudo ", ""),
     ("docker/test.sh compose exec sequencer-1 ", ""),
@@ -319,8 +322,13 @@ fn check_healthy_cluster(monitored: &MonitoredCluster, commands: &MonitoringComm
 fn assert_latest_backup_is_the_first(monitored: &MonitoredCluster, commands: &MonitoringCommands) {
     let manifest = fs::read(monitored.backup_dir().join("manifest.json")).unwrap();
     let manifest: Value = serde_json::from_slice(&manifest).unwrap();
+    let created: Timestamp = manifest["created"].as_str().unwrap().parse().unwrap();
+    let sample = format!(
+        "latest_backup_timestamp_seconds{{directory=\"backups\",server=\"s1\"}} {}\n",
+        created.as_second()
+    );
     let output = monitored.run(commands.latest_backup_time);
-    assert_eq!(output.stdout.trim(), manifest["created"].as_str().unwrap());
+    assert!(output.stdout.contains(&sample), "{sample}{output}");
 }
 
 /// Waits until every form of `status` fails with `state`. `--wait` gives up early.
