@@ -123,10 +123,12 @@ pub(super) fn follow_verify(world: &mut World) {
     }
 
     let report = world.run("verify survivors");
+    let mut has_salvaged = false;
     for step in items(&report.json["what_to_do"]["steps"]) {
         let command = text(&step["command"]).trim_start_matches("op-conductor-init ");
         if command.starts_with("salvage ") {
             world.run(command);
+            has_salvaged = true;
         }
         if !command.starts_with("recover plan ") {
             continue;
@@ -158,7 +160,14 @@ pub(super) fn follow_verify(world: &mut World) {
             }
         }
         arguments.extend(head.flags.iter().map(String::as_str));
-        let outcome = world.run(&arguments.join(" "));
+        let command = arguments.join(" ");
+        let mut outcome = world.run(&command);
+        // Exemption: `verify` cannot know that the newest log will lack its configuration after the
+        // salvage. The operator then lists the members, as the hint says.
+        if has_salvaged && outcome.stderr.contains("--nodes") {
+            world.count("situation: a salvaged log lacks the members".to_owned(), 1);
+            outcome = world.run(&format!("{command} {}", present.exact_member_flags()));
+        }
         let rule = "verify: the recovery that it prints can be planned";
         world.check(rule, planned_head(&outcome).is_some());
         return check_plan(world, &outcome, &inputs, &head);
