@@ -1,4 +1,7 @@
 //! Runs the recovery planner without writing anything, to find the flags that a real plan needs.
+//!
+//! The dry run cannot see what `salvage` will find. If the newest salvaged log has lost its
+//! configuration, the printed plan command fails, and its hint asks for the members.
 
 use super::cluster_file::find_cluster_file;
 use crate::cli::repair::RepairContext;
