@@ -4,6 +4,11 @@
 //! later cluster has the unsafe head with the later timestamp or, if the heads are equal, the higher
 //! term. A cluster that was rebuilt with `generate` therefore looks older than the retired one until
 //! a backup has one of its new blocks.
+//!
+//! Two different heads with the same number and timestamp leave the clusters unordered, so the
+//! operator must choose. One head may be the uncommitted block of a deposed leader, but it may also
+//! be the block on which the operator has rebuilt the cluster. The terms cannot tell these cases
+//! apart, because `generate` starts them again.
 
 use std::cmp::Reverse;
 

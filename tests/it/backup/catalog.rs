@@ -3,13 +3,14 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
+use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::LogType;
 use serde_json::{Value, json};
 
 use super::selection::{Backups, cluster_at, file_name};
 use super::{UNREADABLE_ARCHIVE, update_checksums};
 use crate::fixtures::cluster::{
-    ABC, Cluster, block_chain, encode_members, identical_servers, noops,
+    ABC, Cluster, Entry, block, block_chain, encode_members, identical_servers, noops, patched,
 };
 use crate::schemas::assert_matches_schema;
 
@@ -18,14 +19,12 @@ const PLAN: &str = "recover plan backups --output plan.json";
 
 /// Returns a cluster with the usual ids at other addresses.
 fn other_cluster_at(head: usize) -> Cluster {
+    other_cluster_with(&block_chain(head - 100))
+}
+
+fn other_cluster_with(blocks: &[Entry]) -> Cluster {
     let members = encode_members(&[("a", "a.test:1"), ("b", "b.test:1"), ("c", "c.test:1")]);
-    identical_servers(
-        &[
-            vec![(2, (LogType::Configuration, members))],
-            block_chain(head - 100),
-        ]
-        .concat(),
-    )
+    identical_servers(&[&[(2, (LogType::Configuration, members))], blocks].concat())
 }
 
 fn start_of(year: u32) -> jiff::Timestamp {
@@ -249,6 +248,21 @@ fn backup_of_a_retired_cluster_is_not_chosen_by_its_date() {
 
         let in_place = format!("restore backups {} --dry-run", moved.path().display());
         assert_eq!(backups.run(&in_place).json()["plan"]["backup"], present);
+    }
+}
+
+#[test]
+fn term_does_not_choose_between_two_blocks_of_the_same_height() {
+    // A child inherits the beacon root, which is at the start of the envelope.
+    let parent = Envelope::decode(&patched(&block(100).1, 0, b"sibling")).unwrap();
+    let sibling = (LogType::Command, parent.child().unwrap().encode());
+    let backups = Backups::new();
+    backups.add_in(2019, &other_cluster_with(&[(2, block(100)), (2, sibling)]));
+    backups.add_in(2020, &moved_cluster_at(101));
+
+    for command in ["restore backups new --force", PLAN] {
+        let error = backups.run(command).expect_exit(1).json()["error"].to_string();
+        assert!(error.contains("a.test:1"), "{command}: {error}");
     }
 }
 

@@ -6,6 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Site;
 use crate::stored_state::backup::move_and_redate;
+use crate::stored_state::disk::Disk;
 use crate::stored_state::host::{items, text};
 use crate::stored_state::tasks::planned_head;
 
@@ -48,7 +49,17 @@ impl Site<'_> {
             old.disks[0].id
         );
         let mut plan = self.run(&command);
-        if is_retired_last && planned_head(&plan).is_none() {
+        // Exemption: if the heads are two blocks of the same height, the backups do not show which
+        // one was abandoned. The operator must then choose, whichever backup is the latest.
+        let head = self.now().head;
+        let retired_head = old.disk(&retired_id).and_then(Disk::head);
+        let has_rival_head =
+            retired_head.is_some_and(|rival| rival.number == head.number && rival != head);
+        if has_rival_head {
+            let situation = "situation: a retired host has a rival head";
+            self.world().count(situation.to_owned(), 1);
+        }
+        if (is_retired_last || has_rival_head) && planned_head(&plan).is_none() {
             let error = text(&plan.json["error"]["message"]);
             self.check(
                 "backups: a refusal names the latest backup of both clusters",
