@@ -42,7 +42,8 @@ pub struct RestorePlan {
     pub findings: Vec<Finding>,
     /// The ids of the safety checks that refuse the restore.
     pub refused_by: Vec<&'static str>,
-    /// The owners as `[new, recorded]`, if files get another owner than the backup recorded.
+    /// The owners as `[new, recorded]`, if files get another owner than the backup recorded. The
+    /// files get the new group only if this process is allowed to set it.
     #[serde(skip)]
     pub owner: Option<[Owner; 2]>,
 }

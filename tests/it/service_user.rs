@@ -197,12 +197,34 @@ fn restore_by_root_takes_the_owner_of_the_other_servers_without_a_warning() {
         0,
         "chown -R 4712 state; ./tool backup state old; chown -R 4711 state",
     );
-    host.expect(
-        0,
-        "chown 0 state; rm -r state/b; ./tool restore old state --force >out",
-    );
+    host.run("chown 0 state; rm -r state/b; ./tool restore old state --force >out")
+        .expect_exit(0)
+        .expect_in_stderr("owned by user 4711");
     host.expect(1, "grep NODE-007 out");
     host.expect(0, "$SERVICE verify state");
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn restore_reports_the_changed_user_of_any_server() {
+    let host = Host::new();
+    host.expect(0, "./tool backup state old");
+    host.run("chgrp -R 4999 state/a; chown -R 4712 state/b; ./tool restore old state --force")
+        .expect_exit(0)
+        .expect_in_stderr("owned by user 4712");
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn restore_does_not_report_a_group_that_it_could_not_set() {
+    let host = Host::new();
+    let restore = host.run(
+        "chown -R 0:0 state; ./tool backup state old; chgrp -R 4711 state
+         setpriv --bounding-set -all --inh-caps -all --clear-groups ./tool restore old state --force",
+    );
+    let restore = restore.expect_exit(0);
+    assert_eq!(host.run("stat -c %g state/a/raft-log.db").stdout, "0\n");
+    assert!(!restore.stderr.contains("owned by"), "{restore}");
 }
 
 #[test]

@@ -417,13 +417,16 @@ fn warn_if_corrupt(plan: &RestorePlan) {
     }
 }
 
-/// Prints a note if the restored files have a different owner than the backup records.
+/// Prints a note if the restored files belong to another user than the backup records. The note
+/// does not name the group, because the restore may have been unable to set the group.
 fn report_changed_owner(plan: &RestorePlan) {
-    if let Some(owners) = plan.owner {
-        let [owner, recorded] = owners.map(|owner| format!("{}:{}", owner.uid, owner.gid));
+    if let Some([owner, recorded]) = plan.owner
+        && owner.uid != recorded.uid
+    {
         notice(format_args!(
-            "note: the restored files are owned by {owner} to match the state directory, although \
-             the backup records {recorded}. Use --owner to set a different owner"
+            "note: the restored files are owned by user {} to match the state directory, although \
+             the backup records user {}. Use --owner to set a different owner",
+            owner.uid, recorded.uid
         ));
     }
 }
