@@ -232,8 +232,9 @@ impl AccessPlan {
 fn warn_of_lost_access(staging: &Staging, path: &Path, attribute: &str) {
     if path.ends_with(LOG_FILE) || path.ends_with(STABLE_FILE) {
         log::warn!(
-            "{} cannot keep its {attribute}, so the users with access may have changed. Before you \
-             start op-conductor, check who can access the whole directory, including op-conductor's user",
+            "{} cannot keep its {attribute}. Before you start op-conductor, check that \
+             op-conductor's user can read and write all of this server's files, and that no other \
+             user has gained access",
             staging.root().path().join(path).display()
         );
     }
