@@ -108,6 +108,12 @@ impl Disk {
         bytes.map_or(0, |bytes| u64::from_be_bytes(bytes[..].try_into().unwrap()))
     }
 
+    /// Returns whether the server's last vote was for the candidate at `address`.
+    pub(super) fn has_voted_for(&self, address: &str) -> bool {
+        let candidate = self.stable.get(b"LastVoteCand".as_slice());
+        candidate.is_some_and(|candidate| candidate == address.as_bytes())
+    }
+
     pub(super) fn vote(&mut self, term: u64, address: &str) {
         self.set_term(term);
         self.stable

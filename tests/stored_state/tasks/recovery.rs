@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use op_conductor_init::raft::Server;
+
 use super::recovery_inputs::{HeadFlags, INTACT_ORIGINS, Input, ORIGINS, Origin};
 use crate::stored_state::chain::Block;
 use crate::stored_state::disk::Disk;
@@ -10,6 +12,8 @@ use crate::stored_state::world::World;
 
 /// The findings with which a plan says that it discards blocks.
 const LOSS_IDS: [&str; 2] = ["RECOVER-003", "RECOVER-016"];
+/// The output directory of the `salvage` commands that `verify` prints.
+const SALVAGE_DIR: &str = "salvaged-state";
 
 #[derive(Debug, Clone, Copy)]
 enum FollowUp {
@@ -123,29 +127,15 @@ pub(super) fn follow_verify(world: &mut World) {
     }
 
     let report = world.run("verify survivors");
-    let mut has_salvaged = false;
     for step in items(&report.json["what_to_do"]["steps"]) {
         let command = text(&step["command"]).trim_start_matches("op-conductor-init ");
         if command.starts_with("salvage ") {
             world.run(command);
-            has_salvaged = true;
         }
         if !command.starts_with("recover plan ") {
             continue;
         }
-        let mut command = command.to_owned();
-        // Exemption: the votes of two generations in one term look like those of exchanged
-        // addresses. `verify` then asks for an address, and the operator enters the current one.
-        if has_conflicting_entries(&inputs) {
-            for member in &present.members.servers {
-                let placeholder = format!("{}=HOST:PORT", member.id);
-                if command.contains(&placeholder) {
-                    world.count("situation: verify asks for an address".to_owned(), 1);
-                    command =
-                        command.replace(&placeholder, &format!("{}={}", member.id, member.address));
-                }
-            }
-        }
+        let command = fill_in_addresses(world, command, &inputs);
         // The operator fills in the URLs of the execution clients.
         let mut head = HeadFlags::default();
         let mut arguments = Vec::new();
@@ -164,14 +154,64 @@ pub(super) fn follow_verify(world: &mut World) {
         let mut outcome = world.run(&command);
         // Exemption: `verify` cannot know that the newest log will lack its configuration after the
         // salvage. The operator then lists the members, as the hint says.
-        if has_salvaged && outcome.stderr.contains("--nodes") {
+        if planned_head(&outcome).is_none() && newest_salvaged_log_lacks_members(world, &inputs) {
             world.count("situation: a salvaged log lacks the members".to_owned(), 1);
+            let rule = "recover: a log without members leads to a request for them";
+            world.check(rule, outcome.stderr.contains("--nodes"));
             outcome = world.run(&format!("{command} {}", present.exact_member_flags()));
         }
         let rule = "verify: the recovery that it prints can be planned";
         world.check(rule, planned_head(&outcome).is_some());
         return check_plan(world, &outcome, &inputs, &head);
     }
+}
+
+/// Returns `command` with the current address of each member for which `verify` must ask.
+///
+/// Exemption: if two generations voted for different candidates in one term, `verify` cannot rule
+/// out swapped addresses, and prints `ID=HOST:PORT`. In any other case, that placeholder stays in
+/// the command, which then fails.
+fn fill_in_addresses(world: &mut World, command: &str, inputs: &[Input]) -> String {
+    let mut command = command.to_owned();
+    for member in &world.present().members.servers {
+        let placeholder = format!("{}=HOST:PORT", member.id);
+        if command.contains(&placeholder) && is_candidate_of_other_generation(member, inputs) {
+            world.count("situation: verify asks for an address".to_owned(), 1);
+            command = command.replace(&placeholder, &format!("{}={}", member.id, member.address));
+        }
+    }
+    command
+}
+
+/// Returns whether a server of another generation voted for `member` in a term in which `member`
+/// voted for a different candidate.
+fn is_candidate_of_other_generation(member: &Server, inputs: &[Input]) -> bool {
+    let mut disks = inputs.iter().map(|input| &input.disk);
+    let Some(own) = disks.clone().find(|disk| disk.id == member.id) else {
+        return false;
+    };
+    !own.has_voted_for(&member.address)
+        && disks.any(|other| {
+            other.conflicts_with(own)
+                && other.vote_term() == own.vote_term()
+                && other.has_voted_for(&member.address)
+        })
+}
+
+/// Returns whether a salvaged log without a configuration is newer than all other logs.
+fn newest_salvaged_log_lacks_members(world: &World, inputs: &[Input]) -> bool {
+    let mut newest_without_members = None;
+    let mut newest_other = None;
+    for input in inputs {
+        let salvaged = Disk::read(&world.host.path(SALVAGE_DIR).join(&input.disk.id));
+        let position = Some(salvaged.as_ref().unwrap_or(&input.disk).position());
+        if salvaged.is_some_and(|disk| disk.members().is_none()) {
+            newest_without_members = newest_without_members.max(position);
+        } else {
+            newest_other = newest_other.max(position);
+        }
+    }
+    newest_without_members > newest_other
 }
 
 /// Returns whether two inputs may differ in an entry of the same index and term.
