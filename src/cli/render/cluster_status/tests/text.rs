@@ -66,16 +66,36 @@ fn each_state_has_a_headline_a_table_and_a_step() {
     assert_snapshot!(texts.join("\n---\n\n"));
 }
 
+/// Asserts that a report fits in 80 columns and 21 lines: 20 for the text, and one for a command.
+#[track_caller]
+fn assert_fits_on_one_screen(text: &str) {
+    assert!(text.lines().count() <= 21, "{text}");
+    assert!(
+        text.lines().all(|line| line.chars().count() <= 80),
+        "{text}"
+    );
+}
+
 #[test]
 fn three_servers_fit_on_one_screen() {
     for observations in examples().into_iter().chain([many_problems()]) {
-        let text = text_of(observations);
-        assert!(text.lines().count() <= 21, "{text}");
-        assert!(
-            text.lines().all(|line| line.chars().count() <= 80),
-            "{text}"
-        );
+        assert_fits_on_one_screen(&text_of(observations));
     }
+}
+
+#[test]
+fn transfer_step_fits_on_one_screen_while_a_voter_is_down() {
+    let mut observations = halted(&IDS);
+    for server in &mut observations.servers {
+        conductor(server).is_paused = Some(false);
+        conductor(server).is_healthy = Some(false);
+    }
+    observations.servers[1].conductor = Err(NoResponse::Timeout);
+
+    let text = text_of(observations);
+    let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(unwrapped.contains("End a blocked transfer"), "{text}");
+    assert_fits_on_one_screen(&text);
 }
 
 #[test]
