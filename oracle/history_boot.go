@@ -319,8 +319,9 @@ func (f *firstLeaderRecorder) get() string {
 // awaitAgreement waits until all running servers follow the same leader and have the same last log
 // entry, or until the time is up.
 //
-// The applied indexes cannot show this, because they are all zero between the first heartbeat and
-// the first commit. A server that has bootstrapped itself can then still elect itself.
+// Equal applied indexes do not prove that the logs agree, because all are zero between the first
+// heartbeat and the first commit. During that time, a server that has bootstrapped itself can still
+// elect itself.
 func (c *bootedCluster) awaitAgreement() {
 	deadline := time.Now().Add(max(minCatchUpWait, c.timeout))
 	for time.Now().Before(deadline) {

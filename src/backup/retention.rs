@@ -6,8 +6,9 @@
 //! limit of a former one. Addresses whose backups alternate are all in use, and each has its own
 //! limit: the timer of a retired host must not displace the backups of its successor.
 //!
-//! With a limit of one, a run can leave a single backup of each address, which no longer alternate.
-//! Until the next backup, the older one is then reported as having a former address. It is still kept.
+//! With a limit of one, pruning can leave one backup of each address, so the backups no longer
+//! alternate. The next run then reports the older backup's address as a former address, unless that
+//! address has a new backup. The older backup is still kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

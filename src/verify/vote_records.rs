@@ -1,8 +1,9 @@
 //! The votes that servers have stored, and what these votes prove about the candidates.
 //!
 //! Two clusters that were generated with the same addresses can have different candidates in one
-//! term. If their servers are checked together, the votes look like those of exchanged addresses,
-//! and `verify` reports an unreachable member beside the diverging logs.
+//! term. If their servers are checked together, a server can appear to have received votes in a term
+//! in which it voted for another server. Swapped addresses cause the same pattern, so `verify`
+//! reports an unreachable member as well as the diverging logs.
 
 use std::collections::{BTreeMap, HashMap};
 

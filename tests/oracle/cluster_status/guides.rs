@@ -33,7 +33,8 @@ const IN_CONTAINER: &str = "unshare --pid --fork --mount-proc op-conductor-init"
 const REPLACEMENTS: [(&str, &str); 18] = [
     ("ssh \"$server\" ", ""),
     (
-        // The containers of a pod share their processes, and statefulset.yaml sets these variables.
+        // The containers of a pod share their processes, so this command runs without
+        // `IN_CONTAINER`. statefulset.yaml sets these variables.
         "kubectl exec $pod -c replay -- /",
         "OP_CONDUCTOR_INIT_STATUS_MEMBERS=config.toml \
          OP_CONDUCTOR_INIT_STATUS_SAVED_BLOCKS=raft-state-replay ",

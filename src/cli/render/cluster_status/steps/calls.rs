@@ -105,7 +105,9 @@ pub(super) fn transfer_leadership(
         });
         if should_have_stepped_down {
             text += ". If a transfer is already \"in progress\", ";
-            // With a voter down, the quorum can rarely spare another one, so a reference is enough.
+            // `UNBLOCK_TRANSFER` advises stopping a follower, which the quorum can rarely spare while
+            // a voter is down. In that case, the step only names the runbook, so that the report
+            // fits on a screen.
             text += match silent_voter {
                 Some(_) => "see `explain \"End a blocked transfer\"`",
                 None => UNBLOCK_TRANSFER,
