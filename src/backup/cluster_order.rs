@@ -5,10 +5,10 @@
 //! term. A cluster that was rebuilt with `generate` therefore looks older than the retired one until
 //! a backup has one of its new blocks.
 //!
-//! Two different heads with the same number and timestamp leave the clusters unordered, so the
-//! operator must choose. One head may be the uncommitted block of a deposed leader, but it may also
-//! be the block on which the operator has rebuilt the cluster. The terms cannot tell these cases
-//! apart, because `generate` starts them again.
+//! If the heads are different blocks with the same number and timestamp, the clusters are unordered,
+//! and the operator must choose. The head with the lower term may be an uncommitted block of a
+//! deposed leader, or the block on which the operator rebuilt the cluster. The terms cannot
+//! distinguish these cases, because `generate` resets the term.
 
 use std::cmp::Reverse;
 

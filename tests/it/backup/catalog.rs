@@ -253,7 +253,8 @@ fn backup_of_a_retired_cluster_is_not_chosen_by_its_date() {
 
 #[test]
 fn term_does_not_choose_between_two_blocks_of_the_same_height() {
-    // A child inherits the beacon root, which is at the start of the envelope.
+    // Overwrite the beacon root, which is at the start of the envelope. The child inherits that
+    // root, so it is a block 101 with a different hash from the usual one.
     let parent = Envelope::decode(&patched(&block(100).1, 0, b"sibling")).unwrap();
     let sibling = (LogType::Command, parent.child().unwrap().encode());
     let backups = Backups::new();

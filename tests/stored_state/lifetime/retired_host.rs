@@ -50,7 +50,7 @@ impl Site<'_> {
         );
         let mut plan = self.run(&command);
         // Exemption: if the heads are two blocks of the same height, the backups do not show which
-        // one was abandoned. The operator must then choose, whichever backup is the latest.
+        // one was abandoned. `recover plan` may then refuse to choose, regardless of their dates.
         let head = self.now().head;
         let retired_head = old.disk(&retired_id).and_then(Disk::head);
         let has_rival_head =

@@ -168,9 +168,9 @@ pub(super) fn follow_verify(world: &mut World) {
 
 /// Returns `command` with the current address of each member for which `verify` must ask.
 ///
-/// Exemption: if two generations voted for different candidates in one term, `verify` cannot rule
-/// out swapped addresses, and prints `ID=HOST:PORT`. In any other case, that placeholder stays in
-/// the command, which then fails.
+/// Exemption: if servers from two runs of `generate` voted for different candidates in one term,
+/// `verify` cannot rule out swapped addresses, and prints `ID=HOST:PORT`. A placeholder that it
+/// prints for any other reason is left unfilled, so that the command and the test fail.
 fn fill_in_addresses(world: &mut World, command: &str, inputs: &[Input]) -> String {
     let mut command = command.to_owned();
     for member in &world.present().members.servers {
@@ -183,8 +183,8 @@ fn fill_in_addresses(world: &mut World, command: &str, inputs: &[Input]) -> Stri
     command
 }
 
-/// Returns whether a server of another generation voted for `member` in a term in which `member`
-/// voted for a different candidate.
+/// Returns whether a server from another run of `generate` voted for `member` in a term in which
+/// `member` voted for a different candidate. Conflicting logs identify such a server.
 fn is_candidate_of_other_generation(member: &Server, inputs: &[Input]) -> bool {
     let mut disks = inputs.iter().map(|input| &input.disk);
     let Some(own) = disks.clone().find(|disk| disk.id == member.id) else {
