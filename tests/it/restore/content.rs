@@ -244,7 +244,7 @@ fn restored_files_get_the_owner_of_the_state_that_they_replace() {
     assert_eq!(owner(&fixture.state.join("a/raft-log.db")), SERVICE_USER);
     assert_eq!(owner(&fixture.state.join("b/raft-log.db")), ROOT);
     assert!(
-        ["1000:1001", "0:0", "--owner"]
+        ["owned by user 1000", "records user 0", "--owner"]
             .iter()
             .all(|expected| stderr.contains(expected)),
         "{stderr}"
