@@ -70,6 +70,18 @@ def make_follower(pod: str) -> None:
         wait_until_healthy()
 
 
+def make_sequencer(pod: str) -> None:
+    """Transfers the leadership to `pod` until it sequences. If its op-node misses a health check, it gives the leadership up."""
+
+    def transfer_and_check() -> bool:
+        leader_id = rpc(pod, PORT, "conductor_leaderWithID")["id"]
+        if leader_id in PODS and leader_id != pod:
+            rpc(leader_id, PORT, "conductor_transferLeaderToServer", pod, f"{pod}.op-conductor:50050")
+        return bool(leader_id == pod and rpc(chain.OP_NODES[PODS.index(pod)], chain.PORT, "admin_sequencerActive"))
+
+    wait_until(f"{pod} is the active sequencer", transfer_and_check)
+
+
 def edit_manifest(name: str, original: str, replacement: str) -> None:
     text = (MANIFESTS / name).read_text()
     expect(original in text, f"{name} contains '{original}'")

@@ -9,7 +9,7 @@ import chain
 import deployment
 import guide
 from deployment import PODS
-from kube import Unavailable, expect, get_pod, is_ready, kubectl, pod_address, rpc, volume_dir, wait_until
+from kube import Unavailable, expect, get_pod, is_ready, kubectl, pod_address, volume_dir, wait_until
 
 METRICS_PORT = 7310
 
@@ -72,7 +72,7 @@ def missing_gossip() -> None:
     key_file.write_text("01" * 32)
     try:
         restart_op_node(op_node)
-        rpc(deployment.leader(), deployment.PORT, "conductor_transferLeaderToServer", pod, f"{pod}.op-conductor:50050")
+        deployment.make_sequencer(pod)
         wait_until("a follower reports the fault", lambda: has_sample(PODS[0], "problem", 'id="gossip_missing"', 1))
         expect("DEGRADED" in guide.run(guide.REHEARSAL, "kubectl exec", exit_status=1), "step 1 of the rehearsal fails")
         uids = [deployment.pod_uid(server) for server in PODS]
