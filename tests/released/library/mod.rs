@@ -31,6 +31,8 @@ mod files_0_1_0;
 mod fixed_types_0_7_0;
 #[path = "0.9.0/forecast.rs"]
 mod forecast_0_9_0;
+#[path = "0.11.0/former_address.rs"]
+mod former_address_0_11_0;
 #[path = "0.1.0/generate.rs"]
 mod generate_0_1_0;
 #[path = "0.2.0/generate.rs"]
@@ -73,7 +75,7 @@ mod witnesses_0_7_0;
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 33] = [
+pub(crate) const PROGRAMS: [(&str, Main); 34] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -107,4 +109,5 @@ pub(crate) const PROGRAMS: [(&str, Main); 33] = [
     ("0.8.0/block_layouts.rs", block_layouts_0_8_0::main),
     ("0.9.0/forecast.rs", forecast_0_9_0::main),
     ("0.10.0/named_parts.rs", named_parts_0_10_0::main),
+    ("0.11.0/former_address.rs", former_address_0_11_0::main),
 ];
