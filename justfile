@@ -137,7 +137,7 @@ cluster-differential N:
     oracle/build.sh 1.7.3 1.8.0
     CLUSTER_HISTORIES={{N}} cargo test --features gate --test oracle cluster_histories -- --nocapture
 
-# Run N seeds of the simulation of stored state, and count the faults and verdicts (docs/development/state-simulation.md).
+# Run N seeds of the simulation of stored state, and count the faults and verdicts (tests/stored_state/README.md).
 state-simulation N="2000" SEED="0":
     STATE_COUNT={{N}} STATE_SEED={{SEED}} cargo test --test it -- state_simulation::rules_hold_for_many_seeds --ignored --nocapture
 
@@ -150,7 +150,7 @@ state-simulation-real N="100" SEED="0":
 salvage-attack N="1000":
     SALVAGE_COUNT={{N}} cargo test --test it -- salvage:: --nocapture
 
-# Run `status`, `handover` or `replay` on N simulated clusters with random faults (see docs/development/cluster-simulation.md).
+# Run `status`, `handover` or `replay` on N simulated clusters with random faults (see tests/it/cluster_simulation/README.md).
 cluster-simulation N="200" FIRST_SEED="0":
     CLUSTER_COUNT={{N}} CLUSTER_SEED={{FIRST_SEED}} CLUSTER_WORLDS="${CLUSTER_WORLDS:-50}" \
         cargo test --test it cluster_simulation::consecutive_seeds -- --ignored --nocapture

@@ -7,7 +7,7 @@ source tests/runner/steps.sh
 source tests/runner/seeds.sh
 source tests/runner/tiers.sh
 
-# The families of docs/development/cluster-simulation.md begin at the multiples of this number.
+# The families of tests/it/cluster_simulation/README.md begin at the multiples of this number.
 FAMILY_SIZE=5000000
 LAST_FAMILY=30000000
 

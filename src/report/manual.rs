@@ -9,6 +9,12 @@ pub(crate) struct Document {
     pub markdown: &'static str,
 }
 
+/// A part of the manual, as docs/README.md numbers them.
+pub(crate) struct Part {
+    pub title: &'static str,
+    pub documents: &'static [Document],
+}
+
 macro_rules! documents {
     ($($name:literal,)*) => {
         &[$(Document {
@@ -18,52 +24,77 @@ macro_rules! documents {
     };
 }
 
-/// Every document that an operator may need.
-pub(crate) static DOCUMENTS: &[Document] = documents![
-    "architecture",
-    "guides/backup-restore",
-    "guides/checklist",
-    "guides/ci",
-    "guides/docker-compose",
-    "guides/existing-cluster",
-    "guides/failover-rehearsal",
-    "guides/inspecting-state",
-    "guides/install",
-    "guides/kubernetes",
-    "guides/migrate-to-ha",
-    "guides/monitoring",
-    "guides/new-cluster",
-    "guides/operations",
-    "guides/practice",
-    "guides/standby-site",
-    "guides/systemd",
-    "guides/upgrade-testing",
-    "runbooks/address-conflict",
-    "runbooks/chain-halted",
-    "runbooks/corrupt-database",
-    "runbooks/disaster-recovery",
-    "runbooks/failed-migration",
-    "runbooks/kubernetes",
-    "runbooks/log-messages",
-    "runbooks/replace-server",
-    "reference/backups",
-    "reference/cli",
-    "reference/compatibility",
-    "reference/deployments",
-    "reference/error-codes",
-    "reference/gate-checks",
-    "reference/generate",
-    "reference/glossary",
-    "reference/handover",
-    "reference/member",
-    "reference/migrating-from-go",
-    "reference/problems",
-    "reference/recovery",
-    "reference/replay",
-    "reference/status",
-    "reference/verify",
-    "reference/versions",
-    "reference/watcher-checks",
+/// Every document that an operator may need, in reading order. The manual's last part is for
+/// developers, and is not embedded.
+pub(crate) static PARTS: &[Part] = &[
+    Part {
+        title: "Generate, back up and test",
+        documents: documents![
+            "guides/install",
+            "guides/new-cluster",
+            "guides/backup-restore",
+            "guides/upgrade-testing",
+            "guides/ci",
+            "reference/compatibility",
+            "reference/migrating-from-go",
+        ],
+    },
+    Part {
+        title: "Run a cluster",
+        documents: documents![
+            "guides/existing-cluster",
+            "guides/migrate-to-ha",
+            "guides/checklist",
+            "guides/kubernetes",
+            "guides/systemd",
+            "guides/docker-compose",
+            "guides/failover-rehearsal",
+            "guides/monitoring",
+            "guides/operations",
+            "guides/standby-site",
+            "guides/inspecting-state",
+            "guides/practice",
+        ],
+    },
+    Part {
+        title: "Incidents",
+        documents: documents![
+            "runbooks/chain-halted",
+            "runbooks/replace-server",
+            "runbooks/address-conflict",
+            "runbooks/corrupt-database",
+            "runbooks/disaster-recovery",
+            "runbooks/failed-migration",
+            "runbooks/kubernetes",
+        ],
+    },
+    Part {
+        title: "Look up",
+        documents: documents![
+            "architecture",
+            "reference/glossary",
+            "reference/cli",
+            "reference/status",
+            "reference/member",
+            "reference/replay",
+            "reference/watcher-checks",
+            "reference/handover",
+            "reference/recovery",
+            "reference/deployments",
+            "reference/versions",
+            "reference/error-codes",
+            "runbooks/log-messages",
+            "reference/problems",
+            "reference/gate-checks",
+        ],
+    },
+];
+
+/// Pairs of the released name of a document and the document into which it was merged.
+const FORMER_NAMES: [(&str, &str); 3] = [
+    ("reference/backups", "guides/backup-restore"),
+    ("reference/generate", "guides/new-cluster"),
+    ("reference/verify", "guides/inspecting-state"),
 ];
 
 /// Pairs of a document and the one to which some of its released sections have moved.
@@ -131,9 +162,18 @@ impl Document {
     }
 }
 
-/// Returns the document with this name.
+/// Returns the documents of all parts, in reading order.
+pub(crate) fn documents() -> impl Iterator<Item = &'static Document> {
+    PARTS.iter().flat_map(|part| part.documents)
+}
+
+/// Returns the document with this name or former name.
 pub(crate) fn document(name: &str) -> Option<&'static Document> {
-    DOCUMENTS.iter().find(|document| document.name == name)
+    let name = FORMER_NAMES
+        .iter()
+        .find(|(former_name, _)| *former_name == name)
+        .map_or(name, |(_, current_name)| current_name);
+    documents().find(|document| document.name == name)
 }
 
 /// Returns the document or the section for a reference such as `guides/operations#add-a-server`.

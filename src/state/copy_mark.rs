@@ -1,5 +1,8 @@
 //! The file `.copy.json`, which marks state that this tool has copied into a server's directory.
 //!
+//! `restore`, `compact --output-dir` and the undo of a server that may have run write the mark.
+//! `recover plan` treats a marked directory as a backup.
+//!
 //! The server may have acknowledged more entries than the copy has, so the copy proves nothing about
 //! what was committed. op-conductor ignores the mark and never removes it. The mark therefore
 //! records where the copied log ended, and expires when a leader appends an entry. Starting the

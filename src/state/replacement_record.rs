@@ -1,5 +1,8 @@
 //! The record that every replacement leaves in its `.replaced-<time>` directory, and that undo
 //! reads.
+//!
+//! The file `.replacement.json` lists the replaced files, and has a fingerprint of each server's
+//! state before and after the replacement.
 
 use std::fs::Metadata;
 use std::io;

@@ -501,7 +501,7 @@ fn chain_halted_runbook_shows_no_unchecked_output() {
 }
 
 #[test]
-fn inspection_guide_shows_the_output_of_verify() {
+fn inspection_guide_verifies_generated_state() {
     let host = Host::new();
     let nodes = "seq-1.example:50050,seq-2.example:50050,seq-3.example:50050";
     host.prepare(&[

@@ -130,6 +130,61 @@ fn moved_section_is_found_under_its_released_name() {
 }
 
 #[test]
+fn merged_documents_are_found_under_their_released_names() {
+    for (released, current, anchor) in [
+        ("reference/backups", "guides/backup-restore", "pruning"),
+        ("reference/generate", "guides/new-cluster", "files"),
+        (
+            "reference/verify",
+            "guides/inspecting-state",
+            "the-next-steps",
+        ),
+    ] {
+        assert_eq!(explain(released), explain(current));
+        assert_eq!(
+            explain(&format!("docs/{released}.md#{anchor}")),
+            explain(&format!("{current}#{anchor}"))
+        );
+    }
+}
+
+/// Operators keep their copy of the alert rules when they upgrade the program.
+#[test]
+fn sections_that_released_alert_rules_name_are_found() {
+    for section in [
+        "docs/guides/backup-restore.md#create-a-backup",
+        "docs/guides/backup-restore.md#verify-a-backup",
+        "docs/guides/monitoring.md#alert-with-prometheus",
+        "docs/reference/status.md#alerts",
+        "docs/reference/status.md#replaced-blocks",
+        "docs/reference/watcher-checks.md#reasons",
+    ] {
+        let json = run(&["explain", section, "--format", "json"]).json();
+        assert!(json["document"].is_object(), "{section}: {json}");
+    }
+}
+
+#[test]
+fn program_and_index_page_put_each_document_in_the_same_part() {
+    let page = fs::read_to_string("docs/README.md").unwrap();
+    let index = explain("manual");
+    let parts: Vec<&str> = index
+        .split("\n\n")
+        .filter_map(|part| part.strip_prefix("Part "))
+        .collect();
+    assert_eq!(parts.len(), 4, "{index}");
+
+    for (part, section) in parts.iter().zip(page.split("\n## ").skip(1)) {
+        let (title, rows) = part.split_once('\n').unwrap();
+        assert_eq!(section.lines().next(), Some(title));
+        for row in rows.lines() {
+            let name = row.split(' ').next().unwrap();
+            assert!(section.contains(&format!("({name}.md)")), "{title}: {name}");
+        }
+    }
+}
+
+#[test]
 fn every_state_is_explained() {
     for state in ["HEALTHY", "DEGRADED", "STANDBY", "UNKNOWN"] {
         assert!(

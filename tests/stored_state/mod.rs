@@ -1,4 +1,4 @@
-//! The simulation of stored state (docs/development/state-simulation.md).
+//! The simulation of stored state, which README.md describes.
 //!
 //! A seed produces the history of a cluster, tasks of an operator, and faults. The simulation
 //! writes the files, runs the built program on them, and compares the result with the truth. It uses

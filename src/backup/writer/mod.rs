@@ -1,6 +1,10 @@
 //! Copies the files of each server into a new backup, and records them in the manifest.
 //!
 //! A stopped server is locked and copied byte for byte. The `running` module copies the others.
+//! If a running server changes a database during the copy, the database is read again, or `rewrite`
+//! copies it entry by entry. If an election or a restart makes an earlier copy look rolled back,
+//! that server is copied again (`recopy`), up to five times in all. An error that remains is
+//! reported.
 
 mod recopy;
 mod rewrite;

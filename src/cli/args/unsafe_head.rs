@@ -41,8 +41,18 @@ pub(crate) struct HeadOptions {
     ///
     /// A recent block is requested twice to check that no new block follows it. Requests time out
     /// after 10 s. Credentials in the URL are sent as basic authentication, and @FILE reads the URL
-    /// from a file. http_proxy, https_proxy, all_proxy and no_proxy apply, except to loopback
-    /// addresses.
+    /// from a file.
+    ///
+    /// http_proxy, https_proxy, all_proxy and no_proxy apply as in curl and Go, in lower or upper
+    /// case, except to loopback addresses. The built-in root certificates are trusted, together
+    /// with those in SSL_CERT_FILE, or the system's if that variable is not set. HTTP redirects are
+    /// not followed, because they would send the values of --rpc-header to another server.
+    ///
+    /// Some forks of the OP Stack, such as Mantle, add transaction types or fields. If a
+    /// transaction cannot be encoded so that it matches its hash, its bytes are fetched with
+    /// eth_getRawTransactionByHash, or else with eth_getRawTransactionByBlockHashAndIndex. A saved
+    /// response of eth_getBlockByNumber lacks these bytes, so on such a chain the file of
+    /// --unsafe-head must contain an SSZ envelope or a response of engine_getPayload.
     // Only `recover plan` makes this flag repeatable.
     #[arg(long, value_name = "URL", action = clap::ArgAction::Set)]
     execution_rpc: Vec<Secret>,

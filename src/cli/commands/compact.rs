@@ -28,7 +28,8 @@ Compaction removes free pages and does not change any stored data. The new files
 are compared with the originals before anything is replaced.
 
 The command refuses a database with a corrupt page, and a log with a gap that no
-snapshot covers. Use `salvage` in those cases.
+snapshot covers. Use `salvage` in those cases. An error in the content of an
+entry, such as a wrong block hash, does not stop the command.
 
 Exit status:
   0  the databases were compacted, or the dry run passed

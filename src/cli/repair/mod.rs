@@ -5,6 +5,12 @@
 //! change nothing, and contain neither prose nor shell syntax, which are in `situation`, `step` and
 //! `condition`.
 //!
+//! The steps take all findings into account, and rely only on servers that can vote. If a step
+//! depends on a server that was not checked, the step states this as a condition. `verify` queries
+//! the cluster only if a local op-conductor is using the directory. Otherwise it cannot know the
+//! leader, so the printed commands address all other voters. If the drain of a running member would
+//! be refused, for example while another voter is down, the steps say to run `status` instead.
+//!
 //! Start at [`plan_repair`], which returns a [`RepairPlan`]. Each `plan_*` function returns such a
 //! list of steps. A *recovery plan* is something else: the file that `recover plan` writes.
 //!

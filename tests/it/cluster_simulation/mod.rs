@@ -1,6 +1,6 @@
 //! Runs `status`, `handover`, `replay` and `member` on simulated clusters with random faults, follows
-//! their output, and checks the result against the truth. README.md describes the checks and their
-//! exemptions, and docs/development/cluster-simulation.md has the commands.
+//! their output, and checks the result against the truth. README.md describes the commands, the
+//! checks and their exemptions.
 //!
 //! The checks read only the world, the exit status and the JSON output. They use nothing from the
 //! library.

@@ -99,7 +99,7 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
         });
     }
     if query.eq_ignore_ascii_case("manual") {
-        let documents = manual::DOCUMENTS.iter().map(manual::Document::to_section);
+        let documents = manual::documents().map(manual::Document::to_section);
         return Some(Lookup::Manual {
             documents: documents.collect(),
         });

@@ -5,7 +5,7 @@ use super::markdown_to_text;
 use crate::cli::render::text::{paragraph, pluralize, table};
 use crate::report::explain::Explanation;
 use crate::report::log_scan::{LogScan, Occurrence};
-use crate::report::manual::Section;
+use crate::report::manual::{self, Section};
 use crate::report::symptoms::{DOCUMENT_NAME as LOG_MESSAGES, Symptom, rpc_function};
 
 /// The document that the catalog comes from, to resolve its relative links.
@@ -38,17 +38,29 @@ pub(super) fn render(lookup: &Lookup) -> String {
             parts.extend(rpc_definition(&[], &[*document]));
             parts.join("\n")
         }
-        Lookup::Manual { documents } => manual_index(documents),
+        Lookup::Manual { .. } => manual_index(),
         Lookup::Log { scan, .. } => log_report(scan),
     }
 }
-
-fn manual_index(documents: &[Section]) -> String {
-    let rows = documents
-        .iter()
-        .map(|section| vec![section.document.to_owned(), section.title.to_owned()]);
-    table(&["DOCUMENT", "TITLE"], rows)
-        + "\nTo read one, run `op-conductor-init explain DOCUMENT`.\n"
+/// Renders the names and titles of the documents under the title of their part.
+fn manual_index() -> String {
+    let mut text = String::new();
+    let name_width = manual::documents()
+        .map(|document| document.name.len())
+        .max()
+        .unwrap_or_default();
+    for (number, part) in (1..).zip(manual::PARTS) {
+        text += &format!("Part {number}. {}\n", part.title);
+        for document in part.documents {
+            let title = document.to_section().title;
+            text += &format!("{:name_width$}  {title}\n", document.name);
+        }
+        text += "\n";
+    }
+    text + &paragraph(
+        "To read a document, run `op-conductor-init explain DOCUMENT`. Part 5, Development, is \
+         in the source repository.",
+    )
 }
 
 /// Renders the problems of a log, explains the most severe ones, and counts the normal messages.

@@ -25,7 +25,8 @@ Examples:
 One server's log cannot prove whether an entry was committed. Removing entries
 that no snapshot covers therefore requires --allow CUT-001. To read about the
 risk, run `op-conductor-init explain CUT-001`. The old log is kept in
-.replaced-<time>.
+.replaced-<time>. An error in the content of an entry, such as a wrong block
+hash, does not stop the command.
 
 Exit status:
   0  the entries were removed, there was nothing to remove, or a dry run passed

@@ -63,7 +63,8 @@ Exit status:
   1  FAILED: an error was found, or a warning with --fail-on warning
   2  nothing was checked: no state, invalid arguments, or an I/O error
   With URLs, the exit status is that of `status`. The same applies without an
-  argument, unless the files fail.";
+  argument, unless the files fail. With --for, --preflight, --execution-rpc,
+  --expect, --junit, --html or --format github, only the files decide.";
 
 /// Check Raft state files for problems, and show how to fix them
 #[derive(Debug, clap::Args)]
