@@ -8,7 +8,7 @@ inputs:
     description: Set to true to test a sample cluster instead of your own state.
     default: ""
   config:
-    description: TOML file with flags for the verify and gate commands. Defaults to gate.toml if that file exists.
+    description: TOML file with flags for the verify and gate commands, including those that have no input, such as accept. Defaults to gate.toml if that file exists.
     default: ""
   targets:
     description: Comma-separated op-conductor releases, such as v0.9.4, or Raft versions, such as raft:1.7.3. Defaults to the default release of `gate`, which `gate --help` names.
@@ -17,10 +17,10 @@ inputs:
     description: Comma-separated op-conductor container images to test.
     default: ""
   newest:
-    description: Set to true to test the container image of the latest op-conductor release.
+    description: Set to true to test the container image of the newest op-conductor release.
     default: ""
   deployed:
-    description: The release or image that you run. The action tests the rolling upgrade from it to each of images, and with newest to the latest release.
+    description: The release or image that you run. The action tests the rolling upgrade from it to each of images, and with newest to the newest release.
     default: ""
   upgrades:
     description: Comma-separated rolling upgrades to test, such as v0.9.3..v0.9.4.
@@ -56,7 +56,7 @@ inputs:
     description: Lowest severity that fails the job, either error or warning. It applies to verify and to gate.
     default: ""
   version:
-    description: Release of op-conductor-init to use. Defaults to the version of this action, which is built from source if it has no published release.
+    description: Release of op-conductor-init to use. Defaults to the version of this action, which is built from source and cached if it has no published release.
     default: ""
   reports:
     description: Directory for the JUnit and HTML reports.
@@ -74,29 +74,72 @@ outputs:
 runs:
   using: composite
   steps:
-    - name: Install op-conductor-init
-      id: install
+    - name: Download op-conductor-init
+      id: download
       shell: bash
       env:
         VERSION: ${{ inputs.version }}
         # The runner clears GITHUB_ACTION_REPOSITORY in the steps of a composite action.
         REPOSITORY: ${{ github.action_repository }}
-        WHAT: ${{ inputs.targets }} ${{ inputs.upgrades }} ${{ inputs.deployed }} ${{ inputs.stack }}
-        CONFIG: ${{ inputs.config || 'gate.toml' }}
       run: |
-        place=$RUNNER_TEMP/op-conductor-init
         # Read the version from Cargo.toml, which also works if the action is pinned to a branch or a commit.
         own=$(sed -n 's/^version = "\(.*\)"/\1/p' "$GITHUB_ACTION_PATH/Cargo.toml" | head -1)
         releases=$GITHUB_SERVER_URL/$REPOSITORY/releases/download
         status=0
-        "$GITHUB_ACTION_PATH/docs/ci/install.sh" "$releases" "${VERSION:-$own}" "$place/release" || status=$?
+        "$GITHUB_ACTION_PATH/docs/ci/install.sh" "$releases" "${VERSION:-$own}" "$RUNNER_TEMP/op-conductor-init/release" || status=$?
         if [ "$status" = 3 ] && [ -z "$VERSION" ]; then
-          # Build in the action's directory, so that the workspace's rust-toolchain.toml and .cargo/config.toml do not apply.
-          (cd "$GITHUB_ACTION_PATH" && cargo build --release --locked --features gate --target-dir "$place")
+          echo "unpublished=true" >>"$GITHUB_OUTPUT"
         elif [ "$status" != 0 ]; then
           echo "::error::op-conductor-init ${VERSION:-$own} could not be installed from $releases"
           exit "$status"
         fi
+    - name: Compute the cache key of op-conductor-init
+      id: source
+      if: steps.download.outputs.unpublished == 'true'
+      shell: bash
+      run: |
+        # The program embeds files from docs, oracle and tests, so the hash covers the whole action instead of a list of paths.
+        # hashFiles cannot do this, because it reads only the workspace.
+        cd "$GITHUB_ACTION_PATH"
+        hash=$(find -L . -path ./.git -prune -o -path ./target -prune -o -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum)
+        # The program is linked to the runner's C library, so it may not start on another version of the system.
+        if [ -f /etc/os-release ]; then
+          system=$(. /etc/os-release && echo "$ID-$VERSION_ID")
+        else
+          system=$(uname -r)
+        fi
+        echo "key=op-conductor-init-program-$RUNNER_OS-$RUNNER_ARCH-$system-${hash%% *}" >>"$GITHUB_OUTPUT"
+    - name: Restore cached op-conductor-init
+      id: program
+      if: steps.source.outcome == 'success'
+      uses: actions/cache/restore@v5
+      with:
+        path: ${{ runner.temp }}/op-conductor-init/release/op-conductor-init
+        key: ${{ steps.source.outputs.key }}
+    - name: Build op-conductor-init
+      id: build
+      if: steps.source.outcome == 'success' && steps.program.outputs.cache-hit != 'true'
+      shell: bash
+      run: |
+        # Build in the action's directory, so that the workspace's rust-toolchain.toml and .cargo/config.toml do not apply.
+        cd "$GITHUB_ACTION_PATH"
+        cargo build --release --locked --features gate --target-dir "$RUNNER_TEMP/op-conductor-init"
+    # Save the program before the tests, so that a job that fails or is cancelled also keeps it. A pull request saves it too, for
+    # its own later runs.
+    - name: Cache op-conductor-init
+      if: steps.build.outcome == 'success'
+      uses: actions/cache/save@v5
+      with:
+        path: ${{ runner.temp }}/op-conductor-init/release/op-conductor-init
+        key: ${{ steps.source.outputs.key }}
+    - name: Install op-conductor-init
+      id: install
+      shell: bash
+      env:
+        WHAT: ${{ inputs.targets }} ${{ inputs.upgrades }} ${{ inputs.deployed }} ${{ inputs.stack }}
+        CONFIG: ${{ inputs.config || 'gate.toml' }}
+      run: |
+        place=$RUNNER_TEMP/op-conductor-init
         echo "$place/release" >>"$GITHUB_PATH"
         version=$("$place/release/op-conductor-init" --version | tr ' ' -)
         targets=$( (echo "$WHAT"; IFS=:; cat $CONFIG 2>/dev/null || true) | sha256sum | cut -c1-12)

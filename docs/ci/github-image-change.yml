@@ -1,5 +1,6 @@
 # An example workflow for GitHub Actions that tests a pull request which changes op-conductor's image. It assumes that the file
 # deploy/op-conductor.image names the image. Replace OWNER and REF with the owner and the version of the action.
+# Also run the action on your default branch, as github-workflow.yml does. Otherwise, each new pull request builds op-conductor-init.
 name: op-conductor image
 on:
   pull_request:

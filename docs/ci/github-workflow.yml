@@ -4,10 +4,10 @@ name: op-conductor state
 on:
   # Do not filter by path here, because a required check that never starts prevents a pull request from being merged.
   pull_request:
-  # Runs on the main branch cache the op-conductor images for all pull requests.
+  # Runs on the main branch cache op-conductor-init and the op-conductor images for all pull requests.
   push:
     branches: [main]
-    paths: [raft-state/**, gate.toml]
+    paths: [raft-state/**, gate.toml, .github/workflows/**]
   schedule:
     - cron: 17 3 * * *
 jobs:
@@ -25,7 +25,7 @@ jobs:
           state-dir: raft-state
           targets: v0.9.3,v0.9.4
           upgrades: v0.9.3..v0.9.4
-  # This nightly job tests the upgrade from the release that you run to the latest one.
+  # This nightly job tests the upgrade from the release that you run to the newest one.
   newest:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-24.04

@@ -47,12 +47,12 @@ fn shell_with_stubs(dir: &Path, stubs: &[(&str, &str)]) -> Command {
     command
 }
 
-/// Runs the first step of action.yml for `version`, as GitHub's runner does (actions/runner:
-/// ActionRunner.cs, CompositeActionHandler.cs).
-fn run_install_step(dir: &Path, version: &str) -> RunOutput {
+/// Runs the step `id` of action.yml for `version`, as GitHub's runner does (actions/runner:
+/// ActionRunner.cs, CompositeActionHandler.cs). tests/templates.sh runs the steps together.
+fn run_action_step(dir: &Path, id: &str, version: &str) -> RunOutput {
     let action = fs::read_to_string(format!("{ROOT}/action.yml")).unwrap();
     let step = action
-        .split_once("id: install\n")
+        .split_once(&format!("id: {id}\n"))
         .unwrap()
         .1
         .split_once("    - name:")
@@ -79,6 +79,7 @@ fn run_install_step(dir: &Path, version: &str) -> RunOutput {
     bash.env("GITHUB_ACTION_REPOSITORY", "")
         .env("GITHUB_ACTION_PATH", ROOT);
     bash.env("GITHUB_SERVER_URL", "https://github.com")
+        .env("GITHUB_OUTPUT", dir.join("outputs"))
         .env("RUNNER_TEMP", dir);
     bash.args(["--noprofile", "--norc", "-eo", "pipefail", "-c", script])
         .capture()
@@ -88,7 +89,7 @@ fn run_install_step(dir: &Path, version: &str) -> RunOutput {
 fn action_downloads_its_own_release_or_builds_from_source() {
     let dir = temp_dir();
     let releases = "https://github.com/OWNER/op-conductor-init/releases/download";
-    let default_output = run_install_step(dir.path(), "").stdout;
+    let default_output = run_action_step(dir.path(), "download", "").stdout;
     assert!(
         default_output.contains(&format!(
             "{releases}/v{}/op-conductor-init-",
@@ -97,11 +98,16 @@ fn action_downloads_its_own_release_or_builds_from_source() {
         "{default_output}"
     );
     assert_eq!(
-        default_output.lines().last(),
+        fs::read_to_string(dir.path().join("outputs")).unwrap(),
+        "unpublished=true\n"
+    );
+    let build = run_action_step(dir.path(), "build", "");
+    assert_eq!(
+        build.stdout.lines().last(),
         Some(ROOT),
         "built, with the toolchain of that directory"
     );
-    let pinned = run_install_step(dir.path(), "v0.1.9");
+    let pinned = run_action_step(dir.path(), "download", "v0.1.9");
     assert_eq!(
         pinned.exit_code(),
         3,
