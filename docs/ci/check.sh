@@ -1,18 +1,8 @@
 #!/bin/sh
-# Verifies a state and boots it on releases, as a CI job does; action.yml and gitlab-ci.yml call this.
-# Usage: check.sh [verify|gate]; without one, both. By variables:
-#   STATE_DIR   directory with a directory for each server, or a backup; default: state-dir of the file, or else raft-state
-#   SAMPLE      true: boots a sample cluster, and no state of yours
-#   TARGETS     releases, raft:<version>, or both, with commas; without it, gate's default release
-#   UPGRADES    FROM..TO, with commas
-#   NEWEST      true: boots the image of op-conductor's newest release
-#   DEPLOYED    a release or an image: tests the rolling upgrade from it to each image in OP_CONDUCTOR_INIT_GATE_IMAGE, and
-#               with NEWEST to the newest release
-#   FAIL_ON     error (default) or warning: from which severity on verify and gate fail the job
-#   CONFIG      file with these and all other flags; default: gate.toml, when there is one
-#   FORMAT      text (default), json or github
-#   REPORTS     directory for verify.xml, verify.html, gate.xml and gate.html; default: reports
-# Exit status: that of verify if it isn't 0, else that of gate: 0 fine, 1 findings or not accepted, 2 inconclusive.
+# Runs verify and gate on a state, and writes their reports. action.yml and gitlab-ci.yml call this script.
+# Usage: check.sh [verify|gate]. Without an argument, the script runs both commands.
+# docs/guides/ci.md lists the environment variables that configure the script: `op-conductor-init explain guides/ci`.
+# The exit status is that of verify if it is not 0, and otherwise that of gate.
 set -u
 state=${STATE_DIR:-}
 reports=${REPORTS:-reports}

@@ -53,7 +53,7 @@ op-conductor-state:
     paths: [reports]
     reports:
       junit: reports/*.xml
-# In a scheduled pipeline, this job tests your state with the latest op-conductor release.
+# In a scheduled pipeline, this job tests your state with the newest op-conductor release.
 op-conductor-newest:
   extends: op-conductor-state
   variables:

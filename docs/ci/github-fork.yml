@@ -1,0 +1,29 @@
+# An example workflow for GitHub Actions that tests each change to a fork of op-conductor. It needs the file
+# op-conductor/gate.Dockerfile from "Test a fork" in docs/guides/upgrade-testing.md. Copy the workflow to .github/workflows/, and
+# replace OWNER and REF with the owner and the version of the action.
+name: op-conductor fork
+on:
+  pull_request:
+  # Name your default branch here. Its runs cache op-conductor-init and the images for all pull requests.
+  push:
+    branches: [main]
+jobs:
+  upgrade:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      # If Go reports that superchain-configs.zip is missing, install just and run `just build-superchain-go` before this step.
+      - name: Build the image
+        run: |
+          CGO_ENABLED=0 GOOS=linux go build -o op-conductor/bin/op-conductor ./op-conductor/cmd
+          docker build --tag my-conductor:new --file op-conductor/gate.Dockerfile op-conductor/bin
+      # To accept an intended change, add its name to the list `accept` in the table [gate] of gate.toml.
+      - uses: OWNER/op-conductor-init@REF
+        with:
+          sample: "true"
+          # Replace v0.9.4 with the release or the image that you run.
+          upgrades: v0.9.4..my-conductor:new
+          fail-on: warning
