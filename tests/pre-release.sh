@@ -87,6 +87,8 @@ test_templates() {
     need git
     need rsync
     need jq
+    need python3 python3 python3-yaml
+    python3 -c 'import yaml' || missing "PyYAML" "install the package python3-yaml"
     has_program gitlab-ci-local || has_program npm || missing "gitlab-ci-local or npm" "install Node.js 20 or newer"
     run_recipe templates
 }

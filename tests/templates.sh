@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Plays what docs/ci gives to others: the action and the workflows through actionlint, and the template for GitLab in an emulator
-# of its runner, with a state and without one. Arguments: the directory with the program, and what to boot.
+# Plays what docs/ci gives to others: the action and the workflows through actionlint and github_runner.py, and the template for
+# GitLab in an emulator of its runner, with a state and without one. Arguments: the directory with the program, and what to boot.
 # Installs actionlint (with Go) and gitlab-ci-local (with npm, for Node 20 or newer) into target/ci when they aren't on the PATH.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -9,18 +9,118 @@ tools=$root/target/ci
 export PATH=$PATH:$tools/bin:$tools/node_modules/.bin
 command -v actionlint >/dev/null || GOBIN=$tools/bin go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 command -v gitlab-ci-local >/dev/null || npm install --silent --no-audit --no-fund --prefix "$tools" gitlab-ci-local@4.61
-place=$(mktemp -d)
-trap 'rm -rf "$place"' EXIT
+scratch=$(mktemp -d)
+place=$scratch/project
+fork_image=op-conductor-init-templates-$$:new
+trap 'rm -rf "$scratch"; docker rmi "$fork_image" >/dev/null 2>&1 || true' EXIT
 
 mkdir -p "$place/.github/workflows"
 cp action.yml "$place"
 cp .github/workflows/*.yml "$place/.github/workflows"
 sed 's#OWNER/op-conductor-init@REF#./#' docs/ci/github-workflow.yml >"$place/.github/workflows/state.yml"
 sed 's#OWNER/op-conductor-init@REF#./#' docs/ci/github-image-change.yml >"$place/.github/workflows/image.yml"
+sed 's#OWNER/op-conductor-init@REF#./#' docs/ci/github-fork.yml >"$place/.github/workflows/fork.yml"
 cd "$place"
 git init --quiet --initial-branch main
 actionlint
 echo "actionlint: fine"
+
+# GitHub's runner unpacks the files of the action outside the workspace.
+action=$scratch/action
+cache=$scratch/cache
+log=$scratch/job.log
+mkdir "$action" "$cache" "$scratch/stubs" "$scratch/empty"
+git -C "$root" ls-files -z | tar -C "$root" --null --files-from - -c | tar -C "$action" -x
+# curl finds no published release, and cargo copies the program that the variable BUILT_PROGRAM names instead of compiling.
+printf '#!/bin/sh\nexit 22\n' >"$scratch/stubs/curl"
+cat >"$scratch/stubs/cargo" <<'EOF'
+#!/bin/sh
+echo "cargo was called"
+# The last argument is the target directory.
+for target_dir; do :; done
+mkdir -p "$target_dir/release" && cp "$BUILT_PROGRAM" "$target_dir/release/op-conductor-init"
+EOF
+printf '#!/bin/sh\nexec "%s" "$@"\n' "$program/op-conductor-init" >"$scratch/real-program"
+chmod +x "$scratch"/stubs/* "$scratch/real-program"
+export BUILT_PROGRAM=$scratch/real-program
+
+fail() {
+    cat "$log" >&2
+    echo "error: $1" >&2
+    exit 1
+}
+
+# run_github_job WORKSPACE WORKFLOW JOB
+run_github_job() {
+    (cd "$1" && PATH=$scratch/stubs:$PATH GITHUB_SERVER_URL=https://github.invalid \
+        "$root/tests/github_runner.py" "$2" "$3" "$action" "$cache") >"$log" 2>&1
+}
+
+count_cache_entries() {
+    find "$cache" -type f | wc -l
+}
+
+# expect_builds COUNT SITUATION: runs a job whose gate fails, because the workspace has no state. The job must build and save the
+# program COUNT times.
+expect_builds() {
+    local entry_count
+    entry_count=$(count_cache_entries)
+    if run_github_job "$scratch/empty" "$root/docs/ci/github-workflow.yml" state; then fail "$2: a job without a state passed"; fi
+    grep -q '^failure: Test the state' "$log" || fail "$2: gate did not fail"
+    grep -q '^::error.*raft-state' "$log" || fail "$2: the program did not run"
+    [ "$(grep -c '^cargo was called' "$log")" = "$1" ] || fail "$2: expected $1 builds"
+    [ "$(count_cache_entries)" -eq $((entry_count + $1)) ] || fail "$2: expected $1 new cache entries"
+}
+
+if BUILT_PROGRAM=$scratch/missing run_github_job "$scratch/empty" "$root/docs/ci/github-workflow.yml" state; then
+    fail "a job whose build failed passed"
+fi
+grep -q '^failure: Build' "$log" || fail "the build did not fail"
+grep -q '^skipped: Cache op-conductor-init' "$log" || fail "a failed build was saved"
+expect_builds 1 "an empty cache"
+# shellcheck source=/dev/null
+system=$(. /etc/os-release && echo "$ID-${VERSION_ID:-}")
+compgen -G "$cache/*-Linux-X64-$system-*" >/dev/null || fail "the key lacks the platform or $system"
+expect_builds 0 "the same action"
+mv "$action" "$scratch/moved"
+action=$scratch/moved
+mkdir "$action/.git" "$action/target"
+touch "$action/.git/HEAD" "$action/target/CACHEDIR.TAG" "$action/src/lib.rs"
+expect_builds 0 "another checkout of the same files"
+RUNNER_ARCH=ARM64 expect_builds 1 "another architecture"
+# The last file is new. It stands for a directory from which a later release embeds a file.
+mkdir "$action/assets"
+for file in src/lib.rs Cargo.lock .cargo/config.toml docs/guides/ci.md oracle/stack/l1.json tests/vectors/payload/v3.ssz assets/new; do
+    echo >>"$action/$file"
+    expect_builds 1 "a change to $file"
+done
+echo "cache of the action: fine"
+
+# The workflow for a fork builds a small Go program with the guide's Dockerfile. In place of gate, a script prints its arguments
+# and its configuration file, and starts the image.
+guide=$root/docs/guides/upgrade-testing.md
+cache=$scratch/fork-cache
+mkdir -p "$cache" "$scratch/fork/op-conductor/cmd"
+echo 'module example.org/fork' >"$scratch/fork/go.mod"
+echo 'package main; func main() { println("the fork runs") }' >"$scratch/fork/op-conductor/cmd/main.go"
+sed -n '/^ *FROM /,/^ *ENTRYPOINT /s/^ *//p' "$guide" >"$scratch/fork/op-conductor/gate.Dockerfile"
+printf '[gate]\naccept = ["shutdown"]\n' >"$scratch/fork/gate.toml"
+sed "s/my-conductor:new/$fork_image/" "$root/docs/ci/github-fork.yml" >"$scratch/fork.yml"
+cat >"$scratch/fake-program" <<EOF
+#!/bin/sh
+[ "\$1" != --version ] || exec echo op-conductor-init 0.0.0
+echo "\$*"
+cat "\${OP_CONDUCTOR_INIT_CONFIG%%:*}"
+docker run --rm --network none $fork_image
+EOF
+chmod +x "$scratch/fake-program"
+BUILT_PROGRAM=$scratch/fake-program run_github_job "$scratch/fork" "$scratch/fork.yml" upgrade || fail "the job of a fork failed"
+for text in "gate --sample --upgrade v0.9.4..$fork_image --fail-on warning " 'accept = ["shutdown"]' "the fork runs"; do
+    grep -qF "$text" "$log" || fail "the job of a fork did not print: $text"
+done
+# The guide must have the commands that the workflow has just run.
+diff <(grep -E '(go|docker) build -' "$guide" | tr -s ' ') <(grep -E '(go|docker) build -' "$root/docs/ci/github-fork.yml" | tr -s ' ')
+echo "workflow of a fork: fine"
 
 mkdir ci
 cp "$root/docs/ci/gitlab-ci.yml" ci
