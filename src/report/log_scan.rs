@@ -128,6 +128,17 @@ pub(crate) fn scan(log: &str) -> LogScan {
     scan
 }
 
+/// Returns whether `text` has the level marker of a log line, or starts as Go's errors usually do.
+/// Other messages cannot be told from an operator's own words.
+pub(crate) fn is_log_message(text: &str) -> bool {
+    const ERROR_PREFIXES: [&str; 4] = ["failed to ", "could not ", "unable to ", "panic: "];
+    let lower_case = text.to_lowercase();
+    find_level(text).is_some()
+        || ERROR_PREFIXES
+            .iter()
+            .any(|prefix| lower_case.starts_with(prefix))
+}
+
 fn find_level(line: &str) -> Option<Level> {
     let (levels, search) = &*LEVEL_MARKERS;
     search.find(line).map(|marker| levels[marker.pattern()])

@@ -1,6 +1,11 @@
 //! The guides, runbooks and reference documents. They are part of the program, because a host in an
 //! incident has no copy of the repository.
 
+/// The catalog of symptoms. The links of every symptom and topic are relative to this document.
+pub(crate) const LOG_MESSAGES: &str = "runbooks/log-messages";
+/// The catalog of findings.
+pub(crate) const ERROR_CODES: &str = "reference/error-codes";
+
 /// A document of the manual.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Document {

@@ -11,10 +11,12 @@ mod finding_id;
 pub(crate) mod junit;
 pub(crate) mod log_scan;
 pub(crate) mod manual;
+pub(crate) mod manual_search;
 pub(crate) mod output_ids;
 #[doc(hidden)]
 pub mod progress;
 mod search_index;
+mod search_terms;
 pub(crate) mod status_terms;
 #[doc(hidden)]
 pub mod symptoms;

@@ -1,10 +1,12 @@
-//! The phrases and keywords by which `explain` finds a symptom or a guide, parsed from
+//! The phrases and keywords by which `explain` finds a symptom, a guide or a section, parsed from
 //! `search_index.toml`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde::Deserialize;
+
+use super::manual::{self, LOG_MESSAGES};
 
 pub(super) static SEARCH_INDEX: LazyLock<SearchIndex> = LazyLock::new(|| {
     toml::from_str(include_str!("search_index.toml")).expect("the embedded index is valid")
@@ -17,6 +19,13 @@ pub(super) struct SearchIndex {
     /// heading is left out.
     pub symptoms: BTreeMap<String, SymptomTerms>,
     pub topics: Vec<Topic>,
+    /// The keywords of sections whose heading lacks the words that an operator may search for. The
+    /// keys are references such as `guides/operations#add-a-server`.
+    pub sections: BTreeMap<String, Vec<String>>,
+    /// Groups of words that can represent each other in a search of the manual.
+    pub synonyms: Vec<Vec<String>>,
+    /// Words that a search of the manual ignores, in addition to the stop words of all searches.
+    pub filler_words: Vec<String>,
 }
 
 /// The terms that lead to one symptom, in addition to its heading.
@@ -41,6 +50,15 @@ pub(super) struct Topic {
     /// A Markdown link, relative to docs/runbooks/.
     pub guide: String,
     pub keywords: Vec<String>,
+}
+
+impl Topic {
+    /// Returns the name of the document to which `guide` links.
+    pub(super) fn document(&self) -> Option<&'static str> {
+        let target = self.guide.split(['(', ')']).nth(1)?;
+        let section = manual::find(&manual::resolve_link(target, LOG_MESSAGES))?;
+        Some(section.document)
+    }
 }
 
 /// Returns the terms of the symptom with this heading, which may be empty.

@@ -7,20 +7,14 @@ use aho_corasick::{AhoCorasick, AhoCorasickKind, Match};
 use serde::Serialize;
 
 use super::explain::{MIN_FRAGMENT_LEN, collapse_whitespace, contains_at_word_start};
-use super::manual::{self, Section};
+use super::manual::{self, LOG_MESSAGES, Section};
 use super::search_index::{SEARCH_INDEX, Topic, symptom_terms};
+use super::search_terms::search_terms;
 
 const DOCUMENT: &str = include_str!("../../docs/runbooks/log-messages.md");
-/// The name of [`DOCUMENT`] in the manual. The links of every symptom are relative to it.
-pub(crate) const DOCUMENT_NAME: &str = "runbooks/log-messages";
 const OPERATIONS_GUIDE: &str = "guides/operations";
 /// The documents whose sections are procedures that can be followed on their own.
 const PROCEDURE_DOCUMENTS: [&str; 2] = ["runbooks/chain-halted", OPERATIONS_GUIDE];
-/// Words that a keyword search ignores.
-const STOP_WORDS: [&str; 17] = [
-    "a", "an", "the", "is", "are", "was", "has", "my", "our", "all", "how", "do", "does", "i",
-    "to", "of", "op",
-];
 
 /// A symptom or log message, with its cause and its fix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -41,6 +35,11 @@ impl Symptom {
         self.phrases.first().copied().unwrap_or_default()
     }
 
+    /// Returns whether this entry only names the guide for a task, and has nothing to check.
+    pub(crate) fn is_topic(&self) -> bool {
+        self.look.is_empty()
+    }
+
     /// Returns the procedures that the fix links to.
     pub(crate) fn procedures(&self) -> impl Iterator<Item = Section> {
         self.cure
@@ -48,7 +47,7 @@ impl Symptom {
             .skip(1)
             .filter_map(|link| link.split(')').next())
             .filter(|target| target.contains('#'))
-            .filter_map(|target| manual::find(&manual::resolve_link(target, DOCUMENT_NAME)))
+            .filter_map(|target| manual::find(&manual::resolve_link(target, LOG_MESSAGES)))
             .filter(|section| PROCEDURE_DOCUMENTS.contains(&section.document))
     }
 }
@@ -319,27 +318,6 @@ pub(crate) fn with_keyword_in(query: &str) -> Vec<&'static Symptom> {
     found
 }
 
-/// Splits `text` into lower-case word stems, without stop words.
-fn search_terms(text: &str) -> BTreeSet<String> {
-    text.to_lowercase()
-        .split(|character: char| !character.is_alphanumeric())
-        .filter(|word| !word.is_empty() && !STOP_WORDS.contains(word))
-        .map(|word| stem(word).to_owned())
-        .collect()
-}
-
-/// Removes a common English suffix, so that "pause", "paused" and "pausing" compare equal.
-fn stem(word: &str) -> &str {
-    if word.ends_with("ss") {
-        return word;
-    }
-    ["ing", "ed", "es", "e", "s"]
-        .iter()
-        .filter_map(|suffix| word.strip_suffix(suffix))
-        .find(|stem| stem.len() >= 3)
-        .unwrap_or(word)
-}
-
 /// Returns the phrase that shares the most words with `line`, if it shares at least two.
 pub(crate) fn nearest(line: &str) -> Option<&'static str> {
     let line_words = long_words(line);
@@ -428,9 +406,7 @@ mod tests {
             }
         }
         for topic in &SEARCH_INDEX.topics {
-            let target = topic.guide.split(['(', ')']).nth(1).unwrap();
-            let path = manual::resolve_link(target, DOCUMENT_NAME);
-            assert!(manual::find(&path).is_some(), "{path}");
+            assert!(topic.document().is_some(), "{}", topic.guide);
         }
     }
 

@@ -106,6 +106,7 @@ fn log_lines_find_their_cause() {
             "leadership transfer timeout",
             "failed to transfer leadership",
         ),
+        ("transferring leadership", "transferring leadership"),
         (
             "found duplicate address in configuration: 10.9.0.2:50050",
             "found duplicate address in configuration",

@@ -103,6 +103,19 @@ fn normal_message_with_another_cause_is_a_problem() {
 }
 
 #[test]
+fn postponed_snapshot_is_no_fault_of_the_disk() {
+    for reason in [
+        "nothing new to snapshot",
+        "cannot take snapshot now, wait until the configuration entry at 9 has been applied",
+    ] {
+        let line = format!(r#"[ERROR] raft: failed to take snapshot: error="{reason}""#);
+        assert_eq!(problem_titles(&explain_lines(&[&line], "json")), [""; 0]);
+        let json = run(&["explain", "--format=json", &line]).json();
+        assert_eq!(json["symptoms"][0]["phrases"][0], "nothing new to snapshot");
+    }
+}
+
+#[test]
 fn unknown_log_is_not_quoted() {
     let output = explain_lines(&["first", "token=hunter2"], "text").expect_exit(2);
     assert!(!output.stderr.contains("hunter2"));

@@ -39,6 +39,7 @@ mod docs_output;
 mod execution_client;
 mod explain;
 mod explain_logs;
+mod explain_search;
 mod fixtures;
 mod fuzz_corpus;
 mod generate;

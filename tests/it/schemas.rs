@@ -137,6 +137,7 @@ impl SchemaChecker {
         self.check("explain", 0, "explain");
         self.check("explain", 0, "explain BOLT-001");
         self.check("explain", 0, "explain manual");
+        self.check("explain", 0, "explain hard fork");
         self.check("explain", 0, "explain runbooks/replace-server");
         self.check("explain", 0, "explain unsafe head mismatch");
     }

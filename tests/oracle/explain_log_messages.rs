@@ -18,6 +18,7 @@ const RAFT: &str = "github.com/hashicorp/raft";
 const PHRASES_NOT_IN_SOURCE: &[&str] = &[
     "conductor paused",
     "sequencer down",
+    "power failure",
     "corrupt database",
     "unexpected fault address",
     "SIGBUS",
@@ -27,6 +28,8 @@ const PHRASES_NOT_IN_SOURCE: &[&str] = &[
     "read-only file system",
     "input/output error",
     "disk quota exceeded",
+    "too many open files",
+    "cannot allocate memory",
     "i/o timeout",
     "connection reset by peer",
     "address already in use",
@@ -45,6 +48,8 @@ const PHRASES_NOT_IN_SOURCE: &[&str] = &[
     "admin_sequencerActive does not exist",
     // go-msgpack builds this message from parts.
     "msgpack decode error",
+    // A message of op-geth.
+    "Ignoring already known beacon payload",
     // Messages of op-batcher.
     "Result of SetMaxDASize was false",
     "SetMaxDASize rpc unavailable or broken",
@@ -63,7 +68,6 @@ const PHRASES_NOT_IN_SOURCE: &[&str] = &[
     "quorum lost",
     "split brain",
     "two leaders",
-    "two sequencers",
     "no space left on device",
     "permission denied",
     "connection refused",
@@ -99,6 +103,8 @@ const MESSAGES_WITHOUT_SECTION: &[&str] = &[
     "Sequencing temporarily without user transactions, in recover mode",
     // The same log line contains the cause, which has its own section.
     "failed to execute step, queueing another one to retry",
+    "failed to take snapshot",
+    "failed to accept connection",
     // The message itself says what to do.
     "conductorEnabled method not found, please upgrade your op-node",
     // Only Raft's own tests, or a peer that does not speak Raft, cause these.

@@ -1,8 +1,10 @@
-//! Finds the catalog entries that match a query or occur in a log.
+//! Finds the catalog entries and the sections of the manual that match a query, and the entries
+//! that occur in a log.
 
 use crate::report::explain::{Explanation, all, find, find_check, titled};
 use crate::report::log_scan::{self, LogScan};
 use crate::report::manual::{self, Section};
+use crate::report::manual_search::{self, SectionMatch};
 use crate::report::output_ids::{find_json_values, find_reasons};
 use crate::report::status_terms;
 use crate::report::symptoms::{self, Symptom};
@@ -35,6 +37,9 @@ pub(super) enum Lookup {
         /// Entries whose keyword is also the name of the check, such as "upgrade".
         #[serde(skip)]
         related: Vec<&'static Symptom>,
+        /// The sections that the name finds as an ordinary word.
+        #[serde(skip)]
+        sections: Vec<SectionMatch>,
     },
     /// Findings that are printed in full.
     Findings {
@@ -57,6 +62,12 @@ pub(super) enum Lookup {
         document: Section,
         /// The entries that the same words find. Only the JSON output has them.
         symptoms: Vec<&'static Symptom>,
+    },
+    /// Sections of the manual, of which only the references and titles are printed.
+    Sections {
+        /// The entries that are printed above the list, without their procedures.
+        symptoms: Vec<&'static Symptom>,
+        sections: Vec<SectionMatch>,
     },
     /// The documents of the manual, of which only the names and titles are printed.
     Manual {
@@ -111,6 +122,7 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
         return Some(Lookup::Check {
             check,
             related: symptoms::with_keyword(query),
+            sections: sections_for_check_name(query),
         });
     }
     if let Some(finding) = find_error_code(query) {
@@ -143,15 +155,67 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
         return Some(document_result(procedure, query));
     }
     // An id that is an ordinary word, such as "salvage", is more likely meant as a keyword.
-    let json_values = full_results(find_json_values(query));
-    if query.contains('_') && json_values.is_some() {
-        return json_values;
+    let json_values = find_json_values(query);
+    if query.contains('_') && !json_values.is_empty() {
+        return full_results(json_values);
     }
-    search_results(symptoms::with_keyword(query))
-        .or_else(|| search_results(symptoms::with_fragment(query)))
-        .or_else(|| look_up_title(query))
-        .or_else(|| search_results(symptoms::with_keyword_in(query)))
-        .or(json_values)
+    look_up_words(query, json_values)
+}
+
+/// Looks up a query that is neither an id nor a known message. `json_values` has the values of the
+/// JSON output that are spelled like the query.
+fn look_up_words(query: &str, json_values: Vec<&'static Symptom>) -> Option<Lookup> {
+    let keyword_entries = symptoms::with_keyword(query);
+    if keyword_entries.iter().any(|entry| !entry.is_topic()) {
+        return search_results(keyword_entries);
+    }
+
+    // A section that shares words with an unknown message or a URL does not explain it.
+    let has_url = query.contains("://") || query.contains('@');
+    if log_scan::is_log_message(query) || has_url {
+        return look_up_fragment(query)
+            .or_else(|| search_results(symptoms::with_keyword_in(query)));
+    }
+
+    let sections = manual_search::search(query);
+    if !keyword_entries.is_empty() {
+        return Some(Lookup::Sections {
+            symptoms: keyword_entries,
+            sections,
+        });
+    }
+    if sections.iter().any(|section| section.is_named_by_query) && !is_quotation(query) {
+        return Some(Lookup::Sections {
+            symptoms: json_values,
+            sections,
+        });
+    }
+    look_up_fragment(query)
+        .or_else(|| full_results(json_values))
+        .or_else(|| partial_results(query, sections))
+}
+
+/// Returns whether `query` is the title of a finding, or several words that only one known message
+/// has, such as "was INVALID".
+fn is_quotation(query: &str) -> bool {
+    all().iter().any(|finding| finding.title == query)
+        || (query.contains(' ') && symptoms::with_fragment(query).len() == 1)
+}
+
+/// Looks up a part of a log message, or of the title of a finding.
+fn look_up_fragment(query: &str) -> Option<Lookup> {
+    search_results(symptoms::with_fragment(query)).or_else(|| look_up_title(query))
+}
+
+/// Wraps the sections for a query that no heading has completely.
+///
+/// A keyword in a longer query can have another meaning, as "fork" has in "hard fork". Its symptom
+/// is therefore printed only if it is also the best match for the whole query.
+fn partial_results(query: &str, sections: Vec<SectionMatch>) -> Option<Lookup> {
+    let best = sections.first()?;
+    let mut symptoms = symptoms::with_keyword_in(query);
+    symptoms.retain(|entry| entry.is_topic() || entry.title() == best.title);
+    Some(Lookup::Sections { symptoms, sections })
 }
 
 /// Wraps entries that are all shown in full.
@@ -165,6 +229,14 @@ fn find_named_check(query: &str) -> Option<&'static Explanation> {
         Some(name) => find_check(name),
         None => find_check(query).filter(|check| !INCIDENT_WORDS.contains(&check.id)),
     }
+}
+
+/// Returns the sections for the name of a check that is also an ordinary word, such as "snapshot".
+fn sections_for_check_name(query: &str) -> Vec<SectionMatch> {
+    if query.contains([' ', '-']) {
+        return Vec::new();
+    }
+    manual_search::search(query)
 }
 
 fn document_result(document: Section, query: &str) -> Lookup {

@@ -32,17 +32,20 @@ Examples:
   op-conductor-init explain BOLT-017
   op-conductor-init explain \"chain stalled\"
   op-conductor-init explain \"unsafe head mismatch\"
+  op-conductor-init explain encrypt backups
   journalctl -u op-conductor -n 2000 | op-conductor-init explain -
   op-conductor-init explain runbooks/replace-server
   op-conductor-init explain manual
 
 `explain manual` lists the guides, runbooks and reference documents, which are
-part of this program. For a log, the most severe problem is explained first, and
-messages that a healthy cluster logs too are only counted.
+part of this program. Words that are not a known message are searched for in
+these documents, and the best matches are listed. For a log, the most severe
+problem is explained first, and messages that a healthy cluster logs too are
+only counted.
 
 Exit status:
-  0  an entry was found
-  2  no entry matches")]
+  0  an entry or a section was found
+  2  nothing matches")]
 pub(crate) struct Options {
     /// Error code, log message, keywords or document. Examples are BOLT-017, disk full,
     /// runbooks/chain-halted, a state or an id in the output (degraded, quorum_lost), an alert

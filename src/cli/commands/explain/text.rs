@@ -5,11 +5,10 @@ use super::markdown_to_text;
 use crate::cli::render::text::{paragraph, pluralize, table};
 use crate::report::explain::Explanation;
 use crate::report::log_scan::{LogScan, Occurrence};
-use crate::report::manual::{self, Section};
-use crate::report::symptoms::{DOCUMENT_NAME as LOG_MESSAGES, Symptom, rpc_function};
+use crate::report::manual::{self, ERROR_CODES, LOG_MESSAGES, Section};
+use crate::report::manual_search::SectionMatch;
+use crate::report::symptoms::{Symptom, rpc_function};
 
-/// The document that the catalog comes from, to resolve its relative links.
-const ERROR_CODES: &str = "reference/error-codes";
 /// The number of problems of a log that are explained. The others are only listed.
 const MAX_EXPLAINED_PROBLEMS: usize = 2;
 
@@ -17,8 +16,13 @@ const MAX_EXPLAINED_PROBLEMS: usize = 2;
 pub(super) fn render(lookup: &Lookup) -> String {
     match lookup {
         Lookup::Finding(finding) => explanation_text(finding),
-        Lookup::Check { check, related } => {
+        Lookup::Check {
+            check,
+            related,
+            sections,
+        } => {
             let mut parts: Vec<String> = related.iter().map(|entry| symptom_text(entry)).collect();
+            parts.extend(section_list(sections));
             parts.push(format!("Gate check {}", explanation_text(check)));
             parts.join("\n")
         }
@@ -38,10 +42,30 @@ pub(super) fn render(lookup: &Lookup) -> String {
             parts.extend(rpc_definition(&[], &[*document]));
             parts.join("\n")
         }
+        Lookup::Sections { symptoms, sections } => {
+            let mut parts: Vec<String> = symptoms.iter().map(|entry| symptom_text(entry)).collect();
+            parts.extend(rpc_definition(symptoms, &[]));
+            parts.extend(section_list(sections));
+            parts.join("\n")
+        }
         Lookup::Manual { .. } => manual_index(),
         Lookup::Log { scan, .. } => log_report(scan),
     }
 }
+/// Renders the title of each section, and the argument that prints the section. Returns `None` if
+/// there are no sections.
+fn section_list(sections: &[SectionMatch]) -> Option<String> {
+    if sections.is_empty() {
+        return None;
+    }
+    let mut text =
+        "Best matches in the manual. To read one, pass its name to `explain`:\n".to_owned();
+    for section in sections {
+        text += &format!("  {}\n      {}\n", section.reference, section.title);
+    }
+    Some(text)
+}
+
 /// Renders the names and titles of the documents under the title of their part.
 fn manual_index() -> String {
     let mut text = String::new();
@@ -213,8 +237,7 @@ fn rpc_definition(symptoms: &[&Symptom], sections: &[Section]) -> Option<String>
 
 /// Renders the meaning of a symptom, how to confirm it, and its fix.
 fn symptom_text(symptom: &Symptom) -> String {
-    // A topic has nothing to check, and only points to a guide.
-    if symptom.look.is_empty() {
+    if symptom.is_topic() {
         return markdown_to_text::render_paragraph(
             &format!("{}:\n- {}", symptom.meaning, symptom.cure),
             LOG_MESSAGES,
