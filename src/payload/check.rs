@@ -223,7 +223,18 @@ mod tests {
 
     #[test]
     fn findings_of_several_workers_are_ordered_and_merged() {
-        let count = (12 << 20) / V3.len() as u64;
+        assert_corrupt_ranges_are_found(3 << 19);
+    }
+
+    #[test]
+    #[ignore = "extended: hashes 12 MiB without optimization"]
+    fn findings_of_many_batches_are_ordered_and_merged() {
+        assert_corrupt_ranges_are_found(12 << 20);
+    }
+
+    /// Checks a log of `log_len` bytes with three corrupt ranges. A worker takes 512 KiB at a time.
+    fn assert_corrupt_ranges_are_found(log_len: u64) {
+        let count = log_len / V3.len() as u64;
         let mut changed = V3.to_vec();
         changed[100] ^= 1;
         let corrupt_ranges = [(3, 3), (count / 4, count / 2), (count, count)];

@@ -104,37 +104,51 @@ fn sample_items(count: usize, max_len: usize, variant: usize) -> Vec<Vec<u8>> {
         .collect()
 }
 
+/// Asserts that lists of these lengths, whose items have at most `max_item_len` bytes, have the roots
+/// of the reference implementation.
+fn assert_batched_roots(counts: &[usize], max_item_len: usize, variant: usize) {
+    let mut batch = TrieBatch::default();
+    for counts_in_batch in counts.chunks(7) {
+        let mut expectations = Vec::new();
+        for &count in counts_in_batch {
+            let items = sample_items(count, max_item_len, variant);
+            let items: Vec<&[u8]> = items.iter().map(Vec::as_slice).collect();
+            expectations.push((count, batch.add(&items), reference_root(&items)));
+        }
+        batch.hash_all();
+        for (count, trie, expected) in expectations {
+            assert_eq!(
+                batch.root(trie),
+                expected,
+                "{count} items of at most {max_item_len} bytes"
+            );
+        }
+        batch.clear();
+    }
+}
+
+const MAX_ITEM_LENS: [usize; 4] = [0, 1, 40, 300];
+
 #[test]
 fn batched_roots_match_the_reference_implementation() {
     // These counts surround the points at which keys get longer or the trie gets deeper.
-    let all_counts: Vec<usize> = (0..=20)
-        .chain(120..=140)
+    let counts: Vec<usize> = (0..=20).chain(127..=130).chain(255..=258).collect();
+    for (variant, max_item_len) in MAX_ITEM_LENS.into_iter().enumerate() {
+        assert_batched_roots(&counts, max_item_len, variant);
+    }
+}
+
+#[test]
+#[ignore = "extended: hashes long lists without optimization"]
+fn batched_roots_of_long_lists_match_the_reference_implementation() {
+    let all_counts: Vec<usize> = (120..=140)
         .chain(250..=275)
         .chain([600, 4_095, 4_096, 4_097, 4_113, 65_554])
         .collect();
-
-    let mut batch = TrieBatch::default();
-    for (variant, max_item_len) in [0, 1, 40, 300].into_iter().enumerate() {
+    for (variant, max_item_len) in MAX_ITEM_LENS.into_iter().enumerate() {
         // The longest list is slow, so test it with one item length only.
         let mut counts = all_counts.clone();
         counts.retain(|count| max_item_len == 1 || *count < 5_000);
-
-        for counts_in_batch in counts.chunks(7) {
-            let mut expectations = Vec::new();
-            for &count in counts_in_batch {
-                let items = sample_items(count, max_item_len, variant);
-                let items: Vec<&[u8]> = items.iter().map(Vec::as_slice).collect();
-                expectations.push((count, batch.add(&items), reference_root(&items)));
-            }
-            batch.hash_all();
-            for (count, trie, expected) in expectations {
-                assert_eq!(
-                    batch.root(trie),
-                    expected,
-                    "{count} items of at most {max_item_len} bytes"
-                );
-            }
-            batch.clear();
-        }
+        assert_batched_roots(&counts, max_item_len, variant);
     }
 }
