@@ -28,6 +28,8 @@ fn replay_corpus(name: &str, run_target: fn(&[u8])) {
             path.display()
         );
 
+        // The harness shows this output only if the test fails. Its last line then names the file.
+        println!("{}", path.display());
         let start = thread_cpu_time();
         run_target(&input);
         let cpu_time = thread_cpu_time() - start;
