@@ -219,6 +219,7 @@ fn describe_loss(kind: RegressionKind, current: Watermark, restored: Watermark) 
 pub(super) mod tests {
     use super::*;
     use crate::backup::SnapshotInfo;
+    use crate::verify::tests::numbers_in;
 
     const NO_CHECKS: [&str; 0] = [];
 
@@ -239,14 +240,6 @@ pub(super) mod tests {
             last_term,
             ..NodeInfo::default()
         }
-    }
-
-    /// Returns the decimal numbers in a message, so that tests need not depend on its wording.
-    pub(in crate::restore) fn numbers_in(message: &str) -> Vec<u64> {
-        message
-            .split(|character: char| !character.is_ascii_digit())
-            .filter_map(|digits| digits.parse().ok())
-            .collect()
     }
 
     fn failed_checks(

@@ -859,7 +859,7 @@ pub(super) fn check_kept_addresses(members: &Configuration, rename: &Rename) -> 
 pub(super) mod tests {
     use super::*;
     use crate::raft::{Server, Suffrage};
-    use crate::restore::regression::tests::numbers_in;
+    use crate::verify::tests::numbers_in;
 
     /// Returns a configuration of voters, each at the address `ID:1`.
     pub(in crate::restore) fn voters(ids: &[&str]) -> Configuration {

@@ -12,17 +12,19 @@ pub(crate) static CLUSTER_SLOTS: Semaphore = Semaphore::const_new(4);
 /// Asserts that no container and no network has a name that starts with `name_prefix`.
 pub(crate) fn assert_no_docker_leftovers(name_prefix: &str) {
     let filter = format!("name=^/?{name_prefix}");
-    assert_docker_lists_nothing(&["ps", "-aq", "--filter", &filter]);
-    assert_docker_lists_nothing(&["network", "ls", "-q", "--filter", &filter]);
+    assert_eq!(docker(&["ps", "-aq", "--filter", &filter]), "", "{filter}");
+    assert_eq!(
+        docker(&["network", "ls", "-q", "--filter", &filter]),
+        "",
+        "{filter}"
+    );
 }
 
-fn assert_docker_lists_nothing(args: &[&str]) {
+/// Runs `docker`, asserts that it succeeds, and returns its trimmed stdout.
+pub(crate) fn docker(args: &[&str]) -> String {
     let output = Command::new("docker").args(args).output().unwrap();
-    let listed = String::from_utf8_lossy(&output.stdout);
-    assert!(
-        output.status.success() && listed.is_empty(),
-        "docker {args:?} left: {listed}"
-    );
+    assert!(output.status.success(), "{args:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
 /// Returns the name of the oracle's image, for tests that need a local image that is not

@@ -21,6 +21,7 @@ pub(crate) mod http_server;
 pub(crate) mod journal;
 pub(crate) mod log_corruption;
 pub(crate) mod output;
+mod poll;
 pub(crate) mod program;
 pub(crate) mod promtool;
 pub(crate) mod put_sequence;
@@ -35,10 +36,11 @@ pub(crate) mod strace;
 pub(crate) use bolt_corruption::repair_meta_checksum;
 pub(crate) use concurrent::for_each_concurrently;
 #[cfg(feature = "gate")]
-pub(crate) use docker::{CLUSTER_SLOTS, assert_no_docker_leftovers, oracle_image_name};
+pub(crate) use docker::{CLUSTER_SLOTS, assert_no_docker_leftovers, docker, oracle_image_name};
 pub(crate) use environment::{create_unreadable_file, env_number, temp_dir, thread_cpu_time};
 pub(crate) use go_oracle::{oracle_path, query_oracle};
 use op_conductor_init::report::Progress;
+pub(crate) use poll::poll_until;
 pub(crate) use random::SplitMix;
 pub(crate) use schema::strict_schema;
 

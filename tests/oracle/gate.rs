@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{program, program_with_docker};
-use crate::common::{assert_no_docker_leftovers, oracle_image_name, strict_schema};
+use crate::common::{assert_no_docker_leftovers, docker, oracle_image_name, strict_schema};
 use crate::gate_defects::BrokenRelease;
 
 /// An environment in which Docker is unreachable.
@@ -75,13 +75,6 @@ pub(crate) fn run_gate(args: &[&str]) -> RunOutput {
 
 pub(crate) fn run_gate_without_docker(args: &[&str]) -> RunOutput {
     GateProcess::spawn(args, &NO_DOCKER).wait()
-}
-
-/// Runs `docker`, asserts that it succeeds, and returns its stdout.
-fn docker(args: &[&str]) -> String {
-    let output = Command::new("docker").args(args).output().unwrap();
-    assert!(output.status.success(), "{args:?}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
 }
 
 /// Parses the JSON output of `gate`, and asserts that it matches the schema.

@@ -18,7 +18,7 @@ use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{
     docker_and_go_variables, launcher, program, program_path, program_with_docker,
 };
-use crate::common::{assert_no_docker_leftovers, env_number, oracle_image_name, temp_dir};
+use crate::common::{assert_no_docker_leftovers, docker, env_number, oracle_image_name, temp_dir};
 
 const ISTHMUS_BLOCK_PATH: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v4.ssz");
@@ -121,13 +121,6 @@ fn generate_state(output_dir: &Path, unsafe_head: Option<&str>, flags: &[&str]) 
         command.args(["--unsafe-head", path]);
     }
     command.capture().expect_exit(0);
-}
-
-/// Runs `docker`, asserts that it succeeds, and returns its stdout.
-fn docker(args: &[&str]) -> String {
-    let output = Command::new("docker").args(args).output().unwrap();
-    assert!(output.status.success(), "{args:?}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
 }
 
 /// Returns the names of the containers that `gate --keep` left on `network`.
@@ -563,8 +556,6 @@ fn start_listener(image: &str, network: &str, host_name: &str) -> String {
         "0.0.0.0:8545",
     ];
     docker(&[&run_args[..], &node_args].concat())
-        .trim()
-        .to_owned()
 }
 
 /// Returns the number of Raft connections that a listener has logged.

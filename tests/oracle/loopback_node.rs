@@ -6,13 +6,12 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::common::{hex, oracle_path};
+use crate::common::{hex, oracle_path, poll_until};
 
 /// The time that an expected event may take on a host under load.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -199,17 +198,8 @@ impl Drop for LoopbackNode {
 }
 
 /// Calls `poll` until it returns a value. Returns `None` after `timeout`.
-pub(crate) fn wait_for<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + timeout;
-    loop {
-        if let Some(value) = poll() {
-            return Some(value);
-        }
-        if Instant::now() > deadline {
-            return None;
-        }
-        sleep(POLL_INTERVAL);
-    }
+pub(crate) fn wait_for<T>(timeout: Duration, poll: impl FnMut() -> Option<T>) -> Option<T> {
+    poll_until(timeout, POLL_INTERVAL, poll)
 }
 
 /// Polls `condition`, and returns whether it became true within [`WAIT_TIMEOUT`].

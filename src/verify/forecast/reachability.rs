@@ -222,6 +222,7 @@ mod tests {
     use super::*;
     use crate::raft::Suffrage;
     use crate::report::Severity;
+    use crate::verify::tests::ids_and_servers;
 
     fn voter(id: &str, address: &str) -> Server {
         Server {
@@ -239,13 +240,6 @@ mod tests {
             .map(|(id, address)| voter(id, address))
             .collect();
         check_addresses(&members, &[])
-    }
-
-    fn ids_and_servers(findings: &[Finding]) -> Vec<(&str, Option<&str>)> {
-        findings
-            .iter()
-            .map(|finding| (finding.id, finding.place.node.as_deref()))
-            .collect()
     }
 
     #[test]

@@ -163,15 +163,15 @@ pub(crate) fn report_with(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
     }
 }
 
-fn ids_and_servers(findings: &[Finding]) -> Vec<(&'static str, Option<&str>)> {
+pub(crate) fn ids_and_servers(findings: &[Finding]) -> Vec<(&'static str, Option<&str>)> {
     findings
         .iter()
         .map(|finding| (finding.id, finding.place.node.as_deref()))
         .collect()
 }
 
-/// Returns the decimal numbers in a message, in order.
-fn numbers_in(message: &str) -> Vec<u64> {
+/// Returns the decimal numbers in a message, so that tests need not depend on its wording.
+pub(crate) fn numbers_in(message: &str) -> Vec<u64> {
     message
         .split(|character: char| !character.is_ascii_digit())
         .filter_map(|digits| digits.parse().ok())

@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::Signal;
 
 use super::cluster::{LocalCluster, client_head_number};
 use super::watcher::Watcher;
 use crate::common::output::Capture;
+use crate::common::poll_until;
 use crate::devnet::{TIMEOUT, rpc, wait_for, wait_until};
 
 /// The fewest blocks that each client loses. op-conductor repairs the loss of a single one itself.
@@ -78,15 +78,12 @@ fn copy_client_data(cluster: &LocalCluster, host: &str) -> PathBuf {
 
 /// Waits for `condition`. A timeout reports the heads, the watchers' logs and the end of all others.
 fn wait_or_report(cluster: &LocalCluster, description: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition() {
-        assert!(
-            Instant::now() < deadline,
-            "timed out waiting for {description}: {}",
-            describe_cluster(cluster)
-        );
-        sleep(Duration::from_millis(200));
-    }
+    let interval = Duration::from_millis(200);
+    assert!(
+        poll_until(TIMEOUT, interval, || condition().then_some(())).is_some(),
+        "timed out waiting for {description}: {}",
+        describe_cluster(cluster)
+    );
 }
 
 /// Returns the state of all servers in one line, for the runner's summary, followed by the logs.

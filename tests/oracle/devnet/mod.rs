@@ -19,7 +19,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, LazyLock};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use op_conductor_init::gate::testing::{Genesis, StackConfig};
 use rustix::process::{Pid, Signal, kill_process};
@@ -29,6 +29,7 @@ use tempfile::TempDir;
 use self::disk::Disk;
 use self::hosts::HostNamespaces;
 use self::profile::{Profile, SyncMode};
+use crate::common::poll_until;
 
 /// The time within which a program starts, even on a busy host.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
@@ -464,18 +465,9 @@ impl Devnet {
 }
 
 /// Calls `poll` until it returns a value. Panics with `description` after [`TIMEOUT`].
-pub(crate) fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(value) = poll() {
-            return value;
-        }
-        assert!(
-            Instant::now() < deadline,
-            "timed out waiting for {description}"
-        );
-        std::thread::sleep(Duration::from_millis(50));
-    }
+pub(crate) fn wait_for<T>(description: &str, poll: impl FnMut() -> Option<T>) -> T {
+    poll_until(TIMEOUT, Duration::from_millis(50), poll)
+        .unwrap_or_else(|| panic!("timed out waiting for {description}"))
 }
 
 /// Calls `condition` until it returns true. Panics with `description` after [`TIMEOUT`].

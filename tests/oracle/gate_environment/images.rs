@@ -6,7 +6,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{INVALID_CMD, TestImage, docker, gate, parse_report, remove_leftovers, run_target};
+use super::{INVALID_CMD, TestImage, gate, parse_report, remove_leftovers, run_target};
+use crate::common::docker;
 use crate::common::output::Capture;
 use crate::common::temp_dir;
 

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::program_with_docker;
-use crate::common::temp_dir;
+use crate::common::{docker, temp_dir};
 
 const HEAD_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
 /// A Dockerfile line that makes op-conductor exit at its start, because Raft rejects the setting.
@@ -44,13 +44,6 @@ fn parse_report(output: &RunOutput, exit_code: i32) -> Value {
 /// Runs [`gate`], asserts its exit status, and returns the report of the first target.
 fn run_target(args: &[&str], exit_code: i32) -> Value {
     parse_report(&gate(args).capture(), exit_code)["targets"][0].take()
-}
-
-/// Runs `docker`, asserts that it succeeds, and returns its trimmed stdout.
-fn docker(args: &[&str]) -> String {
-    let output = Command::new("docker").args(args).output().unwrap();
-    assert!(output.status.success(), "{args:?}: {output:?}");
-    String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
 /// Removes the containers and networks whose names start with `prefix`, unless another run of

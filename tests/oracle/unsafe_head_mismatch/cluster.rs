@@ -1,13 +1,13 @@
 //! A devnet with three op-conductors, whose execution clients can be rolled back.
 
 use std::fs;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::json;
 
 use super::MISMATCH_MESSAGE;
 use crate::common::output::Capture;
+use crate::common::poll_until;
 use crate::common::program::launcher;
 use crate::devnet::guide_runner::shell_functions;
 use crate::devnet::{Devnet, SERVERS, TIMEOUT, rpc};
@@ -52,19 +52,11 @@ pub(super) struct MismatchCluster {
 impl MismatchCluster {
     /// Calls `poll` until it returns a value. Panics with the logs of all programs after the
     /// timeout.
-    pub(super) fn wait_for<T>(&self, description: &str, mut poll: impl FnMut() -> Option<T>) -> T {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
-            if let Some(value) = poll() {
-                return value;
-            }
-            assert!(
-                Instant::now() < deadline,
-                "timed out waiting for {description}\n{}",
-                self.devnet.log_tails()
-            );
-            sleep(Duration::from_millis(100));
-        }
+    pub(super) fn wait_for<T>(&self, description: &str, poll: impl FnMut() -> Option<T>) -> T {
+        poll_until(TIMEOUT, Duration::from_millis(100), poll).unwrap_or_else(|| {
+            let logs = self.devnet.log_tails();
+            panic!("timed out waiting for {description}\n{logs}")
+        })
     }
 
     /// Calls `condition` until it returns true.
