@@ -12,7 +12,7 @@ use crate::payload::Release;
 
 /// Reports a failure on stderr and in every requested format, and returns its exit status.
 pub(crate) fn report(mut failure: Failure, argv: &Argv<'_>) -> ExitCode {
-    if let Some(hint) = suggestions::backups_hint(argv) {
+    if let Some(hint) = suggestions::backup_command_hint(argv) {
         failure = failure.hint(hint);
     } else if let Some(hint) = suggestions::host_name_hint(argv) {
         failure = failure.hint(hint);

@@ -82,9 +82,30 @@ pub(super) fn alias_tip(flag: &str, argv: &Argv<'_>) -> Option<String> {
     Some(tip)
 }
 
+/// Returns a hint if a command line that has failed was meant for another command on backups.
+pub(super) fn backup_command_hint(argv: &Argv<'_>) -> Option<String> {
+    backups_hint(argv).or_else(|| snapshot_hint(argv))
+}
+
+/// Returns a hint for `snapshot save` and `snapshot restore`, with which etcdctl, Consul and Vault
+/// handle backups. `snapshot` treats `save` or `restore` as a directory.
+fn snapshot_hint(argv: &Argv<'_>) -> Option<String> {
+    if argv.subcommand_name() != Some("snapshot") {
+        return None;
+    }
+    let directory = argv.values_of("--state-dir").pop()?;
+    let is_etcd_subcommand = directory == "save" || directory == "restore";
+    if !is_etcd_subcommand || Path::new(&directory).exists() {
+        return None;
+    }
+    let hint = "`snapshot` only reads Raft's snapshots. To save or restore the state, use \
+                `op-conductor-init backup` or `op-conductor-init restore`";
+    Some(hint.to_owned())
+}
+
 /// Returns a hint if a command line such as `backup list DIR`, which has failed, names a subcommand
 /// of `backups` where `backup` expects a directory.
-pub(super) fn backups_hint(argv: &Argv<'_>) -> Option<String> {
+fn backups_hint(argv: &Argv<'_>) -> Option<String> {
     if argv.subcommand_name() != Some("backup") {
         return None;
     }

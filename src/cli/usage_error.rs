@@ -63,7 +63,7 @@ fn improve_suggestions(error: &mut clap::Error, argv: &Argv<'_>) {
         error.insert(ContextKind::SuggestedSubcommand, names);
     }
 
-    let mut tip = suggestions::backups_hint(argv);
+    let mut tip = suggestions::backup_command_hint(argv);
     if error.kind() == ErrorKind::UnknownArgument
         && let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg)
     {

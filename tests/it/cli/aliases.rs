@@ -187,6 +187,20 @@ fn o_rejects_the_name_of_a_format() {
 }
 
 #[test]
+fn snapshot_commands_of_etcd_lead_to_backup_and_restore() {
+    let dir = state_and_backup();
+    for line in [
+        "snapshot save",
+        "snapshot save snap.db",
+        "snapshot restore snap.db",
+    ] {
+        run_line(dir.path(), line)
+            .expect_exit(2)
+            .expect_in_stderr("`op-conductor-init backup` or `op-conductor-init restore`");
+    }
+}
+
+#[test]
 fn backup_list_suggests_backups_list_only_if_it_fails() {
     let dir = state_and_backup();
     for (line, suggestion) in [
