@@ -182,9 +182,13 @@ fn startup_steps(plan: &Plan<'_>, options: &Options) -> Vec<NextStep> {
         ),
         Election::Open => "Any voter can win the first election.".to_owned(),
     };
-    steps.push(
-        NextStep::new("Start every op-conductor with --raft.bootstrap=false.").with_line(election),
-    );
+    // A leader without an unsafe head passes leadership on at once, unless it is paused.
+    let start = if plan.payload().is_some() {
+        "Start every op-conductor with --raft.bootstrap=false."
+    } else {
+        "Start every op-conductor with --raft.bootstrap=false and --paused."
+    };
+    steps.push(NextStep::new(start).with_line(election));
     if plan.spec().configuration().voters().count() > 1 {
         steps.push(
             NextStep::new("When the cluster produces blocks, rehearse a failover:")
