@@ -151,7 +151,8 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /shell, subPath: .replay/shell }
         # The watcher saves and replays the blocks that the execution client has lost. A container that has exited makes its pod
-        # unready, so a shell restarts the watcher instead of the kubelet. The file `stopped` stops the watcher.
+        # unready, which blocks the eviction of the other pods, so a shell restarts the watcher instead of the kubelet. The image has
+        # no shell, so the container `readiness` copies busybox to the volume. The file `stopped` stops the watcher.
         - name: replay
           image: op-conductor-init
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }

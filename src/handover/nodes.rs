@@ -1,4 +1,7 @@
 //! The op-nodes and op-conductors that a handover controls.
+//!
+//! If several op-conductors are behind one gateway, the output numbers them in the order
+//! `--conductor`, `--follower`, `--old-conductor`.
 
 use std::fmt;
 use std::time::Duration;

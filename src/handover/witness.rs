@@ -2,6 +2,11 @@
 //!
 //! An old op-node that lacks the new sequencer's blocks may only be late. A witness is a third
 //! op-node of the chain, which distinguishes that from blocks that were never published.
+//!
+//! An op-node cannot be a witness if it is on another chain, is an active sequencer, or has the URL
+//! or the peer id of the old or the new op-node. If a witness serves neither `opp2p_self` nor
+//! `admin_sequencerActive`, it may be one of those two under another URL. If such a witness has new
+//! blocks, it still prevents a rollback. If it has none, other nodes may still have them.
 
 use super::nodes::{Block, Chain, OpNode};
 use crate::rpc::RpcError;

@@ -29,6 +29,9 @@ pub(super) struct FilterOptions {
 
     /// Select entries by block number, by a range of numbers such as 10..20, or by block hash or
     /// hash prefix
+    ///
+    /// A hexadecimal number such as 0x65 is a block number, unless a block hash in the log starts
+    /// with those digits.
     #[arg(long, value_name = "BLOCK")]
     block: Option<WantedBlock>,
 
