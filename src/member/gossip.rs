@@ -1,5 +1,9 @@
 //! Decides when the leader's blocks must arrive by gossip, and which followers can show that.
 //! [`arrivals`](super::arrivals) decides it for one follower.
+//!
+//! To move leadership away from a leader that publishes no blocks, `transfer` and `drain` wait for
+//! a moment at which a watcher has brought one follower up to date. After the transfer, `drain`
+//! checks the other followers under the new leader. A dry run cannot make that check.
 
 use std::time::Duration;
 

@@ -3,6 +3,16 @@
 //! A replay can let the leader start its sequencer. That is refused if another sequencer or another
 //! branch is seen. If one merely cannot be ruled out, the plan has a doubt, which only an operator
 //! can accept: a halt that loses nothing is better than a fork.
+//!
+//! A block is committed if the log has its child, or if it is in the snapshot or is the head of an
+//! op-node. The leader's op-conductor posts a last block that meets none of these conditions, and a
+//! follower receives it once the chain advances. Success is observed at the execution client,
+//! because op-node does not say whether it has imported a block.
+//!
+//! op-node is reset at most once, and only if its client is at least two blocks behind Raft, and is
+//! neither advancing nor syncing. With `--syncmode=execution-layer`, op-node waits for a block
+//! after it starts. If the client has lost nothing, posting the client's latest block ends that
+//! wait.
 
 use std::fmt;
 

@@ -3,6 +3,15 @@
 //! That must be the user who runs op-conductor, because the databases have mode 0600. Root can
 //! read the files of any user, and `docker cp` or a volume driver often leaves directories that
 //! belong to root. Evidence for another user therefore outweighs evidence for root.
+//!
+//! If root runs a command without `--owner`, the new files of a server get the first owner in this
+//! list that is not root:
+//!
+//! 1. The owner of the server's existing databases or directory.
+//! 2. If the server has no log, the owner of the other servers in the state directory. Servers that
+//!    cannot be read are skipped.
+//! 3. For `restore`, or if the server has no log, the owner of an existing state directory.
+//! 4. For `restore`, the owner that the backup recorded.
 
 use std::fs::Metadata;
 use std::io::ErrorKind::{NotADirectory, NotFound};

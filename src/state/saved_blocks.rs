@@ -2,6 +2,9 @@
 //!
 //! Each block is a file that holds the data of its log entry. A file gets its name only after it is
 //! durable, so a power failure leaves no partial block.
+//!
+//! Each time the watcher saves blocks, it starts 128 blocks below the client's head. It frees space
+//! only by removing blocks that are at least 128 below that head.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};

@@ -2,6 +2,11 @@
 //!
 //! Unlike the other changes, these calls go to each server, and need no leader. A server that fails
 //! does not keep the others from being changed.
+//!
+//! The order of a resume matters in two cases. If a paused follower still sequences after an
+//! election, it is resumed first, and the others once its sequencer has stopped. A follower that is
+//! behind in a halt, and an unhealthy leader that sequences without a ready standby, are resumed
+//! last, and only if that becomes safe in time.
 
 mod decision;
 mod execution;

@@ -5,6 +5,10 @@
 //! so it comes first and has no condition. Posting them can start a sequencer, so it has many.
 //!
 //! Outside a stall, the watcher only asks the execution client for its head, and checks itself.
+//!
+//! A host name is looked up again if its last lookup is more than two seconds old. A post that is
+//! refused as `block_too_large` or `admin_api_missing` does not count as an attempt, and is
+//! repeated every 30 seconds.
 
 mod event;
 mod gossip;

@@ -2,6 +2,21 @@
 //!
 //! op-conductor's health check is not enough, because it looks at op-node's unsafe head. Gossip
 //! advances that head even if the execution client is still syncing, or if op-node has lost L1.
+//!
+//! A server must therefore also meet these conditions:
+//!
+//! - **The execution client has a recent block.** This fails if `optimism_outputAtBlock` repeatedly
+//!   does not find the block from two block times or 3 seconds ago, whichever is longer. If op-node
+//!   is not visible, twice that lag is allowed. It is not checked if a gateway blocks the method,
+//!   the call times out, or the client has pruned the state of that block.
+//! - **For a transfer, the client has the leader's head.** This fails if that block does not arrive
+//!   within 2 seconds, or the call times out twice. It is not checked if a gateway blocks the
+//!   method, or the call returns an error other than "not found".
+//! - **op-node follows L1.** This fails if `head_l1` trails the L1 origin of the unsafe head by
+//!   more than two blocks, and is older than two default polling intervals (24 seconds). It also
+//!   fails if `head_l1` is five minutes old, or more than four blocks and 48 seconds behind the
+//!   `head_l1` of another member. It is not checked if op-node is not visible, or `head_l1` is
+//!   zero.
 
 use std::cmp::Reverse;
 

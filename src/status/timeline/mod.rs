@@ -17,6 +17,9 @@
 //!
 //! Durations are elapsed time, and ages are measured by the clock of the responding server, because
 //! the local clock may be wrong.
+//!
+//! `status` takes five samples a second. An RPC outage of less than a second is ignored, unless it
+//! keeps recurring.
 
 mod goal;
 mod history;

@@ -1,4 +1,8 @@
 //! Renders a draft of the config.toml of op-conductor-ops.
+//!
+//! If a URL could contain a secret, or might not reach the member from other hosts, the draft has a
+//! comment to fill in instead. The URL of a remote op-node is always left as a comment, because no
+//! RPC response shows which op-conductor an op-node belongs to.
 
 use crate::raft::Suffrage;
 use crate::status::observe::ConfirmedUrls;
