@@ -7,12 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use super::entries::{Entries, Error, block_head};
 use crate::payload::{Hash, Head};
-use crate::raft::Index;
+use crate::raft::{Index, Log};
 
 /// The number of entries in which a block is looked for first.
 const TAIL_LEN: u64 = 8;
-/// The number of entries that are searched for replaced blocks.
+/// The number of blocks before the last one that are searched for replaced blocks.
 const SEARCH_LEN: u64 = 1024;
+/// The fewest entries by which that search goes back at a time.
+const MIN_STEP_LEN: u64 = 128;
 
 /// Blocks of a log whose heights a later entry has begun to build again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +29,51 @@ impl ReplacedBlocks {
     pub(crate) fn count(&self) -> u64 {
         self.last.saturating_sub(self.first).saturating_add(1)
     }
+}
+
+/// The result of a search for replaced blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ReplacementSearch {
+    Found(ReplacedBlocks),
+    NothingFound,
+    /// Nothing was found, but Raft has deleted entries that could show a recent replacement.
+    Compacted,
+}
+
+/// An entry that has a block.
+struct BlockEntry {
+    index: u64,
+    head: Head,
+    /// The Unix time at which the leader appended the entry, or else the time of its block.
+    time: i64,
+}
+
+impl BlockEntry {
+    fn from_log(entry: &Log<'_>) -> Option<BlockEntry> {
+        let head = block_head(entry)?;
+        let time = match entry.appended_at.timestamp() {
+            Some(time) => time.as_second(),
+            None => i64::try_from(head.timestamp).unwrap_or(i64::MAX),
+        };
+        Some(BlockEntry {
+            index: entry.index.0,
+            head,
+            time,
+        })
+    }
+
+    /// Returns the block number minus the index.
+    fn number_offset(&self) -> u64 {
+        self.head.number.wrapping_sub(self.index)
+    }
+}
+
+/// The blocks of consecutive entries.
+#[derive(Default)]
+struct BlockRun {
+    blocks: Vec<BlockEntry>,
+    /// Whether Raft has deleted the entry before the first of these entries.
+    follows_gap: bool,
 }
 
 /// Returns the start of the shortest tail that has a block, or else that of the entire log.
@@ -44,61 +91,102 @@ pub(crate) fn tail_start(dir: &Path) -> Result<Index, Error> {
     }
 }
 
-/// Returns the latest replacement of blocks in the last [`SEARCH_LEN`] entries of the log.
-pub(crate) fn find_replaced_blocks(dir: &Path) -> Result<Option<ReplacedBlocks>, Error> {
-    let Some((_, last)) = Entries::open(dir, Index(0))?.bounds()? else {
-        return Ok(None);
+/// Searches at least the last [`SEARCH_LEN`] blocks of the log for the latest replacement. `since`
+/// is the Unix time from which on a replacement matters, although an earlier one is returned too.
+///
+/// Entries without a block do not count, because leadership rotates in the halt that follows a
+/// reorg, and each new leader appends one.
+pub(crate) fn find_replaced_blocks(dir: &Path, since: i64) -> Result<ReplacementSearch, Error> {
+    let Some((_, Index(last))) = Entries::open(dir, Index(0))?.bounds()? else {
+        return Ok(ReplacementSearch::NothingFound);
     };
-    let start = Index(last.0.saturating_sub(SEARCH_LEN));
     // If the block number has risen as much as the index, no block was replaced, and the search is
     // skipped. Only a jump by exactly the number of the replaced blocks would look the same.
-    let offset = read_number_offset(dir, start)?;
-    if offset.is_some() && offset == read_number_offset(dir, last)? {
-        return Ok(None);
-    }
-
-    let mut entries = Entries::open(dir, start)?;
-    let mut branch = Branch::default();
-    let mut next_index = None;
-    let mut replaced: Option<ReplacedBlocks> = None;
-    while let Some(entry) = entries.next_log_up_to(last)? {
-        // The entries before a gap were superseded by a snapshot, and may be uncommitted.
-        if next_index != Some(entry.index.0) {
-            branch = Branch::default();
-        }
-        next_index = entry.index.0.checked_add(1);
-        if let Some(block) = block_head(&entry)
-            && let Some(last) = branch.add(&block)
-        {
-            let replaced_at = match entry.appended_at.timestamp() {
-                Some(time) => time.as_second(),
-                None => i64::try_from(block.timestamp).unwrap_or(i64::MAX),
-            };
-            let mut latest = ReplacedBlocks {
-                first: block.number,
-                last,
-                replaced_at,
-            };
-            // One crash of a client can make op-node go back twice.
-            if let Some(earlier) = replaced
-                && latest.first <= earlier.last.saturating_add(1)
-            {
-                latest.first = latest.first.min(earlier.first);
-                latest.last = latest.last.max(earlier.last);
+    let start = last.saturating_sub(SEARCH_LEN).max(1);
+    let run = match (read_block_entry(dir, start)?, read_block_entry(dir, last)?) {
+        (Some(oldest), Some(latest)) if oldest.number_offset() == latest.number_offset() => {
+            BlockRun {
+                follows_gap: oldest.index != start,
+                blocks: vec![oldest],
             }
-            replaced = Some(latest);
         }
+        _ => read_last_blocks(dir, last)?,
+    };
+    if let Some(replaced) = find_latest_replacement(&run.blocks) {
+        return Ok(ReplacementSearch::Found(replaced));
     }
-    Ok(replaced)
+    // The first block that is left may itself have replaced blocks that are gone.
+    let begins_recently = run.blocks.first().is_none_or(|block| block.time >= since);
+    if run.follows_gap && begins_recently {
+        return Ok(ReplacementSearch::Compacted);
+    }
+    Ok(ReplacementSearch::NothingFound)
 }
 
-/// Returns the block number minus the index of the first entry from `start` on, if it has a block.
-fn read_number_offset(dir: &Path, start: Index) -> Result<Option<u64>, Error> {
-    let mut entries = Entries::open(dir, start)?.with_single_entry_first_chunk();
-    let Some(entry) = entries.next_log()? else {
-        return Ok(None);
-    };
-    Ok(block_head(&entry).map(|block| block.number.wrapping_sub(entry.index.0)))
+/// Reads backwards from the entry `last`, until it has more than [`SEARCH_LEN`] blocks, or reaches a
+/// gap. The entries before a gap were superseded by a snapshot, and may be uncommitted.
+fn read_last_blocks(dir: &Path, last: u64) -> Result<BlockRun, Error> {
+    let mut run = BlockRun::default();
+    let mut end = last;
+    while end > 0 && !run.follows_gap && run.blocks.len() as u64 <= SEARCH_LEN {
+        let missing_count = SEARCH_LEN + 1 - run.blocks.len() as u64;
+        let before_start = end.saturating_sub(missing_count.max(MIN_STEP_LEN));
+        let mut earlier = read_run(dir, before_start + 1, end)?;
+        earlier.blocks.append(&mut run.blocks);
+        run = earlier;
+        end = before_start;
+    }
+    Ok(run)
+}
+
+/// Reads the entries from `start` to `end`, and returns the blocks that follow the last gap.
+fn read_run(dir: &Path, start: u64, end: u64) -> Result<BlockRun, Error> {
+    let mut entries = Entries::open(dir, Index(start))?.with_small_first_chunk();
+    let mut run = BlockRun::default();
+    let mut previous_index = start - 1;
+    while let Some(entry) = entries.next_log_up_to(Index(end))? {
+        if previous_index.checked_add(1) != Some(entry.index.0) {
+            run.blocks.clear();
+            run.follows_gap = true;
+        }
+        previous_index = entry.index.0;
+        run.blocks.extend(BlockEntry::from_log(&entry));
+    }
+    if previous_index != end {
+        run.blocks.clear();
+        run.follows_gap = true;
+    }
+    Ok(run)
+}
+
+fn find_latest_replacement(blocks: &[BlockEntry]) -> Option<ReplacedBlocks> {
+    let mut branch = Branch::default();
+    let mut replaced: Option<ReplacedBlocks> = None;
+    for block in blocks {
+        let Some(last) = branch.add(&block.head) else {
+            continue;
+        };
+        let mut latest = ReplacedBlocks {
+            first: block.head.number,
+            last,
+            replaced_at: block.time,
+        };
+        // One crash of a client can make op-node go back twice.
+        if let Some(earlier) = replaced
+            && latest.first <= earlier.last.saturating_add(1)
+        {
+            latest.first = latest.first.min(earlier.first);
+            latest.last = latest.last.max(earlier.last);
+        }
+        replaced = Some(latest);
+    }
+    replaced
+}
+
+/// Reads the first entry from `start` on, and returns it if it has a block.
+fn read_block_entry(dir: &Path, start: u64) -> Result<Option<BlockEntry>, Error> {
+    let mut entries = Entries::open(dir, Index(start))?.with_single_entry_first_chunk();
+    Ok(entries.next_log()?.as_ref().and_then(BlockEntry::from_log))
 }
 
 /// The hashes of the latest branch, by block number.
@@ -120,14 +208,77 @@ impl Branch {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::RangeInclusive;
+
     use super::*;
-    use crate::state::raft_chain::tests::{block, fork, write_log};
+    use crate::state::raft_chain::tests::{block, fork, write_entries};
+
+    /// Searches a log that begins at `first_index`. `None` is the no-op of a new leader.
+    fn search(
+        first_index: u64,
+        entries: impl IntoIterator<Item = Option<Head>>,
+        since: i64,
+    ) -> ReplacementSearch {
+        let dir = tempfile::tempdir().unwrap();
+        write_entries(dir.path(), (first_index..).zip(entries));
+        find_replaced_blocks(dir.path(), since).unwrap()
+    }
 
     fn find_in(blocks: impl IntoIterator<Item = Head>) -> Option<(u64, u64)> {
+        match search(1, blocks.into_iter().map(Some), 0) {
+            ReplacementSearch::Found(replaced) => Some((replaced.first, replaced.last)),
+            ReplacementSearch::NothingFound => None,
+            ReplacementSearch::Compacted => panic!("the log is complete"),
+        }
+    }
+
+    fn blocks(numbers: RangeInclusive<u64>) -> Vec<Option<Head>> {
+        numbers.map(block).map(Some).collect()
+    }
+
+    #[test]
+    fn entries_without_a_block_do_not_hide_a_replacement() {
+        let rotation = vec![None; 5_000];
+        let new_branch = Vec::from_iter((6..=8).map(|number| Some(fork(6, number))));
+        let entries = [blocks(4..=9), rotation.clone(), new_branch, rotation].concat();
+        let expected = ReplacedBlocks {
+            first: 6,
+            last: 9,
+            replaced_at: 12,
+        };
+        assert_eq!(search(70, entries, 0), ReplacementSearch::Found(expected));
+    }
+
+    #[test]
+    fn compacted_log_rules_out_only_replacements_after_its_first_block() {
+        use ReplacementSearch::{Compacted, NothingFound};
+
+        // Block 6 has the time 12.
+        let after_rotation = [vec![None; 2_000], blocks(6..=9)].concat();
+        let long = [blocks(6..=2_000), vec![None]].concat();
+        for (first_index, entries, since, expected) in [
+            (70, after_rotation.clone(), 12, Compacted),
+            (70, after_rotation.clone(), 13, NothingFound),
+            (1, after_rotation, 12, NothingFound),
+            (70, blocks(6..=9), 12, Compacted),
+            (70, blocks(6..=9), 13, NothingFound),
+            (70, vec![None; 9], 13, Compacted),
+            (70, blocks(6..=2_000), 12, NothingFound),
+            (70, long, 12, NothingFound),
+        ] {
+            let len = entries.len();
+            let result = search(first_index, entries, since);
+            assert_eq!(result, expected, "{first_index} {len} {since}");
+        }
+    }
+
+    #[test]
+    fn blocks_before_a_gap_are_not_compared_with_later_ones() {
         let dir = tempfile::tempdir().unwrap();
-        write_log(dir.path(), blocks);
-        let replaced = find_replaced_blocks(dir.path()).unwrap()?;
-        Some((replaced.first, replaced.last))
+        let entries = [(1, block(8)), (2, block(9)), (1 << 60, fork(6, 6))];
+        write_entries(dir.path(), entries.map(|(index, head)| (index, Some(head))));
+        let result = find_replaced_blocks(dir.path(), 0).unwrap();
+        assert_eq!(result, ReplacementSearch::Compacted);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::cluster_status::{BlockProduction, ClusterStatus};
 use crate::host::FileError;
-use crate::state::log_tail::ReplacedBlocks;
+use crate::state::log_tail::{ReplacedBlocks, ReplacementSearch};
 use crate::state::watcher_record::{Activity, Protection, Reason, WatcherRecord};
 
 /// The time for which replaced blocks are reported.
@@ -36,11 +36,27 @@ pub(crate) struct Durability {
     pub logs: Vec<SearchedLog>,
     /// The ids of the local servers whose logs could not be searched.
     pub unsearched_servers: Vec<String>,
+    /// Those of the `unsearched_servers` whose logs are readable, but lack recent entries.
+    pub compacted_servers: Vec<String>,
     /// The ids of the local servers that would bootstrap a new cluster after the loss of a disk.
     pub bootstrap_servers: Vec<String>,
 }
 
 impl Durability {
+    /// Records the result of a search in the log of `server`, at the time `now`.
+    pub(crate) fn add_search(&mut self, server: &str, search: ReplacementSearch, now: Timestamp) {
+        let server = server.to_owned();
+        let replacement = match search {
+            ReplacementSearch::Found(blocks) => RecentReplacement::new(blocks, now),
+            ReplacementSearch::NothingFound => None,
+            ReplacementSearch::Compacted => return self.compacted_servers.push(server),
+        };
+        self.logs.push(SearchedLog {
+            server,
+            replacement,
+        });
+    }
+
     /// Returns whether the local logs either show a recent replacement of blocks or rule one out.
     pub(crate) fn is_search_conclusive(&self) -> bool {
         let is_complete = !self.logs.is_empty() && self.unsearched_servers.is_empty();
@@ -120,6 +136,12 @@ pub(crate) struct RecentReplacement {
 }
 
 impl RecentReplacement {
+    /// Returns the Unix time of the oldest replacement that has not expired at the time `now`.
+    pub(crate) fn earliest_time(now: Timestamp) -> i64 {
+        now.as_second()
+            .saturating_sub_unsigned(MAX_REPLACEMENT_AGE.as_secs())
+    }
+
     /// Returns the replacement of `blocks`, if it has not expired at the time `now`.
     pub(crate) fn new(blocks: ReplacedBlocks, now: Timestamp) -> Option<RecentReplacement> {
         // The leader's clock may be ahead of this one.

@@ -49,7 +49,7 @@ pub(crate) fn encode(head: &Head) -> Vec<u8> {
 }
 
 /// Writes a log with these entries, where `None` is the no-op of a new leader.
-fn write_entries(dir: &Path, entries: impl IntoIterator<Item = (u64, Option<Head>)>) {
+pub(crate) fn write_entries(dir: &Path, entries: impl IntoIterator<Item = (u64, Option<Head>)>) {
     fs::create_dir_all(dir).unwrap();
     let mut writer = BulkWriter::new(File::create(dir.join(LOG_FILE)).unwrap(), 4096).unwrap();
     let mut bucket = writer.bucket(LOGS_BUCKET, 0).unwrap();

@@ -8,10 +8,11 @@ use jiff::Timestamp;
 use super::state_probe::ProbeRequest;
 use crate::host::threads::{join, map_concurrently};
 use crate::host::{FileError, list_directory_with_timeout, read_file_with_timeout};
+use crate::state::log_tail::ReplacementSearch;
 use crate::state::saved_blocks::SavedBlocks;
 use crate::state::watcher_record::{Activity, RECORD_FILE, WatcherRecord};
 use crate::status::durability::{
-    Durability, NoRecord, RecentReplacement, SearchedLog, WatcherObservation, WatcherStatus,
+    Durability, NoRecord, RecentReplacement, WatcherObservation, WatcherStatus,
 };
 use crate::status::observation::{
     ChainProgress, LocalServer, Observations, ServerObservation, StateCondition,
@@ -83,7 +84,9 @@ pub(crate) fn observe_durability(
 
     let mut durability = Durability::default();
     for (log, watcher) in results.into_iter().flatten() {
-        durability.logs.extend(log.unwrap_or_default());
+        if let Some(search) = log.unwrap_or_default() {
+            durability.add_search(&watcher.server, search, Timestamp::now());
+        }
         let status = WatcherStatus::new(watcher, paused_voter, Timestamp::now());
         durability.watchers.push(status);
     }
@@ -174,18 +177,14 @@ fn read_record(dir: &Path, timeout: Duration) -> Result<WatcherRecord, NoRecord>
 }
 
 /// Searches the log of a local server for replaced blocks. Returns `None` if it cannot be read.
-fn search_log(server: &ServerObservation, timeout: Duration) -> Option<SearchedLog> {
+fn search_log(server: &ServerObservation, timeout: Duration) -> Option<ReplacementSearch> {
     let local = server.local.as_ref()?;
     if local.state == StateCondition::Unresponsive {
         return None;
     }
-    let response = ProbeRequest::ReplacedBlocks
+    let since = RecentReplacement::earliest_time(Timestamp::now());
+    ProbeRequest::ReplacedBlocks { since }
         .run_with_timeout(local.dir.as_deref()?, timeout)
-        .ok()?;
-    response.is_log_searched.then(|| SearchedLog {
-        server: server.id.clone(),
-        replacement: response
-            .replaced_blocks
-            .and_then(|blocks| RecentReplacement::new(blocks, Timestamp::now())),
-    })
+        .ok()?
+        .replacement_search
 }

@@ -18,7 +18,7 @@ use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, Index, LogType, Server};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::entries::Entries;
-use crate::state::log_tail::{ReplacedBlocks, find_replaced_blocks};
+use crate::state::log_tail::{ReplacementSearch, find_replaced_blocks};
 use crate::state::{CheckLevel, Node, StateDir, has_state, read_stable_state, snapshots};
 use crate::status::observation::{BlockRef, LogObservation, StateCondition};
 use crate::verify::{User, verify};
@@ -47,8 +47,8 @@ pub(super) enum ProbeRequest {
         /// The directory of the saved blocks, if it is not the default.
         saved_dir: Option<PathBuf>,
     },
-    /// Searches the end of the log for blocks that were replaced.
-    ReplacedBlocks,
+    /// Searches the end of the log for blocks that were replaced since this Unix time.
+    ReplacedBlocks { since: i64 },
     /// Checks whether op-conductor can start on the state, as `user` if that is given.
     Verify { user: Option<String> },
     /// Checks only that the term, both ends of the log and the start of the history can be read.
@@ -66,8 +66,7 @@ pub(super) struct ProbeResponse {
     pub(super) members: Vec<Server>,
     pub(super) initial_leader: Option<String>,
     pub(super) log: Option<LogObservation>,
-    pub(super) is_log_searched: bool,
-    pub(super) replaced_blocks: Option<ReplacedBlocks>,
+    pub(super) replacement_search: Option<ReplacementSearch>,
     pub(super) condition: Option<StateCondition>,
     pub(super) has_complete_history: Option<bool>,
     pub(super) moved_fds: Vec<u32>,
@@ -115,10 +114,8 @@ impl ProbeRequest {
             } => {
                 response.log = observe_log(dir, *head, *extent, saved_dir.as_deref()).ok();
             }
-            ProbeRequest::ReplacedBlocks => {
-                let result = find_replaced_blocks(dir);
-                response.is_log_searched = result.is_ok();
-                response.replaced_blocks = result.unwrap_or_default();
+            ProbeRequest::ReplacedBlocks { since } => {
+                response.replacement_search = find_replaced_blocks(dir, *since).ok();
             }
             ProbeRequest::Verify { user } => response.condition = check_state(dir, user.as_deref()),
             ProbeRequest::Presence => {

@@ -46,7 +46,12 @@ pub(super) fn durability_lines(
         text += &wrap("Replaced: ", 2, &line);
     } else if status.problems.is_empty() && !durability.unsearched_servers.is_empty() {
         let servers = join_with_and(&durability.unsearched_servers);
-        let line = format!("unknown, because the Raft log of {servers} cannot be read");
+        let reason = if durability.compacted_servers == durability.unsearched_servers {
+            "is too short"
+        } else {
+            "cannot be read"
+        };
+        let line = format!("not checked, because the Raft log of {servers} {reason}");
         text += &wrap("Replaced blocks: ", 2, &line);
     }
     let mut watchers = durability.watchers.iter();
