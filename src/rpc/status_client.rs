@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use ureq::http::Response;
@@ -116,6 +117,8 @@ pub(crate) struct BatchResponse {
     is_rate_limited: bool,
     /// The server's time from the `Date` header, in seconds since the Unix epoch.
     pub clock: Option<i64>,
+    /// The time by which `clock` was ahead of the local clock when the response arrived.
+    pub clock_offset_seconds: Option<i64>,
 }
 
 impl BatchResponse {
@@ -226,7 +229,12 @@ impl StatusClient {
         if decoded.is_rate_limited {
             return Err(BatchError::HttpStatus(TOO_MANY_REQUESTS));
         }
-        Ok(BatchResponse { clock, ..decoded })
+        let now = Timestamp::now().as_second();
+        Ok(BatchResponse {
+            clock,
+            clock_offset_seconds: clock.map(|clock| clock.saturating_sub(now)),
+            ..decoded
+        })
     }
 
     /// Sends a single call for a client that changes something. The inner result is the response.

@@ -22,5 +22,5 @@ pub(crate) mod problem;
 pub(crate) mod tests;
 pub(crate) mod timeline;
 
-pub(crate) use classify::{classify, notes, takeover};
+pub(crate) use classify::{classify, clocks, notes, takeover};
 pub(crate) use next_step::choose_next_step;

@@ -3,6 +3,7 @@
 //! Health must be proven. A cluster is healthy only if the chain is seen to advance, there is one
 //! leader, every voter is up, and no other condition is seen to fail.
 
+pub(crate) mod clocks;
 mod cluster_problems;
 mod log_problems;
 mod not_checked;

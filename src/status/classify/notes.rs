@@ -1,8 +1,9 @@
 //! Finds the settings that are usually a mistake, but can be intended. They affect neither the state
-//! nor the next step.
+//! nor the choice of the next step.
 
 use std::fmt;
 
+use super::clocks::{ClockSkew, find_large_skews};
 use super::server_problems::missing_flag_causes;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::observation::{BackendHost, Observations, ServerObservation};
@@ -19,6 +20,7 @@ pub(crate) enum Note<'a> {
     },
     /// An op-node lacks a flag that op-conductor needs, but may be meant to run without one.
     MissingFlag(Problem),
+    ClockSkew(ClockSkew),
 }
 
 impl fmt::Display for Note<'_> {
@@ -30,6 +32,10 @@ impl fmt::Display for Note<'_> {
                  host fails"
             ),
             Note::MissingFlag(problem) => write!(f, "{problem}, so its op-conductor cannot start"),
+            Note::ClockSkew(skew) => write!(
+                f,
+                "{skew}, compared with the other servers, unless that is the clock of a gateway"
+            ),
         }
     }
 }
@@ -54,6 +60,11 @@ pub(crate) fn find_notes<'a>(
             notes.extend(unreported_flags(server, status));
         }
     }
+    notes.extend(
+        find_large_skews(observations)
+            .into_iter()
+            .map(Note::ClockSkew),
+    );
     notes
 }
 

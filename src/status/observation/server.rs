@@ -461,6 +461,9 @@ pub(crate) struct OpNodeObservation {
     pub is_rewinding: bool,
     /// The responding server's time, in seconds since the Unix epoch.
     pub clock: Option<i64>,
+    /// The time by which `clock` was ahead of the local clock. Unlike `clock`, this can be compared
+    /// between servers that have responded at different moments.
+    pub clock_offset_seconds: Option<i64>,
     pub is_sequencing: Option<bool>,
     /// The result of `admin_conductorEnabled`. Such an op-node cannot publish a block while its
     /// op-conductor is down. op-conductor does not proxy this query.

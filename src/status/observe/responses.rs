@@ -130,6 +130,7 @@ fn decode_op_node(response: &BatchResponse, program: NodeProgram) -> Option<OpNo
             .all(|block| block.is_some_and(|block| !is_set(&block))),
         is_rewinding: status.current_l1.is_some_and(|block| !is_set(&block)),
         clock: response.clock,
+        clock_offset_seconds: response.clock_offset_seconds,
         is_conductor_enabled: response.result(Query::ConductorEnabled),
         is_sequencing: response.result(Query::SequencerActive),
         peer_count: response

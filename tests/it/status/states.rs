@@ -43,6 +43,23 @@ fn forwarded_ports_show_a_healthy_cluster() {
 }
 
 #[test]
+fn clock_that_differs_from_the_others_is_only_noted() {
+    let servers = TestCluster::start();
+    let mut state = servers.state();
+    state.gateway(Process::Node(1)).clock_offset_seconds = -50;
+    drop(state);
+    let dir = temp_dir();
+    fs::write(dir.path().join("config.toml"), servers.ops_config()).unwrap();
+
+    let line = "status --members config.toml --timeout 10s";
+    let cluster = run_json(dir.path(), line)["live"][0].take();
+    assert_state(&cluster, "healthy", 0);
+    assert_eq!(cluster["fault_tolerance"], 1);
+    let text = cluster["text"].as_str().unwrap();
+    assert!(text.contains("Note: the clock of n2"), "{text}");
+}
+
+#[test]
 fn wrong_clock_is_no_alarm() {
     for offset in [-600, 600] {
         let servers = TestCluster::start();

@@ -29,11 +29,13 @@ pub(super) use unobserved::{for_unobserved_cluster, name_a_target, run_as_root};
 use super::commands;
 use crate::cli::render::actions::{ActionId, ConditionId, Instruction, RenderedStep};
 use crate::cli::render::server_lists::join_with_and;
+use crate::status::clocks::find_suspect_clock;
 use crate::status::cluster_status::ClusterStatus;
 use crate::status::next_step::{
     Action, ChosenStep, NO_OTHER_SEQUENCER, WaitReason, reason_to_wait,
 };
 use crate::status::observation::{Observations, ServerKey};
+use crate::text::one_line;
 
 const MANUAL_START: &str = "the steps of `explain \"Start the sequencer manually\"`";
 const DISCARD_BLOCKS: &str = "the steps of `explain \"Discard invalid blocks\"`";
@@ -57,6 +59,13 @@ pub(super) fn render(
     if let Some(reason) = reason_to_wait(observations, &step.action) {
         let instruction = lowercase_initial(&rendered.text);
         rendered.text = format!("{}. Otherwise, {instruction}", describe_wait(reason));
+    }
+    if let Some(skew) = find_suspect_clock(observations, status) {
+        let instruction = lowercase_initial(&rendered.text);
+        rendered.text = format!(
+            "Check the clocks first, because {}, which may be the cause. Then {instruction}",
+            one_line(&skew.to_string())
+        );
     }
     rendered
 }
