@@ -215,8 +215,13 @@ impl Obstacle {
                 "check whether op-node has peers, and whether it or its execution client keeps \
                  crashing. Then run `replay` without --watch"
             }
+            Obstacle::ClientAhead { client, .. } => &format!(
+                "if the chain is halted, check that the L1 origin of block {client} is no longer \
+                 on L1. Only then follow the row on an L1 reorg in `explain \"If a replay does not \
+                 end the halt\"`, which has the commands, and abandons published blocks. If L1 \
+                 still has that origin, restart op-node. If the chain is not halted, run `status`"
+            ),
             Obstacle::OtherBranch { .. }
-            | Obstacle::ClientAhead { .. }
             | Obstacle::OpNodeSequencing
             | Obstacle::OtherSequencer { .. }
             | Obstacle::ChainForked
