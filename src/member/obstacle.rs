@@ -2,10 +2,13 @@
 
 use super::Request;
 use crate::rpc::MemberCallError;
-use crate::status::next_step::{NO_OTHER_SEQUENCER, UNBLOCK_TRANSFER};
+use crate::status::next_step::{NO_OTHER_SEQUENCER, UNBLOCK_LEADER};
 use crate::status::observation::NoResponse;
 
 pub(super) const RUN_STATUS: &str = "run `status`, and follow its next step";
+/// The fix for a call that a gateway has answered with HTTP status 401 or 403.
+pub(super) const ALLOW_IN_GATEWAY: &str = "check the credentials and the methods that the gateway \
+    allows, or use the server's own URL";
 /// The hint for a cluster without a responding leader, which `member list` prints too.
 pub(crate) const NO_LEADER_HINT: &str = "run `status`, and follow its next step. On the host of a \
                                          new server, name the cluster with --conductor-rpc or \
@@ -314,12 +317,16 @@ impl Obstacle {
                  leader can reach it. Then repeat this command, or undo it with `member remove` \
                  or `member set-address`"
             }
+            Obstacle::CallFailed {
+                cause: MemberCallError::AccessDenied { .. },
+                ..
+            } => ALLOW_IN_GATEWAY,
             Obstacle::CallFailed { .. } => {
                 "repeat this command, which continues where it has ended"
             }
             Obstacle::TransferInProgress(_) => &format!(
                 "do not repeat this command yet, because an earlier transfer may be blocked. If \
-                 the chain is halted or the leader stays the same, {UNBLOCK_TRANSFER}"
+                 the chain is halted or the leader stays the same, {UNBLOCK_LEADER}"
             ),
             Obstacle::TransferFailed { .. } => {
                 "run `status` on the target's host, and compare its --raft.server.id with `member \

@@ -15,6 +15,9 @@ use crate::raft::Suffrage;
 /// reads numbers as floats.
 const IMPOSSIBLE_VERSION: u64 = (1 << 53) - 1;
 
+const UNAUTHORIZED: u16 = 401;
+const FORBIDDEN: u16 = 403;
+
 /// A call that only the leader's op-conductor accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum MemberCall {
@@ -120,6 +123,13 @@ pub(crate) enum MemberCallError {
     /// This is the only HTTP error that a gateway never returns after it has forwarded a call.
     #[error("a gateway has rejected the call because of its rate limit")]
     RateLimited,
+    /// A gateway can also send these statuses after it has forwarded a call.
+    #[error("a gateway has answered with HTTP status {status}")]
+    AccessDenied { status: u16 },
+    /// Raft's main loop is blocked, as by a hung volume. An earlier transfer may still be in its
+    /// queue, and take effect later. (hashicorp/raft raft.go initiateLeadershipTransfer)
+    #[error("timed out enqueuing operation")]
+    EnqueueTimeout,
     #[error("leadership transfer in progress")]
     TransferInProgress,
     /// Raft has stopped waiting for the target, which may still win its election.
@@ -133,9 +143,16 @@ pub(crate) enum MemberCallError {
 impl MemberCallError {
     /// Returns whether the call may have changed something despite this error.
     pub(crate) fn may_have_had_effect(self) -> bool {
+        self == MemberCallError::TransferTimeout || self.is_effect_unknown()
+    }
+
+    /// Returns whether the requested change may still happen, however long ago the call has failed.
+    pub(crate) fn is_effect_unknown(self) -> bool {
         matches!(
             self,
-            MemberCallError::TransferTimeout | MemberCallError::Unknown
+            MemberCallError::AccessDenied { .. }
+                | MemberCallError::EnqueueTimeout
+                | MemberCallError::Unknown
         )
     }
 
@@ -154,6 +171,8 @@ impl MemberCallError {
             MemberCallError::TransferInProgress
         } else if message.contains("leadership transfer timeout") {
             MemberCallError::TransferTimeout
+        } else if message.contains("timed out enqueuing operation") {
+            MemberCallError::EnqueueTimeout
         } else if message.starts_with("cannot resume because") {
             MemberCallError::OpNodeUnreachable
         } else if message.contains("dial tcp") && code == SERVER_ERROR_CODE {
@@ -215,6 +234,9 @@ impl MemberClient {
             }
             Err(BatchError::Refused) => Err(MemberCallError::Refused),
             Err(BatchError::HttpStatus(TOO_MANY_REQUESTS)) => Err(MemberCallError::RateLimited),
+            Err(BatchError::HttpStatus(status @ (UNAUTHORIZED | FORBIDDEN))) => {
+                Err(MemberCallError::AccessDenied { status })
+            }
             Ok(Err(_)) | Err(_) => Err(MemberCallError::Unknown),
         }
     }
@@ -267,6 +289,10 @@ mod tests {
             (
                 "leadership transfer in progress",
                 MemberCallError::TransferInProgress,
+            ),
+            (
+                "timed out enqueuing operation",
+                MemberCallError::EnqueueTimeout,
             ),
             ("backend unavailable", MemberCallError::Unknown),
         ] {

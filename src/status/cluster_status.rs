@@ -272,11 +272,13 @@ pub(crate) enum OptionalCheck {
     OtherRaftLogs,
     /// Whether op-conductor has `--raft.round-robin-leader-transfer`. The default is assumed.
     TransferKind,
+    /// Whether the disks sync fast enough for a commit. Only a write would show that.
+    DiskSpeed,
 }
 
 impl OptionalCheck {
     /// Every check, in the order of the output.
-    pub(crate) const ALL: [OptionalCheck; 10] = [
+    pub(crate) const ALL: [OptionalCheck; 11] = [
         OptionalCheck::ConductorState,
         OptionalCheck::Sequencing,
         OptionalCheck::OpNodeRpc,
@@ -287,6 +289,7 @@ impl OptionalCheck {
         OptionalCheck::RaftLog,
         OptionalCheck::OtherRaftLogs,
         OptionalCheck::TransferKind,
+        OptionalCheck::DiskSpeed,
     ];
 
     /// Returns the stable name of the check in JSON output.
@@ -302,6 +305,7 @@ impl OptionalCheck {
             OptionalCheck::ExecutionClient => "execution_client",
             OptionalCheck::OtherRaftLogs => "other_raft_logs",
             OptionalCheck::TransferKind => "transfer_kind",
+            OptionalCheck::DiskSpeed => "disk_speed",
         }
     }
 }

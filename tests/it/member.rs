@@ -134,6 +134,7 @@ fn placeholder_is_accepted_only_as_the_id_of_a_member() {
 fn drain_names_the_disks_that_it_cannot_see() {
     Site::start(Layout::SeparateHosts)
         .run("member drain c --members config.toml --timeout 10s", 0)
+        .expect_in_stdout("Not checked: the disk speed of the remaining voters")
         .expect_in_stdout("Not checked: the disks and Raft logs of a, b");
 }
 
@@ -144,7 +145,7 @@ fn removal_applies_only_to_the_membership_that_was_checked() {
     let report = site.member("remove c --yes", 0);
     assert_eq!(report["calls"][0]["params"], json!(["c", 7]));
     assert_eq!(report["fault_tolerance"], 0);
-    assert_eq!(report["not_checked"], json!([]));
+    assert_eq!(report["not_checked"], json!(["disk_speed"]));
     assert_eq!(report["unseen_disks"], json!(["a", "b"]));
     assert_eq!(site.cluster.state().world.clusters[0].voters(), [0, 1]);
 }
@@ -254,7 +255,7 @@ fn drain_blames_a_leader_that_publishes_nothing_and_names_replay() {
     assert!(report["hint"].as_str().unwrap().contains("`replay"));
 
     let report = site.member("drain b --allow last_peer", 0);
-    assert_eq!(report["not_checked"], json!(["propagation"]));
+    assert_eq!(report["not_checked"], json!(["propagation", "disk_speed"]));
     assert_eq!(site.change_count(), 0);
 }
 

@@ -94,7 +94,7 @@ fn rejected_queries_leave_the_result_incomplete_and_the_leader_in_place() {
     assert_eq!(site.cluster.state().world.producers(), [1]);
 
     let report = site.member("drain c --allow last_peer", 0);
-    assert_eq!(report["not_checked"], json!(["propagation"]));
+    assert_eq!(report["not_checked"], json!(["propagation", "disk_speed"]));
 }
 
 #[test]

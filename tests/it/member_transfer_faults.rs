@@ -115,3 +115,32 @@ fn status_and_member_lead_out_of_a_blocked_transfer() {
     world.advance(30_000);
     assert_eq!(world.producers().len(), 1);
 }
+
+#[test]
+fn call_that_a_gateway_denies_is_reported_with_its_status_and_not_repeated() {
+    for (line, method, status) in [
+        (
+            "transfer b",
+            "conductor_transferLeaderToServer",
+            "403 Forbidden",
+        ),
+        (
+            "drain a",
+            "conductor_transferLeaderToServer",
+            "401 Unauthorized",
+        ),
+        ("remove c --yes", "conductor_removeServer", "403 Forbidden"),
+        ("pause b", "conductor_pause", "403 Forbidden"),
+    ] {
+        let site = site_without_stray_server();
+        site.cluster.state().intercept(move |_, call, _| {
+            (call.method == method).then(|| Failure::GatewayError(status).into())
+        });
+        let report = site.member(line, 2);
+        let text = format!("{} {}", report["message"], report["hint"]);
+        assert!(text.contains(&status[..3]), "{report}");
+        assert!(!text.contains("disk"), "{report}");
+        assert_eq!(report["calls"].as_array().unwrap().len(), 1, "{report}");
+        assert_eq!(report["calls"][0]["outcome"], "unknown", "{report}");
+    }
+}

@@ -10,6 +10,9 @@
 //! 4. **Send** that one call. Its response alone never proves success, but decides whether the call
 //!    [may be repeated](CallRecord::is_repeatable).
 //!
+//! After a transfer that may have timed out, a drain does not try another voter, because the quorum
+//! could then depend on the faulty follower.
+//!
 //! A call is safe only in the state that was observed, and a server can fail during any wait. These
 //! waits make an observation stale, so the round ends after them without a call:
 //!
@@ -385,9 +388,9 @@ impl Run<'_> {
             }
             Request::Remove { id, .. } => {
                 self.report.fault_tolerance = situation.fault_tolerance_without(id);
-                self.report.unseen_disks = situation.voters_with_unseen_disks(id);
+                self.report.note_unchecked_disks(situation, id);
             }
-            Request::Drain(id) => self.report.unseen_disks = situation.voters_with_unseen_disks(id),
+            Request::Drain(id) => self.report.note_unchecked_disks(situation, id),
             _ => {}
         }
     }
@@ -541,10 +544,10 @@ impl Run<'_> {
             return Ok(());
         };
         let cause = last.error().unwrap_or(MemberCallError::Unknown);
-        let may_retry = if is_transient(cause) {
-            self.step_started.elapsed() < self.task.wait
-        } else {
-            attempts.len() < MAX_ATTEMPTS
+        let may_retry = match cause {
+            MemberCallError::AccessDenied { .. } => false,
+            _ if is_transient(cause) => self.step_started.elapsed() < self.task.wait,
+            _ => attempts.len() < MAX_ATTEMPTS,
         };
         if may_retry {
             return Ok(());

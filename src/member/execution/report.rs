@@ -1,11 +1,12 @@
 //! The progress and the result of a command.
 
-use crate::member::obstacle::RUN_STATUS;
+use crate::member::obstacle::{ALLOW_IN_GATEWAY, RUN_STATUS};
+use crate::member::situation::Situation;
 use crate::member::{Confirmation, Obstacle, Request};
 use crate::raft::Server;
 use crate::rpc::{MemberCall, MemberCallError};
 use crate::status::cluster_view::ClusterView;
-use crate::status::next_step::UNBLOCK_TRANSFER;
+use crate::status::next_step::UNBLOCK_LEADER;
 use crate::status::observation::Observations;
 use crate::text::one_line;
 
@@ -23,6 +24,10 @@ pub(crate) struct CallRecord {
 impl CallRecord {
     pub(super) fn error(&self) -> Option<MemberCallError> {
         self.result?.err()
+    }
+
+    fn is_effect_unknown(&self) -> bool {
+        self.error().is_some_and(MemberCallError::is_effect_unknown)
     }
 
     /// Returns whether this is a transfer that may have timed out inside Raft.
@@ -67,6 +72,8 @@ pub(crate) enum Unchecked {
     TargetOpNode,
     /// Nothing showed whether its execution client has the recent blocks.
     TargetClient,
+    /// A voter's log keeps up on a disk that is too slow once the quorum depends on it.
+    DiskSpeed,
 }
 
 /// The progress of a command.
@@ -114,14 +121,27 @@ impl Report {
         }
     }
 
+    /// Lists what is not known about the disks of the voters that remain without the server `id`.
+    pub(super) fn note_unchecked_disks(&mut self, situation: &Situation<'_>, id: &str) {
+        self.unseen_disks = situation.voters_with_unseen_disks(id);
+        self.note_unchecked(Unchecked::DiskSpeed);
+    }
+
     /// Returns what the operator can do about the obstacle, if there is one.
     pub(crate) fn hint(&self, request: &Request) -> Option<String> {
         let obstacle = self.obstacle.as_ref()?;
         if let Some(warning) = self.warn_against_second_transfer() {
             return Some(warning);
         }
-        let has_own_way_out =
-            obstacle.risk().is_some() || matches!(obstacle, Obstacle::TransferInProgress(_));
+        let has_own_way_out = obstacle.risk().is_some()
+            || matches!(
+                obstacle,
+                Obstacle::TransferInProgress(_)
+                    | Obstacle::CallFailed {
+                        cause: MemberCallError::AccessDenied { .. },
+                        ..
+                    }
+            );
         if self.is_halted && !self.calls.is_empty() && !has_own_way_out {
             return Some(RUN_STATUS.to_owned());
         }
@@ -141,25 +161,30 @@ impl Report {
         if !last.may_have_timed_out() || self.leader.as_ref() == Some(id) {
             return None;
         }
-        let mut hint = format!(
-            "run `status` on the host of {id} ({address}), which may store no entries because of \
-             its disk or its network. Until you have checked that host, do not repeat this \
-             command or stop another voter, because either can halt the chain. If the chain is \
-             halted and that host is sound, follow the next step of `status`"
-        );
-        if self.is_halted {
-            hint += &format!(
-                ". If the leader logs \"leadership transfer in progress\", {UNBLOCK_TRANSFER}"
-            );
-        }
+        let leader = &last.leader;
+        let hint = match last.error() {
+            Some(error @ MemberCallError::AccessDenied { .. }) => format!(
+                "{error}, which does not prove that the transfer had no effect. First \
+                 {ALLOW_IN_GATEWAY}. Then run `status` before you repeat this command"
+            ),
+            _ if self.is_halted => format!(
+                "do not repeat this command. Either {id} ({address}) stores no entries, or the \
+                 leader {leader} is blocked, for example by a hung volume. To end the halt, \
+                 {UNBLOCK_LEADER}"
+            ),
+            _ => format!(
+                "run `status` on the host of {id} ({address}), which may store no entries because \
+                 of its disk or its network. The disk of {leader} may be slow or hung too. Until \
+                 you have checked both hosts, do not repeat this command or stop another voter, \
+                 because either can halt the chain. If the chain halts, {UNBLOCK_LEADER}"
+            ),
+        };
         Some(one_line(&hint))
     }
 
     /// Returns whether the command has ended without knowing the effect of its calls, or without the
     /// answers that a check needs.
     pub(crate) fn is_unknown(&self) -> bool {
-        let is_unanswered =
-            |record: &CallRecord| record.result == Some(Err(MemberCallError::Unknown));
         match &self.obstacle {
             None => false,
             Some(Obstacle::GossipUndecided(_)) => true,
@@ -173,8 +198,10 @@ impl Report {
             ) => !self.calls.is_empty(),
             // A gateway may still deliver an attempt that got no response, even if a later attempt
             // was refused.
-            Some(Obstacle::CallFailed { .. }) => self.calls.iter().any(is_unanswered),
-            Some(_) => self.calls.last().is_some_and(is_unanswered),
+            Some(Obstacle::CallFailed { .. }) => {
+                self.calls.iter().any(CallRecord::is_effect_unknown)
+            }
+            Some(_) => self.calls.last().is_some_and(CallRecord::is_effect_unknown),
         }
     }
 }

@@ -209,6 +209,7 @@ impl PauseRun<'_> {
         let response = match earlier_calls.last().and_then(|record| record.result) {
             // A resume is not repeated, because another operator may have paused the server again.
             Some(response) if call == PauseCall::Resume => response,
+            Some(denied @ Err(MemberCallError::AccessDenied { .. })) => denied,
             _ => self.send(observations, server),
         };
         result.is_paused = agreed_state(&self.connection.poll_conductor(observations, server));

@@ -1,6 +1,6 @@
 //! The result of a pause or a resume.
 
-use crate::member::obstacle::RUN_STATUS;
+use crate::member::obstacle::{ALLOW_IN_GATEWAY, RUN_STATUS};
 use crate::member::{Confirmation, Obstacle};
 use crate::raft::Server;
 use crate::rpc::MemberCallError;
@@ -90,7 +90,8 @@ impl PauseReport {
         let calls = self.calls_to(&conductor.server);
         let may_take_effect = calls
             .iter()
-            .any(|record| matches!(record.result, Some(Ok(()) | Err(MemberCallError::Unknown))));
+            .filter_map(|record| record.result)
+            .any(|result| result.err().is_none_or(MemberCallError::is_effect_unknown));
         if conductor.obstacle.is_some() && may_take_effect {
             return Outcome::Unknown;
         }
@@ -116,6 +117,10 @@ impl PauseReport {
                 cause: MemberCallError::OpNodeUnreachable,
                 ..
             } => "start that server's op-node with its admin API, and repeat this command",
+            Obstacle::CallFailed {
+                cause: MemberCallError::AccessDenied { .. },
+                ..
+            } => ALLOW_IN_GATEWAY,
             Obstacle::CallFailed { .. } => {
                 "repeat this command. If it fails again, run it on that server's host"
             }

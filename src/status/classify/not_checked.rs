@@ -73,7 +73,10 @@ fn is_omitted_for_voter(
         OptionalCheck::OtherRaftLogs => {
             has_current_log(view) && server.local.is_none() && !view.is_leader(server)
         }
-        OptionalCheck::Branch | OptionalCheck::RaftLog | OptionalCheck::TransferKind => false,
+        OptionalCheck::Branch
+        | OptionalCheck::RaftLog
+        | OptionalCheck::TransferKind
+        | OptionalCheck::DiskSpeed => false,
     }
 }
 
@@ -94,6 +97,8 @@ fn is_omitted_for_cluster(
                     quorum.ready < quorum.voters && quorum.fault_tolerance > Some(0)
                 })
         }
+        // A follower's log keeps up on a disk that is too slow once the quorum depends on it.
+        OptionalCheck::DiskSpeed => true,
         _ => false,
     }
 }

@@ -3,9 +3,24 @@
 use super::{Action, Dependency, compare_heads, inspect_servers, start_sequencer};
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::cluster_view::{ClusterView, server_keys};
-use crate::status::observation::{Identity, ServerObservation};
+use crate::status::observation::{Identity, Observations, ServerKey, ServerObservation};
 use crate::status::problem::FailoverImpact;
 use crate::status::takeover::{Takeover, check_takeover, standby_rank};
+
+/// Returns whether `server` may be a leader that Raft keeps from committing and from stepping down.
+///
+/// An unhealthy, unpaused leader otherwise gives up leadership by itself. A round-robin leader whose
+/// transfer has failed looks the same.
+pub(crate) fn may_be_blocked_leader(observations: &Observations, server: &ServerKey) -> bool {
+    let view = ClusterView::new(observations);
+    let Some(leader) = view.leader.filter(|leader| leader.key() == *server) else {
+        return false;
+    };
+    !view.is_advancing()
+        && !view.is_leadership_rotating()
+        && leader.is_paused() == Some(false)
+        && leader.is_healthy() == Some(false)
+}
 
 /// Gets a halted chain going whose leader does not sequence.
 ///

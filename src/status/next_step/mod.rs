@@ -23,11 +23,11 @@ use failed_servers::{
 };
 use final_check::{can_raft_commit, can_start_sequencer};
 pub(crate) use final_check::{deposed_sequencer, is_safe};
-pub(crate) use leadership::successors;
 use leadership::{
     break_transfer_loop, repair_dependency, replace_idle_leader, replace_unhealthy_leader,
     restart_sequencing, transfer,
 };
+pub(crate) use leadership::{may_be_blocked_leader, successors};
 use syncing::{bypass_or_await_sync, supply_first_block};
 pub(crate) use waiting::{WaitReason, reason_to_wait};
 
@@ -45,10 +45,10 @@ use crate::host::{StartupStage, Supervisor};
 pub(crate) const NO_OTHER_SEQUENCER: &str =
     "no other sequencer is active for this chain (another site, or a handover in progress)";
 
-/// The way out of a transfer that is blocked inside Raft. No query shows that state.
-pub(crate) const UNBLOCK_TRANSFER: &str = "run `status` on each follower's host, to find one that \
-    stores no entries. Stop that follower's op-conductor only if the halt persists, its host shows \
-    the fault, and the sound voters form a quorum. See `explain \"End a blocked transfer\"`";
+/// The way out of a halt whose leader keeps the leadership but commits nothing. No query shows the
+/// cause, which is a transfer that is blocked inside Raft, or a hung volume.
+pub(crate) const UNBLOCK_LEADER: &str = "follow `explain \"End a blocked transfer\"`, which says \
+    when to stop a faulty follower, and when to kill the leader's op-conductor";
 
 /// An action that has passed the final check.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -228,7 +228,8 @@ fn unknown_branch_and_l1_head_are_listed_as_not_checked() {
         [
             OptionalCheck::L1,
             OptionalCheck::Branch,
-            OptionalCheck::OtherRaftLogs
+            OptionalCheck::OtherRaftLogs,
+            OptionalCheck::DiskSpeed
         ]
     );
     assert_eq!(not_checked[0].servers, ["e"]);

@@ -17,6 +17,11 @@ fn read_unit_log(server: &str) -> Action {
     }
 }
 
+fn not_checked(check: OptionalCheck, ids: &[&str]) -> NotChecked {
+    let servers = ids.iter().map(ToString::to_string).collect();
+    NotChecked { check, servers }
+}
+
 #[test]
 fn healthy_cluster_has_no_step_and_lists_what_was_not_checked() {
     let by_url = Cluster::healthy();
@@ -24,18 +29,12 @@ fn healthy_cluster_has_no_step_and_lists_what_was_not_checked() {
         .assert_state(State::Healthy, &[])
         .assert_tolerance(Some(1));
     assert_eq!(by_url.step(), None);
-    let log = NotChecked {
-        check: OptionalCheck::RaftLog,
-        servers: Vec::new(),
-    };
     assert_eq!(
         by_url.status().not_checked,
         [
-            NotChecked {
-                check: OptionalCheck::Sequencing,
-                servers: vec!["b".to_owned(), "c".to_owned()]
-            },
-            log
+            not_checked(OptionalCheck::Sequencing, &["b", "c"]),
+            not_checked(OptionalCheck::RaftLog, &[]),
+            not_checked(OptionalCheck::DiskSpeed, &[]),
         ]
     );
 
@@ -43,10 +42,11 @@ fn healthy_cluster_has_no_step_and_lists_what_was_not_checked() {
     on_follower.assert_state(State::Healthy, &[]);
     assert_eq!(
         on_follower.status().not_checked,
-        [OptionalCheck::Sequencing, OptionalCheck::OtherRaftLogs].map(|check| NotChecked {
-            check,
-            servers: vec!["c".to_owned()]
-        })
+        [
+            not_checked(OptionalCheck::Sequencing, &["c"]),
+            not_checked(OptionalCheck::OtherRaftLogs, &["c"]),
+            not_checked(OptionalCheck::DiskSpeed, &[]),
+        ]
     );
 }
 

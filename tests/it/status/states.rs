@@ -20,7 +20,11 @@ fn url_of_the_leader_suffices_for_a_healthy_cluster() {
     assert_eq!(cluster["servers"][2]["role"], "follower");
     assert_eq!(
         cluster["not_checked"],
-        json!([{"id": "sequencing", "servers": ["n2", "n3"]}, {"id": "raft_log", "servers": []}])
+        json!([
+            {"id": "sequencing", "servers": ["n2", "n3"]},
+            {"id": "raft_log", "servers": []},
+            {"id": "disk_speed", "servers": []},
+        ])
     );
 }
 

@@ -39,17 +39,31 @@ Examples:
   op-conductor-init member pause --all --members config.toml
 
 Except for a pause, each command checks the cluster as `status` does, and
-refuses a change that could halt the chain. It can be repeated, and continues
-after an interruption. For the rules, run `explain reference/member`.
+refuses a change that could halt the chain. For the rules, run
+`explain reference/member`.
+
+If `member transfer`, `member drain` or the removal of the leader has timed out
+or was interrupted, run `status` on the target's host before you repeat it,
+because a second transfer can halt the chain. You can repeat every other
+command.
 
 Exit status:
   0  the cluster is as requested, or the dry run passed
   1  a safety check refused, or the change has not had its effect
   2  the result is not known, or the arguments are invalid";
 
+const TRANSFER_HELP: &str = "\
+Do not retry this command in a loop. If it has timed out or was interrupted, run
+`status` on the target's host before you repeat it, because a second transfer
+can halt the chain.";
+
 const DRAIN_HELP: &str = "\
 `drain` reserves nothing, and leadership can return to the server. Stop it right
-afterwards, and run only one rollout at a time.";
+afterwards, and run only one rollout at a time.
+
+Do not retry this command in a loop. If its transfer has timed out or was
+interrupted, run `status` on the target's host before you repeat it, because a
+second transfer can halt the chain.";
 
 /// List, add, remove or move the servers of a running cluster, or change its leader
 #[derive(Debug, Args)]
@@ -82,6 +96,9 @@ enum MemberCommand {
         id: String,
 
         /// Exit with 0 if the server is not a member
+        ///
+        /// An id that looks like an unexpanded variable, such as `$(POD_NAME)`, is still accepted
+        /// only if a member has it.
         #[arg(long)]
         if_present: bool,
 
@@ -97,6 +114,7 @@ enum MemberCommand {
         change: ChangeOptions,
     },
     /// Move leadership right after a block, and wait for a block of the new leader
+    #[command(after_help = TRANSFER_HELP)]
     Transfer {
         /// Raft id of the new leader [default: the best standby]
         #[arg(value_name = "ID", value_parser = parse_id)]

@@ -130,6 +130,7 @@ fn describe_unchecked(unchecked: Unchecked) -> &'static str {
         Unchecked::TargetOpNode => "the flags and the L1 endpoint of the target's op-node",
         Unchecked::TargetClient => "whether the target's execution client has the recent blocks",
         Unchecked::ConcurrentChange => "whether anyone changed the members at the same time",
+        Unchecked::DiskSpeed => "the disk speed of the remaining voters",
     }
 }
 

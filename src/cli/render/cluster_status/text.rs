@@ -563,6 +563,7 @@ fn describe_check(not_checked: &NotChecked) -> String {
                 .to_owned()
         }
         OptionalCheck::RaftLog => "the Raft logs, which cannot be read from here".to_owned(),
+        OptionalCheck::DiskSpeed => "disk speed".to_owned(),
     }
 }
 

@@ -99,6 +99,7 @@ impl<'a> ChangeOutput<'a> {
             Unchecked::TargetOpNode => "target_op_node",
             Unchecked::TargetClient => "target_client",
             Unchecked::ConcurrentChange => "concurrent_change",
+            Unchecked::DiskSpeed => "disk_speed",
         });
         ChangeOutput {
             result,

@@ -180,7 +180,10 @@ fn waived_gossip_is_unchecked_unless_it_was_confirmed_for_the_current_leader() {
                 propagation,
             });
             assert_eq!(advance(run, &visible()), "done");
-            assert_eq!(run.report.unchecked, expected);
+            assert_eq!(
+                run.report.unchecked,
+                [expected, vec![Unchecked::DiskSpeed]].concat()
+            );
         });
     }
 }

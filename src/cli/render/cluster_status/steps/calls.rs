@@ -12,7 +12,7 @@ use crate::payload::Hash;
 use crate::raft::Suffrage;
 use crate::replay::BlockRange;
 use crate::rpc::{MemberCall, PauseCall};
-use crate::status::next_step::{PauseReason, UNBLOCK_TRANSFER};
+use crate::status::next_step::{PauseReason, UNBLOCK_LEADER, may_be_blocked_leader};
 use crate::status::observation::{AnnouncedAddress, ChainProgress, Observations, ServerKey};
 use crate::text::one_line;
 
@@ -86,32 +86,21 @@ pub(super) fn transfer_leadership(
         text += ". If that fails, follow `status` on the target's host before you transfer again";
     } else {
         // No server can start if Raft ends at another block than the op-nodes, which no query shows.
-        text += ". If that fails or the chain stays halted, follow `status` on both hosts before \
-                 you transfer again";
+        if may_be_blocked_leader(observations, leader) {
+            text += &format!(
+                ". If the new leader does not sequence, follow `status` on both hosts. If the \
+                 transfer fails, {UNBLOCK_LEADER}"
+            );
+        } else {
+            text += ". If that fails or the chain stays halted, follow `status` on both hosts \
+                     before you transfer again";
+        }
         // With a voter down, one full disk keeps Raft from committing, and only its host shows that.
         let mut servers = observations.servers.iter();
         let silent_voter = servers.find(|server| server.is_voter() && server.response().is_none());
         if let Some(silent) = silent_voter {
-            text += &format!(
-                ". If the transfer fails, bring {} back, and run `status` on {}, whose disk may \
-                 be full",
-                one_line(&silent.id),
-                one_line(target.as_str())
-            );
-        }
-        // An unhealthy, unpaused leader steps down by itself, unless Raft blocks its transfers.
-        let should_have_stepped_down = observations.find(leader).is_some_and(|leader| {
-            leader.is_healthy() == Some(false) && leader.is_paused() == Some(false)
-        });
-        if should_have_stepped_down {
-            text += ". If a transfer is already \"in progress\", ";
-            // `UNBLOCK_TRANSFER` advises stopping a follower, which the quorum can rarely spare while
-            // a voter is down. In that case, the step only names the runbook, so that the report
-            // fits on a screen.
-            text += match silent_voter {
-                Some(_) => "see `explain \"End a blocked transfer\"`",
-                None => UNBLOCK_TRANSFER,
-            };
+            let id = one_line(&silent.id);
+            text += &format!(". Also bring {id} back, in case a disk is full");
         }
     }
     if member_command.is_some() {

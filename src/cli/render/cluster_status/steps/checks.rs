@@ -5,7 +5,7 @@ use crate::cli::render::actions::{ActionId, RenderedStep};
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::shell_quote;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
-use crate::status::next_step::{Dependency, Runbook};
+use crate::status::next_step::{Dependency, Runbook, UNBLOCK_LEADER, may_be_blocked_leader};
 use crate::status::observation::{NoResponse, Observations, ServerKey};
 use crate::status::problem::ProblemCause;
 use crate::text::one_line;
@@ -82,7 +82,8 @@ pub(super) fn check_leader_log(leader: Option<&ServerKey>, status: &ClusterStatu
     let text = if status.production == BlockProduction::Producing {
         format!(
             "Run `status` again, because a server that has just started may still be catching up. \
-             If the problem remains, run it on {host}, whose log shows where Raft ends"
+             If the problem remains, check whether the local disk is slow, and run `status` on \
+             {host}, whose log shows where Raft ends"
         )
     } else {
         format!(
@@ -172,7 +173,7 @@ pub(super) fn check_raft_connectivity(
             ServerKey::Url(url) => format!("the server behind {url}"),
         })
         .collect();
-    let text = match leader {
+    let mut text = match leader {
         Some(leader) => format!(
             "Check that {} can reach {} (Raft)",
             one_line(leader.as_str()),
@@ -183,6 +184,9 @@ pub(super) fn check_raft_connectivity(
             join_with_and(&addresses)
         ),
     };
+    if status.leader.is_none() {
+        text += ". Also check whether their disks are slow or hung, because no leader then lasts";
+    }
     manual_step(ActionId::CheckRaftConnectivity, &text)
 }
 
@@ -256,8 +260,9 @@ pub(super) fn check_dependency(servers: &[ServerKey], dependency: Dependency) ->
              stayed behind after an outage, run `replay` on their hosts instead"
         ),
         Dependency::BlockReception => format!(
-            "Check the peers of op-node on {ids}. If other nodes receive no blocks either, the \
-             leader does not publish them, so check its block signing key, its peers and its clock"
+            "Check the peers and the clock of op-node on {ids}. If other nodes receive no blocks \
+             either, the leader does not publish them, so check its block signing key, its peers \
+             and its clock"
         ),
         Dependency::BlockImport => format!(
             "Read the log of op-node on {ids}, and check its peers and the JWT secret that it \
@@ -267,9 +272,8 @@ pub(super) fn check_dependency(servers: &[ServerKey], dependency: Dependency) ->
         ),
         Dependency::BlockCommit => format!(
             "Read the log of op-node on {ids}, whose sequencer is active but completes no block. \
-             Also run `status` on every host, because full or failed disks can keep Raft from \
-             committing blocks. If that log says \"leadership transfer in progress\", follow \
-             `explain \"End a blocked transfer\"`"
+             Also run `status` on every host, because full, slow or failed disks block commits. \
+             If that log shows failed commits, {UNBLOCK_LEADER}"
         ),
     };
     manual_step(ActionId::CheckDependency, &text)
@@ -279,9 +283,13 @@ pub(super) fn read_conductor_log(
     servers: &[ServerKey],
     unit: Option<&str>,
     status: &ClusterStatus,
+    observations: &Observations,
 ) -> RenderedStep {
     let ids = join_with_and(servers);
-    let (action, text) = match first_cause(status) {
+    let is_blocked = servers
+        .iter()
+        .any(|server| may_be_blocked_leader(observations, server));
+    let (action, mut text) = match first_cause(status) {
         Some(ProblemCause::ServerUnhealthy) => (
             ActionId::CheckUnhealthyServer,
             format!(
@@ -290,11 +298,22 @@ pub(super) fn read_conductor_log(
                  execution client"
             ),
         ),
+        Some(ProblemCause::LeadershipRotating) => (
+            ActionId::CheckLogs,
+            format!(
+                "Check whether the disks are slow or hung, because no leader then lasts. Read the \
+                 log of op-conductor on {ids}"
+            ),
+        ),
         _ => (
             ActionId::CheckLogs,
             format!("Read the log of op-conductor on {ids}"),
         ),
     };
+    if is_blocked {
+        text +=
+            &format!(". If the leader's transfers fail or its commits time out, {UNBLOCK_LEADER}");
+    }
     step(
         action,
         &text,

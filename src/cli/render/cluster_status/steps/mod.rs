@@ -160,7 +160,7 @@ fn render_action(
         Action::KeepRunning { server, reason } => keep_running(server, *reason),
         Action::VerifyStateFiles { server } => verify_state_files(server, observations),
         Action::FreeSpace { server } => free_space(server, observations),
-        Action::CheckVolume { server } => check_volume(server),
+        Action::CheckVolume { server } => check_volume(server, observations),
         Action::CheckLogWrites { server } => check_log_writes(server),
         Action::CheckLockHolder { server, holder } => check_lock_holder(server, *holder),
         Action::KeepPaused => keep_paused(),
@@ -186,7 +186,7 @@ fn render_action(
             dependency,
         } => check_dependency(servers, *dependency),
         Action::ReadConductorLog { servers, unit } => {
-            read_conductor_log(servers, unit.as_deref(), status)
+            read_conductor_log(servers, unit.as_deref(), status, observations)
         }
         Action::ExposeOpNode => expose_op_node(),
         Action::FollowRunbook(runbook) => follow_runbook(*runbook),

@@ -8,8 +8,8 @@ use crate::cli::render::cluster_status::commands::{self, find_local};
 use crate::cli::render::shell::{CLIENTS_FLAG, CLIENTS_NOTE};
 use crate::cli::render::text::shell_quote_path;
 use crate::host::Supervisor;
-use crate::status::next_step::KeepRunningReason;
-use crate::status::observation::{Observations, ServerKey, ServerObservation};
+use crate::status::next_step::{KeepRunningReason, UNBLOCK_LEADER};
+use crate::status::observation::{ChainProgress, Observations, ServerKey, ServerObservation};
 use crate::text::one_line;
 
 pub(super) fn start_conductor(server: &ServerKey, observations: &Observations) -> RenderedStep {
@@ -175,11 +175,20 @@ pub(super) fn free_space(server: &ServerKey, observations: &Observations) -> Ren
     step(ActionId::FreeSpace, &text, command)
 }
 
-pub(super) fn check_volume(server: &ServerKey) -> RenderedStep {
-    let text = format!(
-        "Read the kernel's log for errors of the volume of {}",
-        one_line(server.as_str())
-    );
+pub(super) fn check_volume(server: &ServerKey, observations: &Observations) -> RenderedStep {
+    let id = one_line(server.as_str());
+    let is_leader = observations
+        .find(server)
+        .is_some_and(ServerObservation::responds_as_leader);
+    // Heartbeats need no disk, so Raft does not replace such a leader.
+    let text = if is_leader && observations.chain.progress != ChainProgress::Advancing {
+        format!(
+            "To end the halt, {UNBLOCK_LEADER}. Then read the kernel's log for errors of the \
+             volume of {id}"
+        )
+    } else {
+        format!("Read the kernel's log for errors of the volume of {id}")
+    };
     step(
         ActionId::CheckVolume,
         &text,
@@ -189,8 +198,8 @@ pub(super) fn check_volume(server: &ServerKey) -> RenderedStep {
 
 pub(super) fn check_log_writes(server: &ServerKey) -> RenderedStep {
     let text = format!(
-        "Check that the volume of {} is writable, and search the log of its op-conductor for \
-         \"failed to append to logs\". If there is no such error, blocks may bypass Raft, so run \
+        "Check whether the disk of {} is slow or hung, and search the log of its op-conductor \
+         for \"failed to append to logs\". If the disk works, blocks may bypass Raft, so run \
          `status` on the leader's host",
         one_line(server.as_str())
     );

@@ -5,8 +5,10 @@ use std::process::Command;
 use super::{IDS, conductor, halted, healthy, json_of, op_node, report, text_of};
 use crate::cli::render::cluster_status::ClusterReport;
 use crate::cli::render::cluster_status::commands::supervisor_command;
-use crate::host::Supervisor;
-use crate::status::observation::{Branches, Observations, Vantage};
+use crate::host::{StartupStage, Supervisor};
+use crate::status::observation::{
+    Backend, Branches, ChainProgress, LocalServer, Observations, StateCondition, Vantage,
+};
 
 /// Returns the report for a cluster that no `member` command would find, so that its step uses curl.
 fn report_with_raw_calls(observations: Observations) -> ClusterReport {
@@ -240,4 +242,48 @@ mod deleted_databases {
             b"entries"
         );
     }
+}
+
+fn step_text(observations: Observations) -> String {
+    report(observations).step.unwrap().text
+}
+
+#[test]
+fn leader_whose_volume_hangs_is_replaced_before_the_volume_is_examined() {
+    let mut observations = healthy(&IDS);
+    observations.chain.progress = ChainProgress::Stalled;
+    observations.servers[0].local = Some(LocalServer {
+        state: StateCondition::Unresponsive,
+        ..LocalServer::new(StartupStage::Listening)
+    });
+    insta::assert_snapshot!(step_text(observations), @r#"To end the halt, follow `explain "End a blocked transfer"`, which says when to stop a faulty follower, and when to kill the leader's op-conductor. Then read the kernel's log for errors of the volume of op-conductor-0:"#);
+}
+
+#[test]
+fn wrong_clock_of_the_leader_is_named_before_the_servers_that_it_makes_unhealthy() {
+    let mut observations = healthy(&IDS);
+    for (server, offset) in observations.servers.iter_mut().zip([-50, 0, 0]) {
+        let is_leader = offset != 0;
+        conductor(server).is_healthy = Some(is_leader);
+        server.op_node = op_node(is_leader);
+        if let Backend::Responding(op_node) = &mut server.op_node {
+            op_node.clock_offset_seconds = Some(offset);
+        }
+    }
+    insta::assert_snapshot!(text_of(observations), @r"
+    DEGRADED: producing blocks, but op-conductor-1, op-conductor-2 are unhealthy
+
+    SERVER          ROLE      CONDUCTOR  HEALTHY  SEQUENCING
+    op-conductor-0  leader    active     yes      yes
+    op-conductor-1  follower  active     no       no
+    op-conductor-2  follower  active     no       no
+
+    Note: the clock of op-conductor-0 seems to be 50s behind, compared with the
+      other servers, unless that is the clock of a gateway
+    Quorum: 1 of 3 voters ready, but Raft has a leader. Fault tolerance: 0
+
+    Next step: check the clocks first, because the clock of op-conductor-0 seems to
+    be 50s behind, which may be the cause. Then run `op-conductor-init status` on
+    the hosts of op-conductor-1 and op-conductor-2, where more can be checked.
+    ");
 }
