@@ -56,6 +56,12 @@ pub(crate) struct Conductor {
     pub(crate) catches_up_at_ms: u64,
     /// Whether the server rejects all entries as a follower, although it answers heartbeats.
     pub(crate) is_disk_full: bool,
+    /// Whether every write waits forever. A leader then keeps sending heartbeats, but neither commits
+    /// nor transfers leadership. Only a leader's volume is simulated to hang.
+    pub(crate) is_volume_hung: bool,
+    /// Whether the server has stepped down during a blocked transfer. Only a restart then clears
+    /// Raft's mark "transfer in progress". (hashicorp/raft raft.go leadershipTransfer)
+    pub(crate) has_stale_transfer_mark: bool,
     /// Raft messages pass only between servers with the same value.
     pub(crate) partition: usize,
     pub(crate) is_paused: bool,
@@ -88,6 +94,8 @@ impl Conductor {
             stale_members: None,
             catches_up_at_ms: 0,
             is_disk_full: false,
+            is_volume_hung: false,
+            has_stale_transfer_mark: false,
             partition: 0,
             is_paused: false,
             has_override: false,
@@ -109,6 +117,7 @@ impl Conductor {
             stale_members: self.stale_members.take(),
             catches_up_at_ms: self.catches_up_at_ms,
             is_disk_full: self.is_disk_full,
+            is_volume_hung: self.is_volume_hung,
             partition: self.partition,
             has_proxy: self.has_proxy,
             hides_errors: self.hides_errors,

@@ -171,7 +171,12 @@ impl World {
         // Each new entry rewrites the log file while requests wait, so the log must stay short.
         let trailing_logs = self.trailing_logs.unwrap().min(100);
         self.trailing_logs = Some(trailing_logs);
-        for _ in 0..2 * trailing_logs {
+        self.append_empty_entries(cluster, 2 * trailing_logs);
+    }
+
+    /// Appends the entries of `count` changes of leader.
+    pub(crate) fn append_empty_entries(&mut self, cluster: usize, count: u64) {
+        for _ in 0..count {
             self.append_to_log(cluster, Content::Noop);
         }
     }

@@ -116,9 +116,7 @@ impl World {
             return Err("node is not the leader".into());
         }
         let raft = &self.clusters[self.servers[server].conductor.cluster.unwrap()];
-        if raft.is_transfer_blocked() {
-            return Err("leadership transfer in progress".into());
-        }
+        self.check_unblocked(server)?;
         let latest = raft.members_index;
         if version != 0 && version != latest {
             let message = format!("configuration changed since {version} (latest is {latest})");

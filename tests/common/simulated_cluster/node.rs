@@ -50,6 +50,14 @@ impl NodeFlags {
     };
 }
 
+/// The effect of an L1 reorg on one node.
+#[derive(Debug, Clone, Copy)]
+struct Reorg {
+    /// The last block whose origin is still on L1.
+    kept: Block,
+    orphaned_head: Block,
+}
+
 /// The state of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct Node {
@@ -65,6 +73,9 @@ pub(crate) struct Node {
     /// The head of an execution client that has lost blocks while the node was running. The node
     /// imports and builds nothing until it is restarted or reset.
     pub(crate) client_head: Option<Block>,
+    /// The head that the execution client keeps after op-node has gone back in an L1 reorg, until
+    /// op-node adds a block.
+    reorg: Option<Reorg>,
     /// Whether `eth_syncing` reports progress. See [`World::begin_client_sync`].
     pub(crate) is_client_syncing: bool,
     /// Whether the execution client is op-reth, and not op-geth.
@@ -120,6 +131,7 @@ impl Node {
             has_override: false,
             is_client_down: false,
             client_head: None,
+            reorg: None,
             is_client_syncing: false,
             is_reth: false,
             client_start_head: None,
@@ -163,7 +175,21 @@ impl Node {
 
     /// Returns the latest block of the execution client.
     pub(crate) fn execution_head(&self) -> Block {
-        self.client_head.unwrap_or(self.head)
+        match self.reorg {
+            Some(reorg) if reorg.kept == self.head => reorg.orphaned_head,
+            _ => self.client_head.unwrap_or(self.head),
+        }
+    }
+
+    /// Lets op-node go back to the block `kept`, as after an L1 reorg.
+    /// (op-node/rollup/sync/start.go FindL2Heads)
+    pub(crate) fn follow_l1_reorg(&mut self, kept: Block) {
+        self.reorg = Some(Reorg {
+            kept,
+            orphaned_head: self.head,
+        });
+        self.head = kept;
+        self.forget_received_blocks();
     }
 
     /// Returns whether op-node waits for the end of its client's sync, and derives nothing.

@@ -108,8 +108,8 @@ impl Raft {
             .is_some_and(|member| member.failure_count > 0)
     }
 
-    /// Returns whether the leader rejects every change as "leadership transfer in progress".
-    pub(crate) fn is_transfer_blocked(&self) -> bool {
+    /// Returns whether a transfer waits for a follower that stores no entries.
+    fn is_transfer_blocked(&self) -> bool {
         self.members
             .iter()
             .any(|member| member.queued_transfer_count > 1)
@@ -206,8 +206,21 @@ impl World {
             let voters = raft.members.iter().filter(|member| member.is_voter);
             let current = voters.clone().filter(|member| self.accepts_entries(member));
             raft.leader == Some(server)
-                && (2 * current.count() <= voters.count() || raft.is_transfer_blocked())
+                && (2 * current.count() <= voters.count() || self.check_unblocked(server).is_err())
         })
+    }
+
+    /// Fails with the error that a blocked `leader` returns for every commit and every change.
+    pub(crate) fn check_unblocked(&self, leader: usize) -> Result<(), &'static str> {
+        let conductor = &self.servers[leader].conductor;
+        let raft = conductor.cluster.map(|cluster| &self.clusters[cluster]);
+        if conductor.is_volume_hung {
+            Err("timed out enqueuing operation")
+        } else if conductor.has_stale_transfer_mark || raft.is_some_and(Raft::is_transfer_blocked) {
+            Err("leadership transfer in progress")
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the id that the configuration has for `member`.
@@ -296,6 +309,12 @@ impl World {
     }
 
     pub(super) fn depose_leader(&mut self, cluster: usize) {
+        if let Some(leader) = self.clusters[cluster].leader
+            && self.clusters[cluster].is_transfer_blocked()
+        {
+            let conductor = &mut self.servers[leader].conductor;
+            conductor.has_stale_transfer_mark = conductor.liveness != Liveness::Down;
+        }
         self.clusters[cluster].leader = None;
         self.clusters[cluster].election_at_ms = self.now_ms + ELECTION_MS;
     }
@@ -348,9 +367,7 @@ impl World {
             return Err("cannot transfer leadership to itself");
         }
         let cluster = self.servers[leader].conductor.cluster.unwrap();
-        if self.clusters[cluster].is_transfer_blocked() {
-            return Err("leadership transfer in progress");
-        }
+        self.check_unblocked(leader)?;
         self.replicate_members(cluster);
         let successor = target
             .or_else(|| self.pick_successor(cluster, leader))

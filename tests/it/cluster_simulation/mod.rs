@@ -9,6 +9,7 @@ mod access;
 mod claims;
 mod defects;
 mod faults;
+mod halts;
 mod handover;
 mod harm;
 mod history;
