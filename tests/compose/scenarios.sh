@@ -8,6 +8,7 @@ SCENARIOS=(
     status_script_reads_the_files_of_its_server
     rpc_script_reports_failures_by_its_exit_status
     leadership_moves_to_a_standby
+    runbook_kills_only_op_conductor_and_starts_it_again
     rolling_restart_recreates_every_server
     rolling_restart_stops_before_it_loses_the_quorum
     cluster_continues_after_all_servers_were_removed
@@ -108,6 +109,22 @@ leadership_moves_to_a_standby() {
     test "$new_leader" != "$old_leader"
     expect_chain_continues "$blocks"
     wait_until_healthy
+}
+
+# start_times SERVICE...: prints the time at which each container was last started.
+start_times() {
+    docker compose ps --quiet "$@" | xargs docker inspect --format '{{.State.StartedAt}}'
+}
+
+runbook_kills_only_op_conductor_and_starts_it_again() {
+    local blocks commands old_times
+    commands=$(code_blocks "$REPOSITORY/docs/runbooks/chain-halted.md" "End a blocked transfer" sh | grep '^docker compose')
+    blocks=$(latest_blocks)
+    old_times=$(start_times "${SERVERS[@]}" "${WATCHERS[@]}")
+    SERVER=$(leader) bash -ec "$commands"
+    wait_until_healthy
+    expect_equal 1 "$(start_times "${SERVERS[@]}" "${WATCHERS[@]}" | grep -cvxF "$old_times")"
+    expect_chain_continues "$blocks"
 }
 
 rolling_restart_recreates_every_server() {

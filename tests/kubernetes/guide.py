@@ -36,6 +36,9 @@ BLOCKS = [block for document in DOCUMENTS for block in parse_blocks((paths.REPOS
 REHEARSAL = "On Kubernetes"
 REHEARSAL_PAGE = paths.REPOSITORY / "docs/guides/failover-rehearsal.md"
 BLOCKS += [block for block in parse_blocks(REHEARSAL_PAGE.read_text()) if block.section == REHEARSAL]
+KILL = "Kill the leader's op-conductor"
+HALT_PAGE = paths.REPOSITORY / "docs/runbooks/chain-halted.md"
+BLOCKS += [block for block in parse_blocks(HALT_PAGE.read_text()) if block.commands.startswith("kubectl")]
 executed: set[Block] = set()
 
 

@@ -229,6 +229,31 @@ def delete_leader() -> None:
     chain.expect_blocks_kept(blocks)
 
 
+def kill_leader() -> None:
+    """The runbook kills only op-conductor, which the kubelet restarts. Its command for other pods recreates the pod."""
+    deployment.require_cluster()
+    blocks = chain.latest_blocks()
+    pod = deployment.leader()
+    expected_counts = count_restarts(pod)
+    expected_counts["op-conductor"] += 1
+    watcher_exit_count = watcher_log(pod).count("the watcher has exited")
+    guide.run(guide.KILL, "kubectl exec", POD=pod)
+    wait_until("only op-conductor is restarted", lambda: count_restarts(pod) == expected_counts)
+    deployment.wait_until_healthy()
+    expect(watcher_log(pod).count("the watcher has exited") == watcher_exit_count, "the watcher keeps running")
+
+    pod = deployment.leader()
+    old_uid = deployment.pod_uid(pod)
+    guide.run(guide.KILL, "kubectl delete", POD=pod)
+    wait_until("the pod is replaced", lambda: deployment.pod_uid(pod) not in (None, old_uid))
+    deployment.wait_until_healthy()
+    chain.expect_blocks_kept(blocks)
+
+
+def count_restarts(pod: str) -> dict[str, int]:
+    return {status["name"]: status["restartCount"] for status in get_pod(pod)["status"]["containerStatuses"]}
+
+
 def drain() -> None:
     """In each of three drains, no pod is evicted before the previous one has rejoined."""
     deployment.require_cluster()
@@ -481,6 +506,7 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "missing-gossip": monitoring.missing_gossip,
     "transfer": transfer,
     "delete-leader": delete_leader,
+    "kill-leader": kill_leader,
     "drain": drain,
     "restart-all": restart_all,
     "unattended-replay": unattended_replay,

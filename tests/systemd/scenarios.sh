@@ -381,6 +381,22 @@ op_node_stops_with_its_client_until_another_server_leads() {
     wait_until_healthy
 }
 
+runbook_kills_only_op_conductor_and_systemd_starts_it_again() {
+    local commands leader old_invocations published watcher_pid
+    commands=$(code_blocks docs/runbooks/chain-halted.md "End a blocked transfer" sh | grep '^systemctl')
+    leader=$(rpc 1 conductor_leaderWithID | jq -r '.id | ltrimstr("sequencer-")')
+    published=$(block "$leader" latest)
+    old_invocations=$(unit_invocations)
+    watcher_pid=$(on_host "$leader" systemctl show --value --property=MainPID op-conductor-replay)
+
+    on_host "$leader" sh -ec "$commands"
+    wait_until is_retrying "$leader"
+    wait_until_healthy
+    expect_equal 1 "$(unit_invocations | grep -cvxF "$old_invocations")"
+    expect_equal "$watcher_pid" "$(on_host "$leader" systemctl show --value --property=MainPID op-conductor-replay)"
+    LOST_BLOCK=$published expect_lost_block_is_back
+}
+
 watchers_replay_the_blocks_after_a_power_cut() {
     local host log
     cut_power
@@ -450,6 +466,7 @@ for scenario in \
     check_unit_fails_while_the_watcher_has_no_record \
     watcher_accepts_the_default_port_and_a_members_file \
     op_node_stops_with_its_client_until_another_server_leads \
+    runbook_kills_only_op_conductor_and_systemd_starts_it_again \
     watchers_replay_the_blocks_after_a_power_cut \
     operator_replays_the_blocks_while_the_watchers_are_stopped \
     status_names_a_unit_that_keeps_failing; do
