@@ -2,10 +2,12 @@
 //!
 //! The check does not know how the head was chosen. It compares the head with the newest block of
 //! every input, including copies and corrupt state. [`super::client_checks`] does the same for the
-//! clients.
+//! clients. It also tests the quorum against those blocks, because state that was generated again
+//! can pass for a quorum.
 
 use super::clients::ObservedClient;
 use super::head_choice::{Commitment, OtherTip, SeenBlocks};
+use super::input::Input;
 use crate::payload::{BlockRef, Fate, Relation};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};
@@ -16,9 +18,11 @@ const OTHER_CHAIN_HINT: &str = "the chain was reset, or an input belongs to anot
                                 chain on purpose";
 
 /// Names every stored block that `head` does not keep. That is an error (RECOVER-003) unless
-/// the block was never committed (RECOVER-017), or the relation is unknown (RECOVER-018).
+/// the block was never committed (RECOVER-017), or the relation is unknown (RECOVER-018). Also
+/// reports if the source server provably lacks a committed block (RECOVER-001).
 pub(super) fn check_blocks_kept(seen: &SeenBlocks<'_>, head: BlockRef) -> Vec<Finding> {
-    let mut findings = Vec::from_iter(check_source_head(seen, head));
+    let mut findings = Vec::from_iter(check_source_is_current(seen));
+    findings.extend(check_source_head(seen, head));
     for tip in &seen.other_tips {
         let finding = check_other_tip(seen, tip, head);
         findings.extend(finding.map(|finding| finding.in_node(&tip.input.facts.id)));
@@ -29,6 +33,46 @@ pub(super) fn check_blocks_kept(seen: &SeenBlocks<'_>, head: BlockRef) -> Vec<Fi
         }
     }
     findings
+}
+
+/// Returns the highest block of any input, if that block proves that the source server lacks a
+/// committed block.
+///
+/// op-node builds a block only after its parent is committed, so no log is more than one block
+/// ahead of the most up-to-date log of a quorum. State that was generated again can still outrank
+/// such a log, because elections raise its term. Neither a lead of one block nor a source without
+/// any block proves anything. [`Input::has_started_anew`] recognizes the latter.
+pub(super) fn find_block_beyond_source<'a>(seen: &SeenBlocks<'a>) -> Option<(&'a Input, BlockRef)> {
+    let source_number = seen.source.input.tip()?.number;
+    seen.other_tips
+        .iter()
+        .map(|tip| (tip.input, BlockRef::from(tip.block)))
+        .chain(seen.hidden_tips.iter().copied())
+        .filter(|(input, _)| !seen.source.is_same_input(input))
+        .filter(|(_, block)| block.number.saturating_sub(1) > source_number)
+        .max_by_key(|(_, block)| block.number)
+}
+
+/// Refuses a plan whose source server is older than another input (RECOVER-001), whichever head is
+/// planned. The cluster may have committed further blocks after that input's highest block.
+fn check_source_is_current(seen: &SeenBlocks<'_>) -> Option<Finding> {
+    let (input, block) = find_block_beyond_source(seen)?;
+    let message = format!(
+        "the source server {} ends at block {}, but {} has block {}. The source server lacks \
+         committed blocks, as after a rebuild or a rollback, so even later blocks may have been \
+         committed",
+        seen.source.id(),
+        seen.source.input.tip()?.number,
+        input.path.display(),
+        block.number
+    );
+    let hint = if seen.clients.iter().any(|client| client.latest.is_ok()) {
+        "confirm that no other node has a later block than the planned head, and allow this check"
+    } else {
+        "keep the blocks of the execution clients with --execution-rpc ID=URL,... Then confirm \
+         that no other node has a later block, and allow this check"
+    };
+    Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
 
 fn check_other_tip(seen: &SeenBlocks<'_>, tip: &OtherTip<'_>, head: BlockRef) -> Option<Finding> {
@@ -81,8 +125,8 @@ fn check_other_tip(seen: &SeenBlocks<'_>, tip: &OtherTip<'_>, head: BlockRef) ->
     })
 }
 
-/// Returns whether `head` provably keeps the source server's head, and discards no other block
-/// that may be committed.
+/// Returns whether the source server is current, and `head` provably keeps its head and discards no
+/// other block that may be committed.
 pub(super) fn keeps_all_blocks(seen: &SeenBlocks<'_>, head: BlockRef) -> bool {
     let mut published = seen.clients.iter().flat_map(ObservedClient::blocks);
     !published.any(|block| is_discarded(seen, block, head))

@@ -170,7 +170,7 @@ pub(crate) fn assess(
         finding.severity == Severity::Error
     });
 
-    // A quorum proves only that the source has every committed entry. The head can still drop one.
+    // The head can drop a block that a quorum has, and another input can contradict the quorum.
     let head = (&draft.chosen_head.head).into();
     if !keeps_all_blocks(&draft.seen, head) {
         draft.coverage.withdraw_promise();

@@ -11,7 +11,7 @@ use super::clients::ObservedClient;
 use super::facts::{History, Position};
 use super::head_choice::{ChosenHead, ExecutionClient, SeenBlocks};
 use super::input::Input;
-use super::lost_blocks::check_blocks_kept;
+use super::lost_blocks::{check_blocks_kept, find_block_beyond_source};
 use super::quorum_coverage::{Coverage, Exclusion, exclusion_reason};
 use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, unreachable_members};
@@ -72,7 +72,7 @@ impl DraftPlan<'_> {
         // The inputs must hold every committed entry, and the lost servers must not return.
         findings.extend(check_quorum(coverage, source, head, self.seen.clients));
         findings.extend(check_split_brain(coverage, source, inputs, spec));
-        findings.extend(check_any_client_answered(coverage, self.seen.clients));
+        findings.extend(check_any_client_answered(&self.seen));
         // A client that responds shows that the leader's host has survived.
         let clients = ClientComparison::new(&self.seen, head);
         let ready_voters = clients.ready_voters(spec.configuration());
@@ -154,15 +154,18 @@ fn check_quorum(
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
 
-/// Refuses a plan without a quorum if clients were given and none has answered (RECOVER-020).
+/// Refuses a plan that may lack committed blocks if clients were given and none has answered
+/// (RECOVER-020).
 ///
 /// The operator has accepted RECOVER-001 in the belief that the clients have the later blocks.
-fn check_any_client_answered(coverage: &Coverage, clients: &[ObservedClient]) -> Option<Finding> {
+fn check_any_client_answered(seen: &SeenBlocks<'_>) -> Option<Finding> {
+    let clients = seen.clients;
+    let has_committed_blocks = seen.has_quorum && find_block_beyond_source(seen).is_none();
     let has_answer = clients
         .iter()
         .any(|client| client.is_requested && client.latest.is_ok());
     let expects_answer = clients.iter().any(|client| client.is_requested);
-    if coverage.has_quorum() || !expects_answer || has_answer {
+    if has_committed_blocks || !expects_answer || has_answer {
         return None;
     }
     let message = "no client has answered, so the plan may lack blocks that they have";

@@ -171,3 +171,46 @@ fn salvaged_state_is_not_counted_and_is_called_so() {
     let reason = exclusion_at(&inputs, 1).unwrap().to_string();
     assert!(reason.starts_with("salvaged"), "{reason}");
 }
+
+/// Plans from three voters that have block 100 in term 9, and from a backup of `a` in term 5 that is
+/// `lead` blocks ahead. The planned head continues the backup.
+fn plan_beside_backup(lead: u64) -> PlanOutcome {
+    let mut log = vec![bootstrap(ABC), block(2, 1, BLOCK_100)];
+    let cluster = TestCluster::empty();
+    for id in ABC {
+        cluster.write_server(id, &[&log[..], &[noop(3, 9)]].concat(), 9, None);
+    }
+
+    let mut latest = BLOCK_100.to_vec();
+    for index in 3..3 + lead {
+        latest = child_of(&latest);
+        log.push(block(index, 5, &latest));
+    }
+    let lost = TestCluster::empty();
+    lost.write_server("a", &log, 5, None);
+    let mut inputs = cluster.inputs(ABC);
+    inputs.push(Input::read_in_backup(&StateDir::new(lost.dir("a")), lost.path()).unwrap());
+    plan(inputs, &options_with_head(&given_head(&child_of(&latest)))).unwrap()
+}
+
+#[test]
+fn quorum_promises_nothing_if_a_backup_is_two_blocks_ahead() {
+    let outcome = plan_beside_backup(2);
+    assert_eq!(outcome.refused_by, ["RECOVER-001"]);
+    assert!(!outcome.file.coverage.covered);
+    assert_eq!(outcome.file.base.term, Term(9));
+    assert_counts(&outcome.file.coverage, ABC, &[], 2);
+
+    let message = &outcome.findings[0].message;
+    assert!(
+        message.contains("block 100") && message.contains("block 102"),
+        "{message}"
+    );
+}
+
+#[test]
+fn uncommitted_block_in_a_backup_does_not_contradict_a_quorum() {
+    let outcome = plan_beside_backup(1);
+    assert_eq!(outcome.refused_by, NO_IDS);
+    assert!(outcome.file.coverage.covered);
+}

@@ -520,7 +520,10 @@ fn corrupt_block_number_on_one_server_does_not_discredit_the_others() {
 
 #[test]
 fn blocks_in_an_unreadable_log_are_not_discarded_silently() {
-    for (last, refused_by) in [(102, json!([])), (110, json!([HEAD_REPLACED]))] {
+    for (last, refused_by) in [
+        (102, json!([])),
+        (110, json!(["RECOVER-001", HEAD_REPLACED])),
+    ] {
         let cluster = StoppedCluster::new();
         cluster.store_blocks("a", &main_branch(last));
         let log = cluster.state.join("a").join(LOG_FILE);

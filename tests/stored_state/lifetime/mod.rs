@@ -5,6 +5,7 @@ mod disaster;
 mod mistakes;
 mod partial_recovery;
 mod plan;
+mod rebuilt_site;
 mod retired_host;
 mod routine;
 
@@ -114,6 +115,9 @@ impl World {
                 Task::HalfAppliedPlan => site.plan_again_after_partial_apply(),
                 Task::RetiredHost => site.move_and_leave_timer_running(),
             }
+        }
+        if site.world().violations.is_empty() && site.world().inject("rebuilt site", 2) {
+            site.recover_rebuilt_site();
         }
     }
 }

@@ -165,7 +165,7 @@ impl Site<'_> {
     }
 
     /// Backs up all servers, lets the cluster run on, and returns the path of the backup.
-    fn back_up_and_continue(&mut self) -> String {
+    pub(super) fn back_up_and_continue(&mut self) -> String {
         let backup = self.back_up("before-recovery", false);
         if self.world().inject("long run after the backup", 2) {
             self.cluster.commit_many_blocks();
