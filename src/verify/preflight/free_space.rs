@@ -36,7 +36,7 @@ pub(super) fn fault_kind(volume: &Volume) -> VolumeFault {
 pub(super) fn check_volume(forecast: &VolumeForecast) -> Option<Finding> {
     let VolumeForecast { volume, growth, .. } = forecast;
     if volume.is_read_only {
-        let message = "the volume is mounted read-only, so op-conductor cannot start on it";
+        let message = "the volume is read-only, so op-conductor cannot start on it";
         return Some(Finding::error(FindingId::VolumeFullOrReadOnly, message));
     }
 
@@ -132,7 +132,7 @@ fn check_free_inodes(count: u64) -> Option<Finding> {
 /// `needed_len` bytes free.
 fn check_separate_volume(name: &str, volume: &Volume, needed_len: u64) -> Option<Finding> {
     if volume.is_read_only {
-        let message = "this path is on a separate volume that is mounted read-only, so \
+        let message = "this path is on a separate volume that is read-only, so \
                        op-conductor cannot start";
         return Some(Finding::error(FindingId::VolumeFullOrReadOnly, message).in_file(name));
     }

@@ -18,7 +18,8 @@ pub(crate) fn free_space_before_start() -> RepairStep {
 }
 
 pub(crate) fn mount_read_write() -> RepairStep {
-    let text = "Mount the volume read-write.";
+    let text = "Mount the volume read-write. If `dmesg` shows that a disk error has made it \
+                read-only, first repair the disk and the file system.";
     RepairStep::new(ActionId::MountVolume, Starts::NoServer, text)
 }
 
