@@ -25,6 +25,11 @@ const PERMISSION_BITS: u32 = 0o777;
 
 const ROOT_UID: u32 = 0;
 
+/// The parent of the state directories of units with `DynamicUser=`. systemd mounts each one for its
+/// service, and refuses to start the unit unless this parent is closed to all users but root.
+/// (systemd.exec(5) StateDirectory=)
+const DYNAMIC_USER_STATE_DIR: &str = "/var/lib/private";
+
 /// The user and the groups that op-conductor runs as.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct User {
@@ -90,9 +95,10 @@ pub(crate) fn check_as_user(user: &User, node: &Node, conductor_path: &Path) -> 
     let mut findings = check_required_access(user, node, Severity::Error, &process);
 
     let blocking = conductor_path.ancestors().skip(1).find(|ancestor| {
-        ancestor
-            .metadata()
-            .is_ok_and(|metadata| !user.has_access(SEARCH, &metadata))
+        *ancestor != Path::new(DYNAMIC_USER_STATE_DIR)
+            && ancestor
+                .metadata()
+                .is_ok_and(|metadata| !user.has_access(SEARCH, &metadata))
     });
     if let Some(ancestor) = blocking {
         let message = format!(
