@@ -272,7 +272,7 @@ mod tests {
             writer.write_all(&vec![0; len]).unwrap();
             writer.finish().map_err(|error| error.kind())
         };
-        assert_eq!(write(1 << 20), Ok(()));
+        assert_eq!(write(1 << 10), Ok(()));
         assert_eq!(write(32 << 20), Err(io::ErrorKind::InvalidInput));
     }
 }

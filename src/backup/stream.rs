@@ -10,11 +10,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::activity::StateActivity;
+use super::copy::SyncingWriter;
 use super::create::{NewBackup, backup_all};
 use super::destination::Destination;
 use super::error::Error;
 use super::open::BackupFormat;
-use crate::durable::{IoError, open_file, temp_dir};
+use crate::durable::{IoError, is_local_file_system, open_file, temp_dir};
 use crate::report::{Finding, Progress};
 use crate::state::Validity;
 
@@ -79,8 +80,16 @@ impl StagedArchive {
 
     /// Writes the archive to `stream`. A regular file is also synced, if its file system can do that.
     pub(crate) fn write_to(&mut self, stream: &mut File) -> io::Result<()> {
-        io::copy(&mut self.file, stream)?;
-        if !stream.metadata()?.is_file() {
+        let is_file = stream.metadata()?.is_file();
+        // A local disk may be op-conductor's. A mount of an object store needs a single pass.
+        if is_file && is_local_file_system(&*stream)? {
+            let mut writer = SyncingWriter::new(stream);
+            io::copy(&mut self.file, &mut writer)?;
+            writer.finish()?;
+        } else {
+            io::copy(&mut self.file, stream)?;
+        }
+        if !is_file {
             return Ok(());
         }
         match stream.sync_all() {
