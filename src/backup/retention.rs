@@ -12,15 +12,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::time::Duration;
 
 use serde::Serialize;
 
-use super::catalog::{Catalog, CatalogEntry, ManifestStatus};
+use super::NO_PROGRESS;
+use super::catalog::{Catalog, CatalogEntry, ManifestStatus, was_removed};
 use super::condition::Grade;
 use super::error::Error;
 use super::manifest::NodeEntry;
 use super::names::Naming;
-use crate::durable::{self, AtomicCreate, LOCK_TIMEOUT};
+use crate::durable::{self, AtomicCreate};
+use crate::report::Progress;
+use crate::state::RunMode;
+
+/// The default time to wait for another process, which holds the lock while it verifies backups.
+const PRUNE_LOCK_TIMEOUT: Duration = Duration::from_mins(10);
+/// The maximum number of attempts to decide about backups that another process is removing.
+const MAX_ATTEMPTS: u32 = 10;
 
 /// The actions that [`prune`] took in a directory, or would take in a dry run. All fields hold
 /// names.
@@ -130,26 +139,64 @@ type ServerSet = BTreeSet<ServerIdentity>;
 /// any cluster. Both exceptions apply to each address that a server has had. With `dry_run`, only
 /// reports what would be removed.
 ///
+/// If another process is pruning `directory`, this waits for up to 10 minutes.
+///
 /// # Errors
 /// Fails without removing anything if a backup cannot be read because of an I/O error. A corrupt
 /// backup is not an error.
 pub fn prune(directory: &Path, keep: usize, dry_run: bool) -> Result<PruneReport, Error> {
-    let _lock = if dry_run {
+    let mode = RunMode::from_dry_run(dry_run);
+    prune_with_timeout(directory, keep, mode, PRUNE_LOCK_TIMEOUT, NO_PROGRESS)
+}
+
+/// Does what [`prune`] does, and waits for another process for up to `lock_timeout`.
+pub(crate) fn prune_with_timeout(
+    directory: &Path,
+    keep: usize,
+    mode: RunMode,
+    lock_timeout: Duration,
+    progress: &dyn Progress,
+) -> Result<PruneReport, Error> {
+    let _lock = if mode == RunMode::DryRun {
         None
     } else {
-        Some(durable::lock_exclusive(directory, LOCK_TIMEOUT)?)
+        progress.begin_phase("waiting for another process that is pruning");
+        Some(durable::lock_exclusive(directory, lock_timeout)?)
     };
 
-    let mut report = plan_retention(&Catalog::read(directory)?, keep)?;
-    if dry_run {
+    progress.begin_phase("verifying and pruning");
+    let mut report = plan_until_unchanged(directory, keep)?;
+    if mode == RunMode::DryRun {
         report.cleaned = AtomicCreate::list_abandoned(directory)?;
         return Ok(report);
     }
     report.cleaned = AtomicCreate::remove_abandoned(directory)?;
     for name in &report.removed {
-        AtomicCreate::remove_published(directory, name)?;
+        match AtomicCreate::remove_published(directory, name) {
+            // Another host has removed the same backup.
+            Err(durable::Error::Io(error))
+                if error.is_not_found() && was_removed(&directory.join(name)) => {}
+            result => result?,
+        }
     }
     Ok(report)
+}
+
+/// Decides about the backups in `directory`, and starts again if one disappears meanwhile.
+///
+/// Another process can be pruning too, because a dry run takes no lock, and NFS does not pass the
+/// lock of a directory to other hosts. A backup that it removes looks corrupt or unreadable.
+fn plan_until_unchanged(directory: &Path, keep: usize) -> Result<PruneReport, Error> {
+    let mut attempt = 1;
+    loop {
+        let catalog = Catalog::read(directory)?;
+        let result = plan_retention(&catalog, keep);
+        let has_changed = catalog.entries.iter().any(|entry| was_removed(&entry.path));
+        if !has_changed || attempt == MAX_ATTEMPTS {
+            return result;
+        }
+        attempt += 1;
+    }
 }
 
 /// Decides about every backup, and removes nothing.

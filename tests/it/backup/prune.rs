@@ -3,6 +3,7 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
 use op_conductor_init::durable;
@@ -351,15 +352,45 @@ fn prune_needs_the_lock_on_the_backup_directory() {
         path: fixture.backups.clone(),
         lock_timeout: Duration::ZERO,
     };
-    run(&prune_args)
+    run(&[&prune_args[..], &["--lock-timeout", "0s"]].concat())
         .expect_exit(1)
         .expect_in_stderr(locked.hint().unwrap());
     // A dry run needs no lock.
     run(&[&prune_args[..], &["--dry-run"]].concat()).expect_exit(0);
 
-    // Pruning succeeds once the lock is released.
-    drop(directory_lock);
-    run(&prune_args).expect_exit(0);
+    // By default, pruning waits longer than the commands that lock a server.
+    thread::scope(|scope| {
+        let waiting = scope.spawn(|| run(&prune_args));
+        thread::sleep(Duration::from_secs(3));
+        assert!(!waiting.is_finished());
+        drop(directory_lock);
+        waiting.join().unwrap().expect_exit(0);
+    });
+}
+
+#[test]
+fn scheduled_jobs_do_not_fail_each_other() {
+    let fixture = Fixture::new();
+    fixture.backup_all();
+    let state = fixture.state.to_str().unwrap();
+    let backups = fixture.backups.to_str().unwrap();
+    let jobs: [&[&str]; 5] = [
+        &["backup", state, backups],
+        &["backup", state, backups, "--archive"],
+        &["backups", "verify", backups],
+        &["backups", "prune", backups, "--keep=2"],
+        &["backups", "prune", backups, "--keep=2", "--dry-run"],
+    ];
+    // Each job runs twice at a time, so that it also meets itself.
+    thread::scope(|scope| {
+        for job in jobs.iter().chain(&jobs) {
+            scope.spawn(move || {
+                for _ in 0..4 {
+                    run(job).expect_exit(0);
+                }
+            });
+        }
+    });
 }
 
 #[test]

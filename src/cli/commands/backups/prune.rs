@@ -1,17 +1,20 @@
 //! `backups prune`, which removes old backups.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 
 use crate::backup::{self, PruneReport};
 use crate::cli::args::shared::FormatOption;
+use crate::cli::args::values::parse_duration;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::interruption;
 use crate::cli::render::json::backups::PruneOutput;
 use crate::cli::render::output::{notice, warn_even_if_quiet};
-use crate::cli::render::progress::with_spinner;
+use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::{ResultWord, pluralize, result_line};
+use crate::state::RunMode;
 use crate::text::one_line;
 
 /// Remove old backups, but always keep the latest valid backup
@@ -35,6 +38,10 @@ pub(super) struct PruneOptions {
     #[arg(long)]
     dry_run: bool,
 
+    /// Maximum time to wait if another process is pruning the directory
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
+    lock_timeout: Duration,
+
     #[command(flatten)]
     format: FormatOption,
 }
@@ -56,9 +63,13 @@ impl PruneOptions {
                 self.backup_dir.display()
             ));
         }
-        let pruned = with_spinner("verifying and pruning", || {
-            backup::prune(&self.backup_dir, self.keep, self.dry_run)
-        })?;
+        let pruned = backup::prune_with_timeout(
+            &self.backup_dir,
+            self.keep,
+            RunMode::from_dry_run(self.dry_run),
+            self.lock_timeout,
+            &ProgressBar::bytes("prune"),
+        )?;
         self.report_exceptions(&pruned);
         self.format
             .print(
