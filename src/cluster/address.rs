@@ -9,6 +9,8 @@ use crate::text::find_placeholder;
 const MAX_HOST_NAME_LEN: usize = 253;
 /// The maximum length of one dot-separated label of a host name.
 const MAX_LABEL_LEN: usize = 63;
+/// The words that jq and Jinja print for a missing value.
+const MISSING_VALUES: [&str; 2] = ["null", "None"];
 
 /// Checks that `address` has the form `host:port` that Go's `net.SplitHostPort` accepts, with a
 /// valid host and port.
@@ -31,6 +33,10 @@ pub fn check_address(address: &str) -> Result<(), NameError> {
     let (host, port) = split_host_port(address)?;
     if address.starts_with('[') {
         parse_ipv6_with_zone(host).ok_or(NameError::Ipv6)?;
+    } else if MISSING_VALUES.contains(&host) {
+        return Err(NameError::Unfilled {
+            found: host.to_owned(),
+        });
     } else {
         check_host(host)?;
     }
@@ -164,6 +170,9 @@ mod tests {
             "xn--bcher-kva.example",
         ] {
             assert_eq!(host_error(good), None, "{good}");
+        }
+        for found in ["null", "None"].map(str::to_owned) {
+            assert_eq!(host_error(&found), Some(NameError::Unfilled { found }));
         }
         for found in ["10.0.0.256", "010.0.0.1", "10.0.1", "1", "10.0.0.1."] {
             assert_eq!(
