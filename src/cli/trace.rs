@@ -3,7 +3,8 @@
 use log::{Level, LevelFilter, Log, Metadata, Record};
 
 use super::args::env::TRACE_ENV_VAR;
-use super::render::output::{print_error, warn_even_if_quiet};
+use super::render::logged_warnings::report_logged_warning;
+use super::render::output::print_error;
 use crate::text::one_line;
 
 /// Installs the logger. The trace is on unless its variable is unset, empty, `0` or `false`.
@@ -35,7 +36,7 @@ impl Log for TraceLogger {
             return;
         }
         if record.level() <= Level::Warn {
-            warn_even_if_quiet(format_args!("warning: {}", record.args()));
+            report_logged_warning(record.args().to_string());
         } else {
             let time = jiff::Timestamp::now();
             let message = record.args().to_string();

@@ -96,6 +96,23 @@ impl FileAccess {
         named.fold((self.mode >> 3) & 0o7, |mask, bits| mask | bits)
     }
 
+    /// Returns the three permission bits of the user `uid`, apart from those of that user's groups.
+    pub(crate) fn user_bits(&self, uid: u32) -> u32 {
+        if uid == self.owner.uid {
+            return (self.mode >> 6) & 0o7;
+        }
+        self.users.get(&uid).copied().unwrap_or(self.mode & 0o7)
+    }
+
+    /// Returns the three permission bits of a user whose only group is `gid`.
+    pub(crate) fn group_bits(&self, gid: u32) -> u32 {
+        let named = self.groups.get(&gid).copied();
+        if gid == self.owner.gid {
+            return ((self.mode >> 3) & 0o7) | named.unwrap_or(0);
+        }
+        named.unwrap_or(self.mode & 0o7)
+    }
+
     /// Returns the same access for a directory, which everybody who may read it can also enter.
     pub(crate) fn for_directory(&self) -> FileAccess {
         let mut access = self.clone();

@@ -1,11 +1,14 @@
 //! Keeps new state accessible to op-conductor, for all commands that write state.
 //!
-//! The `owner` module chooses the owner, which only root can set. This module then applies one rule:
-//! new files keep the access that the old ones gave, through their mode, their group and their
-//! access control list. They give more only where the former owner needs it, or the group of a shared
-//! volume, as with Kubernetes' `fsGroup`. A group or a list that cannot be set is left out, unless
-//! the former owner depends on it. The command is then refused. If only other users lose access, a
-//! warning is logged, because op-conductor may be one of them.
+//! The `owner` module chooses the owner, which only root can set. This module then applies one rule,
+//! which tests/it/permission_matrix.rs holds against the kernel: new files keep the access that the
+//! old ones gave, through their mode, their group and their access control list. A server without
+//! databases takes that access from another server in the state directory.
+//!
+//! New files give more access only where the former owner needs it, or the group of a shared volume,
+//! as with Kubernetes' `fsGroup`. A group or a list that cannot be set is left out, unless the former
+//! owner depends on it. The command is then refused. Finally, the result is compared with the old
+//! access. If other users lose any, a warning is logged, because op-conductor may be one of them.
 //!
 //! The rule has these limits:
 //!
@@ -13,18 +16,19 @@
 //!   record of an empty directory have just the mode, whose group bits were the list's mask.
 //! - Such a copy keeps its mode even if it cannot get the group of its original.
 //! - If a list cannot be set, the inherited list applies, and may admit other users than the old one.
-//! - In a directory without databases, mode 0600 masks the entries of an inherited list.
-//! - If only the server's directory has a list, a new snapshot is not shared with the group.
-//! - A user who owns the server's directory is taken for op-conductor's user, and is never refused.
+//! - If no server has databases, mode 0600 masks the entries of an inherited list.
+//! - On a file system without lists, a former owner without an account is assumed to be in the
+//!   files' group.
+//! - A missing server is assumed to have had the same users as the other servers.
 
 use std::fs::Metadata;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use rustix::process::{getegid, geteuid, getgroups};
 
 use super::dir::StateDir;
 use super::owner::read_metadata;
+use super::server_dirs::possible_servers;
 use crate::durable::{self, FileAccess, IoError, Owner, Root, Staging};
 use crate::host::UserAccount;
 use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
@@ -33,17 +37,17 @@ const OWNER_BITS: u32 = 0o700;
 const GROUP_BITS: u32 = 0o070;
 const OTHERS_BITS: u32 = 0o007;
 const GROUP_WRITE: u32 = 0o020;
+const OTHERS_READ: u32 = 0o004;
 const OTHERS_WRITE: u32 = 0o002;
+const READ_WRITE: u32 = 0o6;
 const SETGID: u32 = 0o2000;
 const STICKY: u32 = 0o1000;
 
-/// The users who need the same access to a server's new files as their owner.
+/// The users to whom the mode of a server's new files gives the same access as to their owner.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Sharing {
     #[default]
     OwnerOnly,
-    /// The user with this id, through an access control list.
-    User(u32),
     /// The members of the group with this id.
     Group(u32),
     AllUsers,
@@ -53,17 +57,17 @@ impl Sharing {
     /// Returns the sharing in a directory without databases. op-conductor may reach the directory
     /// through its group if the creator of the files does, or if it was assigned to another group
     /// than the creator's.
-    fn from_volume(directory: &Metadata, creator_uid: u32) -> Sharing {
-        let is_shared = directory.mode() & (GROUP_WRITE | STICKY) == GROUP_WRITE;
+    fn from_volume(directory: &FileAccess, creator_uid: u32) -> Sharing {
+        let is_shared = directory.mode & (GROUP_WRITE | STICKY) == GROUP_WRITE;
         let is_root = creator_uid == 0;
-        let is_for_other_users = if directory.uid() == creator_uid {
-            directory.gid() != getegid().as_raw()
+        let is_for_other_users = if directory.owner.uid == creator_uid {
+            directory.owner.gid != getegid().as_raw()
         } else {
             // Root gives the files to the owner of the directory.
             !is_root
         };
-        if is_shared && is_for_other_users && (is_root || is_own_group(directory.gid())) {
-            Sharing::Group(directory.gid())
+        if is_shared && is_for_other_users && (is_root || is_own_group(directory.owner.gid)) {
+            Sharing::Group(directory.owner.gid)
         } else {
             Sharing::OwnerOnly
         }
@@ -74,7 +78,6 @@ impl Sharing {
         let owner_bits = access.mode & OWNER_BITS;
         match self {
             Sharing::OwnerOnly => {}
-            Sharing::User(uid) => _ = access.users.insert(uid, owner_bits >> 6),
             Sharing::Group(gid) => {
                 access.owner.gid = gid;
                 access.mode |= owner_bits >> 3;
@@ -84,160 +87,380 @@ impl Sharing {
     }
 }
 
+/// The access that the existing state of one server gives.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ServerAccess {
+    directory: Option<FileAccess>,
+    /// The access of either database.
+    database: Option<FileAccess>,
+}
+
+impl ServerAccess {
+    pub(super) fn read(dir: &StateDir) -> Result<ServerAccess, IoError> {
+        let database = match read_access(&dir.log_path())? {
+            Some(log) => Some(log),
+            None => read_access(&dir.stable_path())?,
+        };
+        Ok(ServerAccess {
+            directory: read_access(dir.path())?,
+            database,
+        })
+    }
+
+    /// Returns the access of the first server in `root` that has a database. A server that cannot be
+    /// inspected is skipped, because its failed disk must not block the command.
+    pub(super) fn find_in(root: &Path) -> Option<ServerAccess> {
+        let mut servers: Vec<_> = possible_servers(root).collect();
+        servers.sort();
+        servers
+            .iter()
+            .filter_map(|path| ServerAccess::read(&StateDir::new(path)).ok())
+            .find(ServerAccess::has_database)
+    }
+
+    pub(super) fn has_database(&self) -> bool {
+        self.database.is_some()
+    }
+
+    /// Returns the access of the server's directory, or else of the directory that will contain it.
+    fn read_volume(&self, staging: &Staging) -> Result<Option<FileAccess>, IoError> {
+        match &self.directory {
+            Some(directory) => Ok(Some(directory.clone())),
+            None => read_access(staging.root().path()),
+        }
+    }
+
+    fn directory_uid(&self) -> Option<u32> {
+        Some(self.directory.as_ref()?.owner.uid)
+    }
+
+    fn database_uid(&self) -> Option<u32> {
+        Some(self.database.as_ref()?.owner.uid)
+    }
+
+    fn has_list(&self) -> bool {
+        self.directory
+            .iter()
+            .chain(&self.database)
+            .any(FileAccess::has_list)
+    }
+
+    /// Takes the access of the missing parts from `sibling`, unless its directory has another owner.
+    fn complete_from(&mut self, sibling: &ServerAccess) {
+        if self.directory.is_none() {
+            self.directory.clone_from(&sibling.directory);
+        }
+        if self.database.is_none() && self.directory_uid() == sibling.directory_uid() {
+            self.database.clone_from(&sibling.database);
+        }
+    }
+}
+
+/// The user who has owned the state of a server, and who is neither root nor the creator of the new
+/// files.
+#[derive(Debug, Clone, Copy)]
+struct FormerOwner {
+    uid: u32,
+    /// Whether the server's directory is missing, so that only its surroundings suggest this user.
+    is_guess: bool,
+}
+
 /// The access that the new state of one server must give.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AccessPlan {
     sharing: Sharing,
-    /// The owner of the old databases, if that user depends on `sharing`.
-    former_uid: Option<u32>,
-    /// The access of the old databases, if they have a list. An entry that replaces nothing, such as
-    /// a new snapshot, needs that list too.
-    listed_database: Option<FileAccess>,
+    former_owner: Option<FormerOwner>,
+    /// The access of the old state, which also applies to entries that replace nothing.
+    old: ServerAccess,
 }
 
 impl AccessPlan {
-    /// Plans the access to the state that `staging` writes to the server directory `dir`.
+    /// Plans the access to the state that `staging` writes to the server directory `dir`, which gives
+    /// the access `own`. `sibling` is the access of another server that has databases.
     ///
     /// # Errors
     /// Fails if the owner of the existing databases could not open the new ones, or cannot be
     /// determined.
-    pub(super) fn new(staging: &Staging, dir: &StateDir) -> Result<AccessPlan, IoError> {
-        let database = read_database_access(dir)?;
+    pub(super) fn new(
+        staging: &Staging,
+        dir: &StateDir,
+        own: &ServerAccess,
+        sibling: Option<&ServerAccess>,
+    ) -> Result<AccessPlan, IoError> {
         let mut plan = AccessPlan {
-            listed_database: database.clone().filter(FileAccess::has_list),
+            old: own.clone(),
             ..AccessPlan::default()
         };
+        if let Some(sibling) = sibling
+            && !own.has_database()
+        {
+            plan.old.complete_from(sibling);
+        }
         if staging.has_requested_owner() {
             return Ok(plan);
         }
         let creator_uid = staging.creator_uid()?;
-        let Some(database) = database else {
-            if let Some(volume) =
-                read_metadata(dir.path())?.or(read_metadata(staging.root().path())?)
-            {
-                plan.sharing = Sharing::from_volume(&volume, creator_uid);
+        let mut former_uid = own.database_uid();
+        if !own.has_database() {
+            let volume = own.read_volume(staging)?;
+            if let Some(volume) = &volume {
+                plan.sharing = Sharing::from_volume(volume, creator_uid);
             }
+            // The owner of a sticky directory, such as /tmp, has no claim on the files in it.
+            let volume_uid = volume
+                .filter(|volume| volume.mode & STICKY == 0)
+                .map(|volume| volume.owner.uid);
+            former_uid = [own.directory_uid(), plan.old.database_uid(), volume_uid]
+                .into_iter()
+                .flatten()
+                .find(|uid| *uid != 0);
+        }
+        plan.former_owner = former_uid
+            .filter(|uid| ![0, creator_uid].contains(uid))
+            .map(|uid| FormerOwner {
+                uid,
+                is_guess: own.directory.is_none(),
+            });
+
+        let Some(database) = &plan.old.database else {
             return Ok(plan);
         };
-
         let Owner { uid, gid } = database.owner;
-        let directory = read_access(dir.path())?;
-        let uses_lists =
-            database.has_list() || directory.as_ref().is_some_and(FileAccess::has_list);
         let changes_owner = !geteuid().is_root() && ![0, creator_uid].contains(&uid);
-        if changes_owner && directory.is_none_or(|directory| directory.owner.uid != creator_uid) {
-            plan.former_uid = Some(uid);
+        if database.mode & OTHERS_WRITE != 0 {
+            plan.sharing = Sharing::AllUsers;
+        } else if !changes_owner {
+            if database.mode & GROUP_WRITE != 0 {
+                plan.sharing = Sharing::Group(gid);
+            }
+        } else if !plan.old.has_list() {
+            if is_own_group(gid) && !is_outside_group(uid, gid) {
+                plan.sharing = Sharing::Group(gid);
+            } else if own.has_database() && own.directory_uid() != Some(creator_uid) {
+                let reason = format!("you and that user are not both in the files' group {gid}");
+                return Err(IoError::owner_locked_out(dir.path(), uid, &reason));
+            }
         }
-        plan.sharing = if database.mode & OTHERS_WRITE != 0 {
-            Sharing::AllUsers
-        } else if changes_owner && uses_lists {
-            Sharing::User(uid)
-        } else if plan.former_uid.is_some() && (!is_own_group(gid) || is_outside_group(uid, gid)) {
-            let reason = format!("you and that user are not both in the files' group {gid}");
-            return Err(IoError::owner_locked_out(dir.path(), uid, &reason));
-        } else if changes_owner || database.mode & GROUP_WRITE != 0 {
-            Sharing::Group(gid)
-        } else {
-            Sharing::OwnerOnly
-        };
         Ok(plan)
     }
 
-    /// Returns whether other users than the new owner get full access.
+    /// Plans the access to a copy of a server, whose destination gives the access `own`. A copy has
+    /// the owner and the mode of its original, whoever owns its new surroundings.
+    pub(super) fn for_copy(staging: &Staging, own: &ServerAccess) -> Result<AccessPlan, IoError> {
+        let mut plan = AccessPlan::default();
+        if let Some(volume) = own.read_volume(staging)? {
+            plan.sharing = Sharing::from_volume(&volume, staging.creator_uid()?);
+        }
+        Ok(plan)
+    }
+
+    /// Returns whether the owners of the old files keep their access if another user owns the new ones.
     pub(super) fn is_shared(&self) -> bool {
         self.sharing != Sharing::OwnerOnly
+            || (self.old.has_database() && (self.former_owner.is_some() || self.old.has_list()))
     }
 
     /// Sets the group, the mode and the lists of the staged `path`. `old` is the access to keep.
+    /// Returns the attribute through which other users lose access to the server's databases, if any.
     pub(super) fn apply(
         &self,
         staging: &mut Staging,
         path: &Path,
         old: Option<FileAccess>,
-    ) -> Result<(), durable::Error> {
-        let location = staging.staged_path(path);
-        let metadata = location
-            .symlink_metadata()
-            .map_err(IoError::context("inspecting", &location))?;
-        let staged = FileAccess::from_mode(&metadata);
-        let old = match (old, &self.listed_database) {
-            (Some(old), _) if old.is_dir == staged.is_dir => Some(old),
-            (_, Some(database)) if staged.is_dir => Some(database.for_directory()),
-            (_, database) => database.clone(),
-        };
-
-        let mut new = match &old {
-            Some(old) => inherit_access(staging, &staged, old),
-            None => staged.clone(),
-        };
-        if old.as_ref().is_none_or(|old| old.owner != new.owner) {
-            self.sharing.extend(&mut new);
-        }
+    ) -> Result<Option<LostAttribute>, durable::Error> {
+        let staged = FileAccess::from_mode(&inspect_staged(staging, path)?);
+        let old = old
+            .filter(|old| old.is_dir == staged.is_dir)
+            .or_else(|| self.access_of_new_entry(path, &staged));
+        let mut new = self.choose_access(staging, &staged, old.as_ref());
 
         if was_denied(staging.set_group(path, new.owner.gid))? {
             if let Sharing::Group(gid) = self.sharing {
-                self.refuse_lockout(
-                    staging,
-                    path,
-                    &format!("their group cannot be set to {gid}"),
-                )?;
+                let reason = format!("their group cannot be set to {gid}");
+                self.refuse_lockout(staging, path, &reason)?;
             }
             if new.has_list() {
                 *new.groups.entry(new.owner.gid).or_default() |= (new.mode & GROUP_BITS) >> 3;
-            } else if old.is_some() && new.mode & (GROUP_WRITE | OTHERS_WRITE) == GROUP_WRITE {
-                warn_of_lost_access(staging, path, "group");
             }
             // The members of the group that the entry has instead had only the access of others.
             new.mode &= (new.mode << 3) | !GROUP_BITS;
         }
-        new.mode &= if new.is_dir {
-            SETGID | STICKY | 0o777
-        } else {
-            0o777
-        };
         if new.mode != staged.mode {
             staging.set_mode_only(path, new.mode)?;
         }
 
         // A list that the entry has inherited from its directory must give way to the old access.
         let needs_lists =
-            new.has_list() || (old.is_some() && FileAccess::read(&location, &metadata)?.has_list());
+            new.has_list() || (old.is_some() && read_staged(staging, path)?.has_list());
         if needs_lists && was_denied(staging.set_lists(path, &new))? {
-            if matches!(self.sharing, Sharing::User(_)) {
+            if self.sharing == Sharing::OwnerOnly {
                 self.refuse_lockout(staging, path, "their access control list cannot be set")?;
             }
-            warn_of_lost_access(staging, path, "access control list");
             // The inherited list is the best substitute, and takes effect only within the mask.
-            if FileAccess::read(&location, &metadata)?.has_list() {
+            if read_staged(staging, path)?.has_list() {
                 staging.set_mode_only(path, new.mode | (new.mask() << 3))?;
+                return Ok(Some(LostAttribute::List));
             }
         }
-        Ok(())
+
+        // The group of a directory matters only for databases that every user may read.
+        let is_public = (self.old.database.iter()).any(|database| database.mode & OTHERS_READ != 0);
+        if !is_database(path) && !(is_public && is_server_directory(path, &staged)) {
+            return Ok(None);
+        }
+        let result = read_staged(staging, path)?;
+        Ok(self.find_lost_attribute(staging, old.as_ref(), &result))
     }
 
-    /// Fails if a former owner depends on the sharing of `path`, which has failed for `reason`.
+    /// Returns the access to keep for the entry `staged` at `path`, which replaces nothing.
+    fn access_of_new_entry(&self, path: &Path, staged: &FileAccess) -> Option<FileAccess> {
+        if is_database(path) {
+            return self.old.database.clone();
+        }
+        if is_server_directory(path, staged) {
+            return self.old.directory.clone();
+        }
+        let listed = self.old.database.clone().filter(FileAccess::has_list)?;
+        Some(if staged.is_dir {
+            listed.for_directory()
+        } else {
+            listed
+        })
+    }
+
+    /// Returns the access that the entry `staged` must get in place of `old`.
+    fn choose_access(
+        &self,
+        staging: &Staging,
+        staged: &FileAccess,
+        old: Option<&FileAccess>,
+    ) -> FileAccess {
+        let is_owner_chosen = staging.has_requested_owner() || geteuid().is_root();
+        let mut new = match old {
+            Some(old) => inherit_access(staging, staged, old),
+            None => staged.clone(),
+        };
+        if old.is_none()
+            && !is_owner_chosen
+            && let Some(database) = &self.old.database
+        {
+            new.owner.gid = database.owner.gid;
+        }
+        if old.is_none_or(|old| old.owner != new.owner) {
+            self.sharing.extend(&mut new);
+        }
+        // Sharing is not enough, because nothing proves that op-conductor runs with the files' group.
+        if let Some(former_owner) = self.former_owner
+            && !is_owner_chosen
+        {
+            share_with_user(&mut new, former_owner.uid);
+        }
+        new.mode &= if new.is_dir {
+            SETGID | STICKY | 0o777
+        } else {
+            0o777
+        };
+        new
+    }
+
+    /// Fails if a former owner depends on the sharing of `path`, which has failed for `reason`. Root
+    /// gives the files to that user instead.
     fn refuse_lockout(&self, staging: &Staging, path: &Path, reason: &str) -> Result<(), IoError> {
-        match self.former_uid {
-            Some(uid) => Err(IoError::owner_locked_out(
-                &staging.root().path().join(path),
-                uid,
-                reason,
-            )),
-            None => Ok(()),
+        match self.former_owner {
+            Some(owner) if !owner.is_guess && !geteuid().is_root() => Err(
+                IoError::owner_locked_out(&staging.root().path().join(path), owner.uid, reason),
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Compares the finished entry `new` with `old`, without regard to how its access was chosen.
+    fn find_lost_attribute(
+        &self,
+        staging: &Staging,
+        old: Option<&FileAccess>,
+        new: &FileAccess,
+    ) -> Option<LostAttribute> {
+        let owner_uid = match old {
+            Some(old) => Some(old.owner.uid),
+            None => self.former_owner.map(|owner| owner.uid),
+        };
+        let is_shared_by_caller = self.sharing != Sharing::OwnerOnly && !geteuid().is_root();
+        if let Some(uid) = owner_uid
+            && uid != 0
+            && !staging.has_requested_owner()
+            && !is_shared_by_caller
+            && !includes(new.user_bits(uid), READ_WRITE)
+        {
+            return Some(LostAttribute::Owner);
+        }
+
+        let old = old?;
+        let keeps_users =
+            (old.users.iter()).all(|(&uid, &bits)| includes(new.user_bits(uid), bits));
+        let keeps_groups =
+            (old.groups.iter()).all(|(&gid, &bits)| includes(new.group_bits(gid), bits));
+        if !keeps_users || !keeps_groups {
+            Some(LostAttribute::List)
+        } else if !includes(new.mode, old.mode & OTHERS_BITS) {
+            Some(LostAttribute::Mode)
+        } else if !includes(new.group_bits(old.owner.gid), (old.mode & GROUP_BITS) >> 3) {
+            Some(LostAttribute::Group)
+        } else {
+            None
         }
     }
 }
 
-/// Warns that `path` cannot keep its `attribute`. The databases stand for all files of a server.
-fn warn_of_lost_access(staging: &Staging, path: &Path, attribute: &str) {
-    if path.ends_with(LOG_FILE) || path.ends_with(STABLE_FILE) {
+/// An attribute of the old files that has given access, and that the new files lack.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum LostAttribute {
+    Owner,
+    Group,
+    Mode,
+    List,
+}
+
+impl LostAttribute {
+    /// Logs the warning for the server whose directory is `server_dir`.
+    pub(super) fn warn(self, server_dir: &Path) {
+        let attribute = match self {
+            LostAttribute::Owner => "owner",
+            LostAttribute::Group => "group",
+            LostAttribute::Mode => "mode",
+            LostAttribute::List => "access control list",
+        };
         log::warn!(
-            "{} cannot keep its {attribute}. Before you start op-conductor, check that \
-             op-conductor's user can read and write all of this server's files, and that no other \
-             user has gained access",
-            staging.root().path().join(path).display()
+            "the new state in {} does not keep its {attribute}, so some users may lose access. \
+             Before you start op-conductor, check that its user can read and write all of this \
+             server's files, that your backup job can read them, and that no other user has gained \
+             access",
+            server_dir.display()
         );
     }
+}
+
+fn is_database(path: &Path) -> bool {
+    path.ends_with(LOG_FILE) || path.ends_with(STABLE_FILE)
+}
+
+/// Returns whether the entry `staged` at `path` is a server's directory and not a part of it.
+fn is_server_directory(path: &Path, staged: &FileAccess) -> bool {
+    staged.is_dir && !is_snapshot(path)
+}
+
+fn is_snapshot(path: &Path) -> bool {
+    path.iter().any(|name| name == SNAPSHOTS_DIR)
+}
+
+/// Returns whether the permission bits `granted` include all of `required`.
+fn includes(granted: u32, required: u32) -> bool {
+    granted & required == required
+}
+
+/// Gives the user `uid` the owner's permissions, through an access control list.
+fn share_with_user(access: &mut FileAccess, uid: u32) {
+    access.users.insert(uid, (access.mode & OWNER_BITS) >> 6);
 }
 
 /// Returns the access of `old`, as it applies to the entry `staged` that takes its place.
@@ -257,11 +480,10 @@ fn inherit_access(staging: &Staging, staged: &FileAccess, old: &FileAccess) -> F
             new.owner.gid = staged.owner.gid;
             new.mode &= staged.mode | !GROUP_BITS;
         }
-    } else if old.has_list() {
-        if changes_owner {
-            Sharing::User(old.owner.uid).extend(&mut new);
-        }
-    } else if old.owner.is_superuser()
+    } else if changes_owner && !old.owner.is_superuser() {
+        share_with_user(&mut new, old.owner.uid);
+    } else if !old.has_list()
+        && old.owner.is_superuser()
         && old.owner == staged.owner
         && staged.mode & GROUP_WRITE != 0
     {
@@ -270,6 +492,18 @@ fn inherit_access(staging: &Staging, staged: &FileAccess, old: &FileAccess) -> F
         new.mode |= staged.mode & GROUP_BITS;
     }
     new
+}
+
+fn inspect_staged(staging: &Staging, path: &Path) -> Result<Metadata, IoError> {
+    let location = staging.staged_path(path);
+    location
+        .symlink_metadata()
+        .map_err(IoError::context("inspecting", &location))
+}
+
+/// Returns the present access of the staged `path`.
+fn read_staged(staging: &Staging, path: &Path) -> Result<FileAccess, IoError> {
+    FileAccess::read(&staging.staged_path(path), &inspect_staged(staging, path)?)
 }
 
 /// Returns whether a change of a group or a list was denied. Any other error is passed on.
@@ -287,16 +521,8 @@ pub(super) fn read_replaced_access(
 ) -> Result<Option<FileAccess>, IoError> {
     match read_access(&root.locate_after_recovery(&path.to_string_lossy())) {
         // A damaged or unreadable snapshot must not block the restore that replaces it.
-        Err(_) if path.iter().any(|name| name == SNAPSHOTS_DIR) => Ok(None),
+        Err(_) if is_snapshot(path) => Ok(None),
         result => result,
-    }
-}
-
-/// Returns the access of a database in `dir`, or `None` if both are absent.
-fn read_database_access(dir: &StateDir) -> Result<Option<FileAccess>, IoError> {
-    match read_access(&dir.log_path())? {
-        Some(log) => Ok(Some(log)),
-        None => read_access(&dir.stable_path()),
     }
 }
 

@@ -48,7 +48,7 @@ impl Destination<'_> {
                 let (servers, replacement) =
                     recover_and_rescan(state_dir, servers, replacement, lock_timeout)?;
                 refuse_existing_servers(directory, servers.dirs())?;
-                Ok((servers, replacement))
+                Ok((servers, replacement.for_copy()))
             }
         }
     }

@@ -4,7 +4,7 @@
 //! 2. [`Replacement`] locks them, and recovers any interrupted replacement.
 //! 3. [`Stage`] collects the new files and commits them atomically. Dropping it discards them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::geteuid;
 
-use super::access::{AccessPlan, read_replaced_access};
+use super::access::{AccessPlan, ServerAccess, read_replaced_access};
 use super::copy::{CopiedAs, visit_state_files};
 use super::dir::{self, StateDir, is_backup, parent_and_name};
 use super::fingerprint::StateFingerprint;
@@ -110,6 +110,14 @@ impl ReplacementTargets {
         }
     }
 
+    /// Returns the directory of the server that has `path`, which is relative to the root.
+    fn server_dir_of(&self, path: &Path) -> PathBuf {
+        match path.iter().next() {
+            Some(name) if self.root_kind == RootKind::Cluster => self.root.join(name),
+            _ => self.root.clone(),
+        }
+    }
+
     /// Fails if the server directories belong to a backup.
     fn refuse_backup(&self) -> Result<(), dir::Error> {
         if is_backup(&self.root) {
@@ -157,6 +165,8 @@ pub(crate) struct Replacement {
     /// The interrupted replacements of earlier commands that have been recovered.
     recovered: Vec<Recovery>,
     mode: RunMode,
+    /// Whether the new state is a copy of servers that stay in another directory.
+    is_copy: bool,
 }
 
 /// The locks on the servers' databases, which are held until the commit is complete.
@@ -206,6 +216,7 @@ impl Replacement {
             locks: ServerLocks::default(),
             recovered: Vec::new(),
             mode: RunMode::Real,
+            is_copy: false,
         }
     }
 
@@ -215,6 +226,14 @@ impl Replacement {
             self.root.keep_abandoned_stages();
         }
         Replacement { mode, ..self }
+    }
+
+    /// Declares that the new state is a copy of servers that stay in another directory.
+    pub(crate) fn for_copy(self) -> Replacement {
+        Replacement {
+            is_copy: true,
+            ..self
+        }
     }
 
     /// Returns the directory whose entries are replaced.
@@ -306,6 +325,7 @@ impl Replacement {
             locks,
             recovered,
             mode,
+            is_copy,
         } = self;
         let dirs: Vec<StateDir> = targets
             .names
@@ -316,9 +336,23 @@ impl Replacement {
         if let Some(owner) = cluster_owner(&targets.root, &dirs)? {
             files.set_default_owner(PathBuf::new(), owner);
         }
+        let accesses: Vec<ServerAccess> = dirs
+            .iter()
+            .map(ServerAccess::read)
+            .collect::<Result<_, _>>()?;
+        let sibling = if is_copy || accesses.iter().all(ServerAccess::has_database) {
+            None
+        } else {
+            ServerAccess::find_in(&targets.root)
+        };
         let mut access_plans = BTreeMap::new();
-        for (name, dir) in targets.names.iter().zip(&dirs) {
-            access_plans.insert(targets.path(name, ""), AccessPlan::new(&files, dir)?);
+        for ((name, dir), own) in targets.names.iter().zip(&dirs).zip(&accesses) {
+            let plan = if is_copy {
+                AccessPlan::for_copy(&files, own)?
+            } else {
+                AccessPlan::new(&files, dir, own, sibling.as_ref())?
+            };
+            access_plans.insert(targets.path(name, ""), plan);
             if let Some(owner) = server_owner(dir)? {
                 files.set_default_owner(targets.path(name, ""), owner);
             }
@@ -333,7 +367,7 @@ impl Replacement {
         Ok(Stage {
             files,
             access_plans,
-            restored_lists: BTreeMap::new(),
+            restored_access: BTreeMap::new(),
             targets,
             locks,
             recovered,
@@ -361,8 +395,8 @@ pub(crate) struct Stage {
     pub files: Staging,
     /// The plans that are yet to be applied, by the path of the server's directory in `files`.
     access_plans: BTreeMap<PathBuf, AccessPlan>,
-    /// The access that an undo has yet to restore for the paths that had a list.
-    restored_lists: BTreeMap<PathBuf, FileAccess>,
+    /// The access that an undo has yet to restore, by path.
+    restored_access: BTreeMap<PathBuf, FileAccess>,
     targets: ReplacementTargets,
     locks: ServerLocks,
     recovered: Vec<Recovery>,
@@ -468,32 +502,38 @@ impl Stage {
         })
     }
 
-    /// Makes an undo give the staged `path` the access control lists that it had.
-    pub(crate) fn restore_lists(&mut self, path: PathBuf, access: FileAccess) {
-        self.restored_lists.insert(path, access);
+    /// Makes an undo give the staged `path` the access that it had.
+    pub(crate) fn restore_access(&mut self, path: PathBuf, access: FileAccess) {
+        self.restored_access.insert(path, access);
     }
 
-    /// Gives the complete staged state the permissions with which op-conductor keeps its access. The
-    /// commit does so too, but a caller with a preview of its own must see a refusal earlier.
+    /// Gives the complete staged state the permissions with which op-conductor keeps its access, and
+    /// logs a warning for each server to which other users lose theirs. The commit does so too, but a
+    /// caller with a preview or with several stages must see a refusal earlier.
     pub(crate) fn keep_accessible(&mut self, operation: Operation) -> Result<(), durable::Error> {
-        // An undo brings back the old modes and, if root runs it, the old owners.
-        let is_undo = operation == Operation::Undo;
-        if is_undo && geteuid().is_root() {
+        // An undo by root brings back the old owners, so the current ones need no access.
+        if operation == Operation::Undo && geteuid().is_root() {
             self.access_plans.clear();
         }
+        let mut losses = BTreeSet::new();
         for path in self.files.new_paths()? {
             let plan = self.access_plan_of(&path).cloned();
-            if let Some(old) = self.restored_lists.remove(&path) {
-                plan.unwrap_or_default()
-                    .apply(&mut self.files, &path, Some(old))?;
-            } else if let Some(plan) = plan {
-                let old = if is_undo {
-                    None
-                } else {
-                    read_replaced_access(self.files.root(), &path)?
-                };
-                plan.apply(&mut self.files, &path, old)?;
+            let old = match self.restored_access.remove(&path) {
+                Some(kept) => Some(kept),
+                None if plan.is_some() => read_replaced_access(self.files.root(), &path)?,
+                None => continue,
+            };
+            let lost = plan
+                .unwrap_or_default()
+                .apply(&mut self.files, &path, old)?;
+            if let Some(attribute) = lost
+                && path != Path::new(CLUSTER_FILE)
+            {
+                losses.insert((self.targets.server_dir_of(&path), attribute));
             }
+        }
+        for (server_dir, attribute) in losses {
+            attribute.warn(&server_dir);
         }
         self.access_plans.clear();
         Ok(())

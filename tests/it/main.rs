@@ -69,6 +69,8 @@ mod monitoring;
 mod observer_link;
 mod output_escaping;
 mod pages;
+#[cfg(target_os = "linux")]
+mod permission_matrix;
 mod public_api;
 mod recover;
 mod released;

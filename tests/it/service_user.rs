@@ -1,4 +1,5 @@
 //! Tests of a state directory that root and op-conductor's unprivileged user share.
+//! `permission_matrix` tests who can open replaced state.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -256,16 +257,6 @@ fn root_without_capabilities_is_told_how_to_restore() {
 /// Runs the program as another member of the service user's group.
 const AS_MEMBER: &str = "setpriv --reuid 4712 --regid 4712 --groups 4711 ./tool";
 
-/// The commands that replace the state of [`shared_host`].
-const REPLACING_COMMANDS: [&str; 6] = [
-    "generate $CLUSTER --force --initial-term 5",
-    "restore old state --force",
-    "restore old state/a --node a --force",
-    "recover apply plan --state-dir state",
-    "compact state --in-place",
-    "salvage state/a --in-place",
-];
-
 /// Returns a host with a backup and a plan, whose state `owner` has since shared as `fsGroup` does.
 fn shared_host(owner: &str) -> Host {
     let host = Host::new();
@@ -289,88 +280,8 @@ fn assert_service_user_can_write(host: &Host, context: &str) {
     assert_eq!(denied.expect_exit(0).stdout, "", "{context}");
 }
 
-#[test]
-#[ignore = "extended: needs root"]
-fn state_that_is_shared_through_its_group_stays_usable() {
-    for (owner, program) in [("4711:4711", AS_MEMBER), ("0:4711", "./tool")] {
-        for command in REPLACING_COMMANDS {
-            let host = shared_host(owner);
-            let line = format!("{program} {command} --json");
-            let result = host.run(&line).expect_exit(0).json();
-            assert_service_user_can_write(&host, &line);
-            let modes = host.run("stat -c %a state/a state/a/raft-log.db");
-            assert_eq!(modes.stdout, "2770\n660\n", "{line}");
-
-            let point = result["replaced"].as_str().unwrap();
-            host.expect(0, &format!("{program} restore {point} --force"));
-            assert_service_user_can_write(&host, &format!("undo of {line}"));
-        }
-    }
-}
-
-#[test]
-#[ignore = "extended: needs root"]
-fn shared_volume_without_databases_is_filled_for_the_service_user() {
-    for (owner, program, removed) in [
-        ("0:4711", AS_MEMBER, "state/*"),
-        ("0:4711", "./tool", "state/*"),
-        ("4712:4711", AS_MEMBER, "state/*/*.db"),
-    ] {
-        for command in ["restore old state --force", "recover apply plan state"] {
-            let host = shared_host(owner);
-            let line = format!("rm -r {removed}; {program} {command}");
-            host.expect(0, &line);
-            assert_service_user_can_write(&host, &line);
-        }
-    }
-}
-
 /// Runs the program as a user who shares no group with the service user.
 const AS_OUTSIDER: &str = "setpriv --reuid 4712 --regid 4712 --clear-groups ./tool";
-
-#[test]
-#[ignore = "extended: needs root and setfacl"]
-fn state_that_is_shared_through_access_control_lists_stays_usable() {
-    for (owner, entries, program) in [
-        ("4711:4713", "u:4712:rwX,d:u:4712:rwX", AS_OUTSIDER),
-        ("4712:4713", "u:4711:rwX", "$SERVICE"),
-        ("4712:4713", "u:4711:rwX", "./tool"),
-    ] {
-        for command in REPLACING_COMMANDS {
-            let host = shared_host(owner);
-            host.expect(0, &format!("setfacl -R -m g::rX,{entries} state"));
-            let line = format!("{program} {command} --json");
-            let result = host.run(&line).expect_exit(0).json();
-            assert_listed_access_is_kept(&host, &line);
-
-            let point = result["replaced"].as_str().unwrap();
-            host.expect(0, &format!("{program} restore {point} --force"));
-            assert_listed_access_is_kept(&host, &format!("undo of {line}"));
-        }
-    }
-}
-
-/// Asserts that the users 4711 and 4712 can write to the state, and that the group 4713 can only read.
-#[track_caller]
-fn assert_listed_access_is_kept(host: &Host, context: &str) {
-    assert_service_user_can_write(host, context);
-    host.expect(0, "$SERVICE generate $CLUSTER --if-absent --only a");
-    for (id, violation) in [
-        (4712, "! -writable"),
-        (4713, "-writable"),
-        (4713, "! -readable"),
-    ] {
-        let found = host.run(&format!(
-            "setpriv --reuid {id} --regid {id} --clear-groups \
-             find state/* -name '.*' -prune -o {violation} -print"
-        ));
-        assert_eq!(
-            found.expect_exit(0).stdout,
-            "",
-            "{id} {violation}: {context}"
-        );
-    }
-}
 
 #[test]
 #[ignore = "extended: needs root and setfacl"]
@@ -410,19 +321,24 @@ fn neither_a_backup_nor_a_default_list_widens_the_access_to_a_database() {
 
 #[test]
 #[ignore = "extended: needs root"]
-fn owner_replaces_state_although_its_group_cannot_be_set() {
-    for command in REPLACING_COMMANDS {
-        let host = shared_host("4711:0");
-        host.expect(0, &format!("chmod -R g-s state; $SERVICE {command}"));
-        assert_service_user_can_write(&host, command);
-        let widened = host.run("find state/*/*.db -gid 4711 -perm /070");
-        assert_eq!(widened.expect_exit(0).stdout, "", "{command}");
-    }
+fn owner_copies_state_although_its_group_cannot_be_set() {
     Host::new().expect(
         0,
         "chgrp -R 0 state; $SERVICE salvage state/a -o backups/1
          $SERVICE compact state -o backups/2",
     );
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn copy_in_the_directory_of_another_user_keeps_its_owner_without_a_warning() {
+    let host = Host::new();
+    let copied = host.run(
+        "chown 4712 backups; ./tool compact state -o backups/1 --quiet
+         stat -c '%u %a' backups/1/a/raft-log.db",
+    );
+    assert_eq!(copied.stderr, "");
+    assert_eq!(copied.stdout, "4711 600\n");
 }
 
 #[test]
@@ -462,19 +378,6 @@ fn denied_group_or_list_is_fatal_only_if_it_locks_the_owner_out() {
 }
 
 #[test]
-#[ignore = "extended: needs root"]
-fn lost_access_of_the_group_is_reported_even_with_quiet() {
-    for command in ["recover apply plan state", "compact state --in-place"] {
-        let host = shared_host("0:4711");
-        host.expect(0, "chmod -R g-s state");
-        let without_capabilities = "setpriv --bounding-set -all --inh-caps -all --clear-groups";
-        host.run(&format!("{without_capabilities} ./tool {command} --quiet"))
-            .expect_exit(0)
-            .expect_in_stderr("cannot keep its group");
-    }
-}
-
-#[test]
 #[ignore = "extended: needs root, setfacl and unshare"]
 fn inherited_list_takes_the_place_of_one_that_cannot_be_copied() {
     let host = shared_host("0:0");
@@ -482,9 +385,9 @@ fn inherited_list_takes_the_place_of_one_that_cannot_be_copied() {
         0,
         "chmod -R g= state; setfacl -R -m u:4711:rwX -m d:u:4711:rwx state",
     );
-    host.run("unshare --map-root-user ./tool recover apply plan state")
+    host.run("unshare --map-root-user ./tool recover apply plan state --quiet")
         .expect_exit(0)
-        .expect_in_stderr("cannot keep its access control list");
+        .expect_in_stderr("does not keep its access control list");
     assert_service_user_can_write(&host, "in a user namespace");
 }
 
@@ -545,21 +448,6 @@ fn snapshot_that_cannot_be_inspected_does_not_block_its_restore() {
          grep -q INJECTED trace
          $SERVICE verify state",
     );
-}
-
-#[test]
-#[ignore = "extended: needs root"]
-fn user_outside_the_group_replaces_only_databases_that_everybody_may_write() {
-    for command in REPLACING_COMMANDS {
-        let host = shared_host("4711:4711");
-        host.expect(0, "chmod -R o+r state; chmod 777 state state/*/");
-        let line = format!("setpriv --reuid 4712 --regid 4712 --clear-groups ./tool {command}");
-        host.run(&line).expect_exit(2).expect_in_stderr("as root");
-        assert_eq!(host.run("find state ! -uid 4711").stdout, "", "{command}");
-
-        host.expect(0, &format!("chmod -R o+w state; {line}"));
-        assert_service_user_can_write(&host, command);
-    }
 }
 
 #[test]

@@ -9,6 +9,9 @@ DEFERRED_IT_TESTS=(
     handover::fault_injection::handover_between_clusters_
     handover::fault_injection::rollback_is_safe_
     state_simulation::rules_hold_for_many_seeds
+
+    # The merge check has a sample of this matrix.
+    permission_matrix::access_is_kept_in_every_case
 )
 
 DEFERRED_ORACLE_TESTS=(

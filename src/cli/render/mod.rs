@@ -12,6 +12,7 @@ pub(crate) mod html;
 pub(crate) mod interruption;
 pub(crate) mod json;
 pub(crate) mod junit;
+pub(crate) mod logged_warnings;
 pub(crate) mod next_steps;
 pub(crate) mod output;
 pub(crate) mod output_file;

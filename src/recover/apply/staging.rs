@@ -9,7 +9,7 @@ use crate::recover::plan_file::{PlanFile, build_server_files};
 use crate::recover::{Difference, Error};
 use crate::state::dir::{DIR_MODE, FILE_MODE, SNAPSHOTS_DIR, StateDir};
 use crate::state::{
-    CheckLevel, Node, Replacement, SALVAGE_FILE, SalvageMark, Stage, StoredClusterFile,
+    CheckLevel, Node, Operation, Replacement, SALVAGE_FILE, SalvageMark, Stage, StoredClusterFile,
     read_cluster_file,
 };
 
@@ -42,6 +42,7 @@ pub(super) fn stage_group(
             .files
             .write_file(CLUSTER_FILE, &cluster.encode(), FILE_MODE)?;
     }
+    stage.keep_accessible(Operation::RecoverApply)?;
     Ok(stage)
 }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use rustix::fs::{Access, access};
+use rustix::process::geteuid;
 
 use super::{KeptState, has_entry};
 use crate::durable::{FileAccess, IoError, Owner, Presence, Root, open_file_no_follow, presence};
@@ -36,8 +37,9 @@ pub(super) struct StagePlan {
     missing_directories: Vec<(String, Attributes)>,
     /// The files, directories and links to create, parents before their children.
     entries: Vec<PlannedEntry>,
-    /// The access of those entries that have an access control list.
-    lists: Vec<(PathBuf, FileAccess)>,
+    /// The access to restore. A user other than root cannot restore the owner, so an entry without an
+    /// access control list then keeps the access of the entry that it replaces.
+    accesses: Vec<(PathBuf, FileAccess)>,
     /// Entries that did not exist in the old state.
     removals: Vec<String>,
     /// Parts of the old state that were never replaced. They stay, and are verified together with
@@ -178,8 +180,8 @@ impl StagePlan {
         for entry in self.entries.iter().rev() {
             entry.set_attributes(stage)?;
         }
-        for (path, access) in &self.lists {
-            stage.restore_lists(path.clone(), access.clone());
+        for (path, access) in &self.accesses {
+            stage.restore_access(path.clone(), access.clone());
         }
         for name in &self.removals {
             stage.files.remove(name)?;
@@ -249,8 +251,8 @@ impl StagePlan {
             return Ok(());
         }
         let access = FileAccess::read(source, &metadata)?;
-        if access.has_list() {
-            self.lists.push((path.clone(), access));
+        if access.has_list() || geteuid().is_root() {
+            self.accesses.push((path.clone(), access));
         }
         if metadata.is_file() {
             let content = EntryContent::File {
@@ -340,7 +342,7 @@ impl PlannedEntry {
 
 /// Returns the old owner if this process can restore it, which only root can.
 fn owner_to_set(attributes: Attributes) -> Option<Owner> {
-    if rustix::process::geteuid().is_root() {
+    if geteuid().is_root() {
         Some(Owner {
             uid: attributes.uid,
             gid: attributes.gid,

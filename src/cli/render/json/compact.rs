@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::path_string;
+use crate::cli::render::logged_warnings::logged_warnings;
 use crate::state::RunMode;
 use crate::state::compact::Compacted;
 
@@ -15,6 +16,8 @@ pub(crate) struct CompactOutput<'a> {
     files: &'a [Compacted],
     /// The directory that holds the old files, if they were kept.
     replaced: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 impl<'a> CompactOutput<'a> {
@@ -23,6 +26,7 @@ impl<'a> CompactOutput<'a> {
             dry_run: mode == RunMode::DryRun,
             files,
             replaced: replaced.map(path_string),
+            warnings: logged_warnings(),
         }
     }
 }

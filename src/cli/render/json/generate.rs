@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::path_string;
+use crate::cli::render::logged_warnings::logged_warnings;
 use crate::cluster::ClusterFile;
 use crate::generate::{Change, Generated};
 use crate::payload::Head;
@@ -57,6 +58,7 @@ impl GenerateOutput {
         if plan.payload().is_none() {
             warnings.push(format!("PAY-002: {MISSING_HEAD_WARNING}"));
         }
+        warnings.extend(logged_warnings());
 
         GenerateOutput {
             dry_run: outcome.is_none(),

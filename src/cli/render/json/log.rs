@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{IndexRange, path_string};
+use crate::cli::render::logged_warnings::logged_warnings;
 use crate::payload::Head;
 use crate::raft::codec::{decode_configuration, decode_log};
 use crate::raft::{Index, Log, LogType, Server, Term};
@@ -164,6 +165,8 @@ impl DecodedEntry {
 pub(crate) struct ImportOutput {
     state_dir: String,
     imported: Imported,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 impl ImportOutput {
@@ -171,6 +174,7 @@ impl ImportOutput {
         ImportOutput {
             state_dir: path_string(state_dir),
             imported,
+            warnings: logged_warnings(),
         }
     }
 }
@@ -185,6 +189,8 @@ pub(crate) struct CutOutput<'a> {
     refused: Option<&'a Finding>,
     /// The directory that holds the old log.
     replaced: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 impl<'a> CutOutput<'a> {
@@ -194,6 +200,7 @@ impl<'a> CutOutput<'a> {
             removed: IndexRange::from_bounds(cut.removed),
             refused: cut.refused.as_ref(),
             replaced: cut.replaced.as_deref().map(path_string),
+            warnings: logged_warnings(),
         }
     }
 }

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::path_string;
 use crate::backup::SkippedBackup;
+use crate::cli::render::logged_warnings::logged_warnings;
 use crate::payload::Hash;
 use crate::recover::{
     ApplyOutcome, ClientFit, ClientKind, CollectedFile, Inputs, ObservedClient, PlanFile,
@@ -95,6 +96,8 @@ pub(crate) struct ApplyOutput<'a> {
     /// The directory that holds the old state, if any was replaced.
     replaced: Option<String>,
     findings: &'a [Finding],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 impl<'a> ApplyOutput<'a> {
@@ -119,6 +122,7 @@ impl<'a> ApplyOutput<'a> {
                 })
                 .collect(),
             replaced: applied.replaced.as_deref().map(path_string),
+            warnings: logged_warnings(),
         }
     }
 }

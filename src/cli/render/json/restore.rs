@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::path_string;
 use crate::backup::SkippedBackup;
+use crate::cli::render::logged_warnings::logged_warnings;
 use crate::restore::RestorePlan;
 
 /// How a run of `restore` ended.
@@ -31,6 +32,8 @@ pub(crate) struct RestoreOutput<'a> {
     skipped: &'a [SkippedBackup],
     /// The directory that holds the old state, if it was kept.
     replaced: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 impl<'a> RestoreOutput<'a> {
@@ -45,6 +48,7 @@ impl<'a> RestoreOutput<'a> {
             plan,
             skipped,
             replaced: replaced.map(path_string),
+            warnings: logged_warnings(),
         }
     }
 }

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::path_string;
+use crate::cli::render::logged_warnings::logged_warnings;
 use crate::raft::{Term, Vote};
 use crate::report::Finding;
 use crate::salvage::{Salvaged, Span};
@@ -26,6 +27,8 @@ pub(crate) struct SalvageOutput<'a> {
     damage: &'a [Finding],
     /// The data that the salvaged state may have lost.
     doubts: &'a [Finding],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 impl<'a> SalvageOutput<'a> {
@@ -41,6 +44,7 @@ impl<'a> SalvageOutput<'a> {
             vote: salvaged.vote.as_ref(),
             damage: salvaged.corruption(),
             doubts: salvaged.possible_losses(),
+            warnings: logged_warnings(),
         }
     }
 }
