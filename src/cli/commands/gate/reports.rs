@@ -1,0 +1,185 @@
+//! Prints the results of a `gate` run, and writes its report files.
+
+use super::outcome::GateOutcome;
+use super::signals::Interrupt;
+use super::state_source::TestedState;
+use super::target_names::{self, Spelled};
+use super::{Format, Options, TestRun, github, html, markdown, text};
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::github::{add_output, add_summary};
+use crate::cli::render::output::{error_if_quiet, print, print_json, print_workflow_commands};
+use crate::cli::render::output_file::{try_write_report, warn_not_written};
+use crate::cli::render::text::shell_quote_path;
+use crate::cli::render::verbosity::Verbosity;
+use crate::gate::{Job, Stack, Status, Target, TargetReport};
+use crate::payload::Release;
+use crate::report::junit;
+
+impl Options {
+    /// Prints the results of the run so far, and writes the report files.
+    pub(super) fn report_results(
+        &self,
+        run: &TestRun,
+        interrupt: Option<Interrupt>,
+    ) -> Result<Verdict, Failure> {
+        let mut reports = run.reports();
+        for (job, report) in self.jobs().iter().zip(&mut reports) {
+            for (name, target) in self.requested_names(job) {
+                report.record_requested_name(name, target);
+            }
+        }
+        let suggested_commands = self.suggest_commands(&run.tested_state, &reports);
+        let outcome = GateOutcome {
+            tested_state: &run.tested_state,
+            copy: run.tested_copy(),
+            reports: &reports,
+            suggested_commands: &suggested_commands,
+            interrupt,
+            fail_on: self.fail_on,
+        };
+        let printed = self.print_outcome(&outcome);
+        // The reports are written even if standard output is closed.
+        self.write_reports(&outcome);
+        for report in &reports {
+            if let Some(reason) = &report.reason {
+                error_if_quiet(format_args!("error: {}: {reason}", report.target));
+            }
+        }
+        printed.map_err(Failure::after_printed_result)?;
+        Ok(outcome.exit_verdict())
+    }
+
+    /// Returns the names that the user wrote for the releases of `job`, each with its target.
+    fn requested_names(&self, job: &Job) -> Vec<(&str, &Target)> {
+        let mut names: Vec<_> = match job {
+            Job::Boot(_) => self
+                .target
+                .iter()
+                .map(|target| (target.text.as_str(), &target.value))
+                .collect(),
+            Job::Upgrade(_) => self.upgrade.iter().flat_map(Spelled::sides).collect(),
+        };
+        names.retain(|(_, target)| job.targets().contains(target));
+        names.dedup();
+        names
+    }
+
+    /// Returns whether the user has named no release or `latest`, and may take that for the newest.
+    fn expects_newest_release(&self) -> bool {
+        let targets = self.target.iter().map(|target| target.text.as_str());
+        let sides = self
+            .upgrade
+            .iter()
+            .flat_map(Spelled::sides)
+            .map(|(name, _)| name);
+        self.uses_default_target()
+            || targets
+                .chain(sides)
+                .any(|name| name == target_names::LATEST)
+    }
+
+    /// Returns commands that test the images of releases which cannot be built from source.
+    ///
+    /// These are the requested releases, and after a successful run of the default release or of
+    /// `latest` also the newer ones.
+    fn suggest_commands(
+        &self,
+        tested_state: &TestedState,
+        reports: &[TargetReport],
+    ) -> Vec<String> {
+        let state_argument = match tested_state {
+            TestedState::Directory(path)
+            | TestedState::Backup(path)
+            | TestedState::Backups(path) => {
+                format!(" {}", shell_quote_path(path))
+            }
+            TestedState::Sample => String::new(),
+            // The flags that describe the state may contain secrets.
+            TestedState::Generated => return Vec::new(),
+        };
+        let stack_flag = if self.stack == Stack::Real {
+            " --stack real"
+        } else {
+            ""
+        };
+        let mut jobs = Vec::new();
+        for (job, report) in self.jobs().into_iter().zip(reports) {
+            // A release's name may have turned out to mean a local image, which was then tested.
+            if report.images.is_empty() {
+                jobs.push(job);
+            }
+        }
+        let all_passed = reports
+            .iter()
+            .all(|report| report.outcome == Status::Passed);
+        if self.expects_newest_release() && all_passed {
+            let newer = Release::all()
+                .iter()
+                .copied()
+                .rev()
+                .take_while(|release| *release != Release::newest());
+            jobs.extend(newer.map(|release| Job::Boot(Target::Conductor(release))));
+        }
+        jobs.iter()
+            .filter_map(Job::upstream_image_flag)
+            .map(|flag| format!("op-conductor-init gate{state_argument}{stack_flag} {flag}"))
+            .collect()
+    }
+
+    /// Prints the outcome in the format that `--format` selects.
+    fn print_outcome(&self, outcome: &GateOutcome<'_>) -> Result<(), Failure> {
+        match self.format {
+            Format::Text if self.verbose => print(&text::render(outcome, Verbosity::Verbose)),
+            Format::Text => print(&text::render(outcome, Verbosity::Normal)),
+            Format::Json => print_json(&outcome.json_output(self.state_dir())),
+            Format::Github => {
+                print_workflow_commands(&github::annotations(outcome))?;
+                add_output(&github::outputs(outcome))?;
+                add_summary(&markdown::render(outcome))
+            }
+            Format::Markdown => print(&markdown::render(outcome)),
+        }
+    }
+
+    /// Writes the JUnit and HTML reports, if requested. A write error is only a warning, and does
+    /// not change the verdict.
+    fn write_reports(&self, outcome: &GateOutcome<'_>) {
+        let mut errors = Vec::new();
+        if let Some(path) = &self.junit {
+            let suites = outcome.reports.iter().map(TargetReport::to_junit);
+            let result = junit::to_xml("op-conductor-init gate", suites)
+                .map_err(Into::into)
+                .and_then(|xml| try_write_report("--junit", path, &xml));
+            errors.extend(result.err());
+        }
+        if let Some(path) = &self.html {
+            errors.extend(try_write_report("--html", path, &html::render(outcome)).err());
+        }
+        for error in &errors {
+            warn_not_written(error);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, FromArgMatches};
+
+    use super::*;
+
+    #[test]
+    fn newer_release_is_suggested_unless_the_user_has_chosen_a_version() {
+        for (line, is_suggested) in [
+            ("gate", true),
+            ("gate --target latest", true),
+            ("gate --upgrade v0.9.3..latest", true),
+            ("gate --target v0.9.4", false),
+        ] {
+            let command = Options::augment_args(clap::Command::new("gate"));
+            let options =
+                Options::from_arg_matches(&command.get_matches_from(line.split(' '))).unwrap();
+            let commands = options.suggest_commands(&TestedState::Sample, &[]);
+            assert_eq!(!commands.is_empty(), is_suggested, "{line}");
+        }
+    }
+}
