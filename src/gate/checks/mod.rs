@@ -1,17 +1,18 @@
 //! The checks that the gate runs for one job, and the helpers that they share.
 
-mod api;
 mod block;
 mod compaction;
 mod convergence;
 mod failover;
 mod final_state;
+mod follower;
 mod health;
 mod isolated_load;
 mod kind;
 mod launch;
 mod membership;
 mod mixed;
+mod pause;
 mod proxy;
 mod refusal;
 mod restart;
@@ -28,6 +29,7 @@ pub(super) use kind::Plan;
 pub(crate) use kind::{CheckKind, Direction, UntestedCheck};
 pub(super) use launch::{PAUSED_FLAG, SNAPSHOT_FLAGS};
 pub(super) use proxy::PROXY_FLAG;
+use serde_json::{Value, json};
 pub(super) use state::check_state;
 use tokio::time::Instant;
 
@@ -390,6 +392,19 @@ impl<'a> CheckContext<'a> {
             probe().await
         })
         .await
+    }
+
+    /// Calls a method without parameters that server `id` must serve.
+    async fn call_server(&self, id: &str, method: &str) -> CheckResult<Value> {
+        let timeout = self.options.timeout;
+        match self
+            .cluster
+            .call_with_timeout(id, method, &json!([]), timeout)
+            .await
+        {
+            Ok(result) => Ok(result),
+            Err(error) => Err(self.call_error(error).await),
+        }
     }
 
     /// Classifies the error of an RPC call that a server should have served.

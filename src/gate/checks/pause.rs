@@ -1,40 +1,12 @@
-//! The checks of op-conductor's own API that op-node and operators rely on: `follower` and `pause`.
+//! The `pause` check, and the checks of servers that start paused.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::block::BlockSize;
-use super::refusal::refusal_message;
-use super::{CheckContext, CheckResult, ensure_running, fail, repeat, skip};
+use super::{CheckContext, CheckResult, ensure_running, fail, repeat};
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::poll_until;
 
 impl CheckContext<'_> {
-    /// Checks that every follower refuses to commit a block. This refusal keeps a deposed sequencer
-    /// from publishing one.
-    pub(super) async fn check_follower(&mut self) -> CheckResult {
-        if self.state.nodes.len() < 2 {
-            return skip("there is no follower");
-        }
-        let block = self.build_next_block(BlockSize::Small)?;
-        let number = block.head().number;
-        let election_count = self.cluster.won_elections().await?.len();
-        let leader = self.wait_for_leader().await?;
-        for id in self.state.nodes.iter().filter(|id| **id != leader) {
-            match self.cluster.commit(id, &block, self.options.timeout).await {
-                Err(error) if refusal_message(&error).is_some() => {}
-                Err(error) => return Err(self.call_error(error).await),
-                Ok(_) => {
-                    let elections = self.cluster.won_elections().await?;
-                    let mut new_elections = elections.iter().skip(election_count);
-                    if !new_elections.any(|election| election.node == *id) {
-                        return fail(format!("the follower {id} acknowledged block {number}"));
-                    }
-                }
-            }
-        }
-        self.expect_recovery("every follower refused a block").await
-    }
-
     /// Checks that a paused op-conductor leads without starting its sequencer, and starts it when
     /// it is resumed, also if the sequencer was stopped during the pause.
     pub(super) async fn check_pause(&mut self) -> CheckResult {
@@ -127,18 +99,5 @@ impl CheckContext<'_> {
             return fail(format!("{id} started its sequencer while it was paused"));
         }
         Ok(())
-    }
-
-    /// Calls a method without parameters that server `id` must serve.
-    pub(super) async fn call_server(&self, id: &str, method: &str) -> CheckResult<Value> {
-        let timeout = self.options.timeout;
-        match self
-            .cluster
-            .call_with_timeout(id, method, &json!([]), timeout)
-            .await
-        {
-            Ok(result) => Ok(result),
-            Err(error) => Err(self.call_error(error).await),
-        }
     }
 }
