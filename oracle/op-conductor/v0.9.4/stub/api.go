@@ -2,36 +2,77 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
+	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/ethereum/go-ethereum/common"
 	"github.com/ethereum/go-ethereum/common/hexutil"
+	"github.com/ethereum/go-ethereum/rpc"
 
 	"github.com/ethereum-optimism/optimism/op-service/eth"
 )
 
-// Each of these types implements one JSON-RPC namespace that op-conductor calls. go-ethereum's
-// server derives the names of the RPC methods from the names of the Go methods.
-type (
-	adminAPI    struct{ s *sequencer }
-	optimismAPI struct{ s *sequencer }
-	ethAPI      struct{ s *sequencer }
-	p2pAPI      struct{ s *sequencer }
-	netAPI      struct{ s *sequencer }
-	minerAPI    struct{}
+// program is a part of the stub that has its own JSON-RPC methods.
+type program int
+
+const (
+	opNode program = iota
+	executionClient
+	// testControl lets a test inject faults and probe the network.
+	testControl
 )
 
-// stubAPI implements the namespace through which a test injects faults and probes the network.
-type stubAPI struct{ s *sequencer }
+// maxMetricsLen is far more than the metrics of any release.
+const maxMetricsLen = 4 << 20
 
-// chainID is the id in the minimal rollup configuration, ../../rollup.json.
-const chainID = 901
+// Each of these types implements one JSON-RPC namespace of one program. go-ethereum's server derives
+// the names of the RPC methods from the names of the Go methods.
+type (
+	adminAPI       struct{ s *sequencer }
+	optimismAPI    struct{ s *sequencer }
+	p2pAPI         struct{ s *sequencer }
+	clientAdminAPI struct{ s *sequencer }
+	ethAPI         struct{ s *sequencer }
+	netAPI         struct{ s *sequencer }
+	minerAPI       struct{ s *sequencer }
+	stubAPI        struct{ s *sequencer }
+)
+
+// rpcServer returns a server with the methods of the given programs.
+func (s *sequencer) rpcServer(programs ...program) (*rpc.Server, error) {
+	namespaces := map[program]map[string]any{
+		opNode:          {"admin": adminAPI{s}, "optimism": optimismAPI{s}, "opp2p": p2pAPI{s}},
+		executionClient: {"admin": clientAdminAPI{s}, "eth": ethAPI{s}, "net": netAPI{s}, "miner": minerAPI{s}},
+		testControl:     {"stub": stubAPI{s}},
+	}
+	server := rpc.NewServer()
+	for _, p := range programs {
+		for namespace, api := range namespaces[p] {
+			if err := server.RegisterName(namespace, api); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return server, nil
+}
 
 func (a stubAPI) SetFault(f fault) error   { return a.s.setFault(f) }
 func (a stubAPI) SetHeadAge(seconds int64) { a.s.setHeadAge(seconds) }
+func (a stubAPI) SetReadings(r readings)   { a.s.setReadings(r) }
+
+// FailCalls replaces the failure of a method. A count of 0 ends it.
+func (a stubAPI) FailCalls(method string, f failure) { a.s.failures.set(method, f) }
+
+// MaxDASize returns the parameters of the last call of miner_setMaxDASize.
+func (a stubAPI) MaxDASize() [2]hexutil.Big {
+	a.s.mu.Lock()
+	defer a.s.mu.Unlock()
+	return a.s.maxDASize
+}
 
 // Dial fails unless the stub can open a TCP connection to address.
 func (stubAPI) Dial(address string) error {
@@ -42,56 +83,84 @@ func (stubAPI) Dial(address string) error {
 	return connection.Close()
 }
 
-func (a adminAPI) ConductorEnabled() bool                          { return true }
-func (a adminAPI) SequencerActive() bool                           { return a.s.isActive() }
-func (a adminAPI) StartSequencer(hash common.Hash) error           { return a.s.startSequencer(hash) }
-func (a adminAPI) StopSequencer() (common.Hash, error)             { return a.s.stopSequencer() }
-func (o optimismAPI) SyncStatus() eth.SyncStatus                   { return o.s.syncStatus() }
-func (p p2pAPI) PeerStats() jsonObject                             { return jsonObject{"connected": p.s.peerCount(isolated)} }
-func (e ethAPI) GetBlockByNumber(string, bool) (jsonObject, error) { return e.s.latestBlock() }
+// ReadMetrics returns the Prometheus metrics at address, whose port need not be published.
+func (stubAPI) ReadMetrics(address string) (string, error) {
+	// The transport uses no proxy, and keeps no connection to a server that may restart.
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}
+	response, err := client.Get((&url.URL{Scheme: "http", Host: address, Path: "/metrics"}).String())
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("HTTP status %s", response.Status)
+	}
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxMetricsLen))
+	return string(text), err
+}
+
+func (a adminAPI) ConductorEnabled() bool                { return true }
+func (a adminAPI) SequencerActive() bool                 { return a.s.isActive() }
+func (a adminAPI) StartSequencer(hash common.Hash) error { return a.s.startSequencer(hash) }
+func (a adminAPI) StopSequencer() (common.Hash, error)   { return a.s.stopSequencer() }
 
 func (a adminAPI) PostUnsafePayload(envelope *eth.ExecutionPayloadEnvelope) error {
 	return a.s.postUnsafePayload(envelope)
 }
 
-// Peers returns one empty entry for each peer of the execution client.
-func (a adminAPI) Peers() []struct{} { return make([]struct{}, a.s.peerCount(clientIsolated)) }
+func (o optimismAPI) SyncStatus() eth.SyncStatus { return o.s.syncStatus() }
+func (o optimismAPI) RollupConfig() jsonObject   { return o.s.rollupConfig() }
 
-func (n netAPI) PeerCount() hexutil.Uint64 { return hexutil.Uint64(n.s.peerCount(clientIsolated)) }
-
-func (minerAPI) SetMaxDASize(_, _ hexutil.Big) bool { return true }
-
-// OutputAtBlock returns the head under the requested number, like the growing chain of SyncStatus.
-// Stubs share no blocks, so only a number that no chain reaches gets op-node's error.
 func (o optimismAPI) OutputAtBlock(number hexutil.Uint64) (eth.OutputResponse, error) {
-	const absentBlock = 1 << 40
-	if number >= absentBlock {
-		return eth.OutputResponse{}, errors.New("failed to get L2 block ref with sync status: not found")
-	}
-	status := o.s.syncStatus()
-	block := status.UnsafeL2
-	block.Number = uint64(number)
-	return eth.OutputResponse{BlockRef: block, Status: &status}, nil
+	return o.s.outputAtBlock(uint64(number))
 }
 
-func (o optimismAPI) RollupConfig() jsonObject {
-	return jsonObject{"l2_chain_id": chainID, "block_time": int(o.s.blockTime.Seconds())}
+// PeerStats reports more known peers than connected ones, as op-node does.
+func (p p2pAPI) PeerStats() jsonObject {
+	connected := p.s.currentReadings().Peers
+	return jsonObject{"connected": connected, "known": connected + healthyPeerCount}
+}
+
+func (e ethAPI) GetBlockByNumber(number rpc.BlockNumber, hasFullTxs bool) (jsonObject, error) {
+	return e.s.blockByNumber(number, hasFullTxs)
+}
+
+// Peers returns one empty entry for each peer of the execution client.
+func (a clientAdminAPI) Peers() []struct{} {
+	return make([]struct{}, a.s.currentReadings().ClientPeers)
+}
+
+func (n netAPI) PeerCount() hexutil.Uint64 { return hexutil.Uint64(n.s.currentReadings().ClientPeers) }
+
+func (m minerAPI) SetMaxDASize(maxTxSize, maxBlockSize hexutil.Big) bool {
+	m.s.mu.Lock()
+	defer m.s.mu.Unlock()
+	m.s.maxDASize = [2]hexutil.Big{maxTxSize, maxBlockSize}
+	return true
+}
+
+// builderStatus returns the status of rollup-boost's health check, and records each unhealthy one.
+func (s *sequencer) builderStatus() int {
+	status := s.currentReadings().BuilderStatus
+	if status != http.StatusOK {
+		s.events.record("builder-unhealthy", jsonObject{"status": status})
+	}
+	return status
 }
 
 // serveBuilderHealth implements rollup-boost's health check, which reports through the HTTP status.
 // (op-conductor/client RollupBoostClient)
 func (s *sequencer) serveBuilderHealth(w http.ResponseWriter, _ *http.Request) {
-	if s.hasFault(builderDown) {
-		w.WriteHeader(http.StatusPartialContent)
-	}
+	w.WriteHeader(s.builderStatus())
 }
 
 // serveBuilderHealthAsJSON implements the newer form of that check.
 // (op-conductor/client RollupBoostNextClient)
 func (s *sequencer) serveBuilderHealthAsJSON(w http.ResponseWriter, _ *http.Request) {
-	health := "Healthy"
-	if s.hasFault(builderDown) {
-		health = "PartialContent"
+	names := map[int]string{
+		http.StatusOK:                 "Healthy",
+		http.StatusPartialContent:     "PartialContent",
+		http.StatusServiceUnavailable: "ServiceUnavailable",
 	}
-	_ = json.NewEncoder(w).Encode(jsonObject{"rollup_boost_health": health})
+	_ = json.NewEncoder(w).Encode(jsonObject{"rollup_boost_health": names[s.builderStatus()]})
 }

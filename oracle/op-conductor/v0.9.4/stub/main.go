@@ -1,8 +1,9 @@
-// Command stub simulates the op-node and the execution client of one sequencer on a single port,
-// and records the calls that op-conductor makes. POST / accepts single and batched JSON-RPC
-// requests, and GET /events returns the recorded calls. POST /control accepts the same requests,
-// also while stub_setFault simulates a crash. GET /healthz and GET /healthz.json are the health
-// checks of rollup-boost.
+// Command stub simulates the op-node and the execution client of one sequencer, and records the
+// calls that op-conductor makes. Both programs share one port, unless --client-addr is given.
+//
+// POST / accepts single and batched JSON-RPC requests, and GET /events returns the recorded calls.
+// POST /control accepts the requests of both programs and of the namespace stub, also during a
+// simulated failure. GET /healthz and GET /healthz.json are the health checks of rollup-boost.
 package main
 
 import (
@@ -15,16 +16,16 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
-
-	"github.com/ethereum/go-ethereum/rpc"
 
 	"github.com/ethereum-optimism/optimism/op-service/eth"
 )
 
 func main() {
 	addr := flag.String("addr", "127.0.0.1:8545", "`address` to listen on")
+	clientAddr := flag.String("client-addr", "", "separate `address` for the execution client")
 	file := flag.String("head-file", "",
 		"`file` with the seeded block: an SSZ envelope as op-conductor's log holds it (required)")
 	mode := flag.String("head", "seeded",
@@ -33,7 +34,7 @@ func main() {
 		"`time` after which syncStatus counts a block more")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *addr, *file, *mode, *blockTime)
+	err := run(ctx, *addr, *clientAddr, *file, *mode, *blockTime)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "stub:", err)
@@ -42,7 +43,7 @@ func main() {
 }
 
 // run serves the simulated sequencer on addr until ctx is done.
-func run(ctx context.Context, addr, file, mode string, blockTime time.Duration) error {
+func run(ctx context.Context, addr, clientAddr, file, mode string, blockTime time.Duration) error {
 	seeded, err := readEnvelope(file)
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
@@ -51,7 +52,21 @@ func run(ctx context.Context, addr, file, mode string, blockTime time.Duration) 
 	if err != nil {
 		return err
 	}
-	handler, err := s.handler()
+	programs := []program{opNode, executionClient}
+	if clientAddr != "" {
+		programs = []program{opNode}
+		handler, err := s.handler(executionClient)
+		if err != nil {
+			return err
+		}
+		listener, err := net.Listen("tcp", clientAddr)
+		if err != nil {
+			return err
+		}
+		defer listener.Close()
+		go func() { _ = http.Serve(listener, handler) }()
+	}
+	handler, err := s.handler(programs...)
 	if err != nil {
 		return err
 	}
@@ -88,17 +103,15 @@ func readEnvelope(file string) (*eth.ExecutionPayloadEnvelope, error) {
 	return nil, errs
 }
 
-// handler returns the routes for JSON-RPC, the health checks and the event log.
-func (s *sequencer) handler() (http.Handler, error) {
-	server := rpc.NewServer()
-	apis := map[string]any{
-		"admin": adminAPI{s}, "optimism": optimismAPI{s}, "opp2p": p2pAPI{s}, "eth": ethAPI{s}, "stub": stubAPI{s},
-		"net": netAPI{s}, "miner": minerAPI{},
+// handler returns the routes of a port that serves the given programs.
+func (s *sequencer) handler(programs ...program) (http.Handler, error) {
+	server, err := s.rpcServer(programs...)
+	if err != nil {
+		return nil, err
 	}
-	for namespace, api := range apis {
-		if err := server.RegisterName(namespace, api); err != nil {
-			return nil, err
-		}
+	control, err := s.rpcServer(opNode, executionClient, testControl)
+	if err != nil {
+		return nil, err
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /", func(w http.ResponseWriter, r *http.Request) {
@@ -106,11 +119,13 @@ func (s *sequencer) handler() (http.Handler, error) {
 			// The server closes the connection without a response.
 			panic(http.ErrAbortHandler)
 		}
-		server.ServeHTTP(w, r)
+		s.failures.serve(w, r, server)
 	})
-	mux.Handle("POST /control", server)
-	mux.HandleFunc("GET /healthz", s.serveBuilderHealth)
-	mux.HandleFunc("GET /healthz.json", s.serveBuilderHealthAsJSON)
+	mux.Handle("POST /control", control)
 	mux.HandleFunc("GET /events", s.events.serve)
+	if slices.Contains(programs, executionClient) {
+		mux.HandleFunc("GET /healthz", s.serveBuilderHealth)
+		mux.HandleFunc("GET /healthz.json", s.serveBuilderHealthAsJSON)
+	}
 	return mux, nil
 }

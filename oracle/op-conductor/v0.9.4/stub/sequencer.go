@@ -1,14 +1,15 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"sync"
 	"time"
 
 	"github.com/ethereum/go-ethereum/common"
+	"github.com/ethereum/go-ethereum/common/hexutil"
 
 	"github.com/ethereum-optimism/optimism/op-service/eth"
 )
@@ -49,9 +50,23 @@ type sequencer struct {
 	blockTime time.Duration
 	start     time.Time
 	events    *eventLog
-	// headAge is the number of seconds by which the reported head is behind the clock. It may be
+	failures  failures
+	readings  readings
+	// maxDASize holds the parameters of the last call of miner_setMaxDASize.
+	maxDASize [2]hexutil.Big
+}
+
+// readings are the values that op-conductor's health check compares with its settings.
+type readings struct {
+	// HeadAge is the number of seconds by which the unsafe head is behind the clock. It may be
 	// negative.
-	headAge int64
+	HeadAge int64
+	// SafeHeadLag is the number of seconds by which the safe head is behind the unsafe head.
+	SafeHeadLag uint64
+	Peers       int
+	ClientPeers int
+	// BuilderStatus is the HTTP status of rollup-boost's health check.
+	BuilderStatus int
 }
 
 // newSequencer returns a stopped sequencer. The mode, which is the value of --head, selects its
@@ -62,6 +77,7 @@ func newSequencer(seeded *eth.ExecutionPayloadEnvelope, mode string, blockTime t
 		return nil, err
 	}
 	s := &sequencer{head: head, fault: noFault, blockTime: blockTime, start: time.Now(), events: newEventLog(os.Stdout)}
+	s.readings = readings{Peers: healthyPeerCount, ClientPeers: healthyPeerCount, BuilderStatus: http.StatusOK}
 	switch mode {
 	case "seeded":
 	case "still":
@@ -108,16 +124,32 @@ func (s *sequencer) hasFault(f fault) bool {
 func (s *sequencer) setHeadAge(seconds int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.headAge = seconds
+	s.readings.HeadAge = seconds
 	s.events.record("head-age", jsonObject{"seconds": seconds})
 }
 
-// peerCount returns the number of peers of the program that the fault isolation cuts off.
-func (s *sequencer) peerCount(isolation fault) int {
-	if s.hasFault(isolation) {
-		return 0
+// setReadings implements stub_setReadings.
+func (s *sequencer) setReadings(r readings) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.readings = r
+	s.events.record("readings", jsonObject{"readings": r})
+}
+
+// currentReadings returns the readings, as the current fault changes them.
+func (s *sequencer) currentReadings() readings {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.readings
+	switch s.fault {
+	case isolated:
+		r.Peers = 0
+	case clientIsolated:
+		r.ClientPeers = 0
+	case builderDown:
+		r.BuilderStatus = http.StatusPartialContent
 	}
-	return healthyPeerCount
+	return r
 }
 
 // startSequencer implements admin_startSequencer, which succeeds only for the hash of the head.
@@ -163,48 +195,6 @@ func (s *sequencer) postUnsafePayload(envelope *eth.ExecutionPayloadEnvelope) er
 	s.events.record("admin_postUnsafePayload",
 		jsonObject{"block": posted.ref, "head": s.head.ref, "result": describeResult(err)})
 	return err
-}
-
-// syncStatus implements optimism_syncStatus. Unless the chain is halted, the reported number and
-// time advance although the head does not. op-conductor considers a sequencer unhealthy if the time
-// is old, and up to v1.9 also if the number does not grow.
-func (s *sequencer) syncStatus() eth.SyncStatus {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	l2 := eth.L2BlockRef{
-		Hash:       s.head.ref.Hash,
-		Number:     s.head.ref.Number,
-		ParentHash: s.head.ref.ParentHash,
-		Time:       s.head.ref.Time,
-	}
-	if !s.isHalted {
-		l2.Number += uint64(time.Since(s.start) / s.blockTime)
-		l2.Time = uint64(max(time.Now().Unix()-s.headAge, 0))
-	}
-	l1 := eth.L1BlockRef{Hash: common.Hash{1}, Number: 1, Time: l2.Time}
-	l2.L1Origin = l1.ID()
-	return eth.SyncStatus{
-		CurrentL1: l1, CurrentL1Finalized: l1, HeadL1: l1, SafeL1: l1, FinalizedL1: l1,
-		UnsafeL2: l2, SafeL2: l2, FinalizedL2: l2, PendingSafeL2: l2, CrossUnsafeL2: l2, LocalSafeL2: l2,
-	}
-}
-
-// latestBlock returns the header of the head, for any requested block. op-conductor v1.9 trusts the
-// hash field, and v1.19 computes the hash from the header.
-func (s *sequencer) latestBlock() (jsonObject, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.events.record("eth_getBlockByNumber", jsonObject{"head": s.head.ref})
-	encoded, err := s.head.header.MarshalJSON()
-	if err != nil {
-		return nil, err
-	}
-	var response jsonObject
-	if err := json.Unmarshal(encoded, &response); err != nil {
-		return nil, err
-	}
-	response["hash"] = s.head.ref.Hash
-	return response, nil
 }
 
 // describeResult returns the text of err, or "ok" if err is nil.

@@ -2,6 +2,8 @@ package main
 
 import (
 	"errors"
+	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -77,6 +79,51 @@ func TestBlockNumberGrowsUnlessChainIsHalted(t *testing.T) {
 		if found := s.syncStatus().UnsafeL2.Number; (found > s.head.ref.Number) != grows {
 			t.Errorf("%s: expected growing %v, found number %d over head %d", mode, grows, found,
 				s.head.ref.Number)
+		}
+	}
+}
+
+// post sends a JSON-RPC request to a port that serves one program, and returns the response.
+func post(t *testing.T, s *sequencer, p program, method, params string) string {
+	t.Helper()
+	handler, err := s.handler(p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	body := `{"jsonrpc":"2.0","id":1,"method":"` + method + `","params":` + params + `}`
+	request := httptest.NewRequest("POST", "/", strings.NewReader(body))
+	request.Header.Set("Content-Type", "application/json")
+	recorder := httptest.NewRecorder()
+	handler.ServeHTTP(recorder, request)
+	return recorder.Body.String()
+}
+
+func TestBlockDependsOnBothParametersAndOnlyTheClientServesIt(t *testing.T) {
+	s := startStub(t, "seeded")
+	responses := map[string]bool{}
+	for _, params := range []string{`["latest",false]`, `["safe",false]`, `["0x63",false]`, `["0x63",true]`} {
+		response := post(t, s, executionClient, "eth_getBlockByNumber", params)
+		if responses[response] || !strings.Contains(response, `"hash"`) {
+			t.Errorf("%s: expected a block of its own, found %s", params, response)
+		}
+		responses[response] = true
+	}
+	if response := post(t, s, opNode, "eth_getBlockByNumber", `["latest",false]`); !strings.Contains(response, "-32601") {
+		t.Errorf("expected op-node to lack the method, found %s", response)
+	}
+}
+
+func TestFailedCallTakesEffectOnlyIfRequested(t *testing.T) {
+	for _, hasEffect := range []bool{false, true} {
+		s := startStub(t, "seeded")
+		s.failures.set("admin_startSequencer", failure{Count: 1, HasEffect: hasEffect})
+		params := `["` + s.head.ref.Hash.Hex() + `"]`
+		response := post(t, s, opNode, "admin_startSequencer", params)
+		if !strings.Contains(response, "simulated failure") || s.isActive() != hasEffect {
+			t.Errorf("effect %v: found %s and active %v", hasEffect, response, s.isActive())
+		}
+		if response := post(t, s, opNode, "admin_startSequencer", params); strings.Contains(response, "simulated") {
+			t.Errorf("expected only one failure, found %s", response)
 		}
 	}
 }
