@@ -16,7 +16,8 @@ use super::network::Network;
 use super::node_spec::{NodeCommand, NodeSpec};
 use super::raft_containers::{Campaign, Cluster};
 use super::reported_member::Member;
-use super::sequencer_containers::{ChainHead, OpNodeCall, Sequencer, SequencerUrls, StubFault};
+use super::sequencer_containers::{ChainHead, OpNodeCall, Sequencer, SequencerUrls};
+use super::stub_control::{CallFailure, StubFault};
 use super::timeline::{TimelineEvent, TimelineEventKind, remove_redundant_stops};
 use super::{Error, wait_for};
 use crate::payload::Envelope;
@@ -477,6 +478,12 @@ impl ConductorCluster {
     /// Makes every stub report a head of this age, as in [`Sequencer::set_head_age`].
     pub(super) async fn set_head_age(&self, seconds: i64) -> Result<(), Error> {
         try_join_all(self.stubs().map(|stub| stub.set_head_age(seconds))).await?;
+        Ok(())
+    }
+
+    /// Makes every stub fail the calls of `method` in this way.
+    pub(super) async fn fail_calls(&self, method: &str, failure: CallFailure) -> Result<(), Error> {
+        try_join_all(self.stubs().map(|stub| stub.fail_calls(method, failure))).await?;
         Ok(())
     }
 

@@ -14,7 +14,7 @@ use super::node_spec::{NodeSpec, STORAGE_DIR};
 use super::sequencer_containers::SequencerUrls;
 use super::settings::{Phase, ReleaseSettings};
 use super::target::Target;
-use super::{Cause, Error, RPC_PORT, START_TIMEOUT, owned_arguments, poll_until};
+use super::{Cause, Error, START_TIMEOUT, owned_arguments, poll_until};
 use crate::payload::{Feature, Release};
 
 /// The path of the rollup configuration in the container, without the leading slash.
@@ -140,11 +140,23 @@ impl ConductorImage {
             .collect()
     }
 
-    /// Returns whether the release table says that this release never had `feature`. An unknown
-    /// release counts as the newest.
+    /// Returns whether the release table says that this release never had `feature`.
     pub(super) fn lacks(&self, feature: Feature) -> bool {
         self.release
-            .is_some_and(|release| release.lacks.contains(&feature))
+            .is_some_and(|release| release.newest_feature < feature)
+    }
+
+    /// Returns whether the release table says that this release has `feature`.
+    pub(super) fn is_known_to_have(&self, feature: Feature) -> bool {
+        self.release.is_some() && !self.lacks(feature)
+    }
+
+    /// Returns the port on which the release serves its metrics to other containers, if it does.
+    pub(super) fn metrics_port(&self) -> Option<u16> {
+        if !self.supports("--metrics.enabled") {
+            return None;
+        }
+        self.settings.metrics_port()
     }
 
     /// Returns the same program, to be started for `phase`.
@@ -170,8 +182,7 @@ impl ConductorImage {
             return node.raft_only_arguments();
         }
         let mut gate_arguments = self.base_arguments(node, urls);
-        let has_stub = urls.op_node == urls.execution_client;
-        let phase = if has_stub {
+        let phase = if urls.is_stub {
             self.phase
         } else {
             Phase::RealStack
@@ -204,7 +215,7 @@ impl ConductorImage {
             format!("--node.rpc={}", urls.op_node),
             format!("--execution.rpc={}", urls.execution_client),
             "--rpc.addr=0.0.0.0".to_owned(),
-            format!("--rpc.port={RPC_PORT}"),
+            format!("--rpc.port={}", self.image.rpc_port),
             format!("--rollup.config=/{ROLLUP_CONFIG_PATH}"),
             format!(
                 "--rollup-boost.next-healthcheck-url={}/healthz.json",

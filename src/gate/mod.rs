@@ -44,6 +44,7 @@ mod sequencing_periods;
 mod settings;
 mod stack;
 mod state_copy;
+mod stub_control;
 mod target;
 mod timeline;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::container::Container;
-use super::{Cause, Error, RPC_PORT, START_TIMEOUT, wait_for};
+use super::{Cause, Error, START_TIMEOUT, wait_for};
 use crate::rpc::{encode_request, send_to_container};
 
 /// Timeout for a request that needs no agreement between servers.
@@ -15,7 +15,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 impl Container {
     /// Returns the URL at which other containers on the network reach this one.
     pub(super) fn url(&self) -> String {
-        format!("http://{}:{RPC_PORT}", self.host)
+        format!("http://{}:{}", self.host, self.rpc_port)
     }
 
     /// Sends an HTTP request, and returns the JSON in the response. Errors name the container
@@ -40,6 +40,28 @@ impl Container {
         body: &str,
         timeout: Duration,
     ) -> Result<Value, Error> {
+        let text = self.request_text(node, method, path, body, timeout).await?;
+        serde_json::from_str(&text).map_err(|_| {
+            Error::unexpected_response(node, &format!("{method} {path}"), "JSON", &text)
+        })
+    }
+
+    /// Requests `path` as the HTTP probe of a deployment does, which reads only the status.
+    pub(super) async fn probe(&self, node: &str, path: &str) -> Result<(), Error> {
+        self.request_text(node, "GET", path, "", REQUEST_TIMEOUT)
+            .await?;
+        Ok(())
+    }
+
+    /// Sends an HTTP request, and returns the body of a successful response.
+    async fn request_text(
+        &self,
+        node: &str,
+        method: &str,
+        path: &str,
+        body: &str,
+        timeout: Duration,
+    ) -> Result<String, Error> {
         let request = HttpRequest {
             method: method.to_owned(),
             url: format!("http://{}{path}", self.published_address().await?),
@@ -145,17 +167,15 @@ struct HttpRequest {
 }
 
 impl HttpRequest {
-    /// Sends the request, and parses the body of a successful response as JSON.
-    fn send(&self) -> Result<Value, Cause> {
+    /// Sends the request, and returns the body of a successful response.
+    fn send(&self) -> Result<String, Cause> {
         let response = send_to_container(&self.method, &self.url, &self.body, self.timeout)?;
-        if !response.is_success {
+        if !response.status.is_success() {
+            let message = format!("HTTP status {} {}", response.status.as_u16(), response.body);
             return Err(Cause::Refused {
-                message: response.body.trim().to_owned(),
+                message: message.trim().to_owned(),
             });
         }
-        serde_json::from_str(&response.body).map_err(|_| Cause::Unexpected {
-            expected: "JSON",
-            found: response.body,
-        })
+        Ok(response.body)
     }
 }

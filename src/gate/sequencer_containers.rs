@@ -1,7 +1,7 @@
 //! The sequencer that an op-conductor controls: an op-node and an execution client, or a stub that
 //! acts as both.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::json;
 
 use super::container::{Container, LogLine};
@@ -10,10 +10,13 @@ use super::network::Network;
 use super::timeline::TimelineEventKind;
 use super::{Error, RPC_PORT, START_TIMEOUT, owned_arguments, wait_for};
 
-const START_SEQUENCER: &str = "admin_startSequencer";
-const STOP_SEQUENCER: &str = "admin_stopSequencer";
-/// The event that a stub prints for [`StubFault::Crashed`], which stops its sequencer.
+pub(super) const START_SEQUENCER: &str = "admin_startSequencer";
+pub(super) const STOP_SEQUENCER: &str = "admin_stopSequencer";
+/// The event that a stub prints for a simulated crash, which stops its sequencer.
 const STUB_CRASH: &str = "fault:crashed";
+/// The port of a stub's execution client. It differs from op-node's, so that a release cannot
+/// confuse the two programs unnoticed.
+const STUB_CLIENT_PORT: u16 = 8551;
 /// The length of a block hash in hexadecimal, with its `0x` prefix.
 const HEX_HASH_LEN: usize = 66;
 
@@ -37,21 +40,6 @@ impl ChainHead {
             ChainHead::Child => "child",
         }
     }
-}
-
-/// A failure that the stub can simulate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum StubFault {
-    None,
-    /// The sequencer stops, and no request gets a response.
-    Crashed,
-    /// op-node has no peers.
-    Isolated,
-    /// The execution client has no peers.
-    ClientIsolated,
-    /// rollup-boost has lost its builder, and only its fallback builds blocks.
-    BuilderDown,
 }
 
 /// An RPC call that op-conductor made to its op-node.
@@ -111,11 +99,12 @@ fn parse_head_hash(line: &str) -> Option<&str> {
     value.trim_start_matches('"').get(..HEX_HASH_LEN)
 }
 
-/// The URLs at which an op-conductor reaches its sequencer. For a stub, both are the same.
+/// The URLs at which an op-conductor reaches its sequencer.
 #[derive(Debug, Default)]
 pub(super) struct SequencerUrls {
     pub op_node: String,
     pub execution_client: String,
+    pub is_stub: bool,
 }
 
 /// The op-node and the execution client of one op-conductor.
@@ -142,6 +131,7 @@ impl Sequencer {
     ) -> Result<Sequencer, Error> {
         let arguments = owned_arguments(&[
             &format!("--addr=0.0.0.0:{RPC_PORT}"),
+            &format!("--client-addr=0.0.0.0:{STUB_CLIENT_PORT}"),
             // Some releases count the blocks, and expect as many as the chain's rollup
             // configuration implies.
             "--block-time=1s",
@@ -172,10 +162,14 @@ impl Sequencer {
     }
 
     pub(super) fn urls(&self) -> SequencerUrls {
-        let execution_client = self.execution_client.as_ref().unwrap_or(&self.op_node);
+        let execution_client = match &self.execution_client {
+            Some(client) => client.url(),
+            None => format!("http://{}:{STUB_CLIENT_PORT}", self.op_node.host),
+        };
         SequencerUrls {
             op_node: self.op_node.url(),
-            execution_client: execution_client.url(),
+            execution_client,
+            is_stub: self.is_stub(),
         }
     }
 
@@ -199,44 +193,6 @@ impl Sequencer {
             Err(_) if !self.op_node.is_running().await? => Ok(false),
             Err(error) => Err(error),
         }
-    }
-
-    /// Stops a stub's active sequencer, as an operator would.
-    pub(super) async fn stop_stub_sequencer(&self) -> Result<(), Error> {
-        self.op_node.control(STOP_SEQUENCER, &json!([])).await?;
-        Ok(())
-    }
-
-    /// Makes a stub simulate `fault` instead of its current one.
-    pub(super) async fn set_fault(&self, fault: StubFault) -> Result<(), Error> {
-        self.op_node
-            .control("stub_setFault", &json!([fault]))
-            .await?;
-        Ok(())
-    }
-
-    /// Makes a stub report a head that is this many seconds behind the clock, or ahead of it if the
-    /// number is negative.
-    pub(super) async fn set_head_age(&self, seconds: i64) -> Result<(), Error> {
-        self.op_node
-            .control("stub_setHeadAge", &json!([seconds]))
-            .await?;
-        Ok(())
-    }
-
-    /// Returns the number of a stub's head.
-    pub(super) async fn stub_head_number(&self) -> Result<u64, Error> {
-        let method = "eth_getBlockByNumber";
-        let block = self
-            .op_node
-            .control(method, &json!(["latest", false]))
-            .await?;
-        block["number"]
-            .as_str()
-            .and_then(|number| u64::from_str_radix(number.strip_prefix("0x")?, 16).ok())
-            .ok_or_else(|| {
-                Error::unexpected_response(&self.op_node.host, method, "a block", &block)
-            })
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use ureq::http::Request;
+use ureq::http::{Request, StatusCode};
 
 use super::trace::trace_request;
 use super::transport::{base_config, new_agent};
@@ -14,10 +14,14 @@ use super::url::redact_uri;
 /// Redirects are followed here, because requests to a container carry no secrets.
 const MAX_REDIRECTS: u32 = 10;
 
+/// The name under which every container is addressed. Real clients use a name too, and go-ethereum's
+/// server can reject names while it accepts every IP address. (go-ethereum node/rpcstack.go
+/// `virtualHostHandler`)
+const HOST_NAME: &str = "server.gate.test";
+
 /// The response of a container.
 pub(crate) struct ContainerResponse {
-    /// Whether the HTTP status is between 200 and 299.
-    pub(crate) is_success: bool,
+    pub(crate) status: StatusCode,
     pub(crate) body: String,
 }
 
@@ -31,6 +35,7 @@ pub(crate) fn send_to_container(
     let request = Request::builder()
         .method(http_method)
         .uri(url)
+        .header("Host", HOST_NAME)
         .header("Content-Type", "application/json")
         .body(body)?;
     let config = base_config(timeout)
@@ -42,12 +47,12 @@ pub(crate) fn send_to_container(
     let start = Instant::now();
     let result = agent.run(request).and_then(|mut response| {
         Ok(ContainerResponse {
-            is_success: response.status().is_success(),
+            status: response.status(),
             body: response.body_mut().read_to_string()?,
         })
     });
     let response = match &result {
-        Ok(response) if response.is_success => Ok(response.body.as_bytes()),
+        Ok(response) if response.status.is_success() => Ok(response.body.as_bytes()),
         Ok(_) => Err("HTTP error status".to_owned()),
         Err(error) => Err(error.to_string()),
     };

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use super::block::BlockSize;
 use super::refusal::{NOT_LEADER_ERROR, refusal_message};
 use super::{CheckContext, CheckError, CheckResult, MAX_ATTEMPTS, SETTLE_TIME, fail, repeat, skip};
-use crate::gate::sequencer_containers::StubFault;
+use crate::gate::stub_control::StubFault;
 use crate::gate::timeline::TimelineEventKind;
 use crate::payload::Feature;
 use crate::report::with_sources;

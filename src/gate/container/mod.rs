@@ -23,7 +23,7 @@ use testcontainers::bollard::query_parameters::{
 
 pub(super) use self::logs::{LogLine, OutputStream, format_log_section};
 use self::logs::{append_frame, parse_log_lines};
-use self::spec::rpc_port_key;
+use self::spec::port_key;
 pub(super) use self::spec::{ContainerSpec, DataDir, Storage};
 use super::Error;
 use super::archive::{FileOwner, InMemoryFiles, unpack};
@@ -43,6 +43,8 @@ pub(super) struct Container {
     /// The host name at which other containers reach this one.
     pub host: String,
     pub image_name: String,
+    /// The port, inside the container, on which its program serves requests.
+    pub rpc_port: u16,
     /// The owner of the files that the container received.
     pub owner: FileOwner,
     /// The number of lines that the container printed before its last start.
@@ -67,6 +69,7 @@ impl Container {
             name,
             host: spec.host.unwrap_or_default().to_owned(),
             image_name: spec.image.name.clone(),
+            rpc_port: spec.image.rpc_port,
             owner,
             earlier_line_count: AtomicUsize::new(0),
             logs_raft_states: AtomicBool::new(false),
@@ -190,7 +193,10 @@ impl Container {
     /// Returns the `host:port` at which this process reaches the container's RPC port.
     pub(super) async fn published_address(&self) -> Result<String, Error> {
         let mut ports = self.network_settings().await?.ports.unwrap_or_default();
-        let bindings = ports.remove(&rpc_port_key()).flatten().unwrap_or_default();
+        let bindings = ports
+            .remove(&port_key(self.rpc_port))
+            .flatten()
+            .unwrap_or_default();
         let Some(port) = bindings.into_iter().find_map(|binding| binding.host_port) else {
             return Err(Error::exited(&self.name));
         };

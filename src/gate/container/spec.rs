@@ -12,7 +12,7 @@ use crate::durable::IoError;
 use crate::gate::archive::InMemoryFiles;
 use crate::gate::docker_endpoint::{LOOPBACK, daemon_host};
 use crate::gate::image::Image;
-use crate::gate::{Error, LABEL, RPC_PORT};
+use crate::gate::{Error, LABEL};
 
 /// The host name of a boot node, which op-conductor never contacts. v0.3.0 still resolves it at every
 /// start, and panics if that fails. (op-node/p2p/config.go `DefaultBootnodes`)
@@ -93,9 +93,9 @@ impl ContainerSpec<'_> {
         host_config.extra_hosts = Some(vec![format!("{BOOT_NODE_HOST}:{LOOPBACK}")]);
         if let Some(host) = self.host {
             host_config.network_mode = Some(network_name.to_owned());
-            publish_rpc_port(&mut host_config);
+            publish_port(&mut host_config, self.image.rpc_port);
             disable_external_dns(&mut host_config);
-            request.exposed_ports = Some(vec![rpc_port_key()]);
+            request.exposed_ports = Some(vec![port_key(self.image.rpc_port)]);
             request.networking_config = Some(network_alias_config(network_name, host));
         }
         request.host_config = Some(host_config);
@@ -120,9 +120,9 @@ impl ContainerSpec<'_> {
     }
 }
 
-/// Publishes the RPC port on a free port of the daemon's host. Only a remote daemon publishes it
+/// Publishes `port` on a free port of the daemon's host. Only a remote daemon publishes it
 /// beyond the loopback interface.
-fn publish_rpc_port(host_config: &mut HostConfig) {
+fn publish_port(host_config: &mut HostConfig, port: u16) {
     let host_ip = if daemon_host() == LOOPBACK {
         LOOPBACK
     } else {
@@ -132,7 +132,7 @@ fn publish_rpc_port(host_config: &mut HostConfig) {
         host_ip: Some(host_ip.to_owned()),
         host_port: None,
     };
-    host_config.port_bindings = Some(HashMap::from([(rpc_port_key(), Some(vec![binding]))]));
+    host_config.port_bindings = Some(HashMap::from([(port_key(port), Some(vec![binding]))]));
 }
 
 /// Makes the lookup of any name outside of the container network fail quickly.
@@ -162,7 +162,7 @@ fn network_alias_config(network_name: &str, host: &str) -> NetworkingConfig {
     }
 }
 
-/// Returns the RPC port in the form that Docker uses as a key in port maps.
-pub(super) fn rpc_port_key() -> String {
-    format!("{RPC_PORT}/tcp")
+/// Returns a port in the form that Docker uses as a key in port maps.
+pub(super) fn port_key(port: u16) -> String {
+    format!("{port}/tcp")
 }

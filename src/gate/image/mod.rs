@@ -15,7 +15,7 @@ use self::recipe::Recipe;
 pub(super) use self::user::User;
 use super::docker::{check_docker, connect, is_not_found};
 use super::target::Target;
-use super::{Cause, Error, OnProgress};
+use super::{Cause, Error, OnProgress, RPC_PORT};
 
 /// An image that is present on the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +36,8 @@ pub struct Image {
     pub(super) is_read_only: bool,
     /// The environment variables that the containers get in addition, each as `NAME=value`.
     pub(super) variables: Vec<String>,
+    /// The port that the containers publish, on which their program serves requests.
+    pub(super) rpc_port: u16,
 }
 
 /// The settings with which a deployment runs its containers.
@@ -208,5 +210,6 @@ async fn inspect(docker: &Docker, name: &str) -> Result<Image, Error> {
         user: User(config.user.unwrap_or_default()),
         is_read_only: false,
         variables: Vec::new(),
+        rpc_port: RPC_PORT,
     })
 }

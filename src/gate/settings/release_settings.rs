@@ -4,16 +4,26 @@ use std::collections::BTreeMap;
 
 const BOOTSTRAP: &str = "raft.bootstrap";
 const UNSAFE_INTERVAL: &str = "healthcheck.unsafe-interval";
+const METRICS_ADDRESS: &str = "metrics.addr";
+const METRICS_ENABLED: &str = "metrics.enabled";
+const METRICS_PORT: &str = "metrics.port";
+
+/// The port of the metrics. It differs from op-conductor's default, so that the flag is tested. A
+/// state whose Raft port is the same needs another port in the settings.
+const DEFAULT_METRICS_PORT: &str = "17311";
 
 /// A flag's name without dashes, and its value.
 type FlagValue = (&'static str, &'static str);
 
-/// The values of op-conductor's required flags if the user sets none.
-pub(super) const DEFAULTS: [FlagValue; 4] = [
+/// The values of op-conductor's required flags and of its metrics, if the user sets none.
+pub(super) const DEFAULTS: [FlagValue; 7] = [
     (BOOTSTRAP, "false"),
     ("healthcheck.interval", "1"),
     (UNSAFE_INTERVAL, "10"),
     ("healthcheck.min-peer-count", "1"),
+    (METRICS_ADDRESS, "0.0.0.0"),
+    (METRICS_ENABLED, "true"),
+    (METRICS_PORT, DEFAULT_METRICS_PORT),
 ];
 
 /// The values without which a check would be too slow or impossible.
@@ -94,6 +104,22 @@ impl ReleaseSettings {
         self.is_enabled("paused")
     }
 
+    /// Returns the port of the metrics, unless the user's settings disable them, or may put them out
+    /// of the reach of other containers.
+    pub(in crate::gate) fn metrics_port(&self) -> Option<u16> {
+        if self.boolean(METRICS_ENABLED) == Some(false) || self.values.contains_key(METRICS_ADDRESS)
+        {
+            return None;
+        }
+        let port = self
+            .values
+            .get(METRICS_PORT)
+            .map_or(DEFAULT_METRICS_PORT, String::as_str);
+        u16::try_from(parse_number(port)?)
+            .ok()
+            .filter(|port| *port != 0)
+    }
+
     /// Returns an age in seconds at which the stub's head is clearly too old to be healthy.
     pub(in crate::gate) fn unhealthy_head_age(&self) -> i64 {
         const DEFAULT_AGE: i64 = 30;
@@ -152,6 +178,9 @@ mod tests {
             ("healthcheck.interval", "60"),
             (UNSAFE_INTERVAL, "600"),
             (BOOTSTRAP, "true"),
+            (METRICS_ADDRESS, "::1"),
+            (METRICS_ENABLED, "true"),
+            (METRICS_PORT, "7300"),
         ];
         let settings = ReleaseSettings {
             values: values
@@ -175,5 +204,22 @@ mod tests {
             ["--healthcheck.interval=1"]
         );
         assert!(settings.unhealthy_head_age() > 600);
+    }
+
+    #[test]
+    fn metrics_are_read_unless_the_settings_prevent_it() {
+        for (flag, value, port) in [
+            (METRICS_ENABLED, "true", Some(17311)),
+            (METRICS_PORT, "7300", Some(7300)),
+            (METRICS_PORT, "0", None),
+            (METRICS_ENABLED, "false", None),
+            (METRICS_ADDRESS, "127.0.0.1", None),
+        ] {
+            let settings = ReleaseSettings {
+                values: [(flag.to_owned(), value.to_owned())].into(),
+                ..ReleaseSettings::default()
+            };
+            assert_eq!(settings.metrics_port(), port, "{flag}={value}");
+        }
     }
 }

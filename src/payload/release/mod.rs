@@ -52,17 +52,33 @@ pub struct Release {
     pub tried: TestStatus,
     /// Known bugs that affect the state of a cluster.
     pub faults: &'static [&'static str],
-    /// The features of later releases that this one never had.
-    pub(crate) lacks: &'static [Feature],
+    /// The last feature that this release has gained. It also has all earlier ones.
+    pub(crate) newest_feature: Feature,
 }
 
-/// A feature that op-conductor gained after its first release.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A feature of op-conductor. The variants are in the order in which upstream added them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Feature {
+    /// Everything that the first release had.
+    Original,
+    /// A port serves Prometheus metrics.
+    Metrics,
+    /// The leader refuses to add a server whose Raft port is closed.
+    PortCheck,
+    /// `conductor_stop` exists.
+    Stop,
+    /// An override of the leader can be queried and removed.
+    LeaderOverride,
     /// The proxy forwards `miner_setMaxDASize`. (optimism #12869)
     MinerProxy,
+    /// The proxy returns the errors of `miner_setMaxDASize`.
+    MinerErrors,
     /// A server that is elected while its builder is down hands over. (optimism #17158)
     BuilderHandover,
+    /// `conductor_demoteVoter` exists.
+    Demotion,
+    /// A leader that removes itself keeps running Raft, so that it can be added again.
+    LeaderRemoval,
 }
 
 /// Describes whether a release was tested, or from which other release its behavior is inferred.

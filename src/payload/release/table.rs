@@ -11,7 +11,8 @@ const EMPTY_SNAPSHOT_FAULT: &str = "crashes at the first snapshot if no block ha
 const V3_ONLY_FAULT: &str = "supports only Ecotone payloads (V3), so it does not sequence on an \
                              Isthmus unsafe head (V4) and does not log the reason";
 
-/// The first tag. Each of the following constants is a change that lasts until the next one.
+/// The first tag. Each of the following constants is a change that lasts until the next one. A
+/// feature counts from the first constant of which every tag and alias has it.
 const FIRST: Release = Release {
     name: "v0.0.0-rc.1",
     date: "2024-05",
@@ -21,19 +22,21 @@ const FIRST: Release = Release {
     reads: V3,
     tried: inspected("v0.1.0-rc.1"),
     faults: &[V3_ONLY_FAULT, EMPTY_SNAPSHOT_FAULT],
-    lacks: &[Feature::MinerProxy, Feature::BuilderHandover],
+    newest_feature: Feature::Original,
 };
 const PRE_VOTE: Release = Release {
     raft: "1.7.0",
+    newest_feature: Feature::Metrics,
     ..FIRST
 };
 const BBOLT: Release = Release {
     raft: "1.7.1",
     store: "bbolt 1.3.5",
+    newest_feature: Feature::Stop,
     ..PRE_VOTE
 };
 const MINER_PROXY: Release = Release {
-    lacks: &[Feature::BuilderHandover],
+    newest_feature: Feature::MinerProxy,
     ..BBOLT
 };
 const ISTHMUS: Release = Release {
@@ -46,13 +49,22 @@ const RAFT_1_7_3: Release = Release {
     raft: "1.7.3",
     ..ISTHMUS
 };
-const BUILDER_HANDOVER: Release = Release {
-    lacks: &[],
+const MINER_ERRORS: Release = Release {
+    newest_feature: Feature::MinerErrors,
     ..RAFT_1_7_3
+};
+const BUILDER_HANDOVER: Release = Release {
+    newest_feature: Feature::BuilderHandover,
+    ..MINER_ERRORS
+};
+const DEMOTION: Release = Release {
+    newest_feature: Feature::Demotion,
+    ..BUILDER_HANDOVER
 };
 const BBOLT_1_3_6: Release = Release {
     store: "bbolt 1.3.6",
-    ..BUILDER_HANDOVER
+    newest_feature: Feature::LeaderRemoval,
+    ..DEMOTION
 };
 
 /// The known releases, oldest first. None of them reads a block from before Ecotone, which has no
@@ -96,11 +108,11 @@ pub(super) const KNOWN_RELEASES: &[Release] = &[
     RAFT_1_7_3.tag("v0.5.0", "2025-04", inspected("v1.12.2")),
     RAFT_1_7_3.tag("v0.5.1-rc.1", "2025-05", inspected("v1.12.2")),
     RAFT_1_7_3.tag("v0.5.1-rc.2", "2025-05", inspected("v1.12.2")),
-    RAFT_1_7_3.tag("v0.5.1-rc.3", "2025-05", inspected("v1.12.2")),
-    RAFT_1_7_3.tag("v0.5.1", "2025-05", tested_once("v1.12.2")),
-    RAFT_1_7_3.tag("v0.6.0-rc.1", "2025-05", inspected("v0.7.3")),
-    RAFT_1_7_3.tag("v0.7.0", "2025-06", inspected("v0.7.3")),
-    RAFT_1_7_3.tag("v0.7.1", "2025-06", tested_once("v0.7.3")),
+    MINER_ERRORS.tag("v0.5.1-rc.3", "2025-05", inspected("v1.12.2")),
+    MINER_ERRORS.tag("v0.5.1", "2025-05", tested_once("v1.12.2")),
+    MINER_ERRORS.tag("v0.6.0-rc.1", "2025-05", inspected("v0.7.3")),
+    MINER_ERRORS.tag("v0.7.0", "2025-06", inspected("v0.7.3")),
+    MINER_ERRORS.tag("v0.7.1", "2025-06", tested_once("v0.7.3")),
     BUILDER_HANDOVER.tag("v0.7.2", "2025-08", inspected("v0.7.3")),
     BUILDER_HANDOVER
         .tag("v0.7.3", "2025-09", built("v1.13.7", None))
@@ -111,8 +123,8 @@ pub(super) const KNOWN_RELEASES: &[Release] = &[
         .with_aliases(&["v1.14.3"]),
     BUILDER_HANDOVER.tag("v0.9.1", "2025-12", inspected("v0.9.3")),
     BUILDER_HANDOVER.tag("v0.9.2", "2026-01", tested_once("v0.9.3")),
-    BUILDER_HANDOVER.tag("v0.9.3-rc.1", "2026-03", inspected("v0.9.3")),
-    BUILDER_HANDOVER
+    DEMOTION.tag("v0.9.3-rc.1", "2026-03", inspected("v0.9.3")),
+    DEMOTION
         .tag(
             "v0.9.3",
             "2026-03",
