@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 /// The names of the checks that `--checks` can leave out.
-pub(super) const OPTIONAL_CHECKS: [&str; 21] = [
+pub(super) const OPTIONAL_CHECKS: [&str; 22] = [
     "follower",
     "proxy",
     "large-block",
@@ -20,6 +20,7 @@ pub(super) const OPTIONAL_CHECKS: [&str; 21] = [
     "own-snapshot",
     "catch-up",
     "membership",
+    "standalone",
     "vote",
     "mixed-lead",
     "mixed-vote",

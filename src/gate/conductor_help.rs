@@ -73,18 +73,18 @@ fn parse_default(line: &str) -> Option<String> {
 /// The differences between the flags of the old and the new release of an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub(crate) struct FlagChanges {
-    added: Vec<String>,
-    removed: Vec<String>,
-    changed_defaults: Vec<ChangedDefault>,
+    pub(super) added: Vec<String>,
+    pub(super) removed: Vec<String>,
+    pub(super) changed_defaults: Vec<ChangedDefault>,
     removed_variables: Vec<String>,
 }
 
 /// A flag that both releases have, but with different defaults.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-struct ChangedDefault {
-    flag: String,
-    from: Option<String>,
-    to: Option<String>,
+pub(super) struct ChangedDefault {
+    pub flag: String,
+    pub from: Option<String>,
+    pub to: Option<String>,
 }
 
 impl FlagChanges {
@@ -125,26 +125,6 @@ impl FlagChanges {
         }
     }
 
-    /// Returns one note for each kind of change that can affect an existing deployment.
-    pub(super) fn breaking_notes(&self) -> Vec<String> {
-        let changed_defaults: Vec<String> = self
-            .changed_defaults
-            .iter()
-            .map(ChangedDefault::describe)
-            .collect();
-        let mut notes = Vec::new();
-        for (label, flags) in [
-            ("flags removed", &self.removed),
-            ("variables renamed or removed", &self.removed_variables),
-            ("defaults changed", &changed_defaults),
-        ] {
-            if !flags.is_empty() {
-                notes.push(format!("{label}: {}", flags.join(", ")));
-            }
-        }
-        notes
-    }
-
     /// Returns a note on the added flags, or a note that nothing has changed.
     pub(super) fn routine_note(&self) -> Option<String> {
         if *self == FlagChanges::default() {
@@ -154,17 +134,6 @@ impl FlagChanges {
         } else {
             Some(format!("flags added: {}", self.added.join(", ")))
         }
-    }
-}
-
-impl ChangedDefault {
-    fn describe(&self) -> String {
-        format!(
-            "{} from {} to {}",
-            self.flag,
-            self.from.as_deref().unwrap_or("none"),
-            self.to.as_deref().unwrap_or("none")
-        )
     }
 }
 
@@ -198,12 +167,13 @@ mod tests {
     fn changes_are_found_across_both_help_templates() {
         let changes = FlagChanges::between(&parse(OLD_HELP), &parse(NEW_HELP));
         assert_eq!(changes.routine_note().unwrap(), "flags added: --new");
+        assert_eq!(changes.removed, ["--gone"]);
         assert_eq!(
-            changes.breaking_notes(),
-            [
-                "flags removed: --gone",
-                "defaults changed: --port from 1 to 2, --url from none to \"x\"",
-            ]
+            serde_json::json!(changes.changed_defaults),
+            serde_json::json!([
+                {"flag": "--port", "from": "1", "to": "2"},
+                {"flag": "--url", "from": null, "to": "\"x\""},
+            ])
         );
     }
 
@@ -218,8 +188,8 @@ mod tests {
         assert_eq!(
             FlagChanges::default()
                 .with_variables(&variables(OLD_HELP), &new)
-                .breaking_notes(),
-            ["variables renamed or removed: NAME"]
+                .removed_variables,
+            ["NAME"]
         );
     }
 

@@ -13,6 +13,7 @@ use super::checks::{CheckKind, Direction, UntestedCheck};
 use super::conductor_help::FlagChanges;
 use super::host_backups::BackupUse;
 use super::image::Image;
+use super::interface::Change;
 use super::sample_block::SampleBlock;
 use super::settings::IgnoredSetting;
 use super::state_copy::{StateCopy, describe_finding};
@@ -219,6 +220,12 @@ pub struct TargetReport {
     /// The differences between the flags of both releases, if the job upgrades op-conductor.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) flag_changes: Option<FlagChanges>,
+    /// The changes of the interface. Those that are warnings are also in `warnings`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) changes: Vec<Change>,
+    /// The parts of op-conductor's interface that the tested release lacks, and need not have.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) absent_capabilities: BTreeSet<&'static str>,
     /// The flags that a release accepts although its help does not list them.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) hidden_flags: BTreeSet<String>,
@@ -292,6 +299,8 @@ impl TargetReport {
             not_tested: Vec::new(),
             warnings: Vec::new(),
             flag_changes: None,
+            changes: Vec::new(),
+            absent_capabilities: BTreeSet::new(),
             hidden_flags: BTreeSet::new(),
             applied_settings: Vec::new(),
             overridden_settings: BTreeSet::new(),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::checks::SNAPSHOT_FLAGS;
 use super::conductor_help::FlagChanges;
 use super::host_backups::BackupUse;
+use super::interface::{Change, ChangeStatus};
 use super::report::{Status, TargetReport};
 use super::settings::IgnoreReason;
 use crate::payload::Head;
@@ -31,11 +32,18 @@ impl TargetReport {
         }
         notes.extend(self.built_with.clone());
         notes.extend(self.known_limit.map(str::to_owned));
-        notes.extend(
-            self.flag_changes
-                .iter()
-                .flat_map(FlagChanges::breaking_notes),
-        );
+        notes.extend(self.explain_changes(&[
+            ChangeStatus::Accepted,
+            ChangeStatus::Upstream,
+            ChangeStatus::Unaffected,
+        ]));
+        if !self.absent_capabilities.is_empty() {
+            let names = Vec::from_iter(self.absent_capabilities.iter().copied());
+            notes.push(format!(
+                "the tested release lacks what only some releases have: {}",
+                names.join(", ")
+            ));
+        }
         if !self.hidden_flags.is_empty() {
             let flags = Vec::from_iter(self.hidden_flags.iter().map(String::as_str));
             notes.push(format!(
@@ -61,6 +69,7 @@ impl TargetReport {
                 .as_ref()
                 .and_then(FlagChanges::routine_note),
         );
+        notes.extend(self.explain_changes(&[ChangeStatus::Unconfirmed, ChangeStatus::Added]));
         notes.extend(self.settings_notes());
         if let Some(version) = self.block_version {
             notes.push(format!("block version: {version}"));
@@ -82,6 +91,15 @@ impl TargetReport {
             ));
         }
         notes
+    }
+
+    /// Describes each change that has one of the `statuses`.
+    pub(super) fn explain_changes(&self, statuses: &[ChangeStatus]) -> Vec<String> {
+        self.changes
+            .iter()
+            .filter(|change| statuses.contains(&change.status))
+            .map(Change::explain)
+            .collect()
     }
 
     /// Names the checks that did not run in one line, grouped by their reason.

@@ -1,6 +1,8 @@
 //! Runs one job on one state: starts the cluster, runs the checks in order, and builds the report.
 
 use std::collections::VecDeque;
+use std::pin::pin;
+use std::sync::PoisonError;
 
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
@@ -18,6 +20,7 @@ use super::docker::check_docker;
 use super::hidden_flags::probe_unlisted_flags;
 use super::host_fault::{check_peer_is_reachable, check_port_is_reachable, find_host_fault};
 use super::image::{Image, ensure_buildable};
+use super::interface::{ChangeStatus, Observations, compare_flags, review};
 use super::labels::Retention;
 use super::network::Network;
 use super::node_spec::NodeSpec;
@@ -112,6 +115,7 @@ pub(crate) async fn run_with_settings(
         observer,
         report: TargetReport::new(job, state),
         pending: plan.checks.into(),
+        observations: Observations::default(),
         start,
         check_start: start,
     };
@@ -120,6 +124,7 @@ pub(crate) async fn run_with_settings(
     if let Err(error) = runner.run().await {
         runner.report.reason = Some(with_sources(&error));
     }
+    runner.record_observations();
     TargetReport {
         seconds: seconds_since(start),
         ..conclude(runner.report, runner.pending)
@@ -158,6 +163,8 @@ struct Runner<'a> {
     report: TargetReport,
     /// The checks that have not finished. The first one is running.
     pending: VecDeque<CheckKind>,
+    /// What the checks have observed of the releases. A running cluster has it meanwhile.
+    observations: Observations,
     start: Instant,
     check_start: Instant,
 }
@@ -301,16 +308,26 @@ impl Runner<'_> {
         if let [old, new] = programs
             && !old.is_raft_only()
         {
-            self.report.flag_changes = Some(
-                FlagChanges::between(&old.flag_defaults, &new.flag_defaults)
-                    .without_hidden(&new.hidden_flags)
-                    .with_variables(&old.variables, &new.variables),
-            );
+            let help = FlagChanges::between(&old.flag_defaults, &new.flag_defaults)
+                .without_hidden(&new.hidden_flags)
+                .with_variables(&old.variables, &new.variables);
+            let changes = compare_flags(&help, &old.variables, &new.variables, self.settings);
+            self.report.changes = review(changes, &self.settings.accepted);
+            self.report.flag_changes = Some(help);
             if self.settings.deployment.user.is_none() && old.uid != new.uid {
                 self.report.warnings.push(describe_user_change(old, new));
             }
         }
         self.publish_interim_report();
+    }
+
+    /// Adds the results of the checks' observations to the report.
+    fn record_observations(&mut self) {
+        let changes = review(self.observations.changes(), &self.settings.accepted);
+        self.report.changes.extend(changes);
+        self.report
+            .absent_capabilities
+            .clone_from(&self.observations.absent_capabilities);
     }
 
     /// Describes the first flag of the settings file that one of the releases would exit on.
@@ -427,18 +444,28 @@ impl Runner<'_> {
             new_program,
             self.options,
             cluster,
+            std::mem::take(&mut self.observations),
         );
-        let result = self
-            .run_checks(&mut context, &old_program.image, monitor)
-            .await;
+        let has_standalone = self.pending.contains(&CheckKind::Standalone);
+        let standalone = context.prepare_standalone();
+        let checks = self.run_checks(&mut context, &old_program.image, monitor);
+        let result = if has_standalone {
+            run_beside(checks, standalone).await
+        } else {
+            checks.await
+        };
 
         let CheckContext {
             cluster,
             isolated_logs,
             warnings,
             has_compacted_state,
+            observations,
             ..
         } = context;
+        self.observations = observations
+            .into_inner()
+            .unwrap_or_else(PoisonError::into_inner);
         self.report.compacted |= has_compacted_state;
         self.report.warnings.extend(warnings);
         self.record_timeline(&cluster, new_program).await;
@@ -556,9 +583,20 @@ impl Runner<'_> {
     }
 }
 
-/// Sets the outcome and adds the checks that did not run, so that every report of a job lists
-/// the same checks.
+/// Runs `work`, and `background` beside it. If `work` ends first, `background` is cancelled.
+async fn run_beside<T>(work: impl Future<Output = T>, background: impl Future<Output = ()>) -> T {
+    let mut work = pin!(work);
+    tokio::select! {
+        result = &mut work => result,
+        () = background => work.await,
+    }
+}
+
+/// Sets the outcome, and adds the warnings about changes. It also adds the checks that did not run,
+/// so that every report of a job lists the same checks.
 fn conclude(mut report: TargetReport, mut pending: VecDeque<CheckKind>) -> TargetReport {
+    let change_warnings = report.explain_changes(&[ChangeStatus::Warning]);
+    report.warnings.extend(change_warnings);
     if report.fault.is_some() {
         report.outcome = Status::Failed;
     } else if let Some(reason) = report.reason.clone() {

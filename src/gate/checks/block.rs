@@ -15,6 +15,8 @@ const TRANSACTION_LEN: usize = 1024;
 pub(super) enum BlockSize {
     /// One transaction, so that a release which drops transactions changes the block's hash.
     Small,
+    /// No transaction, so that the block differs from its small sibling.
+    Empty,
     /// 1 MiB of transactions.
     Large,
 }
@@ -105,8 +107,8 @@ impl CheckContext<'_> {
         Ok(block)
     }
 
-    /// Submits an old block again, as if its first request had been delayed. The leader may accept
-    /// or refuse it, but the unsafe head must stay. (op-conductor/consensus/raft_fsm.go Apply)
+    /// Submits a block that is not above the unsafe head, as if its request had been delayed. The
+    /// leader may accept or refuse it, but the unsafe head must stay. (op-conductor/consensus/raft_fsm.go Apply)
     pub(super) async fn commit_late(&self, block: &Envelope) -> CheckResult<()> {
         self.call_leader(|leader| async move {
             match self
@@ -121,6 +123,14 @@ impl CheckContext<'_> {
             }
         })
         .await?;
+        Ok(())
+    }
+
+    /// Gives the stubs a block that is never committed, as a sequencer under an override produces it.
+    pub(super) async fn publish_uncommitted_block(&mut self) -> CheckResult<()> {
+        let block = self.build_next_block(BlockSize::Small)?;
+        self.cluster.gossip(&block).await?;
+        self.last_committed_envelope = Some(block.encode());
         Ok(())
     }
 
@@ -173,6 +183,7 @@ impl CheckContext<'_> {
             .as_deref()
             .unwrap_or(self.head_payload());
         let transaction_count = match size {
+            BlockSize::Empty => 0,
             BlockSize::Small => 1,
             BlockSize::Large => (1 << 20) / TRANSACTION_LEN,
         };

@@ -68,6 +68,19 @@ impl CheckContext<'_> {
         }
     }
 
+    /// Returns whether server `id` has won an election after the first `election_count` ones.
+    pub(super) async fn was_elected_since(
+        &self,
+        id: &str,
+        election_count: usize,
+    ) -> CheckResult<bool> {
+        let elections = self.cluster.won_elections().await?;
+        Ok(elections
+            .iter()
+            .skip(election_count)
+            .any(|election| election.node == id))
+    }
+
     /// Returns the leader. If a sequencer is expected, the leader's must be the only active one.
     pub(super) async fn working_leader(&self) -> CheckResult<Option<String>> {
         let Some(leader) = self.raft_leader().await? else {

@@ -7,7 +7,9 @@ use tokio::time::{Instant, sleep};
 use super::block::BlockSize;
 use super::refusal::{NOT_LEADER_ERROR, refusal_message};
 use super::{CheckContext, CheckError, CheckResult, MAX_ATTEMPTS, SETTLE_TIME, fail, repeat, skip};
-use crate::gate::stub_control::StubFault;
+use crate::gate::interface::MetricEvent;
+use crate::gate::sequencer_containers::{START_SEQUENCER, STOP_SEQUENCER};
+use crate::gate::stub_control::{CallFailure, StubFault};
 use crate::gate::timeline::TimelineEventKind;
 use crate::payload::Feature;
 use crate::report::with_sources;
@@ -59,9 +61,16 @@ impl CheckContext<'_> {
     pub(super) async fn transfer_leadership(&self, leader: &str) -> CheckResult {
         let next = self.move_leadership_from(leader).await?;
         let transfer = format!("leadership moved from {leader} to {next}");
-        self.wait_for_leader()
+        let successor = self
+            .wait_for_leader()
             .await
             .map_err(|error| error.after(&transfer))?;
+        if self.expects_sequencer() && successor != leader {
+            self.observe_event(leader, MetricEvent::SequencerStop)
+                .await?;
+            self.observe_event(&successor, MetricEvent::SequencerStart)
+                .await?;
+        }
         Ok(transfer + &self.describe_sequencer_gap().await?)
     }
 
@@ -88,14 +97,16 @@ impl CheckContext<'_> {
     /// Transfers leadership to a server whose op-node lacks two blocks. op-conductor knows only the
     /// last one, so it must retry until op-node has caught up.
     ///
-    /// The first block is also committed late. A release that takes it as the unsafe head starts
-    /// its sequencer on it.
+    /// The first block and a sibling of the last one are also committed late. A release that takes
+    /// one of them as the unsafe head does not sequence on the last block.
     pub(super) async fn check_behind(&mut self) -> CheckResult {
         self.require_sequencer()?;
         let leader = self.wait_for_leader().await?;
         let id = self.other_voter(&leader)?;
         let first = self.commit_block_missed_by(&id, BlockSize::Small).await?;
+        let sibling = self.build_next_block(BlockSize::Empty)?;
         let last = self.commit_block_missed_by(&id, BlockSize::Small).await?;
+        self.commit_late(&sibling).await?;
         self.commit_late(&first).await?;
         let has_led = self.lead_until_settled(&id).await?;
 
@@ -111,13 +122,26 @@ impl CheckContext<'_> {
         }
         self.cluster.gossip(&first).await?;
         self.cluster.gossip(&last).await?;
-        let detail = self
-            .expect_recovery(&format!("{id} waited for its op-node"))
-            .await?;
+        let event = format!("older blocks were committed late, {id} waited for its op-node");
+        let detail = self.expect_recovery(&event).await?;
         if !has_led || is_active {
             return repeat(format!("{id} did not lead while its op-node was behind"));
         }
-        Ok(detail)
+        self.continue_after_gap().await?;
+        Ok(detail + "; the next leader continued after a gap in the log")
+    }
+
+    /// Commits a block whose parent is not in the log, as after a disaster recovery, and checks that
+    /// the next leader sequences on it.
+    async fn continue_after_gap(&mut self) -> CheckResult<()> {
+        let leader = self.wait_for_leader().await?;
+        self.publish_uncommitted_block().await?;
+        let event = "a block was submitted whose parent is not in the log";
+        let commit = self.commit_block(BlockSize::Small).await;
+        commit.map_err(|error| error.after(event))?;
+        let transfer = self.transfer_leadership(&leader).await;
+        transfer.map_err(|error| error.after(event))?;
+        Ok(())
     }
 
     /// Makes the leader's sequencer fail in each way that the settings let op-conductor detect, while
@@ -140,10 +164,28 @@ impl CheckContext<'_> {
             }
             descriptions.push(format!("the {program} {effect}"));
         }
+        self.elect_server_without_op_node().await?;
         Ok(format!(
             "another server took over when {}",
             descriptions.join(", ")
         ))
+    }
+
+    /// Checks that a follower whose op-node has crashed hands over if it is elected.
+    async fn elect_server_without_op_node(&self) -> CheckResult<()> {
+        let leader = self.wait_for_leader().await?;
+        let id = self.other_voter(&leader)?;
+        let stub = self.cluster.sequencer(&id)?;
+        let event = format!("the op-node of the follower {id} crashed");
+        stub.set_fault(StubFault::Crashed).await?;
+        self.wait_until_unhealthy(&id)
+            .await
+            .map_err(|error| error.after(&event))?;
+        self.expect_handover_after_election(&id, "an op-node")
+            .await
+            .map_err(|error| error.after(&event))?;
+        stub.set_fault(StubFault::None).await?;
+        self.wait_until_healthy().await
     }
 
     /// Returns the failures to test, each with the program that fails and what happens to it.
@@ -182,6 +224,11 @@ impl CheckContext<'_> {
         let election_count = self.cluster.won_elections().await?.len();
         match failure {
             Failure::Stall => {
+                // A stalled op-node may also fail a call, which op-conductor must repeat.
+                stub.fail_calls(STOP_SEQUENCER, CallFailure::Once).await?;
+                self.cluster
+                    .fail_calls(START_SEQUENCER, CallFailure::Once)
+                    .await?;
                 stub.set_head_age(self.new_program.settings.unhealthy_head_age())
                     .await?;
             }
@@ -193,43 +240,41 @@ impl CheckContext<'_> {
             .poll(|| async { Ok(self.working_leader().await?.filter(|id| id != leader)) })
             .await?;
         let outcome = if successor.is_some() {
-            FaultOutcome::FailedOver
-        } else {
-            let elections = self.cluster.won_elections().await?;
-            if !elections
-                .iter()
-                .skip(election_count)
-                .any(|election| election.node == leader)
-            {
-                return self.fail_with_leadership().await;
+            for event in [MetricEvent::HealthCheck, MetricEvent::Handover] {
+                self.observe_event(leader, event).await?;
             }
+            FaultOutcome::FailedOver
+        } else if self.was_elected_since(leader, election_count).await? {
             FaultOutcome::ElectedAgain
+        } else {
+            return self.fail_with_leadership().await;
         };
         if failure == Failure::Stub(StubFault::BuilderDown)
             && !self.new_program.lacks(Feature::BuilderHandover)
         {
-            self.expect_handover_after_election(leader).await?;
+            // The server must first have handled its loss of leadership.
+            sleep(SETTLE_TIME).await;
+            self.expect_handover_after_election(leader, "a builder")
+                .await?;
         }
+        stub.fail_calls(STOP_SEQUENCER, CallFailure::Never).await?;
+        self.cluster
+            .fail_calls(START_SEQUENCER, CallFailure::Never)
+            .await?;
         stub.set_fault(StubFault::None).await?;
         stub.set_head_age(0).await?;
         self.wait_until_healthy().await?;
         Ok(outcome)
     }
 
-    /// Checks that server `id` hands over if it is elected while its builder is down. With any other
-    /// failure, it assumes that the whole chain is halted, and keeps sequencing.
-    async fn expect_handover_after_election(&self, id: &str) -> CheckResult<()> {
-        // The server must first have handled its loss of leadership.
-        sleep(SETTLE_TIME).await;
+    /// Checks that server `id` hands over if it is elected without its builder or its op-node,
+    /// which is the `missing` program. With any other failure, it assumes that the whole chain is
+    /// halted, and keeps sequencing.
+    async fn expect_handover_after_election(&self, id: &str, missing: &str) -> CheckResult<()> {
         let election_count = self.cluster.won_elections().await?.len();
-        self.require("it could not be elected again", || async {
+        self.require("it could not be elected", || async {
             // The server may lead too briefly to be seen by polling.
-            let elections = self.cluster.won_elections().await?;
-            if elections
-                .iter()
-                .skip(election_count)
-                .any(|election| election.node == id)
-            {
+            if self.was_elected_since(id, election_count).await? {
                 return Ok(Some(()));
             }
             if let Some(leader) = self.raft_leader().await? {
@@ -241,7 +286,7 @@ impl CheckContext<'_> {
         })
         .await?;
         self.require(
-            "it was elected again without a builder, and did not hand over",
+            &format!("it was elected without {missing}, and did not hand over"),
             || async { Ok(self.working_leader().await?.filter(|leader| leader != id)) },
         )
         .await?;

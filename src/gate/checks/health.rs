@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
 use super::block::BlockSize;
@@ -16,7 +17,7 @@ const SOAK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl CheckContext<'_> {
     /// Waits until every server reports that its sequencer is healthy, while the stubs' heads are
-    /// ahead of the clock. Every RPC server must already be up.
+    /// ahead of the clock. It then checks the other queries. Every RPC server must already be up.
     pub(super) async fn check_health(&self) -> CheckResult {
         if !self.can_be_healthy() {
             return skip("a single op-node has no peers, so it cannot be healthy");
@@ -38,7 +39,14 @@ impl CheckContext<'_> {
                 error
             });
         }
-        Ok("all servers report healthy".to_owned())
+        try_join_all(
+            self.state
+                .nodes
+                .iter()
+                .map(|id| self.check_status_queries(id)),
+        )
+        .await?;
+        Ok("all servers report healthy, and answer the queries of tools and probes".to_owned())
     }
 
     /// Commits blocks for the time given by `--soak`, and checks that the servers keep running and

@@ -43,6 +43,7 @@ pub(crate) enum CheckKind {
     CatchUp,
     OwnSnapshot,
     Membership,
+    Standalone,
     Vote,
     /// Replaces one server. The steps are numbered from 1.
     Replace(Direction, usize),
@@ -104,6 +105,7 @@ impl CheckKind {
             CheckKind::CatchUp => "catch-up",
             CheckKind::OwnSnapshot => "own-snapshot",
             CheckKind::Membership => "membership",
+            CheckKind::Standalone => "standalone",
             CheckKind::Vote => "vote",
             CheckKind::Replace(..) => "upgrade",
             CheckKind::MixedLead(_) => "mixed-lead",
@@ -166,6 +168,7 @@ impl CheckKind {
                     | CheckKind::Unhealthy
                     | CheckKind::Restored
                     | CheckKind::Membership
+                    | CheckKind::Standalone
             )
     }
 
@@ -218,7 +221,7 @@ impl CheckKind {
 ///
 /// `membership` follows the snapshot checks, so that the new server receives a snapshot instead of
 /// a log of any length.
-const RELEASE_CHECKS: [CheckKind; 18] = [
+const RELEASE_CHECKS: [CheckKind; 19] = [
     CheckKind::Soak,
     CheckKind::Follower,
     CheckKind::Proxy,
@@ -237,6 +240,7 @@ const RELEASE_CHECKS: [CheckKind; 18] = [
     CheckKind::OwnSnapshot,
     CheckKind::CatchUp,
     CheckKind::Membership,
+    CheckKind::Standalone,
 ];
 
 /// A check that did not run, although it applies to the job.

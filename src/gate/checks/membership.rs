@@ -5,20 +5,25 @@ use std::fs;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::refusal::{is_dial_failure, is_leader_change, refusal_message};
+use super::capability::Capability;
+use super::follower::UNKNOWN_ID;
+use super::refusal::{is_dial_failure, is_leader_change, is_unknown_method, refusal_message};
 use super::{CheckContext, CheckResult, fail, skip};
 use crate::durable::{IoError, temp_dir};
 use crate::gate::reported_member::Member;
 use crate::gate::{Error, POLL_INTERVAL};
+use crate::report::with_sources;
 
 /// The configuration version that makes a change unconditional. (hashicorp/raft api.go `AddVoter`)
 const ANY_VERSION: u64 = 0;
 /// A configuration version that is out of date after any change, because it is the first index.
 const STALE_VERSION: u64 = 1;
+/// A port on which no server listens.
+const CLOSED_PORT: u16 = 9;
 
 impl CheckContext<'_> {
     /// Removes a follower, starts it on an empty directory, adds it as a nonvoter, and gives it its
-    /// vote back.
+    /// vote back. It then tries the other changes of the members.
     pub(super) async fn check_membership(&mut self) -> CheckResult {
         let leader = self.wait_for_leader().await?;
         let Some(id) = self.dispensable_followers(&leader).pop() else {
@@ -54,13 +59,8 @@ impl CheckContext<'_> {
         let params = json!([id, member.address, ANY_VERSION]);
         self.change_members("conductor_addServerAsNonvoter", &params)
             .await?;
-        members.insert(Member {
-            suffrage: 1,
-            ..member.clone()
-        });
-        self.wait_for_members(&members)
-            .await
-            .map_err(|error| error.after(&format!("{id} was added as a nonvoter")))?;
+        self.wait_until_nonvoter(&member, "was added as a nonvoter")
+            .await?;
 
         self.expect_stale_change_refused("conductor_removeServer", &json!([id, STALE_VERSION]))
             .await?;
@@ -72,13 +72,101 @@ impl CheckContext<'_> {
             self.expect_stale_change_refused(method, &stale_params)
                 .await?;
         }
+        self.expect_closed_port_refused(&member).await?;
+        self.wait_until_nonvoter(&member, "got requests that must be refused")
+            .await?;
 
         if self.is_voter(&id) {
-            self.change_members("conductor_addServerAsVoter", &params)
-                .await?;
+            self.promote(&member).await?;
+            self.demote_and_promote(&member).await?;
         }
         let event = format!("{id} was removed and added again with an empty directory");
+        let detail = self.expect_recovery(&event).await?;
+        if self.can_lose_voter() && self.must_have(Capability::LEADER_REMOVAL) {
+            return Ok(format!("{detail}; {}", self.remove_and_add_leader().await?));
+        }
+        Ok(detail)
+    }
+
+    /// Waits until every server reports `member` as a nonvoter, and the other members as before.
+    /// `event` continues after the member's id.
+    async fn wait_until_nonvoter(&self, member: &Member, event: &str) -> CheckResult<()> {
+        let mut members = self.expected_members();
+        members.remove(member);
+        members.insert(Member {
+            suffrage: 1,
+            ..member.clone()
+        });
+        self.wait_for_members(&members)
+            .await
+            .map_err(|error| error.after(&format!("{} {event}", member.id)))
+    }
+
+    /// Makes `member` a voter, with the configuration version that the leader reports.
+    async fn promote(&self, member: &Member) -> CheckResult<()> {
+        let leader = self.wait_for_leader().await?;
+        let membership = self
+            .call_server(&leader, "conductor_clusterMembership")
+            .await?;
+        let version = membership["version"].as_u64().unwrap_or(ANY_VERSION);
+        let params = json!([member.id, member.address, version]);
+        self.change_members("conductor_addServerAsVoter", &params)
+            .await?;
+        self.check_members()
+            .await
+            .map_err(|error| error.after(&format!("{} was promoted", member.id)))?;
+        Ok(())
+    }
+
+    /// Takes the vote from `member` and gives it back, if the release can demote a voter.
+    async fn demote_and_promote(&self, member: &Member) -> CheckResult<()> {
+        let method = Capability::DEMOTE;
+        let refusal = self
+            .expect_stale_change_refused(method.name, &json!([member.id, STALE_VERSION]))
+            .await?;
+        if is_unknown_method(&refusal) {
+            return self.allow_absence(&member.id, method, with_sources(&refusal));
+        }
+        self.change_members(method.name, &json!([member.id, ANY_VERSION]))
+            .await?;
+        self.wait_until_nonvoter(member, "was demoted").await?;
+        self.promote(member).await
+    }
+
+    /// Makes the leader remove itself, and adds it again without a restart. op-conductor-ops does
+    /// this to change the suffrage of a server.
+    async fn remove_and_add_leader(&mut self) -> CheckResult {
+        let id = self.wait_for_leader().await?;
+        let event = format!("the leader {id} removed itself and was added again");
+        self.change_members("conductor_removeServer", &json!([id, ANY_VERSION]))
+            .await?;
+        let params = json!([id, self.state.address(&id)?.to_string(), ANY_VERSION]);
+        self.change_members("conductor_addServerAsVoter", &params)
+            .await
+            .map_err(|error| error.after(&format!("the leader {id} removed itself")))?;
         self.expect_recovery(&event).await
+    }
+
+    /// Fails if the leader adds a server at a closed port of the host of `member`. A mistyped address
+    /// could otherwise cost the quorum.
+    async fn expect_closed_port_refused(&self, member: &Member) -> CheckResult<()> {
+        let host = self.state.address(&member.id)?.host;
+        let params = json!([UNKNOWN_ID, format!("{host}:{CLOSED_PORT}"), ANY_VERSION]);
+        for method in [
+            "conductor_addServerAsNonvoter",
+            "conductor_addServerAsVoter",
+        ] {
+            let (leader, refusal) = self.request_change(method, &params).await?;
+            if refusal.is_none() {
+                let reason =
+                    format!("{leader} accepted {method} for a server whose port is closed");
+                self.allow_absence(&leader, Capability::PORT_CHECK, reason)?;
+                return self
+                    .change_members("conductor_removeServer", &json!([UNKNOWN_ID, ANY_VERSION]))
+                    .await;
+            }
+        }
+        Ok(())
     }
 
     /// Requests a change, and repeats it while the leader cannot connect to the new member.
@@ -104,32 +192,41 @@ impl CheckContext<'_> {
         Ok(())
     }
 
-    /// Fails if the leader accepts a change whose `params` have [`STALE_VERSION`]. The version
-    /// keeps two operators from overwriting each other's changes.
-    async fn expect_stale_change_refused(&self, method: &str, params: &Value) -> CheckResult<()> {
-        let timeout = self.options.timeout;
-        let (leader, is_accepted) = self
-            .call_leader(|leader| async move {
-                match self
-                    .cluster
-                    .call_with_timeout(&leader, method, params, timeout)
-                    .await
-                {
-                    Ok(_) => Ok(true),
-                    Err(error)
-                        if refusal_message(&error).is_some() && !is_leader_change(&error) =>
-                    {
-                        Ok(false)
-                    }
-                    Err(error) => Err(error),
-                }
-            })
-            .await?;
-        if is_accepted {
-            return fail(format!(
+    /// Returns the error with which the leader refuses a change whose `params` have
+    /// [`STALE_VERSION`]. The version keeps two operators from overwriting each other's changes.
+    async fn expect_stale_change_refused(
+        &self,
+        method: &str,
+        params: &Value,
+    ) -> CheckResult<Error> {
+        match self.request_change(method, params).await? {
+            (_, Some(refusal)) => Ok(refusal),
+            (leader, None) => fail(format!(
                 "{leader} accepted {method} with a stale configuration version"
-            ));
+            )),
         }
-        Ok(())
+    }
+
+    /// Requests a change that the leader may refuse. Returns the leader, and its refusal.
+    async fn request_change(
+        &self,
+        method: &str,
+        params: &Value,
+    ) -> CheckResult<(String, Option<Error>)> {
+        let timeout = self.options.timeout;
+        self.call_leader(|leader| async move {
+            match self
+                .cluster
+                .call_with_timeout(&leader, method, params, timeout)
+                .await
+            {
+                Ok(_) => Ok(None),
+                Err(error) if refusal_message(&error).is_some() && !is_leader_change(&error) => {
+                    Ok(Some(error))
+                }
+                Err(error) => Err(error),
+            }
+        })
+        .await
     }
 }

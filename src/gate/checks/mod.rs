@@ -1,28 +1,35 @@
 //! The checks that the gate runs for one job, and the helpers that they share.
 
 mod block;
+mod capability;
 mod compaction;
 mod convergence;
 mod failover;
 mod final_state;
 mod follower;
 mod health;
+mod health_rules;
 mod isolated_load;
 mod kind;
 mod launch;
 mod membership;
 mod mixed;
+mod observe;
 mod pause;
+mod proxied_requests;
 mod proxy;
 mod refusal;
 mod restart;
 mod snapshot;
+mod standalone;
 mod start;
 mod state;
+mod status_api;
 mod upgrade;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Mutex;
 use std::time::Duration;
 
 pub(super) use kind::Plan;
@@ -31,13 +38,16 @@ pub(super) use launch::{PAUSED_FLAG, SNAPSHOT_FLAGS};
 pub(super) use proxy::PROXY_FLAG;
 use serde_json::{Value, json};
 pub(super) use state::check_state;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use self::launch::Profile;
 use self::refusal::refusal_message;
+use self::standalone::StandaloneOutcome;
 use super::boot_or_upgrade::Job;
 use super::conductor_cluster::ConductorCluster;
 use super::conductor_image::ConductorImage;
+use super::interface::Observations;
 use super::options::GateOptions;
 use super::raft_containers::{Campaign, UnexpectedExit};
 use super::state_copy::StateCopy;
@@ -143,7 +153,7 @@ pub(super) struct CheckContext<'a> {
     first_leader: Option<Campaign>,
     /// The time at which the first leader was observed.
     elected_at: Instant,
-    /// The envelope of the last committed block. `next-block` sets it.
+    /// The envelope of the last block of the chain. `next-block` sets it.
     last_committed_envelope: Option<Vec<u8>>,
     /// The last committed block, while the stubs have not received it.
     withheld_block: Option<Envelope>,
@@ -157,7 +167,11 @@ pub(super) struct CheckContext<'a> {
     pub warnings: Vec<String>,
     /// Whether a large state has been replaced by one with only the last block.
     pub has_compacted_state: bool,
-    /// The logs of the isolated servers of a failed `own-log` or `vote` check.
+    /// The receiver of the outcome of the `standalone` check, which runs beside the others.
+    standalone: Option<oneshot::Receiver<StandaloneOutcome>>,
+    /// What the job has observed of its releases.
+    pub observations: Mutex<Observations>,
+    /// The logs of the servers outside the cluster, if their check has failed.
     pub isolated_logs: String,
 }
 
@@ -170,6 +184,7 @@ impl<'a> CheckContext<'a> {
         new_program: &'a ConductorImage,
         options: GateOptions,
         cluster: ConductorCluster,
+        observations: Observations,
     ) -> CheckContext<'a> {
         CheckContext {
             state,
@@ -187,6 +202,8 @@ impl<'a> CheckContext<'a> {
             has_compacted_state: false,
             replaced: Vec::new(),
             warnings: Vec::new(),
+            standalone: None,
+            observations: Mutex::new(observations),
             isolated_logs: String::new(),
         }
     }
@@ -238,6 +255,7 @@ impl<'a> CheckContext<'a> {
             CheckKind::CatchUp => self.check_catch_up().await,
             CheckKind::OwnSnapshot => self.check_own_snapshot().await,
             CheckKind::Membership => self.check_membership().await,
+            CheckKind::Standalone => self.check_standalone().await,
             CheckKind::Replace(direction, _) => self.replace_next_server(direction).await,
             CheckKind::MixedLead(_) => self.check_mixed_lead().await,
             CheckKind::MixedVote(_) => self.check_mixed_vote().await,
@@ -409,23 +427,28 @@ impl<'a> CheckContext<'a> {
 
     /// Classifies the error of an RPC call that a server should have served.
     async fn call_error(&self, error: Error) -> CheckError {
-        if !error.is_failed_call() {
-            return CheckError::Inconclusive(error);
-        }
-        // A crash explains more than the connection error that it causes, but the connection closes
-        // before Docker reports the exit.
-        let delay = match refusal_message(&error) {
-            Some(_) => Duration::ZERO,
-            None => EXIT_REPORT_DELAY,
-        };
-        let watch = poll_until(delay, || async {
-            ensure_running(&self.cluster).await?;
-            Ok(None::<()>)
-        });
-        match watch.await {
-            Ok(_) => CheckError::Failed(with_sources(&error)),
-            Err(crash) => crash,
-        }
+        call_error(&self.cluster, error).await
+    }
+}
+
+/// Classifies the error of an RPC call that a server of `cluster` should have served.
+async fn call_error(cluster: &ConductorCluster, error: Error) -> CheckError {
+    if !error.is_failed_call() {
+        return CheckError::Inconclusive(error);
+    }
+    // A crash explains more than the connection error that it causes, but the connection closes
+    // before Docker reports the exit.
+    let delay = match refusal_message(&error) {
+        Some(_) => Duration::ZERO,
+        None => EXIT_REPORT_DELAY,
+    };
+    let watch = poll_until(delay, || async {
+        ensure_running(cluster).await?;
+        Ok(None::<()>)
+    });
+    match watch.await {
+        Ok(_) => CheckError::Failed(with_sources(&error)),
+        Err(crash) => crash,
     }
 }
 

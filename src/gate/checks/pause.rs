@@ -5,6 +5,7 @@ use serde_json::json;
 use super::{CheckContext, CheckResult, ensure_running, fail, repeat};
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::poll_until;
+use crate::gate::stub_control::StubFault;
 
 impl CheckContext<'_> {
     /// Checks that a paused op-conductor leads without starting its sequencer, and starts it when
@@ -13,14 +14,14 @@ impl CheckContext<'_> {
         self.require_sequencer()?;
         let leader = self.wait_for_leader().await?;
         let id = self.other_voter(&leader)?;
-        self.call_server(&id, "conductor_pause").await?;
+        self.set_paused(&id, true).await?;
         // A server that was elected before the pause has started its sequencer rightly.
         let mut has_led = false;
         if !self.cluster.sequencer(&id)?.is_active().await? {
             has_led = self.lead_until_settled(&id).await?;
             self.expect_no_start_during_pause(&id).await?;
         }
-        self.call_server(&id, "conductor_resume").await?;
+        self.set_paused(&id, false).await?;
         let detail = self
             .expect_recovery(&format!("{id} was paused, elected and resumed"))
             .await?;
@@ -40,7 +41,12 @@ impl CheckContext<'_> {
         // If the server has lost leadership before the pause, it has stopped the sequencer itself.
         let stub = self.cluster.sequencer(&leader)?;
         if stub.is_active().await? {
+            self.expect_no_stop_during_pause(&leader).await?;
             stub.stop_stub_sequencer().await?;
+        } else if self.raft_leader().await?.as_ref() == Some(&leader)
+            && self.cluster.won_elections().await?.len() == election_count
+        {
+            return fail(format!("{leader} stopped its sequencer when it was paused"));
         }
         self.call_server(&leader, "conductor_resume").await?;
 
@@ -52,6 +58,40 @@ impl CheckContext<'_> {
             return repeat(format!("{event}, but there was an election"));
         }
         Ok(leader)
+    }
+
+    /// Pauses or resumes server `id`, and checks that it reports its new state.
+    async fn set_paused(&self, id: &str, is_paused: bool) -> CheckResult<()> {
+        let (method, event) = if is_paused {
+            ("conductor_pause", format!("{id} was paused"))
+        } else {
+            ("conductor_resume", format!("{id} was resumed"))
+        };
+        // op-conductor-ops calls every server, whatever its state, so a repetition must do no harm.
+        for _ in 0..2 {
+            self.call_server(id, method).await?;
+            self.expect_pause_reported(id, is_paused)
+                .await
+                .map_err(|error| error.after(&event))?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the paused server `id` notices a fault of its op-node, and keeps its active
+    /// sequencer running.
+    async fn expect_no_stop_during_pause(&self, id: &str) -> CheckResult<()> {
+        let stub = self.cluster.sequencer(id)?;
+        let event = format!("the op-node of the paused server {id} lost its peers");
+        stub.set_fault(StubFault::Isolated).await?;
+        self.wait_until_unhealthy(id)
+            .await
+            .map_err(|error| error.after(&event))?;
+        stub.set_fault(StubFault::None).await?;
+        self.wait_until_healthy().await?;
+        if !stub.is_active().await? {
+            return fail(format!("{id} stopped its sequencer while it was paused"));
+        }
+        Ok(())
     }
 
     /// Fails unless every server reports that it is paused, and no sequencer is active.

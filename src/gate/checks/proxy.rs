@@ -1,28 +1,21 @@
 //! The `proxy` check: the requests of op-batcher and op-proposer that op-conductor forwards.
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+use super::block::BlockSize;
+use super::capability::Capability;
+use super::proxied_requests::{Request, THROTTLE_METHOD, proxied_requests};
 use super::refusal::refusal_message;
 use super::{CheckContext, CheckResult, Direction, SETTLE_TIME, fail, skip};
-use crate::payload::{Feature, Head};
+use crate::gate::stub_control::CallFailure;
+use crate::payload::Feature;
 use crate::report::with_sources;
 
 pub(in crate::gate) const PROXY_FLAG: &str = "rpc.enable-proxy";
 
-/// The method with which op-batcher throttles the chain. Followers may forward it too.
-const THROTTLE_METHOD: &str = "miner_setMaxDASize";
-
-/// The chain id in the stub's rollup configuration.
-const STUB_CHAIN_ID: u64 = 901;
-
-/// A request that the leader must forward.
-struct Request {
-    method: &'static str,
-    params: Value,
-    /// A JSON pointer into the result, and the value that the stub puts there.
-    expected: (&'static str, Value),
-}
+/// The description of a wrong response, if there was one. It may be the effect of an election.
+type ProxyFault = Option<String>;
 
 impl CheckContext<'_> {
     /// Checks that only the leader forwards the requests of op-batcher and op-proposer, which find
@@ -32,99 +25,142 @@ impl CheckContext<'_> {
         if self.new_program.settings.boolean(PROXY_FLAG) == Some(false) {
             return skip(format!("--{PROXY_FLAG} is false"));
         }
-        let Some(head) = self.last_block() else {
-            return skip("no block was committed");
-        };
-        let mut requests = proxied_requests(head, self.expects_sequencer());
-        let mut note = String::new();
-        if self.old_program.lacks(Feature::MinerProxy)
-            && self.new_program.lacks(Feature::MinerProxy)
-        {
-            requests.retain(|request| request.method != THROTTLE_METHOD);
-            note = format!("; this release never had {THROTTLE_METHOD}");
-        }
 
         // An election between two requests looks like a fault, so only a lasting one counts.
         let deadline = Instant::now() + self.options.timeout;
-        loop {
-            let leader = self.wait_for_leader().await?;
-            match self.find_proxy_fault(&leader, &requests).await {
-                None => {
-                    return Ok(format!(
-                        "the leader forwards {} methods, and followers refuse reads{note}",
-                        requests.len()
-                    ));
-                }
-                Some(fault) if Instant::now() > deadline => return fail(fault),
-                Some(_) => sleep(SETTLE_TIME).await,
+        while let Some(fault) = self.find_proxy_fault().await? {
+            if Instant::now() > deadline {
+                return fail(fault);
             }
+            sleep(SETTLE_TIME).await;
         }
+        let mut detail =
+            "the leader forwards parameters, results and errors, and followers refuse reads"
+                .to_owned();
+        if !self.has_miner_proxy() {
+            detail += &format!("; this release never had {THROTTLE_METHOD}");
+        }
+        Ok(detail)
     }
 
-    /// Describes the first server that handles one of the `requests` wrongly, if there is one.
-    async fn find_proxy_fault(&self, leader: &str, requests: &[Request]) -> Option<String> {
-        for Request {
-            method,
-            params,
-            expected: (pointer, value),
-        } in requests
+    fn has_miner_proxy(&self) -> bool {
+        !self.old_program.lacks(Feature::MinerProxy) || !self.new_program.lacks(Feature::MinerProxy)
+    }
+
+    /// Returns the requests about the last block that the release must forward.
+    fn requests(&self) -> Vec<Request> {
+        let mut requests = self.last_block().map(proxied_requests).unwrap_or_default();
+        requests.retain(|request| request.method != THROTTLE_METHOD || self.has_miner_proxy());
+        requests
+    }
+
+    /// Sends the requests to the leader and the followers, and after a block to the paused leader
+    /// and to an overridden follower. The block exposes a proxy that keeps old results.
+    async fn find_proxy_fault(&mut self) -> CheckResult<ProxyFault> {
+        let leader = self.wait_for_leader().await?;
+        let followers = Vec::from_iter(self.state.nodes.iter().filter(|id| **id != leader));
+        if let Some(fault) = self.find_wrong_result(&leader, "the leader").await? {
+            return Ok(Some(fault));
+        }
+        for id in &followers {
+            if let Some(fault) = self.find_served_read(id).await {
+                return Ok(Some(fault));
+            }
+        }
+
+        self.commit_block(BlockSize::Small).await?;
+        // The pause also keeps the failed calls from causing a failover.
+        self.call_server(&leader, "conductor_pause").await?;
+        let mut fault = self.find_wrong_result(&leader, "the paused leader").await?;
+        if fault.is_none() {
+            fault = self.find_hidden_error(&leader).await?;
+        }
+        if self.expects_sequencer() {
+            self.call_server(&leader, "conductor_resume").await?;
+        }
+
+        // In a disaster recovery, op-batcher reads from a server that only an override makes the leader.
+        if let Some(id) = followers.first()
+            && fault.is_none()
+            && self.set_override(id, true).await?
         {
-            for id in &self.state.nodes {
-                if id != leader && *method == THROTTLE_METHOD {
-                    continue;
+            fault = self
+                .find_wrong_result(id, "the overridden follower")
+                .await?;
+            self.set_override(id, false).await?;
+        }
+        Ok(fault)
+    }
+
+    /// Describes the first request for which server `id` does not return its own sequencer's result.
+    async fn find_wrong_result(&self, id: &str, role: &str) -> CheckResult<ProxyFault> {
+        let stub = self.cluster.sequencer(id)?;
+        for request in self.requests() {
+            let Request { method, params, .. } = &request;
+            let before = stub.op_node.control(method, params).await?;
+            if *method == THROTTLE_METHOD {
+                // The stub must not keep the parameters of the gate's own call.
+                stub.op_node.control(method, &json!(["0x0", "0x0"])).await?;
+            }
+            let result = match self.cluster.call(id, method, params).await {
+                Ok(result) => result,
+                Err(error) => return Ok(Some(format!("{role} {}", with_sources(&error)))),
+            };
+            if *method == THROTTLE_METHOD {
+                let received = stub.max_da_size().await?;
+                if received != *params {
+                    return Ok(Some(format!(
+                        "{role} {id} forwarded {method} with {received} instead of {params}"
+                    )));
                 }
-                let fault = match self.cluster.call(id, method, params).await {
-                    Ok(_) if id != leader => format!("the follower {id} served {method}"),
-                    Ok(result) if result.pointer(pointer) != Some(value) => {
-                        format!(
-                            "the leader {id} did not return its sequencer's result for {method}"
-                        )
-                    }
-                    Ok(_) => continue,
-                    Err(error) if id != leader && refusal_message(&error).is_some() => continue,
-                    Err(error) => with_sources(&error),
-                };
-                return Some(fault);
+            }
+            let after = stub.op_node.control(method, params).await?;
+            if let Some(difference) = request.describe_difference(&before, &result, &after) {
+                return Ok(Some(format!(
+                    "{role} {id} did not return its sequencer's result for {method} {params}: {difference}"
+                )));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Describes the first read that the follower `id` does not refuse. Upstream's followers forward
+    /// [`THROTTLE_METHOD`], and a release may do either.
+    async fn find_served_read(&self, id: &str) -> ProxyFault {
+        for Request { method, params, .. } in self.requests() {
+            if method == THROTTLE_METHOD {
+                continue;
+            }
+            match self.cluster.call(id, method, &params).await {
+                Ok(_) => return Some(format!("the follower {id} served {method}")),
+                Err(error) if refusal_message(&error).is_some() => {}
+                Err(error) => return Some(with_sources(&error)),
             }
         }
         None
     }
-}
 
-/// Returns a request for every method that op-conductor forwards. (op-conductor/rpc/api.go)
-fn proxied_requests(head: Head, is_sequencing: bool) -> Vec<Request> {
-    let hash = json!(head.hash.to_string());
-    let request = |method, params, expected| Request {
-        method,
-        params,
-        expected,
-    };
-    vec![
-        request(
-            "optimism_syncStatus",
-            json!([]),
-            ("/unsafe_l2/hash", hash.clone()),
-        ),
-        request(
-            "optimism_outputAtBlock",
-            json!([format!("{:#x}", head.number)]),
-            ("/blockRef/hash", hash.clone()),
-        ),
-        request(
-            "optimism_rollupConfig",
-            json!([]),
-            ("/l2_chain_id", json!(STUB_CHAIN_ID)),
-        ),
-        request(
-            "admin_sequencerActive",
-            json!([]),
-            ("", json!(is_sequencing)),
-        ),
-        request(
-            "eth_getBlockByNumber",
-            json!(["latest", false]),
-            ("/hash", hash),
-        ),
-        request(THROTTLE_METHOD, json!(["0x0", "0x0"]), ("", json!(true))),
-    ]
+    /// Describes the first method for which the leader hides an error of its sequencer.
+    async fn find_hidden_error(&self, leader: &str) -> CheckResult<ProxyFault> {
+        let stub = self.cluster.sequencer(leader)?;
+        for Request { method, params, .. } in self.requests() {
+            stub.fail_calls(method, CallFailure::Always).await?;
+            let response = self.cluster.call(leader, method, &params).await;
+            stub.fail_calls(method, CallFailure::Never).await?;
+            let result = match response {
+                Ok(result) => result,
+                Err(error) if refusal_message(&error).is_some() => continue,
+                Err(error) => return Ok(Some(with_sources(&error))),
+            };
+            let fault = format!(
+                "the leader {leader} returned {result} instead of its sequencer's error for {method}"
+            );
+            // Early releases can report this failure only as `false`.
+            if method != THROTTLE_METHOD || result != false {
+                return Ok(Some(fault));
+            }
+            self.allow_absence(leader, Capability::MINER_ERRORS, fault)?;
+        }
+        Ok(None)
+    }
 }

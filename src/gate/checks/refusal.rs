@@ -1,6 +1,11 @@
 //! Tells a server's refusal from other errors, and recognizes a change of leader in it.
 
+use serde_json::Value;
+
 use crate::gate::{Cause, Error};
+
+/// (JSON-RPC 2.0, section 5.1)
+const METHOD_NOT_FOUND: i32 = -32601;
 
 /// The text of Raft's error for a request that reached a follower.
 /// (hashicorp/raft api.go `ErrNotLeader`)
@@ -32,6 +37,13 @@ pub(super) fn is_leader_change(error: &Error) -> bool {
             .iter()
             .any(|text| message.contains(text))
     })
+}
+
+/// Returns whether a server refused a request with JSON-RPC's error "method not found".
+pub(super) fn is_unknown_method(error: &Error) -> bool {
+    refusal_message(error)
+        .and_then(|message| serde_json::from_str::<Value>(message).ok())
+        .is_some_and(|error| error["code"] == METHOD_NOT_FOUND)
 }
 
 /// Returns whether a server refused a request because it could not connect to another server.

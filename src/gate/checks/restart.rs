@@ -10,9 +10,19 @@ use super::{CheckContext, CheckError, CheckResult, Direction, SETTLE_TIME, ensur
 use crate::backup::{self, BackupFormat};
 use crate::durable::temp_dir;
 use crate::gate::exit::Shutdown;
+use crate::gate::sequencer_containers::START_SEQUENCER;
+use crate::gate::stub_control::CallFailure;
 use crate::gate::{Error, poll_until};
 use crate::report::{FindingId, with_sources};
 use crate::restore;
+
+/// Whether the op-node of the first leader on a halted chain accepts the start of its sequencer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FirstLeader {
+    CanStart,
+    /// The leader must hand over to a server that can.
+    CannotStart,
+}
 
 impl CheckContext<'_> {
     /// Stops and starts all servers. They must shut down cleanly, elect a leader and resume
@@ -20,7 +30,9 @@ impl CheckContext<'_> {
     pub(super) async fn check_restart(&mut self) -> CheckResult {
         let bootstrap_note = self.restart_with_bootstrap_flag().await?;
         let shutdown_note = self.stop_cluster().await?;
-        let detail = self.start_on_halted_chain("all servers restarted").await?;
+        let detail = self
+            .start_on_halted_chain("all servers restarted", FirstLeader::CannotStart)
+            .await?;
         Ok(detail + &shutdown_note + bootstrap_note)
     }
 
@@ -29,13 +41,20 @@ impl CheckContext<'_> {
     pub(super) async fn check_crash(&mut self) -> CheckResult {
         self.commit_unpublished_block().await?;
         self.cluster.kill_all().await?;
-        self.start_on_halted_chain("all servers were killed and started again")
-            .await
+        self.start_on_halted_chain(
+            "all servers were killed and started again",
+            FirstLeader::CanStart,
+        )
+        .await
     }
 
     /// Starts the stopped servers after the chain has been halted for longer than the unsafe
     /// interval. No server is healthy then, and one must sequence anyway. (optimism #9248, #10707)
-    async fn start_on_halted_chain(&mut self, event: &str) -> CheckResult {
+    async fn start_on_halted_chain(
+        &mut self,
+        event: &str,
+        first_leader: FirstLeader,
+    ) -> CheckResult {
         self.cluster.restart_stubs().await?;
         // A single voter that is elected before its first health check stops its sequencer, and
         // then waits for another voter to take over. (op-conductor/conductor/service.go action)
@@ -54,13 +73,16 @@ impl CheckContext<'_> {
         let event = format!("{event} on a halted chain");
         let head_age = self.new_program.settings.unhealthy_head_age();
         self.cluster.set_head_age(head_age).await?;
-        self.start_unhealthy_servers()
+        self.start_unhealthy_servers(first_leader)
             .await
             .map_err(|error| error.after(&event))?;
         self.wait_for_lasting_sequencer()
             .await
             .map_err(|error| error.after(&event))?;
         self.cluster.set_head_age(0).await?;
+        self.cluster
+            .fail_calls(START_SEQUENCER, CallFailure::Never)
+            .await?;
         self.expect_recovery(&event).await
     }
 
@@ -68,16 +90,21 @@ impl CheckContext<'_> {
     ///
     /// op-conductor counts as healthy until its first health check, so an early leader would act as
     /// on a running chain. (op-conductor/conductor/service.go `NewOpConductor`)
-    async fn start_unhealthy_servers(&mut self) -> CheckResult<()> {
+    async fn start_unhealthy_servers(&mut self, first_leader: FirstLeader) -> CheckResult<()> {
         self.start_cluster(Profile::StartsPaused).await?;
         for id in &self.state.nodes {
             self.wait_until_unhealthy(id).await?;
         }
         // Only a leader can show that the pause keeps it from sequencing.
-        if self.poll(|| self.raft_leader()).await?.is_none() {
+        let Some(leader) = self.poll(|| self.raft_leader()).await? else {
             return self.fail_with_leadership().await;
-        }
+        };
         self.expect_all_started_paused().await?;
+        if first_leader == FirstLeader::CannotStart {
+            let stub = self.cluster.sequencer(&leader)?;
+            stub.fail_calls(START_SEQUENCER, CallFailure::Always)
+                .await?;
+        }
         for id in &self.state.nodes {
             self.call_server(id, "conductor_resume").await?;
         }
@@ -169,10 +196,16 @@ impl CheckContext<'_> {
     /// string.
     pub(super) async fn check_shutdown(&self, id: &str) -> CheckResult {
         match self.cluster.classify_shutdown(id).await? {
-            Shutdown::Clean => Ok(String::new()),
+            Shutdown::Clean => {
+                self.observe(id, |release| release.exit_count += 1);
+                Ok(String::new())
+            }
             // Raft waits for connection attempts to stopped peers, so a slow shutdown does not
             // prove a fault.
-            Shutdown::Killed => Ok(format!("; {id} did not exit on SIGTERM and was killed")),
+            Shutdown::Killed => {
+                self.observe(id, |release| release.kill_count += 1);
+                Ok(format!("; {id} did not exit on SIGTERM and was killed"))
+            }
             Shutdown::Crashed { code } => fail(format!(
                 "{id} crashed at shutdown with exit code {code}: {}",
                 self.cluster.most_relevant_log_line(id).await?

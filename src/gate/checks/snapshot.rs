@@ -5,12 +5,13 @@ use futures_util::future::try_join_all;
 
 use super::block::BlockSize;
 use super::launch::{Profile, SNAPSHOT_FLAGS};
-use super::{CheckContext, CheckResult, Job, skip};
+use super::{CheckContext, CheckResult, Job, fail, skip};
 use crate::state::Node;
 
-/// The number of blocks that a stopped follower misses: more than `--raft.trailing-logs` in
-/// [`SNAPSHOT_FLAGS`] keeps.
-const MISSED_BLOCK_COUNT: usize = 6;
+/// The value of `--raft.trailing-logs` in [`SNAPSHOT_FLAGS`].
+const TRAILING_ENTRY_COUNT: u64 = 4;
+/// The number of blocks that a stopped follower misses, which is more than the log keeps.
+const MISSED_BLOCK_COUNT: u64 = TRAILING_ENTRY_COUNT + 2;
 
 impl CheckContext<'_> {
     /// Commits a block, and waits until every server has a snapshot of it.
@@ -87,6 +88,26 @@ impl CheckContext<'_> {
         .await
     }
 
+    /// Waits until server `id` has deleted the entry at `index`, and checks that it has kept its
+    /// trailing entries. Without them, every short outage of a follower would cost a snapshot.
+    async fn wait_for_compaction(&self, id: &str, index: u64) -> CheckResult<()> {
+        let node = self
+            .wait_for_state(id, "did not compact its log", |node| {
+                node.log.first.is_none_or(|(first, _)| first.0 > index)
+            })
+            .await?;
+        let kept_count = match node.log.first.zip(node.log.last) {
+            Some(((first, _), (last, _))) => last.0.saturating_sub(first.0).saturating_add(1),
+            None => 0,
+        };
+        if kept_count < TRAILING_ENTRY_COUNT {
+            return fail(format!(
+                "{id} kept {kept_count} log entries, although --raft.trailing-logs is {TRAILING_ENTRY_COUNT}"
+            ));
+        }
+        Ok(())
+    }
+
     /// Stops `receiver` until the other servers have deleted the entries that it misses, and starts
     /// it while the voter `sender` leads. The snapshot contains a block of this `size`.
     pub(super) async fn send_snapshot(
@@ -107,10 +128,7 @@ impl CheckContext<'_> {
         self.withheld_block = Some(self.commit_block_missed_by(receiver, size).await?);
         self.wait_for_snapshots().await?;
         for id in self.cluster.started_ids() {
-            self.wait_for_state(id, "did not compact its log", |node| {
-                node.log.first.is_none_or(|(index, _)| index.0 > next_index)
-            })
-            .await?;
+            self.wait_for_compaction(id, next_index).await?;
         }
 
         self.move_leadership_to(sender).await?;

@@ -9,6 +9,9 @@ impl CheckContext<'_> {
     /// Replaces the next server with the other release, and checks that the cluster still commits
     /// blocks.
     pub(super) async fn replace_next_server(&mut self, direction: Direction) -> CheckResult {
+        if direction == Direction::Upgrade && self.upgraded.is_empty() {
+            self.observe_old_release().await?;
+        }
         let leader = self.wait_for_leader().await?;
         let id = self.next_server_to_replace(direction, &leader);
         let mut step = String::new();

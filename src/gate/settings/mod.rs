@@ -65,8 +65,10 @@ pub(crate) struct Settings {
     /// The content of the rollup configuration file.
     pub rollup: Option<Vec<u8>>,
     pub deployment: super::Deployment,
+    /// The changes that the user intends, and that therefore cause no warning.
+    pub accepted: Vec<super::ChangeName>,
     /// Whether the user gave a settings file.
-    has_file: bool,
+    pub(super) has_file: bool,
     from_file: Vec<Setting>,
     other_lines: Vec<usize>,
     verbatim: Vec<VerbatimFlag>,
@@ -202,6 +204,7 @@ impl Settings {
         Ok(Settings {
             rollup,
             deployment: super::Deployment::default(),
+            accepted: Vec::new(),
             has_file: !text.is_empty(),
             from_file: file.settings,
             other_lines: file.other_lines,
@@ -462,6 +465,16 @@ impl Settings {
                 };
                 has_precedence && canonical_name(&other.name) == name
             })
+    }
+
+    /// Returns whether the user sets exactly this flag, given with its dashes, or this variable.
+    pub(super) fn contains(&self, name: &str) -> bool {
+        let flag = name.strip_prefix("--");
+        self.from_file.iter().any(|setting| setting.name == name)
+            || self
+                .verbatim
+                .iter()
+                .any(|own| Some(own.name.as_str()) == flag)
     }
 
     /// Returns whether the user sets the same option as `name` in any way.

@@ -39,8 +39,8 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output_file::check_distinct_reports;
 use crate::cli::render::text::pluralize;
 use crate::gate::{
-    self, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer, SampleBlock,
-    Settings, Stack, StateCopy, Target, TargetReport, Upgrade, VerbatimFlag,
+    self, ChangeName, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer,
+    SampleBlock, Settings, Stack, StateCopy, Target, TargetReport, Upgrade, VerbatimFlag,
 };
 use crate::payload::Release;
 
@@ -181,6 +181,11 @@ pub(crate) struct Options {
     /// flag of verify.
     #[arg(long, value_name = "SEVERITY", value_enum, default_value = "error")]
     fail_on: FailOn,
+
+    /// Accept an intended change of the new release, by the name that its warning prints, as in
+    /// --accept=flag:rpc.port. Repeatable
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    accept: Vec<ChangeName>,
 
     /// Timeout for each expected event
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = values::parse_duration)]
@@ -396,6 +401,7 @@ impl Options {
             self.conductor_flag.clone(),
         )
         .map_err(|error| Failure::new(error).context("--conductor-settings"))?;
+        settings.accepted.clone_from(&self.accept);
         settings.deployment = Deployment {
             user: self.user.clone(),
             is_read_only: self.read_only,

@@ -1,0 +1,129 @@
+//! The settings of op-conductor's health check, and the readings on both sides of each limit.
+//! (op-conductor/health/monitor.go healthCheck)
+//!
+//! Every limit differs from its default and from the other limits, so that a release fails if it
+//! ignores a setting, or compares a reading with the wrong one.
+
+use crate::gate::stub_control::Readings;
+
+/// The number of reports of a missing builder that [`OTHER_RULES`] tolerates.
+pub(super) const TOLERATED_REPORT_COUNT: usize = 2;
+pub(super) const TOLERANCE_FLAG: &str =
+    "--healthcheck.rollup-boost-partial-healthiness-tolerance-limit=2";
+
+const SAFE_FLAG: &str = "--healthcheck.safe-enabled=true";
+const CLIENT_FLAG: &str = "--healthcheck.execution-p2p-enabled=true";
+const BUILDER_FLAG: &str = "--rollup-boost.enabled=true";
+pub(super) const NEXT_BUILDER_FLAG: &str = "--rollup-boost.next-enabled=true";
+
+/// The limits of both sets of rules.
+pub(super) const LIMIT_FLAGS: [&str; 4] = [
+    "--healthcheck.unsafe-interval=100",
+    "--healthcheck.safe-interval=500",
+    "--healthcheck.min-peer-count=7",
+    "--healthcheck.execution-p2p-min-peer-count=4",
+];
+
+/// Readings that are just within [`LIMIT_FLAGS`]. The ages leave 20 s for a slow host.
+const WITHIN_LIMITS: Readings = Readings {
+    head_age: 80,
+    safe_head_lag: 400,
+    peers: 7,
+    client_peers: 4,
+    builder_status: 200,
+};
+
+/// [`WITHIN_LIMITS`], except for a safe head that only a disabled check would notice.
+const OLD_SAFE_HEAD: Readings = Readings {
+    safe_head_lag: 100_000,
+    ..WITHIN_LIMITS
+};
+
+/// The settings of one server, and the faults that it must detect with them.
+pub(super) struct Rules {
+    pub flags: &'static [&'static str],
+    /// The readings with which the server must report healthy.
+    pub healthy: Readings,
+    pub faults: &'static [Fault],
+}
+
+/// A reason to report unhealthy.
+pub(super) struct Fault {
+    /// The flag that enables the check of this fault. Without one, the check always runs.
+    pub flag: Option<&'static str>,
+    pub cause: Cause,
+    pub description: &'static str,
+}
+
+/// The way in which the stub shows a fault.
+#[derive(Clone, Copy)]
+pub(super) enum Cause {
+    Readings(Readings),
+    /// Every call of this method fails.
+    Method(&'static str),
+}
+
+impl Fault {
+    const fn new(flag: Option<&'static str>, cause: Cause, description: &'static str) -> Fault {
+        Fault {
+            flag,
+            cause,
+            description,
+        }
+    }
+}
+
+/// Enables every check, each in its default form.
+#[rustfmt::skip]
+pub(super) const DEFAULT_RULES: Rules = Rules {
+    flags: &[
+        SAFE_FLAG,
+        CLIENT_FLAG,
+        "--healthcheck.execution-p2p-check-api=net",
+        BUILDER_FLAG,
+        "--rollup-boost.next-enabled=false",
+    ],
+    healthy: WITHIN_LIMITS,
+    faults: &[
+        Fault::new(None, Cause::Readings(Readings { head_age: 120, safe_head_lag: 0, ..WITHIN_LIMITS }),
+            "the unsafe head was older than --healthcheck.unsafe-interval"),
+        Fault::new(Some(SAFE_FLAG), Cause::Readings(Readings { safe_head_lag: 440, ..WITHIN_LIMITS }),
+            "the safe head was older than --healthcheck.safe-interval"),
+        Fault::new(None, Cause::Readings(Readings { peers: 6, ..WITHIN_LIMITS }),
+            "op-node had one peer less than --healthcheck.min-peer-count"),
+        Fault::new(Some(CLIENT_FLAG), Cause::Readings(Readings { client_peers: 3, ..WITHIN_LIMITS }),
+            "the execution client had one peer less than --healthcheck.execution-p2p-min-peer-count"),
+        Fault::new(Some(BUILDER_FLAG), Cause::Readings(Readings { builder_status: 206, ..WITHIN_LIMITS }),
+            "rollup-boost had lost its builder"),
+        Fault::new(Some(BUILDER_FLAG), Cause::Readings(Readings { builder_status: 503, ..WITHIN_LIMITS }),
+            "rollup-boost could not build blocks"),
+        Fault::new(Some(BUILDER_FLAG), Cause::Readings(Readings { builder_status: 500, ..WITHIN_LIMITS }),
+            "the health check of rollup-boost failed"),
+        Fault::new(None, Cause::Method("optimism_syncStatus"), "optimism_syncStatus failed"),
+        Fault::new(None, Cause::Method("opp2p_peerStats"), "opp2p_peerStats failed"),
+    ],
+};
+
+/// Disables the check of the safe head, and selects the other forms of the remaining checks.
+#[rustfmt::skip]
+pub(super) const OTHER_RULES: Rules = Rules {
+    flags: &[
+        "--healthcheck.safe-enabled=false",
+        CLIENT_FLAG,
+        "--healthcheck.execution-p2p-check-api=admin",
+        "--rollup-boost.enabled=false",
+        NEXT_BUILDER_FLAG,
+        TOLERANCE_FLAG,
+        "--healthcheck.rollup-boost-partial-healthiness-tolerance-interval-seconds=3600",
+    ],
+    healthy: OLD_SAFE_HEAD,
+    faults: &[
+        Fault::new(Some(CLIENT_FLAG), Cause::Readings(Readings { client_peers: 3, ..OLD_SAFE_HEAD }),
+            "admin_peers listed one peer less than --healthcheck.execution-p2p-min-peer-count"),
+        Fault::new(Some(CLIENT_FLAG), Cause::Method("admin_peers"), "admin_peers failed"),
+        Fault::new(Some(NEXT_BUILDER_FLAG), Cause::Readings(Readings { builder_status: 503, ..OLD_SAFE_HEAD }),
+            "the JSON of rollup-boost said that it could not build blocks"),
+        Fault::new(Some(NEXT_BUILDER_FLAG), Cause::Readings(Readings { builder_status: 500, ..OLD_SAFE_HEAD }),
+            "the JSON of rollup-boost had an unknown status"),
+    ],
+};

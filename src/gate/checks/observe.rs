@@ -1,0 +1,153 @@
+//! Collects the observations that are compared after an upgrade, from the cluster of the checks.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::capability::Capability;
+use super::proxied_requests::THROTTLE_METHOD;
+use super::refusal::{is_unknown_method, refusal_message};
+use super::{CheckContext, CheckResult, Direction, Job, ensure_running};
+use crate::gate::interface::{MetricEvent, ObservedRelease};
+use crate::gate::stub_control::{CallFailure, StubFault};
+use crate::gate::{Error, lock, poll_until};
+use crate::report::with_sources;
+
+/// The time within which a server counts an event whose effect is already visible.
+const METRIC_DELAY: Duration = Duration::from_secs(5);
+/// The time for which the old release may try to hand over, so that its metric appears.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl CheckContext<'_> {
+    fn is_upgrade(&self) -> bool {
+        matches!(self.job, Job::Upgrade(_))
+    }
+
+    /// Returns whether server `id` runs the target, or the new release of an upgrade.
+    pub(super) fn runs_tested_release(&self, id: &str) -> bool {
+        !self.is_upgrade() || self.release_of(id) == Direction::Upgrade
+    }
+
+    /// Gives `update` the observations of the release that server `id` runs.
+    pub(super) fn observe<T>(&self, id: &str, update: impl FnOnce(&mut ObservedRelease) -> T) -> T {
+        let mut observations = lock(&self.observations);
+        if self.runs_tested_release(id) {
+            update(&mut observations.tested)
+        } else {
+            update(&mut observations.old)
+        }
+    }
+
+    /// In an upgrade, reads the metrics of server `id`, which has had `event` since its last start.
+    pub(super) async fn observe_event(&self, id: &str, event: MetricEvent) -> CheckResult<()> {
+        if self.is_upgrade() {
+            self.scrape_metrics(id, event).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the metrics of server `id` after `event`. Fails if it must serve them, and does not.
+    pub(super) async fn scrape_metrics(&self, id: &str, event: MetricEvent) -> CheckResult<()> {
+        // Only a stub can read the metrics, because their port is not published.
+        let stub = self.cluster.sequencer(id)?;
+        if !stub.is_stub() {
+            return Ok(());
+        }
+        let Some(port) = self.program(self.release_of(id)).metrics_port() else {
+            return Ok(());
+        };
+        let address = format!("{}:{port}", self.cluster.container(id)?.host);
+        let scrapes = poll_until(METRIC_DELAY, || async {
+            let text = stub.read_metrics(&address).await?;
+            let is_awaited = self.observe(id, |release| {
+                release.metrics.add_scrape(&text);
+                release.metrics.awaits(event)
+            });
+            Ok::<_, Error>((!is_awaited).then_some(()))
+        });
+        match scrapes.await {
+            Ok(_) => {
+                self.observe(id, |release| release.metrics.add_event(event));
+                self.record_presence(id, Capability::METRICS);
+                Ok(())
+            }
+            Err(error) if refusal_message(&error).is_some() => {
+                ensure_running(&self.cluster).await?;
+                let reason = format!(
+                    "{id} serves no metrics on --metrics.port: {}",
+                    with_sources(&error)
+                );
+                self.allow_absence(id, Capability::METRICS, reason)
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Observes the parts of the old release that only the checks of the new release use. Every
+    /// server must still run the old release.
+    pub(super) async fn observe_old_release(&self) -> CheckResult<()> {
+        if self.old_program.is_raft_only() || self.cluster.has_real_stack() {
+            return Ok(());
+        }
+        let leader = self.wait_for_leader().await?;
+        if self.old_program.release.is_none() {
+            self.probe_capabilities(&leader).await?;
+        }
+        if self.options.checks.includes("unhealthy")
+            && self.expects_sequencer()
+            && self.state.present_voter_count() > 1
+        {
+            self.cause_handover(&leader).await?;
+        }
+        Ok(())
+    }
+
+    /// Finds the capabilities of a release that is not in the release table, without using them.
+    async fn probe_capabilities(&self, leader: &str) -> CheckResult<()> {
+        // The server looks up the method, and then refuses this many parameters.
+        // (go-ethereum rpc/json.go parsePositionalArguments)
+        let surplus_params = json!([0, 0, 0, 0]);
+        for method in [Capability::STOP, Capability::OVERRIDE, Capability::DEMOTE] {
+            if let Err(error) = self
+                .cluster
+                .call(leader, method.name, &surplus_params)
+                .await
+                && refusal_message(&error).is_some()
+                && !is_unknown_method(&error)
+            {
+                self.record_presence(leader, method);
+            }
+        }
+
+        let stub = self.cluster.sequencer(leader)?;
+        stub.fail_calls(THROTTLE_METHOD, CallFailure::Always)
+            .await?;
+        let response = self
+            .cluster
+            .call(leader, THROTTLE_METHOD, &json!(["0x1", "0x1"]))
+            .await;
+        stub.fail_calls(THROTTLE_METHOD, CallFailure::Never).await?;
+        if response
+            .is_err_and(|error| refusal_message(&error).is_some() && !is_unknown_method(&error))
+        {
+            self.record_presence(leader, Capability::MINER_ERRORS);
+        }
+        Ok(())
+    }
+
+    /// Makes the leader unhealthy until it hands over. The old release is not under test, so it need
+    /// not do so.
+    async fn cause_handover(&self, leader: &str) -> CheckResult<()> {
+        let stub = self.cluster.sequencer(leader)?;
+        stub.set_fault(StubFault::Isolated).await?;
+        let successor = poll_until(HANDOVER_TIMEOUT, || async {
+            CheckResult::Ok(self.raft_leader().await?.filter(|id| id != leader))
+        })
+        .await?;
+        stub.set_fault(StubFault::None).await?;
+        if successor.is_some() {
+            self.observe_event(leader, MetricEvent::Handover).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,250 @@
+//! A change of op-conductor's interface, its name, and the decision whether it is a warning.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Serialize, Serializer};
+
+/// The changes between upstream's own releases. They are listed by name and not by version, because
+/// a fork can report any version.
+const UPSTREAM_CHANGES: [(ChangeKind, &str); 2] = [
+    // v0.9.4
+    (ChangeKind::Flag, "supervisor.rpc"),
+    // v1.19.6
+    (ChangeKind::Flag, "override.interop"),
+];
+
+/// The part of the interface that has changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::gate) enum ChangeKind {
+    Flag,
+    Default,
+    Variable,
+    Metric,
+    Label,
+    Key,
+    Shutdown,
+}
+
+impl ChangeKind {
+    const ALL: [ChangeKind; 7] = [
+        ChangeKind::Flag,
+        ChangeKind::Default,
+        ChangeKind::Variable,
+        ChangeKind::Metric,
+        ChangeKind::Label,
+        ChangeKind::Key,
+        ChangeKind::Shutdown,
+    ];
+
+    /// Returns the first part of the name of such a change.
+    const fn prefix(self) -> &'static str {
+        match self {
+            ChangeKind::Flag => "flag",
+            ChangeKind::Default => "default",
+            ChangeKind::Variable => "env",
+            ChangeKind::Metric => "metric",
+            ChangeKind::Label => "label",
+            ChangeKind::Key => "key",
+            ChangeKind::Shutdown => "shutdown",
+        }
+    }
+}
+
+/// The name by which a user accepts a change, such as `flag:rpc.port`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ChangeName {
+    kind: ChangeKind,
+    /// The flag without its dashes, the variable, the metric or the key. A shutdown has none.
+    subject: String,
+}
+
+/// A value of `--accept` is not the name of a change.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "expected a name that a warning of gate has printed: flag:NAME, default:NAME, env:NAME, \
+     metric:NAME, label:METRIC.NAME, key:METHOD.NAME or shutdown"
+)]
+pub(crate) struct ParseChangeNameError;
+
+impl ChangeName {
+    fn new(kind: ChangeKind, subject: &str) -> ChangeName {
+        ChangeName {
+            kind,
+            subject: subject.trim_start_matches('-').to_owned(),
+        }
+    }
+
+    /// Returns whether this is the name of a change, in any letter case.
+    fn is(&self, kind: ChangeKind, subject: &str) -> bool {
+        self.kind == kind && self.subject.eq_ignore_ascii_case(subject)
+    }
+}
+
+impl FromStr for ChangeName {
+    type Err = ParseChangeNameError;
+
+    fn from_str(text: &str) -> Result<ChangeName, ParseChangeNameError> {
+        let (prefix, subject) = text.split_once(':').unwrap_or((text, ""));
+        let kind = ChangeKind::ALL
+            .into_iter()
+            .find(|kind| kind.prefix().eq_ignore_ascii_case(prefix.trim()))
+            .ok_or(ParseChangeNameError)?;
+        let name = ChangeName::new(kind, subject.trim());
+        if name.subject.is_empty() != (kind == ChangeKind::Shutdown) {
+            return Err(ParseChangeNameError);
+        }
+        Ok(name)
+    }
+}
+
+impl fmt::Display for ChangeName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.kind.prefix())?;
+        if !self.subject.is_empty() {
+            write!(f, ":{}", self.subject)?;
+        }
+        Ok(())
+    }
+}
+
+impl Serialize for ChangeName {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// Whether a change is a warning, or why it is only a note.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(in crate::gate) enum ChangeStatus {
+    Warning,
+    /// The user has accepted the change by its name.
+    Accepted,
+    /// Upstream has made the same change.
+    Upstream,
+    /// The user's settings show that the change does not affect the deployment.
+    Unaffected,
+    /// A labelled metric did not appear, but its event may not have occurred.
+    Unconfirmed,
+    /// The new release has added something.
+    Added,
+}
+
+/// A difference between the old and the new release of an upgrade.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct Change {
+    pub(in crate::gate) name: ChangeName,
+    pub(in crate::gate) status: ChangeStatus,
+    description: String,
+}
+
+impl Change {
+    /// Creates a change that is a warning.
+    pub(super) fn new(kind: ChangeKind, subject: &str, description: String) -> Change {
+        Change {
+            name: ChangeName::new(kind, subject),
+            status: ChangeStatus::Warning,
+            description,
+        }
+    }
+
+    /// Creates the change for something that only the new release has.
+    pub(super) fn added(kind: ChangeKind, subject: &str) -> Change {
+        let description = format!("the new release has added the {} {subject}", kind.prefix());
+        Change::new(kind, subject, description).with_status(ChangeStatus::Added)
+    }
+
+    pub(super) fn with_status(self, status: ChangeStatus) -> Change {
+        Change { status, ..self }
+    }
+
+    /// Describes the change, together with the flag that accepts it or the reason why it is a note.
+    pub(in crate::gate) fn explain(&self) -> String {
+        let Change {
+            name, description, ..
+        } = self;
+        match self.status {
+            ChangeStatus::Warning => {
+                format!("{description}. If that is intended, pass --accept={name}")
+            }
+            ChangeStatus::Accepted => format!("{description} (accepted)"),
+            ChangeStatus::Upstream => format!("{description} (a change of upstream)"),
+            ChangeStatus::Unaffected => format!("{description} (your settings are not affected)"),
+            ChangeStatus::Unconfirmed | ChangeStatus::Added => description.clone(),
+        }
+    }
+}
+
+/// Turns the warnings that the user has `accepted`, and those about upstream's changes, into notes.
+pub(in crate::gate) fn review(mut changes: Vec<Change>, accepted: &[ChangeName]) -> Vec<Change> {
+    for change in &mut changes {
+        if change.status != ChangeStatus::Warning {
+            continue;
+        }
+        let name = &change.name;
+        if accepted.iter().any(|own| name.is(own.kind, &own.subject)) {
+            change.status = ChangeStatus::Accepted;
+        } else if UPSTREAM_CHANGES
+            .iter()
+            .any(|(kind, subject)| name.is(*kind, subject))
+        {
+            change.status = ChangeStatus::Upstream;
+        }
+    }
+    changes
+}
+
+/// Returns the name and the status of each change, one change per line.
+#[cfg(test)]
+pub(super) fn summarize(changes: &[Change]) -> String {
+    let lines = changes
+        .iter()
+        .map(|change| format!("{} {:?}\n", change.name, change.status));
+    lines.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn printed_flag_accepts_its_change_and_no_other() {
+        let changes = ChangeKind::ALL.map(|kind| {
+            let subject = if kind == ChangeKind::Shutdown {
+                ""
+            } else {
+                "a.b"
+            };
+            Change::new(kind, subject, String::new())
+        });
+        for (index, change) in changes.iter().enumerate() {
+            let warning = change.explain();
+            let (_, name) = warning.split_once("--accept=").unwrap();
+            let reviewed = review(changes.to_vec(), &[name.parse().unwrap()]);
+            for (position, other) in reviewed.iter().enumerate() {
+                assert_eq!(other.status == ChangeStatus::Accepted, position == index);
+            }
+        }
+    }
+
+    #[test]
+    fn name_may_have_dashes_spaces_and_another_letter_case() {
+        let change = Change::new(ChangeKind::Flag, "--rpc.port", String::new());
+        let reviewed = review(vec![change], &[" Flag: --RPC.port".parse().unwrap()]);
+        assert_eq!(reviewed[0].status, ChangeStatus::Accepted);
+        for text in ["", "rpc.port", "flag", "flag:--", "shutdown:a", "all"] {
+            assert!(text.parse::<ChangeName>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_the_same_change_counts_as_upstreams() {
+        let changes = [ChangeKind::Flag, ChangeKind::Default]
+            .map(|kind| Change::new(kind, "--supervisor.rpc", String::new()));
+        insta::assert_snapshot!(summarize(&review(changes.to_vec(), &[])), @r"
+        flag:supervisor.rpc Upstream
+        default:supervisor.rpc Warning
+        ");
+    }
+}

@@ -1,0 +1,78 @@
+//! The parts of op-conductor's interface that have no specification, so that only a comparison with
+//! the old release of an upgrade shows a mistake: flags, variables, metrics, and the keys of results.
+//!
+//! The checks collect the observations from the clusters that they already run. A separate script of
+//! requests would be spoiled by any unplanned election.
+
+mod change;
+mod flags;
+mod metrics;
+mod results;
+
+use std::collections::BTreeSet;
+
+pub(crate) use self::change::{Change, ChangeName};
+pub(super) use self::change::{ChangeKind, ChangeStatus, review};
+pub(super) use self::flags::compare_flags;
+pub(super) use self::metrics::MetricEvent;
+use self::metrics::Metrics;
+use self::results::ResultShapes;
+
+/// What the checks have observed of one release, on all of its servers.
+#[derive(Debug, Default)]
+pub(super) struct ObservedRelease {
+    pub metrics: Metrics,
+    pub results: ResultShapes,
+    /// The names of the capabilities that the release has shown.
+    pub capabilities: BTreeSet<&'static str>,
+    /// The number of servers that have exited after SIGTERM.
+    pub exit_count: usize,
+    /// The number of servers that had to be killed after SIGTERM.
+    pub kill_count: usize,
+}
+
+/// What the checks have observed during one job.
+#[derive(Debug, Default)]
+pub(super) struct Observations {
+    /// The old release of an upgrade. For any other job, it stays empty.
+    pub old: ObservedRelease,
+    pub tested: ObservedRelease,
+    /// The names of the capabilities that the tested release lacks, and need not have.
+    pub absent_capabilities: BTreeSet<&'static str>,
+}
+
+impl Observations {
+    /// Returns the observed changes, and a fault of the shutdown, which is accepted in the same way.
+    pub(super) fn changes(&self) -> Vec<Change> {
+        let Observations { old, tested, .. } = self;
+        let mut changes = tested.metrics.changes_since(&old.metrics);
+        changes.extend(tested.results.changes_since(&old.results));
+        // Raft waits for connection attempts to stopped peers, so one exit excuses the other stops.
+        if tested.kill_count > 0 && tested.exit_count == 0 {
+            let description = "no server of the tested release has exited on SIGTERM, so each of \
+                               its restarts must wait until the server is killed";
+            changes.push(Change::new(
+                ChangeKind::Shutdown,
+                "",
+                description.to_owned(),
+            ));
+        }
+        changes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shutdown_is_a_fault_only_if_no_server_of_the_tested_release_has_exited() {
+        for (exit_count, kill_count, change_count) in [(0, 3, 1), (1, 8, 0), (0, 0, 0)] {
+            let mut observations = Observations::default();
+            observations.old.exit_count = 3;
+            observations.tested.exit_count = exit_count;
+            observations.tested.kill_count = kill_count;
+            assert_eq!(observations.changes().len(), change_count);
+        }
+    }
+}
