@@ -7,8 +7,8 @@
 
 use std::path::Path;
 
-use super::convergence::read_state;
 use super::launch::{PAUSED_FLAG, Profile};
+use super::server_files::read_state;
 use super::start::describe_difference;
 use super::{CheckContext, CheckResult, Direction, SavedState, ensure_running, fail};
 use crate::durable::temp_dir;

@@ -20,6 +20,7 @@ mod proxied_requests;
 mod proxy;
 mod refusal;
 mod restart;
+mod server_files;
 mod snapshot;
 mod standalone;
 mod start;
