@@ -136,6 +136,11 @@ pub enum Error {
          permits traffic within a container network, and upgrade Podman if you use it"
     )]
     PeerUnreachable { cause: String },
+    /// The container of a node no longer has the directory with the node's state.
+    #[error(
+        "the release has moved or removed {path}, the directory of {node}, so gate cannot read its state"
+    )]
+    DirectoryMissing { node: String, path: String },
 }
 
 impl From<DockerError> for Error {

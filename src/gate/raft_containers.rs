@@ -13,6 +13,7 @@ use super::archive::InMemoryFiles;
 use super::container::{
     Container, ContainerSpec, DataDir, LogLine, OutputStream, Storage, format_log_section,
 };
+use super::docker::is_not_found;
 use super::exit::{self, HostShortage, Shutdown};
 use super::image::Image;
 use super::network::Network;
@@ -296,9 +297,20 @@ impl Cluster {
 
     /// Copies a node's state directory to `destination`.
     pub async fn copy_out(&self, id: &str, destination: &Path) -> Result<(), Error> {
-        self.container(id)?
-            .download(&format!("{STORAGE_DIR}/{id}"), destination)
-            .await
+        let container = self.container(id)?;
+        let path = format!("{STORAGE_DIR}/{id}");
+        match container.download(&path, destination).await {
+            // Docker uses the same status for a container that no longer exists.
+            Err(Error::Docker(error))
+                if is_not_found(&error) && container.exit_code().await.is_ok() =>
+            {
+                Err(Error::DirectoryMissing {
+                    node: id.to_owned(),
+                    path,
+                })
+            }
+            result => result,
+        }
     }
 
     /// Sends an HTTP request to a node's REST API or RPC server, and returns the JSON response.

@@ -9,10 +9,12 @@ use tokio::time::{Instant, sleep};
 use super::{CheckContext, CheckError, CheckResult, fail};
 use crate::durable::temp_dir;
 use crate::gate::Error;
+use crate::gate::node_spec::STORAGE_DIR;
 use crate::gate::state_copy::describe_finding;
 use crate::payload::has_longer_layout;
 use crate::report::{Finding, FindingId, Severity, with_sources};
 use crate::state::{CheckLevel, Node, StateDir};
+use crate::verify::verify;
 
 /// The longest pause between two copies of a server's files while a check waits for them to change.
 const MAX_COPY_INTERVAL: Duration = Duration::from_secs(1);
@@ -78,23 +80,32 @@ impl CheckContext<'_> {
             );
             return Err(Error::UndecodableHead { reason }.into());
         }
+        // A release that stores its state in another way looks like one that stores nothing.
+        if let Some(finding) = self.find_verify_error(id).await? {
+            return fail(describe_invalid_files(id, &finding));
+        }
         let mut reason = format!(
-            "{id} {failure} within {} s; it logged: {}",
+            "{id} {failure} within {} s, according to its files in {STORAGE_DIR}/{id}; it logged: {}",
             self.timeout_secs(),
             self.cluster.most_relevant_log_line(id).await?
         );
-        if let Some(finding) = node
-            .findings
-            .iter()
-            .find(|finding| finding.severity == Severity::Error)
-        {
-            reason += &format!("; its files have the finding {}", describe_finding(finding));
-        }
         if let Some(leader) = self.raft_leader().await?.filter(|leader| leader != id) {
             let log_line = self.cluster.most_relevant_log_line(&leader).await?;
             reason += &format!("; the leader {leader} logged: {log_line}");
         }
         fail(reason)
+    }
+
+    /// Returns the first error that `verify` reports for a fresh copy of the files of server `id`.
+    async fn find_verify_error(&self, id: &str) -> CheckResult<Option<Finding>> {
+        let root = temp_dir("gate")?;
+        let directory = root.path().join(id);
+        self.cluster.copy_out(id, &directory).await?;
+        let release = self.target(self.release_of(id)).release();
+        let report =
+            verify(&directory, release, &()).or_else(|error| fail(with_sources(&error)))?;
+        let mut findings = report.findings.into_iter();
+        Ok(findings.find(|finding| finding.severity == Severity::Error))
     }
 
     /// Returns the finding about a new entry that may be the last block in another encoding.
@@ -122,6 +133,18 @@ impl CheckContext<'_> {
         }
         Ok(node)
     }
+}
+
+/// Describes the error that `verify` reports for the files of server `id`.
+fn describe_invalid_files(id: &str, finding: &Finding) -> String {
+    let reason = format!(
+        "the files of {id} are not as upstream writes them, and verify reports {}",
+        describe_finding(finding)
+    );
+    if finding.is(FindingId::UnsupportedStore) {
+        return reason + "; gate cannot judge a release with another log store";
+    }
+    reason
 }
 
 /// Reads a server's directory. An unreadable state fails the check.
