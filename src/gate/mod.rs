@@ -81,6 +81,7 @@ pub(crate) use settings::{Settings, VerbatimFlag};
 #[doc(hidden)]
 pub use stack::MAX_SERVERS;
 pub use state_copy::StateCopy;
+pub(crate) use target::BUILD_IMAGE_HINT;
 pub use target::{ParseTargetError, Target};
 pub use timeline::{TimelineEvent, TimelineEventKind};
 use tokio::time::{Instant, sleep};

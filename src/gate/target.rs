@@ -8,6 +8,10 @@ use crate::payload::{Release, TestStatus, UnknownRelease};
 /// The versions of hashicorp/raft against which the oracle can be built.
 pub(crate) const RAFT_VERSIONS: [&str; 4] = ["1.6.1", "1.7.1", "1.7.3", "1.8.0"];
 
+/// The advice for a user who has a binary of op-conductor instead of an image.
+pub(crate) const BUILD_IMAGE_HINT: &str = "to test a binary, build an image of it, as `explain \
+                                           guides/upgrade-testing#test-a-fork` shows";
+
 /// A program that the gate boots on the state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
@@ -28,7 +32,10 @@ pub enum ParseTargetError {
     #[error("expected raft:<version> with one of {}, found {found:?}", RAFT_VERSIONS.join(", "))]
     Raft { found: String },
     /// The release of op-conductor is unknown.
-    #[error("{0}; you can also pass an image name or raft:<version>, and FROM..TO to --upgrade")]
+    #[error(
+        "{0}; you can also pass an image as NAME:TAG, raft:<version>, or FROM..TO to --upgrade; \
+         {BUILD_IMAGE_HINT}"
+    )]
     Release(#[from] UnknownRelease),
 }
 
@@ -171,6 +178,13 @@ mod tests {
         );
         let error = parse_error("v2");
         assert!(error.contains("v0.9.3, v0.9.4"), "{error}");
+        for text in ["myfork", "./bin/op-conductor"] {
+            let error = parse_error(text);
+            assert!(
+                error.contains("NAME:TAG") && error.contains("build an image"),
+                "{error}"
+            );
+        }
     }
 
     #[test]

@@ -702,6 +702,14 @@ fn unusable_release_image_or_state_is_reported_with_status_2() {
 }
 
 #[test]
+fn path_of_a_binary_is_not_pulled_as_an_image() {
+    run_gate(&["--upgrade", "v0.9.4../bin/sh"])
+        .expect_exit(2)
+        .expect_in_stderr("/bin/sh is a file")
+        .expect_in_stderr("build an image");
+}
+
+#[test]
 fn upgrade_replaces_one_server_at_a_time_and_rolls_back() {
     let output = run_gate(&["--upgrade", "v0.7.3..v0.9.4", "--format", "json"]).expect_exit(0);
     let report = parse_report(&output);

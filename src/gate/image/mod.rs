@@ -6,6 +6,8 @@ mod proxies;
 mod recipe;
 mod user;
 
+use std::path::Path;
+
 use futures_util::TryStreamExt;
 use testcontainers::bollard::Docker;
 use testcontainers::bollard::query_parameters::CreateImageOptionsBuilder;
@@ -59,10 +61,16 @@ pub(crate) enum TargetMeaning {
         image: String,
         release: &'static str,
     },
+    /// The name is the path of a file, and the daemon has no such image.
+    File,
 }
 
 /// Returns the meaning of `name`, which was parsed as `target`.
 pub(crate) async fn find_meaning(name: &str, target: &Target) -> Result<TargetMeaning, Error> {
+    let is_file = matches!(target, Target::Image(_)) && Path::new(name).is_file();
+    if is_file && !has_local_image(name).await {
+        return Ok(TargetMeaning::File);
+    }
     let release = match target {
         Target::Conductor(release) if name.starts_with("op-conductor:") => release,
         _ => return Ok(TargetMeaning::Unique(target.clone())),
@@ -79,6 +87,13 @@ pub(crate) async fn find_meaning(name: &str, target: &Target) -> Result<TargetMe
         Ok(_) => Ok(TargetMeaning::Unique(Target::Image(name.to_owned()))),
         Err(error) if is_not_found(&error) => Ok(TargetMeaning::Unique(target.clone())),
         Err(error) => Err(error.into()),
+    }
+}
+
+async fn has_local_image(name: &str) -> bool {
+    match connect().await {
+        Ok(docker) => docker.inspect_image(name).await.is_ok(),
+        Err(_) => false,
     }
 }
 

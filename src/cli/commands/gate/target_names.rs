@@ -1,12 +1,12 @@
-//! The names of targets on the command line, of which `op-conductor:TAG` can mean a release or a
-//! local image.
+//! The names of targets on the command line. `op-conductor:TAG` can mean a release or a local image,
+//! and a path looks like the name of an image.
 
 use std::str::FromStr;
 
 use anyhow::anyhow;
 
 use crate::cli::failure::Failure;
-use crate::gate::{self, Target, TargetMeaning, Upgrade};
+use crate::gate::{self, BUILD_IMAGE_HINT, Target, TargetMeaning, Upgrade};
 use crate::payload::Release;
 
 /// The name of the default release, which is not the newest one that upstream has published.
@@ -79,6 +79,10 @@ pub(super) async fn resolve(name: &str, target: &Target) -> Result<Target, Failu
             Err(Failure::new(error).hint(format!(
                 "write {image} to test the local image, or {release} to test the release"
             )))
+        }
+        TargetMeaning::File => {
+            let error = anyhow!("{name} is a file, but gate tests only releases and images");
+            Err(Failure::new(error).hint(BUILD_IMAGE_HINT))
         }
     }
 }
