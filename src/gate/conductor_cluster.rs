@@ -162,6 +162,15 @@ impl ConductorCluster {
             .await
     }
 
+    /// Starts all stopped nodes. Only real op-nodes need the order of [`Cluster::start_all`].
+    pub(super) async fn restart_all(&self) -> Result<(), Error> {
+        if self.has_real_stack() {
+            return self.start_all().await;
+        }
+        try_join_all(self.current_ids().map(|id| self.restart(id))).await?;
+        Ok(())
+    }
+
     /// Removes all containers and the network.
     pub async fn tear_down(self) -> Result<(), Error> {
         self.cluster.tear_down().await

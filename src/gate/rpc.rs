@@ -71,6 +71,9 @@ impl Container {
         let response = tokio::task::spawn_blocking(move || request.send())
             .await
             .unwrap_or_else(|error| Err(error.into()));
+        if matches!(response, Err(Cause::Http(_))) {
+            self.forget_published_address();
+        }
         response.map_err(|source| Error::Call {
             node: node.to_owned(),
             call: format!("{method} {path}"),

@@ -6,8 +6,6 @@
 //!
 //! A busy host can cause an election at any time, so nothing here assumes that a leader stays.
 
-use std::time::Duration;
-
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -22,9 +20,7 @@ use crate::report::with_sources;
 /// Responses are counted instead of seconds, so that a busy host extends the limit. op-conductor
 /// stops the sequencer at once, or after a backoff of at most 2 s.
 /// (op-conductor/conductor/service.go action)
-const MAX_ACTIVE_FOLLOWER_RESPONSES: usize = 20;
-/// The time between two of those responses.
-const ACTIVE_FOLLOWER_INTERVAL: Duration = Duration::from_millis(500);
+const MAX_ACTIVE_FOLLOWER_RESPONSES: usize = 100;
 
 impl CheckContext<'_> {
     /// Waits until the cluster has converged after `event`, and describes both.
@@ -103,7 +99,7 @@ impl CheckContext<'_> {
             if !is_follower || !self.cluster.sequencer(id)?.is_active().await? {
                 return Ok(());
             }
-            sleep(ACTIVE_FOLLOWER_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
         fail(format!(
             "{id} has been a follower for {} s, and has not stopped its sequencer",

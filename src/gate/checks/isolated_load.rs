@@ -7,6 +7,8 @@
 
 use std::path::Path;
 
+use futures_util::future::join_all;
+
 use super::launch::{PAUSED_FLAG, Profile};
 use super::server_files::read_state;
 use super::start::describe_difference;
@@ -165,37 +167,48 @@ impl CheckContext<'_> {
         servers: &[SavedState],
     ) -> CheckResult<()> {
         self.start_isolated(isolated, program, servers).await?;
-        let isolated = &*isolated;
-        let copies = temp_dir("gate")?;
-        for server in servers {
-            let id = &server.id;
-            // The membership shows that the server opened its state, and the files show that it
-            // kept all of it.
-            let members = poll_until(self.options.timeout, || async {
-                ensure_running(isolated).await?;
-                CheckResult::Ok(isolated.members(id).await.ok())
-            });
-            let Some(members) = members.await? else {
-                return fail(format!(
-                    "{id} did not report its members within {} s",
-                    self.timeout_secs()
-                ));
-            };
-            if let Some(difference) = describe_difference(&members, &self.expected_members()) {
-                return fail(format!("{id} {difference}"));
-            }
+        let checks = servers
+            .iter()
+            .map(|server| self.check_isolated_server(isolated, program, server));
+        // The first failure is that of the first server, whichever finishes first.
+        join_all(checks).await.into_iter().collect()
+    }
 
-            if program.supports(PAUSED_FLAG) {
-                self.expect_started_paused(isolated, id).await?;
-            }
+    /// Checks one server that runs without peers, and kills it.
+    async fn check_isolated_server(
+        &self,
+        isolated: &ConductorCluster,
+        program: &ConductorImage,
+        server: &SavedState,
+    ) -> CheckResult<()> {
+        let id = &server.id;
+        // The membership shows that the server opened its state, and the files show that it
+        // kept all of it.
+        let members = poll_until(self.options.timeout, || async {
+            ensure_running(isolated).await?;
+            CheckResult::Ok(isolated.members(id).await.ok())
+        });
+        let Some(members) = members.await? else {
+            return fail(format!(
+                "{id} did not report its members within {} s",
+                self.timeout_secs()
+            ));
+        };
+        if let Some(difference) = describe_difference(&members, &self.expected_members()) {
+            return fail(format!("{id} {difference}"));
+        }
 
-            let copy = copies.path().join(id);
-            isolated.kill(id).await?;
-            isolated.copy_out(id, &copy).await?;
-            let before = Watermarks::read(&server.state_dir())?;
-            if let Some(loss) = Watermarks::read(&copy)?.describe_loss(&before) {
-                return fail(format!("{id} discarded state: {loss}"));
-            }
+        if program.supports(PAUSED_FLAG) {
+            self.expect_started_paused(isolated, id).await?;
+        }
+
+        let root = temp_dir("gate")?;
+        let copy = root.path().join(id);
+        isolated.kill(id).await?;
+        isolated.copy_out(id, &copy).await?;
+        let before = Watermarks::read(&server.state_dir())?;
+        if let Some(loss) = Watermarks::read(&copy)?.describe_loss(&before) {
+            return fail(format!("{id} discarded state: {loss}"));
         }
         Ok(())
     }

@@ -156,7 +156,7 @@ impl<'a> CheckContext<'a> {
     /// container's arguments cannot change.
     pub(super) async fn start_cluster(&mut self, profile: Profile) -> CheckResult<()> {
         if self.profile == profile {
-            return Ok(self.cluster.start_all().await?);
+            return Ok(self.cluster.restart_all().await?);
         }
         self.profile = profile;
         let root = temp_dir("gate")?;

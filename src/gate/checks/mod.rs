@@ -156,6 +156,8 @@ pub(super) struct CheckContext<'a> {
     elected_at: Instant,
     /// The envelope of the last block of the chain. `next-block` sets it.
     last_committed_envelope: Option<Vec<u8>>,
+    /// The last block that was found in the files of all servers.
+    last_replicated_block: Option<Head>,
     /// The last committed block, while the stubs have not received it.
     withheld_block: Option<Envelope>,
     /// The ids of the servers that run `new_program`.
@@ -198,6 +200,7 @@ impl<'a> CheckContext<'a> {
             first_leader: None,
             elected_at: Instant::now(),
             last_committed_envelope: None,
+            last_replicated_block: None,
             withheld_block: None,
             upgraded: BTreeSet::new(),
             has_compacted_state: false,

@@ -62,7 +62,7 @@ impl CheckContext<'_> {
             && !self.cluster.has_real_stack()
             && self.state.present_voter_count() > 1;
         if !can_halt || !self.new_program.supports(PAUSED_FLAG) {
-            self.cluster.start_all().await?;
+            self.cluster.restart_all().await?;
             let detail = self.expect_recovery(event).await?;
             if can_halt {
                 self.require_flag(Direction::Upgrade, PAUSED_FLAG)?;
@@ -177,7 +177,7 @@ impl CheckContext<'_> {
     /// empty string.
     pub(super) async fn stop_cluster(&self) -> CheckResult {
         // Give the last block time to reach every log. If it does not, a later check reports that.
-        if self.last_block().is_some() {
+        if self.last_block() != self.last_replicated_block {
             poll_until(SETTLE_TIME, || async {
                 Ok::<_, Error>(self.verify_cluster_state().await.ok())
             })

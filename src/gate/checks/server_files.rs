@@ -21,10 +21,18 @@ const MAX_COPY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl CheckContext<'_> {
     /// Waits until every running server has stored the last block.
-    pub(super) async fn wait_for_replication(&self) -> CheckResult<()> {
+    pub(super) async fn wait_for_replication(&mut self) -> CheckResult<()> {
         let ids = self.cluster.started_ids();
         try_join_all(ids.iter().map(|id| self.wait_for_last_block(id))).await?;
+        self.record_replication();
         Ok(())
+    }
+
+    /// Records that every running server has stored the last block.
+    pub(super) fn record_replication(&mut self) {
+        if self.cluster.started_ids().len() == self.state.nodes.len() {
+            self.last_replicated_block = self.last_block();
+        }
     }
 
     /// Waits until server `id` has stored the last block, and returns the content of its files.

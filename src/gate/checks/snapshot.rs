@@ -1,13 +1,18 @@
 //! The checks of snapshots: `snapshot`, `catch-up` and `own-snapshot`. They run the servers with
 //! [`Profile::FrequentSnapshots`].
 
+use std::time::Duration;
+
 use futures_util::future::try_join_all;
+use tokio::time::sleep;
 
 use super::block::BlockSize;
 use super::launch::{Profile, SNAPSHOT_FLAGS};
 use super::{CheckContext, CheckResult, Job, fail, skip};
 use crate::state::Node;
 
+/// The value of `--raft.snapshot-interval` in [`SNAPSHOT_FLAGS`].
+const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(500);
 /// The value of `--raft.trailing-logs` in [`SNAPSHOT_FLAGS`].
 const TRAILING_ENTRY_COUNT: u64 = 4;
 /// The number of blocks that a stopped follower misses, which is more than the log keeps.
@@ -35,7 +40,7 @@ impl CheckContext<'_> {
         self.wait_for_snapshots().await?;
         self.stop_cluster().await?;
         self.cluster.restart_stubs().await?;
-        self.cluster.start_all().await?;
+        self.cluster.restart_all().await?;
         self.expect_recovery("all servers restarted on their own snapshots")
             .await
     }
@@ -72,15 +77,18 @@ impl CheckContext<'_> {
     }
 
     /// Waits until the newest snapshot of every running server contains the last block.
-    async fn wait_for_snapshots(&self) -> CheckResult<()> {
+    async fn wait_for_snapshots(&mut self) -> CheckResult<()> {
         let ids = self.cluster.started_ids();
         try_join_all(ids.iter().map(|id| self.wait_for_snapshot(id))).await?;
+        self.record_replication();
         Ok(())
     }
 
     async fn wait_for_snapshot(&self, id: &str) -> CheckResult<Node> {
         let node = self.wait_for_last_block(id).await?;
         let head_index = node.head.map_or(0, |stored| stored.index);
+        // An earlier copy would rarely have the snapshot, and Docker starts a process for each.
+        sleep(SNAPSHOT_INTERVAL).await;
         self.wait_for_state(id, "took no snapshot", |node| {
             let newest = node.snapshots.listed.first();
             newest.is_some_and(|snapshot| snapshot.index.0 >= head_index)

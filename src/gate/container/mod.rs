@@ -11,6 +11,7 @@ mod spec;
 
 use std::net::IpAddr;
 use std::path::Path;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use futures_util::TryStreamExt;
@@ -25,13 +26,13 @@ pub(super) use self::logs::{LogLine, OutputStream, format_log_section};
 use self::logs::{append_frame, parse_log_lines};
 use self::spec::port_key;
 pub(super) use self::spec::{ContainerSpec, DataDir, Storage};
-use super::Error;
 use super::archive::{FileOwner, InMemoryFiles, unpack};
 use super::docker::remove_container;
 use super::docker_endpoint::daemon_host;
 use super::image::Image;
 use super::network::Network;
 use super::timeline::parse_raft_state_change;
+use super::{Error, lock};
 
 /// A handle to a container. The container is removed together with its [`Network`], not when the
 /// handle is dropped.
@@ -47,6 +48,8 @@ pub(super) struct Container {
     pub rpc_port: u16,
     /// The owner of the files that the container received.
     pub owner: FileOwner,
+    /// The published address of the RPC port, once it is known. Each start gets another one.
+    published_address: Mutex<Option<String>>,
     /// The number of lines that the container printed before its last start.
     earlier_line_count: AtomicUsize,
     /// Whether the container's log is known to contain Raft's state changes.
@@ -71,6 +74,7 @@ impl Container {
             image_name: spec.image.name.clone(),
             rpc_port: spec.image.rpc_port,
             owner,
+            published_address: Mutex::default(),
             earlier_line_count: AtomicUsize::new(0),
             logs_raft_states: AtomicBool::new(false),
         })
@@ -108,6 +112,7 @@ impl Container {
 
     /// Starts the container again after it has exited.
     pub(super) async fn restart(&self) -> Result<(), Error> {
+        self.forget_published_address();
         let line_count = self.log_lines().await?.len();
         self.earlier_line_count.store(line_count, Ordering::Relaxed);
         Ok(self.docker.start_container(&self.name, None).await?)
@@ -119,10 +124,9 @@ impl Container {
         let options = StopContainerOptionsBuilder::new()
             .t(grace_period_secs)
             .build();
-        Ok(self
-            .docker
-            .stop_container(&self.name, Some(options))
-            .await?)
+        let result = self.docker.stop_container(&self.name, Some(options)).await;
+        self.forget_published_address();
+        Ok(result?)
     }
 
     /// Ends the container with SIGKILL, and waits until it has exited.
@@ -192,6 +196,9 @@ impl Container {
 
     /// Returns the `host:port` at which this process reaches the container's RPC port.
     pub(super) async fn published_address(&self) -> Result<String, Error> {
+        if let Some(address) = lock(&self.published_address).clone() {
+            return Ok(address);
+        }
         let mut ports = self.network_settings().await?.ports.unwrap_or_default();
         let bindings = ports
             .remove(&port_key(self.rpc_port))
@@ -200,7 +207,14 @@ impl Container {
         let Some(port) = bindings.into_iter().find_map(|binding| binding.host_port) else {
             return Err(Error::exited(&self.name));
         };
-        Ok(format!("{}:{port}", daemon_host()))
+        let address = format!("{}:{port}", daemon_host());
+        *lock(&self.published_address) = Some(address.clone());
+        Ok(address)
+    }
+
+    /// Makes the next request ask Docker for the address, because the container may have exited.
+    pub(super) fn forget_published_address(&self) {
+        *lock(&self.published_address) = None;
     }
 
     /// Returns all lines that the container has printed, oldest first.
