@@ -24,8 +24,13 @@ pub(super) struct DaemonMonitor {
 /// The timing of the daemon's responses.
 struct Pings {
     last_response: Instant,
-    /// The longest time between two responses during the current check.
-    longest_gap: Duration,
+    stalls: Vec<Stall>,
+}
+
+/// A gap between two responses that is longer than [`MAX_PING_GAP`].
+struct Stall {
+    end: Instant,
+    duration: Duration,
 }
 
 impl DaemonMonitor {
@@ -33,7 +38,7 @@ impl DaemonMonitor {
     pub(super) async fn start() -> Result<DaemonMonitor, Error> {
         let pings = Arc::new(Mutex::new(Pings {
             last_response: Instant::now(),
-            longest_gap: Duration::ZERO,
+            stalls: Vec::new(),
         }));
         let task = tokio::spawn(ping_forever(connect().await?, Arc::clone(&pings)));
         Ok(DaemonMonitor { pings, task })
@@ -71,16 +76,14 @@ impl DaemonMonitor {
         }
     }
 
-    /// Forgets the stalls that ended before the check that starts now.
-    pub(super) fn start_check(&self) {
-        lock(&self.pings).longest_gap = Duration::ZERO;
-    }
-
-    /// Returns the duration of the longest stall during the current check, if there was one.
-    pub(super) fn longest_stall(&self) -> Option<Duration> {
+    /// Returns the duration of the longest stall that has lasted beyond `start`, if there was one.
+    pub(super) fn longest_stall_since(&self, start: Instant) -> Option<Duration> {
         let pings = lock(&self.pings);
-        let gap = pings.longest_gap.max(pings.last_response.elapsed());
-        (gap > MAX_PING_GAP).then_some(gap)
+        let ended = pings.stalls.iter().filter(|stall| stall.end > start);
+        let gaps = ended
+            .map(|stall| stall.duration)
+            .chain([pings.last_response.elapsed()]);
+        gaps.max().filter(|gap| *gap > MAX_PING_GAP)
     }
 }
 
@@ -96,8 +99,12 @@ async fn ping_forever(docker: Docker, pings: Arc<Mutex<Pings>>) {
     loop {
         if docker.ping().await.is_ok() {
             let mut pings = lock(&pings);
-            pings.longest_gap = pings.longest_gap.max(pings.last_response.elapsed());
-            pings.last_response = Instant::now();
+            let end = Instant::now();
+            let duration = end - pings.last_response;
+            if duration > MAX_PING_GAP {
+                pings.stalls.push(Stall { end, duration });
+            }
+            pings.last_response = end;
         }
         sleep(PING_INTERVAL).await;
     }

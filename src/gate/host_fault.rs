@@ -65,15 +65,16 @@ pub(super) async fn check_peer_is_reachable(
     }
 }
 
-/// Describes a fault of the host that can explain why the current check failed, if there is one.
+/// Describes a fault of the host that can explain why the check that began at `start` failed, if there is one.
 ///
 /// A container of `image` must have been started before.
 pub(super) async fn find_host_fault(
     monitor: &DaemonMonitor,
+    start: Instant,
     network: &Network,
     image: &Image,
 ) -> Option<String> {
-    if let Some(stall) = monitor.longest_stall() {
+    if let Some(stall) = monitor.longest_stall_since(start) {
         return Some(format!(
             "Docker or the host stalled for {} s",
             stall.as_secs()

@@ -11,6 +11,7 @@ mod boot_or_upgrade;
 mod check_selection;
 mod checks;
 mod cleanup;
+mod cluster_run;
 mod compat;
 mod conductor_cluster;
 mod conductor_help;

@@ -101,6 +101,9 @@ impl Network {
 
     /// Removes the containers and the network.
     pub async fn tear_down(mut self) -> Result<(), Error> {
+        // A cancelled check may have left a request that the daemon is still working on.
+        let pending_creations = lock(&self.pending_creations).clone();
+        wait_until_created(&self.docker, &pending_creations).await;
         remove_network_and_containers(&self.docker, &self.name).await?;
         self.remove_on_drop = false;
         Ok(())

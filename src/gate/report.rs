@@ -197,10 +197,14 @@ pub struct TargetReport {
     pub reason: Option<String>,
     /// The total duration of the job.
     pub seconds: f64,
-    /// The checks, in the order in which they run.
+    /// The checks, in a fixed order. No check after a failed one has a result.
     pub checks: Vec<Check>,
-    /// The events of all servers, oldest first.
+    /// The events of all servers, oldest first. If two clusters ran at the same time, these are the
+    /// events of the first.
     pub timeline: Vec<TimelineEvent>,
+    /// The events of the cluster that ran beside the first one, if there was one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) second_timeline: Vec<TimelineEvent>,
     /// The output of the containers, if a check failed or was inconclusive.
     #[serde(skip)]
     pub logs: Option<String>,
@@ -293,6 +297,7 @@ impl TargetReport {
             seconds: 0.0,
             checks: Vec::new(),
             timeline: Vec::new(),
+            second_timeline: Vec::new(),
             logs: None,
             kept: None,
             fault: None,

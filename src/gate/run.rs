@@ -1,15 +1,18 @@
-//! Runs one job on one state: starts the cluster, runs the checks in order, and builds the report.
+//! Runs one job on one state: starts the clusters, runs the checks, and builds the report.
 
 use std::collections::VecDeque;
-use std::pin::pin;
-use std::sync::PoisonError;
+use std::sync::Mutex;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join, join_all, try_join_all};
 use tokio::time::Instant;
 
 use super::boot_or_upgrade::Job;
 use super::checks::{
-    CheckContext, CheckError, CheckKind, CheckResult, Plan, UntestedCheck, check_state,
+    CheckContext, CheckError, CheckKind, Plan, UntestedCheck, assign_to_clusters, check_state,
+    has_large_state,
+};
+use super::cluster_run::{
+    ClusterResults, FinishedCheck, receive_result, run_beside, run_checks, seconds_since,
 };
 use super::conductor_cluster::ConductorCluster;
 use super::conductor_help::FlagChanges;
@@ -18,7 +21,7 @@ use super::container::Storage;
 use super::daemon_monitor::DaemonMonitor;
 use super::docker::check_docker;
 use super::hidden_flags::probe_unlisted_flags;
-use super::host_fault::{check_peer_is_reachable, check_port_is_reachable, find_host_fault};
+use super::host_fault::{check_peer_is_reachable, check_port_is_reachable};
 use super::image::{Image, ensure_buildable};
 use super::interface::{ChangeStatus, Observations, compare_flags, review};
 use super::labels::Retention;
@@ -32,7 +35,7 @@ use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
 use super::timeline::{longest_uptime, record_removal};
-use super::{Error, OnProgress, SampleBlock};
+use super::{Error, OnProgress, SampleBlock, lock};
 use crate::durable::temp_dir;
 use crate::report::with_sources;
 
@@ -106,6 +109,7 @@ pub(crate) async fn run_with_settings(
 ) -> TargetReport {
     let start = Instant::now();
     let plan = Plan::new(job, options, state.nodes.len());
+    let observations = Mutex::default();
     let mut runner = Runner {
         state: state.for_sample(SampleBlock::for_job(job)),
         job,
@@ -115,9 +119,8 @@ pub(crate) async fn run_with_settings(
         observer,
         report: TargetReport::new(job, state),
         pending: plan.checks.into(),
-        observations: Observations::default(),
+        observations: &observations,
         start,
-        check_start: start,
     };
     runner.report.not_tested = plan.omitted;
     runner.record_settings(&settings.select(&[]));
@@ -161,19 +164,21 @@ struct Runner<'a> {
     progress: OnProgress<'a>,
     observer: Observer<'a>,
     report: TargetReport,
-    /// The checks that have not finished. The first one is running.
+    /// The checks whose results are not yet in the report.
     pending: VecDeque<CheckKind>,
-    /// What the checks have observed of the releases. A running cluster has it meanwhile.
-    observations: Observations,
+    /// What the checks have observed of the releases.
+    observations: &'a Mutex<Observations>,
     start: Instant,
-    check_start: Instant,
 }
 
 impl Runner<'_> {
     /// Runs the pending checks until one fails. An error means that the job is inconclusive.
     async fn run(&mut self) -> Result<(), Error> {
         // The state is checked first, because building an image can take minutes.
-        self.record(check_state(self.state, self.job))?;
+        self.record(FinishedCheck::new(
+            check_state(self.state, self.job),
+            self.start,
+        ))?;
         if self.has_failed() {
             return Ok(());
         }
@@ -197,19 +202,24 @@ impl Runner<'_> {
         self.report.block_version = self.state.block_version(sample);
         self.record_programs(&programs);
         if let Some(reason) = self.find_unsupported_flag(&programs) {
-            return self.record(Err(CheckError::Failed(reason)));
+            return self.record(FinishedCheck::new(
+                Err(CheckError::Failed(reason)),
+                self.start,
+            ));
         }
         self.apply_settings(&mut programs);
 
-        let stubs = self.start_stubs(&network, sample).await?;
-        match stubs.first().zip(stubs.last()) {
-            Some((first, last)) => {
-                check_port_is_reachable(&first.op_node).await?;
-                check_peer_is_reachable(&first.op_node, &last.op_node).await?;
-            }
-            None => probe_raft_node(&programs[0].image).await?,
+        let assignments = self.assign_stub_checks();
+        let mut networks = vec![network];
+        while networks.len() < assignments.len() {
+            networks.push(self.create_network().await?);
         }
-        self.run_cluster(self.state, &programs, network, stubs, monitor)
+        (self.progress)(&format!("{}: starting the servers", self.job));
+        let starts = networks
+            .into_iter()
+            .map(|network| self.start_on_stubs(network, &programs[0], sample));
+        let clusters = try_join_all(starts).await?;
+        self.run_clusters(self.state, &programs, clusters, assignments, monitor)
             .await?;
         if self.is_finished() {
             return Ok(());
@@ -247,7 +257,10 @@ impl Runner<'_> {
         self.report.chain = Some(head.head);
 
         let reseeded = self.state.reseed(&head)?;
-        self.run_cluster(&reseeded, programs, network, sequencers, monitor)
+        (self.progress)(&format!("{}: starting the servers", self.job));
+        let cluster = start_cluster(network, sequencers, &reseeded, &programs[0]).await?;
+        let checks = Vec::from(self.pending.clone());
+        self.run_clusters(&reseeded, programs, vec![cluster], vec![checks], monitor)
             .await
     }
 
@@ -323,11 +336,12 @@ impl Runner<'_> {
 
     /// Adds the results of the checks' observations to the report.
     fn record_observations(&mut self) {
-        let changes = review(self.observations.changes(), &self.settings.accepted);
+        let observations = lock(self.observations);
+        let changes = review(observations.changes(), &self.settings.accepted);
         self.report.changes.extend(changes);
         self.report
             .absent_capabilities
-            .clone_from(&self.observations.absent_capabilities);
+            .clone_from(&observations.absent_capabilities);
     }
 
     /// Describes the first flag of the settings file that one of the releases would exit on.
@@ -392,6 +406,40 @@ impl Runner<'_> {
         self.report.ignored_lines = self.settings.other_lines().to_vec();
     }
 
+    /// Returns the checks of each cluster that runs on stubs.
+    fn assign_stub_checks(&self) -> Vec<Vec<CheckKind>> {
+        let checks = self
+            .pending
+            .iter()
+            .copied()
+            .take_while(|check| *check != CheckKind::Chain);
+        let checks = Vec::from_iter(checks);
+        // The real stack brings its own second cluster, and a user who keeps the containers wants to
+        // inspect the one cluster on which everything has happened.
+        if self.options.stack == Stack::Real || self.options.keep || has_large_state(self.state) {
+            return vec![checks];
+        }
+        assign_to_clusters(&checks, self.job)
+    }
+
+    /// Starts a cluster of `program` on stubs, after checking that the network works.
+    async fn start_on_stubs(
+        &self,
+        network: Network,
+        program: &ConductorImage,
+        sample: SampleBlock,
+    ) -> Result<ConductorCluster, Error> {
+        let stubs = self.start_stubs(&network, sample).await?;
+        match stubs.first().zip(stubs.last()) {
+            Some((first, last)) => {
+                check_port_is_reachable(&first.op_node).await?;
+                check_peer_is_reachable(&first.op_node, &last.op_node).await?;
+            }
+            None => probe_raft_node(&program.image).await?,
+        }
+        start_cluster(network, stubs, self.state, program).await
+    }
+
     /// Starts one stub for each op-conductor.
     async fn start_stubs(
         &self,
@@ -417,114 +465,117 @@ impl Runner<'_> {
         .await
     }
 
-    /// Starts a cluster on `state`, runs checks on it, and then removes or keeps it.
-    async fn run_cluster(
+    /// Runs the checks of each cluster at the same time, and then removes or keeps the clusters.
+    async fn run_clusters(
         &mut self,
         state: &StateCopy,
         programs: &[ConductorImage],
-        network: Network,
-        sequencers: Vec<Sequencer>,
+        clusters: Vec<ConductorCluster>,
+        assignments: Vec<Vec<CheckKind>>,
         monitor: &DaemonMonitor,
     ) -> Result<(), Error> {
         // A job has one target, or two for an upgrade.
         let old_program = &programs[0];
         let new_program = programs.last().unwrap_or(old_program);
-        (self.progress)(&format!("{}: starting the servers", self.job));
-        let mut cluster = ConductorCluster::new(network);
-        cluster
-            .sequencers
-            .extend(state.nodes.iter().cloned().zip(sequencers));
-        start_servers(&mut cluster, state, &old_program.in_phase(Phase::Boot)).await?;
-
-        self.check_start = Instant::now();
-        let mut context = CheckContext::new(
-            state,
-            self.job,
-            old_program,
-            new_program,
-            self.options,
-            cluster,
-            std::mem::take(&mut self.observations),
-        );
-        let has_standalone = self.pending.contains(&CheckKind::Standalone);
-        let standalone = context.prepare_standalone();
-        let checks = self.run_checks(&mut context, &old_program.image, monitor);
-        let result = if has_standalone {
-            run_beside(checks, standalone).await
-        } else {
-            checks.await
-        };
-
-        let CheckContext {
-            cluster,
-            isolated_logs,
-            warnings,
-            has_compacted_state,
-            observations,
-            ..
-        } = context;
-        self.observations = observations
-            .into_inner()
-            .unwrap_or_else(PoisonError::into_inner);
-        self.report.compacted |= has_compacted_state;
-        self.report.warnings.extend(warnings);
-        self.record_timeline(&cluster, new_program).await;
-        if result.is_err() || self.has_failed() {
-            self.report.logs = Some(cluster.logs().await + &isolated_logs);
+        let mut contexts = Vec::new();
+        for cluster in clusters {
+            contexts.push(CheckContext::new(
+                state,
+                self.job,
+                old_program,
+                new_program,
+                self.options,
+                cluster,
+                self.observations,
+            ));
         }
 
+        let mut workers = Vec::new();
+        let mut standalone_workers = Vec::new();
+        let mut results = Vec::new();
+        for (context, checks) in contexts.iter_mut().zip(assignments) {
+            if checks.contains(&CheckKind::Standalone) {
+                standalone_workers.push(context.prepare_standalone());
+            }
+            let (worker, cluster_results) =
+                run_checks(context, checks, &old_program.image, monitor);
+            workers.push(worker);
+            results.push(cluster_results);
+        }
+        let work = join(join_all(workers), join_all(standalone_workers));
+        let result = run_beside(self.record_results(&mut results), work).await;
+
+        let has_problem = result.is_err() || self.has_failed();
+        let mut clusters = Vec::new();
+        for context in contexts {
+            self.record_cluster(&context, clusters.is_empty(), new_program, has_problem)
+                .await;
+            clusters.push(context.cluster);
+        }
         if self.options.keep && (result.is_err() || self.is_finished()) {
-            self.report.kept = Some(cluster.network().name().to_owned());
-            cluster.cluster.network.keep();
+            for cluster in clusters {
+                self.report.kept = Some(cluster.network().name().to_owned());
+                cluster.cluster.network.keep();
+            }
             return result;
         }
-        let removal = cluster.tear_down().await;
-        result.and(removal)
+        let removals = join_all(clusters.into_iter().map(ConductorCluster::tear_down)).await;
+        result.and(removals.into_iter().collect())
     }
 
-    /// Runs pending checks until one fails or is inconclusive, or until the next one needs a new
-    /// cluster on the real stack.
-    async fn run_checks(
-        &mut self,
-        context: &mut CheckContext<'_>,
-        first_image: &Image,
-        monitor: &DaemonMonitor,
-    ) -> Result<(), Error> {
-        while let Some(&check) = self.pending.front() {
-            monitor.start_check();
-            let result = context.run(check).await;
-            if let Err(CheckError::Failed(failure)) = &result
-                && let Some(fault) =
-                    find_host_fault(monitor, context.cluster.network(), first_image).await
-            {
-                let failure = failure.clone();
-                return Err(Error::HostFault { fault, failure });
-            }
-            self.record(result)?;
-            if self.has_failed() || self.pending.front() == Some(&CheckKind::Chain) {
-                break;
-            }
+    /// Records the results of the pending checks, until one fails or is inconclusive, or until the
+    /// next one belongs to a later cluster.
+    async fn record_results(&mut self, clusters: &mut [ClusterResults]) -> Result<(), Error> {
+        while !self.has_failed()
+            && let Some(&check) = self.pending.front()
+            && let Some(finished) = receive_result(clusters, check).await
+        {
+            self.record(finished)?;
         }
         Ok(())
     }
 
-    /// Adds the cluster's events, and the longest uptime of the tested release, to the report.
-    async fn record_timeline(
+    /// Adds the warnings and the events of a cluster to the report, and its logs after a problem.
+    async fn record_cluster(
         &mut self,
-        cluster: &ConductorCluster,
+        context: &CheckContext<'_>,
+        is_first: bool,
         tested_program: &ConductorImage,
+        has_problem: bool,
     ) {
+        let report = &mut self.report;
+        report.compacted |= context.has_compacted_state;
+        for warning in &context.warnings {
+            if !report.warnings.contains(warning) {
+                report.warnings.push(warning.clone());
+            }
+        }
+
         // The timeline does not affect the verdict, so an error only leaves it empty.
-        let timeline = cluster.timeline().await.unwrap_or_default();
+        let timeline = context.cluster.timeline().await.unwrap_or_default();
         let now = jiff::Timestamp::now();
         let uptime = longest_uptime(&timeline, &tested_program.image.name, now);
-        self.report.observed_seconds = self.report.observed_seconds.max(uptime);
-        self.report.timeline.extend(timeline);
-        self.report.timeline_end = Some(now);
+        report.observed_seconds = report.observed_seconds.max(uptime);
+        report.timeline_end = Some(now);
+        if is_first {
+            report.timeline.extend(timeline);
+        } else {
+            report.second_timeline = timeline;
+        }
+
+        if has_problem {
+            let logs = report.logs.get_or_insert_default();
+            if !is_first {
+                *logs += "==== second cluster\n";
+            }
+            *logs += &context.cluster.logs().await;
+            *logs += &context.isolated_logs;
+        }
     }
 
-    /// Records the result of the running check. An inconclusive result is returned as the error.
-    fn record(&mut self, result: CheckResult) -> Result<(), Error> {
+    /// Records the result of the first pending check. An inconclusive result is returned as the error.
+    fn record(&mut self, finished: FinishedCheck) -> Result<(), Error> {
+        let FinishedCheck { result, seconds } = finished;
         let is_warning = matches!(result, Err(CheckError::Skipped(_)));
         let (outcome, detail) = match result {
             Ok(detail) => (Status::Passed, detail),
@@ -548,7 +599,7 @@ impl Runner<'_> {
         if let Some(kind) = self.pending.pop_front() {
             let check = Check {
                 is_warning,
-                ..Check::new(kind, outcome, detail, seconds_since(self.check_start))
+                ..Check::new(kind, outcome, detail, seconds)
             };
             if outcome == Status::Skipped {
                 self.report.not_tested.push(UntestedCheck {
@@ -560,7 +611,6 @@ impl Runner<'_> {
             self.publish_interim_report();
             (self.observer.on_check)(&check);
         }
-        self.check_start = Instant::now();
         Ok(())
     }
 
@@ -580,15 +630,6 @@ impl Runner<'_> {
 
     fn is_finished(&self) -> bool {
         self.pending.is_empty() || self.has_failed()
-    }
-}
-
-/// Runs `work`, and `background` beside it. If `work` ends first, `background` is cancelled.
-async fn run_beside<T>(work: impl Future<Output = T>, background: impl Future<Output = ()>) -> T {
-    let mut work = pin!(work);
-    tokio::select! {
-        result = &mut work => result,
-        () = background => work.await,
     }
 }
 
@@ -620,12 +661,17 @@ fn conclude(mut report: TargetReport, mut pending: VecDeque<CheckKind>) -> Targe
     report
 }
 
-/// Starts `program` for every server that has a directory in `state`.
-async fn start_servers(
-    cluster: &mut ConductorCluster,
+/// Starts `program` for every server that has a directory in `state`, each with its sequencer.
+async fn start_cluster(
+    network: Network,
+    sequencers: Vec<Sequencer>,
     state: &StateCopy,
     program: &ConductorImage,
-) -> Result<(), Error> {
+) -> Result<ConductorCluster, Error> {
+    let mut cluster = ConductorCluster::new(network);
+    cluster
+        .sequencers
+        .extend(state.nodes.iter().cloned().zip(sequencers));
     let directories: Vec<_> = state.nodes.iter().map(|id| state.directory(id)).collect();
     let mut nodes = Vec::new();
     for (id, directory) in state.nodes.iter().zip(&directories) {
@@ -636,8 +682,13 @@ async fn start_servers(
         });
     }
     cluster
-        .start_nodes(program, &nodes, state.required_flags())
-        .await
+        .start_nodes(
+            &program.in_phase(Phase::Boot),
+            &nodes,
+            state.required_flags(),
+        )
+        .await?;
+    Ok(cluster)
 }
 
 fn interface(program: &ConductorImage) -> Interface<'_> {
@@ -667,9 +718,4 @@ fn describe_user_change(old: &ConductorImage, new: &ConductorImage) -> String {
         old.image.user.describe(old.uid),
         new.image.user.describe(new.uid)
     )
-}
-
-/// Returns the elapsed seconds, rounded to one decimal place.
-fn seconds_since(start: Instant) -> f64 {
-    (start.elapsed().as_secs_f64() * 10.0).round() / 10.0
 }

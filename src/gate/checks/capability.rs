@@ -48,7 +48,7 @@ impl CheckContext<'_> {
     pub(super) fn must_have(&self, capability: Capability) -> bool {
         self.new_program.is_known_to_have(capability.since)
             || self.old_program.is_known_to_have(capability.since)
-            || lock(&self.observations)
+            || lock(self.observations)
                 .old
                 .capabilities
                 .contains(capability.name)
@@ -82,7 +82,7 @@ impl CheckContext<'_> {
         if self.must_have(capability) {
             return fail(reason);
         }
-        lock(&self.observations)
+        lock(self.observations)
             .absent_capabilities
             .insert(capability.name);
         Ok(())

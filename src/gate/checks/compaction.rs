@@ -5,6 +5,7 @@
 
 use super::{CheckContext, CheckResult, Direction, Job, SavedState};
 use crate::durable::{IoError, temp_dir};
+use crate::gate::StateCopy;
 use crate::raft::LOG_FILE;
 
 /// The size of a server's log file from which the state is replaced.
@@ -17,7 +18,8 @@ impl CheckContext<'_> {
         let Some(envelope) = &self.last_committed_envelope else {
             return Ok(());
         };
-        if self.has_compacted_state || self.cluster.has_real_stack() || !self.has_large_state() {
+        if self.has_compacted_state || self.cluster.has_real_stack() || !has_large_state(self.state)
+        {
             return Ok(());
         }
         // `generate` refuses some members that Raft accepts. Their checks are then only slower.
@@ -36,14 +38,6 @@ impl CheckContext<'_> {
         self.expect_recovery("all servers restarted on a compacted state")
             .await?;
         Ok(())
-    }
-
-    fn has_large_state(&self) -> bool {
-        self.state.nodes.iter().any(|id| {
-            let log = self.state.directory(id).join(LOG_FILE);
-            log.metadata()
-                .is_ok_and(|metadata| metadata.len() >= LARGE_LOG_LEN)
-        })
     }
 
     /// Removes the servers, and checks the state that they leave. In an upgrade, the new release must
@@ -70,4 +64,13 @@ impl CheckContext<'_> {
         }
         self.check_isolated_load(Direction::Upgrade, &servers).await
     }
+}
+
+/// Returns whether the state is so large that each copy of it takes noticeable time.
+pub(in crate::gate) fn has_large_state(state: &StateCopy) -> bool {
+    state.nodes.iter().any(|id| {
+        let log = state.directory(id).join(LOG_FILE);
+        log.metadata()
+            .is_ok_and(|metadata| metadata.len() >= LARGE_LOG_LEN)
+    })
 }

@@ -198,6 +198,40 @@ impl CheckKind {
         !self.can_use_real_stack() && RELEASE_CHECKS.contains(&self)
     }
 
+    /// Returns whether the check can leave the first cluster, because no later check needs the state
+    /// that it leaves. The first cluster of an upgrade has more work, so it gives away more.
+    fn can_use_second_cluster(self, job: &Job) -> bool {
+        match self {
+            CheckKind::Follower
+            | CheckKind::Proxy
+            | CheckKind::LargeBlock
+            | CheckKind::Transfer
+            | CheckKind::Behind
+            | CheckKind::Pause
+            | CheckKind::Unhealthy
+            | CheckKind::Failover
+            | CheckKind::Quorum => true,
+            CheckKind::Restart | CheckKind::Crash | CheckKind::Vote => {
+                matches!(job, Job::Upgrade(_))
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether each of two clusters runs the check: to start, to get the new release, or to
+    /// verify the state that it leaves.
+    fn runs_on_each_cluster(self) -> bool {
+        self.observes_boot()
+            || matches!(
+                self,
+                CheckKind::Health
+                    | CheckKind::Sequencing
+                    | CheckKind::NextBlock
+                    | CheckKind::Replace(Direction::Upgrade, _)
+                    | CheckKind::StateLeft
+            )
+    }
+
     /// Returns the reason why the options leave the check out, if they do.
     fn omission(self, job: &Job, options: GateOptions) -> Option<&'static str> {
         let skips_rollback = matches!(job, Job::Upgrade(upgrade) if !upgrade.rollback);
@@ -253,7 +287,7 @@ pub(crate) struct UntestedCheck {
 /// The checks of one job.
 #[derive(Debug, Default)]
 pub(in crate::gate) struct Plan {
-    /// The checks to run, in order. Each one continues on the cluster that the previous one left.
+    /// The checks to run, in the order of the report.
     pub checks: Vec<CheckKind>,
     /// The checks that the options leave out.
     pub omitted: Vec<UntestedCheck>,
@@ -279,6 +313,25 @@ impl Plan {
             plan.checks.sort_by_key(|check| check.can_use_real_stack());
         }
         plan
+    }
+}
+
+/// Divides `checks` between two clusters that run at the same time, or leaves them to one cluster if
+/// the other would have no work of its own. Each list keeps the order of `checks`.
+pub(in crate::gate) fn assign_to_clusters(checks: &[CheckKind], job: &Job) -> Vec<Vec<CheckKind>> {
+    let mut first = checks.to_vec();
+    first.retain(|check| !check.can_use_second_cluster(job));
+    let mut second = checks.to_vec();
+    second.retain(|check| check.can_use_second_cluster(job) || check.runs_on_each_cluster());
+
+    let is_worthwhile = first.len() < checks.len()
+        && first
+            .iter()
+            .any(|check| RELEASE_CHECKS.contains(check) && *check != CheckKind::Standalone);
+    if is_worthwhile {
+        vec![first, second]
+    } else {
+        vec![checks.to_vec()]
     }
 }
 
@@ -344,6 +397,40 @@ mod tests {
         }
         for name in OPTIONAL_CHECKS {
             assert!(checks.iter().any(|check| check.entry_name() == name));
+        }
+    }
+
+    /// Returns the names of the checks of each cluster, one cluster per line.
+    fn describe_clusters(job: &Job, selection: &str) -> String {
+        let options = GateOptions {
+            checks: selection.parse().unwrap(),
+            ..GateOptions::default()
+        };
+        let clusters = assign_to_clusters(&Plan::new(job, options, 1).checks, job);
+        let lines = clusters
+            .iter()
+            .map(|checks| Vec::from_iter(checks.iter().map(ToString::to_string)).join(" "));
+        Vec::from_iter(lines).join("\n")
+    }
+
+    #[test]
+    fn second_cluster_gets_the_new_release_and_verifies_its_own_state() {
+        let upgrade = Job::Upgrade("v0.9.3..v0.9.4".parse().unwrap());
+        insta::assert_snapshot!(describe_clusters(&upgrade, "failover,catch-up"), @r"
+        state boot first-leader members health sequencing next-block upgrade-1 new-health catch-up rollback-1 state-left
+        state boot first-leader members health sequencing next-block upgrade-1 failover state-left
+        ");
+    }
+
+    #[test]
+    fn one_cluster_runs_checks_that_would_leave_the_other_idle() {
+        let job = Job::Boot("v0.9.4".parse().unwrap());
+        for selection in ["none", "proxy,failover,standalone", "crash,membership"] {
+            assert_eq!(
+                describe_clusters(&job, selection).lines().count(),
+                1,
+                "{selection}"
+            );
         }
     }
 }

@@ -33,8 +33,9 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
 
-pub(super) use kind::Plan;
+pub(super) use compaction::has_large_state;
 pub(crate) use kind::{CheckKind, Direction, UntestedCheck};
+pub(super) use kind::{Plan, assign_to_clusters};
 pub(super) use launch::{PAUSED_FLAG, SNAPSHOT_FLAGS};
 pub(super) use proxy::PROXY_FLAG;
 use serde_json::{Value, json};
@@ -172,8 +173,8 @@ pub(super) struct CheckContext<'a> {
     pub has_compacted_state: bool,
     /// The receiver of the outcome of the `standalone` check, which runs beside the others.
     standalone: Option<oneshot::Receiver<StandaloneOutcome>>,
-    /// What the job has observed of its releases.
-    pub observations: Mutex<Observations>,
+    /// What the job has observed of its releases, on all of its clusters.
+    observations: &'a Mutex<Observations>,
     /// The logs of the servers outside the cluster, if their check has failed.
     pub isolated_logs: String,
 }
@@ -187,7 +188,7 @@ impl<'a> CheckContext<'a> {
         new_program: &'a ConductorImage,
         options: GateOptions,
         cluster: ConductorCluster,
-        observations: Observations,
+        observations: &'a Mutex<Observations>,
     ) -> CheckContext<'a> {
         CheckContext {
             state,
@@ -207,7 +208,7 @@ impl<'a> CheckContext<'a> {
             replaced: Vec::new(),
             warnings: Vec::new(),
             standalone: None,
-            observations: Mutex::new(observations),
+            observations,
             isolated_logs: String::new(),
         }
     }

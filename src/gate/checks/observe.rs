@@ -30,7 +30,7 @@ impl CheckContext<'_> {
 
     /// Gives `update` the observations of the release that server `id` runs.
     pub(super) fn observe<T>(&self, id: &str, update: impl FnOnce(&mut ObservedRelease) -> T) -> T {
-        let mut observations = lock(&self.observations);
+        let mut observations = lock(self.observations);
         if self.runs_tested_release(id) {
             update(&mut observations.tested)
         } else {
@@ -94,6 +94,7 @@ impl CheckContext<'_> {
             self.probe_capabilities(&leader).await?;
         }
         if self.options.checks.includes("unhealthy")
+            && self.observe(&leader, |old| old.metrics.awaits(MetricEvent::Handover))
             && self.expects_sequencer()
             && self.state.present_voter_count() > 1
         {

@@ -78,6 +78,10 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
         _ = writeln!(body, "<p>Warning: {}</p>", escape(warning));
     }
     write_timeline(body, &report.timeline, report.timeline_end);
+    if !report.second_timeline.is_empty() {
+        body.push_str("<p>A second cluster ran some of the checks at the same time:</p>\n");
+        write_timeline(body, &report.second_timeline, report.timeline_end);
+    }
     let rows = report.checks.iter().map(|check| {
         [
             escape(&check.name),
