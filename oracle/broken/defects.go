@@ -47,7 +47,12 @@ var helpDefects = map[string]func(*release){
 		// The wrapped release still needs a chain.
 		r.setFlag("network", "op-mainnet")
 	},
-	"renames-variable": func(r *release) { r.replaceInHelp("_PAUSED", "_START_PAUSED") },
+	"renames-advertised-flag": func(r *release) {
+		r.replaceInHelp(`consensus\.advertised`, "consensus.public")
+		r.rejectFlags(`--consensus\.advertised`)
+	},
+	"changes-default-port": func(r *release) { r.replaceInHelp(`default: 8545`, "default: 8547") },
+	"renames-variable":     func(r *release) { r.replaceInHelp("_PAUSED", "_START_PAUSED") },
 	"reports-v0.3.0": func(r *release) {
 		r.replaceInHelp(`v0\.9\.4`, "v0.3.0")
 		// That release must resolve this name, and the test containers have no name server.
@@ -89,6 +94,7 @@ var defects = map[string]func(*release){
 	// The process.
 	"exits-at-start":      func(*release) { log.Fatal("cannot start") },
 	"crashes-at-shutdown": func(r *release) { r.afterExit = func() { panic("close of closed channel") } },
+	"ignores-sigterm":     func(r *release) { r.ignoresSIGTERM = true },
 	"crashes-later": func(r *release) {
 		reader, writer := io.Pipe()
 		go crashAfterBlocks(reader)
@@ -113,6 +119,11 @@ var defects = map[string]func(*release){
 			exitOnError(os.Remove(r.path(stableFile)))
 		}
 	},
+	"uses-other-log-store": func(r *release) { r.moveState(r.path("raft-wal")) },
+	"moves-directory": func(r *release) {
+		r.moveState(filepath.Join(r.flag("raft.storage.dir"), "raft"))
+		exitOnError(os.RemoveAll(r.path("")))
+	},
 	"forgets-vote":      func(r *release) { r.deleteVote() },
 	"never-stores-vote": func(r *release) { r.afterExit = r.deleteVote },
 	"loses-entry-in-crash": func(r *release) {
@@ -132,8 +143,9 @@ var defects = map[string]func(*release){
 	},
 
 	// Snapshots.
-	"never-snapshots": func(r *release) { r.setFlag("raft.snapshot-threshold", "1000000") },
-	"never-compacts":  func(r *release) { r.setFlag("raft.trailing-logs", "1000000") },
+	"never-snapshots":           func(r *release) { r.setFlag("raft.snapshot-threshold", "1000000") },
+	"never-compacts":            func(r *release) { r.setFlag("raft.trailing-logs", "1000000") },
+	"keeps-no-trailing-entries": func(r *release) { r.setFlag("raft.trailing-logs", "1") },
 	"cannot-start-on-snapshot": func(r *release) {
 		if snapshots, _ := filepath.Glob(r.path("snapshots/*/state.bin")); len(snapshots) > 0 {
 			log.Fatal("cannot restore ", snapshots[0])
@@ -168,6 +180,7 @@ var defects = map[string]func(*release){
 	"never-healthy":        func(r *release) { r.setFlag("healthcheck.min-peer-count", "1000") },
 	"never-checks-health":  func(r *release) { r.setFlag("healthcheck.interval", "86400") },
 	"ignores-stalled-head": func(r *release) { r.setFlag("healthcheck.unsafe-interval", "86400") },
+	"ignores-safe-head":    func(r *release) { r.setFlag("healthcheck.safe-enabled", "false") },
 	"ignores-peer-count": func(r *release) {
 		r.interceptOpNode("opp2p_peerStats", func(call) reply { return success(map[string]int{"connected": 9}) })
 	},
@@ -187,6 +200,12 @@ var defects = map[string]func(*release){
 	},
 	"starts-sequencer-as-follower": func(r *release) {
 		startOnOwnHead(call{Version: "2.0", ID: json.RawMessage("1"), upstream: r.flag("node.rpc")})
+	},
+	"never-retries-stop": func(r *release) {
+		r.interceptOpNode("admin_stopSequencer", func(c call) reply {
+			c.forward()
+			return success("0x" + strings.Repeat("0", 64))
+		})
 	},
 	"never-retries-start": func(r *release) {
 		// op-conductor reads the latest block for each attempt. The first answer makes all attempts fail alike.
@@ -265,9 +284,7 @@ var defects = map[string]func(*release){
 	},
 	"ignores-configuration-version": func(r *release) {
 		r.interceptAPI("conductor_removeServer", func(c call) reply {
-			var params []any
-			exitOnError(json.Unmarshal(c.Params, &params))
-			return c.send(c.Method, params[0], 0)
+			return c.send(c.Method, c.params()[0], 0)
 		})
 	},
 	"proxies-as-follower": func(r *release) {
@@ -281,6 +298,8 @@ var defects = map[string]func(*release){
 
 // startOnOwnHead starts the sequencer of the stub that receives c, on whichever block is its head.
 func startOnOwnHead(c call) reply {
+	// Only this path serves the methods of both op-node and the execution client.
+	c.upstream += "/control"
 	block, _ := c.send("eth_getBlockByNumber", "latest", false).Result.(map[string]any)
 	return c.send("admin_startSequencer", block["hash"])
 }

@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
+	"net/http/httputil"
+	"net/url"
 )
 
 const (
@@ -68,7 +70,7 @@ func (c call) send(method string, params ...any) reply {
 	return c.forward()
 }
 
-// interceptAPI lets handle answer the calls of one of op-conductor's methods.
+// interceptAPI lets handle answer the calls of one of op-conductor's methods, or of all if method is empty.
 func (r *release) interceptAPI(method string, handle func(call) reply) {
 	serveCalls(":"+r.flag("rpc.port"), "http://127.0.0.1:"+hiddenAPIPort, method, handle)
 	r.setFlag("rpc.port", hiddenAPIPort)
@@ -86,11 +88,17 @@ func (r *release) interceptExecutionClient(method string, handle func(call) repl
 	r.setFlag("execution.rpc", "http://"+sequencerProxyAddress)
 }
 
-// serveCalls serves address in the background, and forwards the calls of other methods to upstream.
+// serveCalls serves address in the background, and forwards all other requests to upstream.
 func serveCalls(address, upstream, method string, handle func(call) reply) {
 	listener, err := net.Listen("tcp", address)
 	exitOnError(err)
+	target, err := url.Parse(upstream)
+	exitOnError(err)
 	handler := func(w http.ResponseWriter, request *http.Request) {
+		if request.Method != http.MethodPost {
+			httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, request)
+			return
+		}
 		c := call{upstream: upstream}
 		if err := json.NewDecoder(request.Body).Decode(&c); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)

@@ -24,7 +24,8 @@ type release struct {
 	args           []string
 	stdout, stderr io.Writer
 	// afterExit runs when op-conductor has exited cleanly.
-	afterExit func()
+	afterExit      func()
+	ignoresSIGTERM bool
 }
 
 func main() {
@@ -34,6 +35,9 @@ func main() {
 	addDefect, isKnown := defects[os.Args[1]]
 	if !isKnown {
 		addDefect, isKnown = historicalDefects[os.Args[1]]
+	}
+	if !isKnown {
+		addDefect, isKnown = interfaceDefects[os.Args[1]]
 	}
 	addHelpDefect, changesHelp := helpDefects[os.Args[1]]
 	if changesHelp {
@@ -57,9 +61,9 @@ func (r *release) run() {
 	command.Stdout = r.stdout
 	command.Stderr = r.stderr
 	exitOnError(command.Start())
-	go func() {
-		exitOnError(command.Process.Signal(<-signals))
-	}()
+	if !r.ignoresSIGTERM {
+		go func() { exitOnError(command.Process.Signal(<-signals)) }()
+	}
 	if command.Wait() != nil {
 		os.Exit(command.ProcessState.ExitCode())
 	}

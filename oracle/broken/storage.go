@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"os"
+	"path/filepath"
 
 	"go.etcd.io/bbolt"
 )
@@ -27,6 +28,21 @@ func (r *release) mark(name string) bool {
 func (r *release) hasCrashed() bool {
 	r.afterExit = func() { exitOnError(os.Remove(r.path("running"))) }
 	return r.mark("running")
+}
+
+// moveState makes op-conductor use a copy of its databases in another storage directory.
+func (r *release) moveState(storage string) {
+	target := filepath.Join(storage, r.flag("raft.server.id"))
+	r.setFlag("raft.storage.dir", storage)
+	if _, err := os.Stat(target); err == nil {
+		return
+	}
+	exitOnError(os.MkdirAll(target, 0o755))
+	for _, name := range []string{logFile, stableFile} {
+		if content, err := os.ReadFile(r.path(name)); err == nil {
+			exitOnError(os.WriteFile(filepath.Join(target, name), content, 0o600))
+		}
+	}
 }
 
 func (r *release) deleteVote() {

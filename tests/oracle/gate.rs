@@ -178,13 +178,13 @@ fn sequencing_bands(html: &str) -> Vec<(&str, Range<f64>)> {
     bands
 }
 
-/// Asserts that the picture has a band for each start of a sequencer in the timeline of `target`,
+/// Asserts that the picture has a band for each start of a sequencer in `timeline`,
 /// and that no other server is drawn as sequencing when a server commits a block.
-fn assert_picture_matches_run(html: &str, target: &Value) {
+fn assert_picture_matches_run(html: &str, timeline: &Value) {
     // The titles of the bands have one decimal place.
     const ROUNDING: f64 = 0.1;
     let bands = sequencing_bands(html);
-    let timeline = target["timeline"].as_array().unwrap();
+    let timeline = timeline.as_array().unwrap();
     let start: Timestamp = timeline[0]["time"].as_str().unwrap().parse().unwrap();
     assert_ne!(bands, []);
     for event in timeline {
@@ -257,6 +257,7 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
         "own-snapshot",
         "catch-up",
         "membership",
+        "standalone",
         "state-left",
     ];
     assert_passed_checks(&report["targets"][0], &checks);
@@ -287,7 +288,10 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
     assert_eq!(junit.test_suites.len(), 2);
 
     let html = fs::read_to_string(html_path).unwrap();
-    assert_picture_matches_run(&html, &report["targets"][0]);
+    let pictures: Vec<&str> = html.split("<figure>").collect();
+    let target = &report["targets"][0];
+    assert_picture_matches_run(pictures[1], &target["timeline"]);
+    assert_picture_matches_run(pictures[2], &target["second_timeline"]);
 }
 
 #[test]
@@ -638,7 +642,7 @@ fn missing_docker_is_reported_in_every_format_with_status_2() {
         "{boot_detail}"
     );
     let junit = read_junit(&junit_path);
-    assert_eq!((junit.tests, junit.errors, junit.failures), (24, 1, 0));
+    assert_eq!((junit.tests, junit.errors, junit.failures), (25, 1, 0));
     let html = fs::read_to_string(&html_path).unwrap();
     assert!(html.contains("cannot connect to Docker"));
 
@@ -711,7 +715,8 @@ fn path_of_a_binary_is_not_pulled_as_an_image() {
 
 #[test]
 fn upgrade_replaces_one_server_at_a_time_and_rolls_back() {
-    let output = run_gate(&["--upgrade", "v0.7.3..v0.9.4", "--format", "json"]).expect_exit(0);
+    let output =
+        run_gate(&["--upgrade=v0.7.3..v0.9.4", "--fail-on=warning", "--json"]).expect_exit(0);
     let report = parse_report(&output);
     assert!(
         verdict(&report).ends_with("passed, including the rollback"),
@@ -723,7 +728,7 @@ fn upgrade_replaces_one_server_at_a_time_and_rolls_back() {
                   upgrade-1 mixed-lead-1 mixed-vote-1 mixed-sync-1 \
                   upgrade-2 mixed-lead-2 mixed-vote-2 mixed-sync-2 upgrade-3 own-log new-health \
                   follower proxy large-block transfer behind pause unhealthy failover quorum restart \
-                  crash vote new-snapshot own-snapshot catch-up membership \
+                  crash vote new-snapshot own-snapshot catch-up membership standalone \
                   rollback-1 rollback-2 rollback-3 rollback-log state-left";
     assert_passed_checks(conductor, &Vec::from_iter(checks.split(' ')));
 

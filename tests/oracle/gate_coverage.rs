@@ -190,6 +190,62 @@ fn an_upgrade_that_removes_the_flag_of_a_check_warns() {
 }
 
 #[test]
+fn a_change_is_only_a_note_if_it_is_accepted_or_the_settings_avoid_it() {
+    let release = BrokenRelease::build("changes-default-port");
+    let workspace = Workspace::new(&["a"]);
+    fs::write(workspace.path("settings"), "--rpc.port=9000").unwrap();
+    fs::write(
+        workspace.path("gate.toml"),
+        "[gate]\naccept = [\"default:rpc.port\"]",
+    )
+    .unwrap();
+    let upgrade = format!("--upgrade=v0.9.4..{}", release.image);
+    for (flag, status) in [
+        ("--accept=default:rpc.port", "accepted"),
+        ("--config=gate.toml", "accepted"),
+        ("--conductor-settings=settings", "unaffected"),
+    ] {
+        let args = [
+            &upgrade,
+            flag,
+            "--checks=none",
+            "--no-rollback",
+            "--fail-on=warning",
+        ];
+        let report = workspace.run_gate_json(&args, 0);
+        assert_eq!(
+            report["targets"][0]["changes"][0]["status"], status,
+            "{report:#}"
+        );
+    }
+}
+
+#[test]
+fn a_target_that_never_exits_on_sigterm_is_a_warning_that_can_be_accepted() {
+    let release = BrokenRelease::build("ignores-sigterm");
+    let workspace = Workspace::new(&["a"]);
+    let args = [
+        "--target",
+        &release.image,
+        "--checks=none",
+        "--fail-on=warning",
+    ];
+    workspace.run_gate_json(&args, 1);
+    workspace.run_gate_json(&[&args[..], &["--accept=shutdown"]].concat(), 0);
+}
+
+#[test]
+fn a_moved_directory_is_named_and_leaves_the_result_inconclusive() {
+    let release = BrokenRelease::build("moves-directory");
+    let args = ["--target", &release.image, "--checks=none"];
+    let report = Workspace::new(&["a"]).run_gate_json(&args, 2);
+    assert!(
+        verdict(&report).contains("moved or removed /data/a"),
+        "{report:#}"
+    );
+}
+
+#[test]
 fn a_hidden_flag_does_not_count_as_removed() {
     let release = BrokenRelease::build("hides-chain-flags");
     let workspace = Workspace::new(&["a"]);

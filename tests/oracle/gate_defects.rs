@@ -1,8 +1,9 @@
 //! Tests that every check of `gate` can fail. Each broken release of oracle/broken must be rejected
-//! by the check that is meant for it.
+//! by the check that is meant for it, or cause the warning that is meant for it.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
 use std::sync::LazyLock;
 
@@ -58,25 +59,36 @@ const DEFECTS: &[Defect] = &[
     defect("wipes-always", Target, "first-leader", "did not load its state"),
     defect("reports-no-members", Target, "members", "has no members"),
     defect("never-healthy", Target, "health", "did not report healthy"),
+    defect("serves-no-metrics", Target, "health", "serves no metrics"),
     defect("starts-paused", Target, "sequencing", "no sequencer started"),
     defect("starts-sequencer-as-follower", Target, "sequencing", "has never been the leader"),
     defect("rejects-blocks", Target, "next-block", "invalid block"),
     defect("rejects-deposits", Target, "chain", "produced no block").with(&["--stack=real", "--checks=none"]),
     defect("crashes-later", Target, "soak", "panic: index out of range").with(&["--soak=60s"]),
     defect("acknowledges-as-follower", Target, "follower", "acknowledged block"),
+    defect("ignores-transfer-to-a-server", Target, "follower", "acknowledged conductor_transferLeaderToServer"),
+    defect("ignores-override", Target, "follower", "false for conductor_leaderOverridden"),
+    defect("proxy-drops-parameters", Target, "proxy", "result for eth_getBlockByNumber"),
+    defect("proxy-swaps-limits", Target, "proxy", "forwarded miner_setMaxDASize with"),
+    defect("proxy-swaps-heads", Target, "proxy", "/safe_l2/"),
+    defect("proxy-hides-error", Target, "proxy", "error for miner_setMaxDASize"),
     defect("proxies-as-follower", Target, "proxy", "served optimism_syncStatus"),
     defect("rejects-large-blocks", Target, "large-block", "invalid block"),
     defect("refuses-leadership", Target, "transfer", "was asked to transfer leadership"),
-    defect("ignores-transfer-to-a-server", Target, "transfer", "was requested"),
+    defect("ignores-transfer-to-a-server", Target, "transfer", "was requested").with(&["--checks=transfer"]),
     defect("never-stops-sequencer", Target, "transfer", "has not stopped its sequencer"),
     defect("stops-sequencer-slowly", Target, "transfer", "has been a follower for"),
     defect("starts-on-any-head", Target, "behind", "is committed").with(&["--checks=behind"]),
     defect("never-retries-start", Target, "behind", "has not started its sequencer").with(&["--checks=behind"]),
     defect("takes-late-block-as-head", Target, "behind", "has not started its sequencer").with(&["--checks=behind"]),
-    defect("ignores-pause", Target, "pause", "while it was paused"),
-    defect("never-checks-health", Target, "unhealthy", "crashed"),
+    defect("ignores-block-after-gap", Target, "behind", "whose parent is not in the log"),
+    defect("ignores-pause", Target, "pause", "false for conductor_paused"),
+    defect("only-reports-pause", Target, "pause", "while it was paused").with(&["--checks=pause"]),
+    defect("active-ignores-pause", Target, "pause", "true for conductor_active"),
+    defect("never-checks-health", Target, "unhealthy", "crashed").with(&["--checks=unhealthy"]),
     defect("ignores-stalled-head", Target, "unhealthy", "stalled"),
-    defect("ignores-peer-count", Target, "unhealthy", "lost its peers"),
+    defect("ignores-peer-count", Target, "unhealthy", "lost its peers").with(&["--checks=unhealthy"]),
+    defect("never-retries-stop", Target, "unhealthy", "has not stopped its sequencer"),
     defect("stays-loyal-to-first-leader", Target, "failover", "no leader was elected"),
     defect("drops-unpublished-block", Target, "failover", "drops the committed block"),
     defect("drops-transactions", Target, "failover", "has not started its sequencer"),
@@ -92,11 +104,17 @@ const DEFECTS: &[Defect] = &[
     defect("never-snapshots", Target, "snapshot", "took no snapshot"),
     defect("cannot-start-on-snapshot", Target, "own-snapshot", "cannot restore"),
     defect("never-compacts", Target, "catch-up", "did not compact its log"),
+    defect("keeps-no-trailing-entries", Target, "catch-up", "--raft.trailing-logs").with(&["--checks=catch-up"]),
     defect("refuses-snapshots", Target, "catch-up", "needed a snapshot"),
     defect("ignores-configuration-version", Target, "membership", "stale configuration version"),
     defect("ignores-promotion", Target, "membership", "as a nonvoter instead of a voter"),
+    defect("demotion-removes-server", Target, "membership", "was demoted").with(&["--checks=membership"]),
+    defect("lacks-demotion", Target, "membership", "conductor_demoteVoter").with(&["--checks=membership"]),
+    defect("ignores-safe-head", Target, "standalone", "--healthcheck.safe-interval").with(&["--checks=standalone"]),
+    defect("ignores-stop", Target, "standalone", "after conductor_stop").with(&["--checks=standalone"]),
     defect("crashes-at-shutdown", Target, "state-left", "crashed at shutdown").with(&["--checks=none"]),
     defect("refuses-old-entries", New, "upgrade-1", "did not store block"),
+    defect("uses-other-log-store", New, "upgrade-1", "NODE-022").with(&["--checks=none"]),
     defect("refuses-old-transfers", New, "mixed-lead-1", "was requested"),
     defect("refuses-old-candidates", New, "mixed-vote-1", "no leader was elected"),
     defect("keeps-lock-after-crash", New, "mixed-vote-2", "the directory is locked"),
@@ -115,7 +133,7 @@ const DEFECTS: &[Defect] = &[
     defect("lacks-isthmus", Target, "sequencing", "no sequencer started").on_head("v4"),
     defect("lacks-batcher-proxy", Target, "proxy", "miner_setMaxDASize"),
     defect("lacks-proposer-proxy", Target, "proxy", "optimism_outputAtBlock"),
-    defect("ignores-stop-during-pause", Target, "pause", "after its sequencer had been stopped"),
+    defect("ignores-stop-during-pause", Target, "pause", "after its sequencer had been stopped").with(&["--checks=pause"]),
     defect("leads-without-builder", Target, "unhealthy", "did not hand over").with(&["--conductor-flag=--rollup-boost.enabled=true"]),
     defect("ignores-active-sequencer-at-start", Target, "failover", "has not stopped its sequencer"),
     defect("never-restarts-halted-chain", Target, "restart", "on a halted chain"),
@@ -123,9 +141,23 @@ const DEFECTS: &[Defect] = &[
     defect("never-restarts-one-block-behind", Target, "crash", "on a halted chain"),
 ];
 
+/// The new releases that pass every check, each with the `--checks` that the defect needs, and the
+/// name of the only change that must cause a warning.
+#[rustfmt::skip]
+const CHANGES: [(&str, &str, &str); 7] = [
+    ("renames-advertised-flag", "none", "flag:consensus.advertised"),
+    ("changes-default-port", "none", "default:rpc.port"),
+    ("renames-variable", "none", "env:OP_CONDUCTOR_PAUSED"),
+    ("renames-metric", "unhealthy", "metric:op_conductor_leader_transfers_count"),
+    ("renames-label", "none", "label:op_conductor_healthchecks_count.error"),
+    ("lacks-membership-version", "none", "key:conductor_clusterMembership.version"),
+    ("ignores-sigterm", "none", "shutdown"),
+];
+
 /// The defects that every extended run tests, each with only its own check. None of them has to
 /// wait for a timeout.
-const SAMPLE: [(&str, &str); 6] = [
+const SAMPLE: [(&str, &str); 7] = [
+    ("active-ignores-pause", "pause"),
     ("acknowledges-as-follower", "follower"),
     ("drops-unpublished-block", "failover"),
     ("ignores-paused-flag", "restart"),
@@ -165,6 +197,31 @@ impl Defect {
         assert!(verdict.contains(self.reason), "{verdict}");
         assert_eq!(report["targets"][0]["fault"], "release");
     }
+}
+
+/// Upgrades to a broken release, and asserts that only the warning about `change` fails the run.
+fn assert_warns(defect: &str, checks: &str, change: &str) {
+    let release = BrokenRelease::build(defect);
+    let args = [
+        &format!("--upgrade=v0.9.4..{}", release.image),
+        "--checks",
+        checks,
+        "--no-rollback",
+        "--fail-on=warning",
+    ];
+    let report = Workspace::new(&["a", "b", "c"]).run_gate_json(&args, 1);
+    let target = &report["targets"][0];
+    assert_eq!(target["outcome"], "passed", "{}", verdict(&report));
+    let [warning] = target["warnings"].as_array().unwrap().as_slice() else {
+        panic!("{}", target["warnings"]);
+    };
+    assert!(
+        warning
+            .as_str()
+            .unwrap()
+            .ends_with(&format!("--accept={change}")),
+        "{warning}"
+    );
 }
 
 /// The program in oracle/broken, which selects its defect at run time.
@@ -258,22 +315,39 @@ fn sampled_defects_fail_their_checks() {
 }
 
 #[test]
+fn renamed_label_is_a_warning() {
+    let (defect, checks, change) = CHANGES[4];
+    assert_warns(defect, checks, change);
+}
+
+#[test]
 #[ignore = "takes about an hour; run `just gate-defects`"]
 fn every_defect_fails_its_check() {
     let selection = std::env::var("DEFECTS").unwrap_or_default();
-    let mut selected = DEFECTS.to_vec();
-    if !selection.is_empty() {
-        selected.retain(|defect| selection.split(',').any(|name| name == defect.name));
+    let mut cases: Vec<(&str, &str, Box<dyn Fn()>)> = Vec::new();
+    for defect in DEFECTS {
+        let case = move || defect.assert_detected(&["--timeout=30s"]);
+        cases.push((defect.name, defect.check, Box::new(case)));
     }
-    assert!(!selected.is_empty(), "DEFECTS names no defect: {selection}");
+    for (name, checks, change) in CHANGES {
+        cases.push((
+            name,
+            change,
+            Box::new(move || assert_warns(name, checks, change)),
+        ));
+    }
+    if !selection.is_empty() {
+        cases.retain(|(name, ..)| selection.split(',').any(|selected| selected == *name));
+    }
+    assert!(!cases.is_empty(), "DEFECTS names no defect: {selection}");
 
     let mut missed = Vec::new();
-    for defect in selected {
-        let result = std::panic::catch_unwind(|| defect.assert_detected(&["--timeout=30s"]));
+    for (name, place, case) in cases {
+        let result = catch_unwind(AssertUnwindSafe(case));
         let outcome = if result.is_ok() { "detected" } else { "MISSED" };
-        println!("{outcome}: {} in {}", defect.name, defect.check);
+        println!("{outcome}: {name} in {place}");
         if result.is_err() {
-            missed.push(defect);
+            missed.push((name, place));
         }
     }
     assert!(missed.is_empty(), "{missed:#?}");

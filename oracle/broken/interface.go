@@ -1,0 +1,154 @@
+// This file lists the defects in what op-conductor offers to op-batcher, op-conductor-ops and monitoring.
+
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"regexp"
+	"strconv"
+	"sync/atomic"
+	"time"
+)
+
+// hiddenMetricsPort is op-conductor's metrics port while the wrapper listens on the real one.
+const hiddenMetricsPort = "8549"
+
+var appliedNumber = regexp.MustCompile(`applying new unsafe head.* number=(\d+)`)
+
+var interfaceDefects = map[string]func(*release){
+	// The proxy.
+	"proxy-drops-parameters": func(r *release) {
+		r.interceptAPI("eth_getBlockByNumber", func(c call) reply { return c.send(c.Method, "latest", false) })
+	},
+	"proxy-swaps-limits": func(r *release) {
+		r.interceptAPI("miner_setMaxDASize", func(c call) reply {
+			params := c.params()
+			return c.send(c.Method, params[1], params[0])
+		})
+	},
+	"proxy-hides-error": func(r *release) {
+		r.interceptAPI("miner_setMaxDASize", func(c call) reply {
+			return success(c.forward().Error == nil)
+		})
+	},
+	"proxy-swaps-heads": func(r *release) {
+		r.interceptAPI("optimism_syncStatus", func(c call) reply {
+			response := c.forward()
+			if status, isObject := response.Result.(map[string]any); isObject {
+				status["safe_l2"] = status["finalized_l2"]
+			}
+			return response
+		})
+	},
+
+	// The state machine.
+	"ignores-block-after-gap": func(r *release) { r.ignoreBlocksAfterGap() },
+
+	// The methods of operators.
+	"active-ignores-pause": func(r *release) {
+		r.interceptAPI("conductor_active", func(call) reply { return success(true) })
+	},
+	"only-reports-pause": func(r *release) { r.pretendPause() },
+	"ignores-override":   func(r *release) { r.ignoreCalls("conductor_overrideLeader") },
+	"ignores-stop":       func(r *release) { r.ignoreCalls("conductor_stop") },
+	"demotion-removes-server": func(r *release) {
+		r.interceptAPI("conductor_demoteVoter", func(c call) reply {
+			c.Method = "conductor_removeServer"
+			return c.forward()
+		})
+	},
+	"lacks-demotion": func(r *release) {
+		r.interceptAPI("conductor_demoteVoter", func(call) reply {
+			return reply{Error: &replyError{Code: -32601, Message: "the method does not exist"}}
+		})
+	},
+	"lacks-membership-version": func(r *release) {
+		r.interceptAPI("conductor_clusterMembership", func(c call) reply {
+			response := c.forward()
+			membership, _ := response.Result.(map[string]any)
+			delete(membership, "version")
+			return response
+		})
+	},
+
+	// Metrics.
+	"serves-no-metrics": func(r *release) { r.setFlag("metrics.enabled", "false") },
+	"renames-metric":    func(r *release) { r.replaceInMetrics("leader_transfers_count", "leader_transfers_total") },
+	"renames-label":     func(r *release) { r.replaceInMetrics("{error=", "{reason=") },
+}
+
+// params returns the parameters of a call.
+func (c call) params() []any {
+	var params []any
+	exitOnError(json.Unmarshal(c.Params, &params))
+	return params
+}
+
+// pretendPause makes the server report a pause, but keep controlling its sequencer.
+func (r *release) pretendPause() {
+	var isPaused atomic.Bool
+	r.interceptAPI("", func(c call) reply {
+		switch c.Method {
+		case "conductor_pause", "conductor_resume":
+			isPaused.Store(c.Method == "conductor_pause")
+			return success(nil)
+		case "conductor_paused":
+			return success(isPaused.Load())
+		case "conductor_active":
+			return success(!isPaused.Load())
+		}
+		return c.forward()
+	})
+}
+
+// ignoreBlocksAfterGap acknowledges a block without committing it if the state machine lacks its parent.
+func (r *release) ignoreBlocksAfterGap() {
+	var head atomic.Uint64
+	reader, writer := io.Pipe()
+	r.stdout = writer
+	go func() {
+		for lines := bufio.NewScanner(reader); lines.Scan(); {
+			fmt.Println(lines.Text())
+			if match := appliedNumber.FindStringSubmatch(lines.Text()); match != nil {
+				number, _ := strconv.ParseUint(match[1], 10, 64)
+				head.Store(max(head.Load(), number))
+			}
+		}
+	}()
+	r.interceptAPI(commitMethod, func(c call) reply {
+		payload := c.params()[0].(map[string]any)["executionPayload"].(map[string]any)
+		number, err := strconv.ParseUint(payload["blockNumber"].(string), 0, 64)
+		exitOnError(err)
+		// The log line of the previous block may still be on its way.
+		for range 20 {
+			if number <= head.Load()+1 {
+				return c.forward()
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		return success(nil)
+	})
+}
+
+// replaceInMetrics replaces a text in the metrics that op-conductor serves.
+func (r *release) replaceInMetrics(text, replacement string) {
+	listener, err := net.Listen("tcp", ":"+r.flag("metrics.port"))
+	exitOnError(err)
+	r.setFlag("metrics.port", hiddenMetricsPort)
+	handler := func(w http.ResponseWriter, _ *http.Request) {
+		response, err := http.Get("http://127.0.0.1:" + hiddenMetricsPort + "/metrics")
+		if err != nil {
+			panic(http.ErrAbortHandler)
+		}
+		defer response.Body.Close()
+		metrics, _ := io.ReadAll(response.Body)
+		_, _ = w.Write(bytes.ReplaceAll(metrics, []byte(text), []byte(replacement)))
+	}
+	go func() { exitOnError(http.Serve(listener, http.HandlerFunc(handler))) }()
+}
