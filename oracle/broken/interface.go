@@ -77,6 +77,12 @@ var interfaceDefects = map[string]func(*release){
 		})
 	},
 
+	// The start.
+	"ignores-op-node-without-conductor": func(r *release) {
+		r.interceptOpNode("admin_conductorEnabled", func(call) reply { return success(true) })
+	},
+	"relays-no-flashblocks": func(r *release) { r.setFlag("rollupboost.ws-url", "") },
+
 	// Metrics.
 	"serves-no-metrics": func(r *release) { r.setFlag("metrics.enabled", "false") },
 	"renames-metric":    func(r *release) { r.replaceInMetrics("leader_transfers_count", "leader_transfers_total") },

@@ -19,6 +19,8 @@ pub(super) enum StubFault {
     ClientIsolated,
     /// rollup-boost has lost its builder, and only its fallback builds blocks.
     BuilderDown,
+    /// op-node was started without `--conductor.enabled`, so it would not commit its blocks.
+    ConductorDisabled,
 }
 
 /// The way in which a stub fails the calls of one method.
@@ -115,6 +117,21 @@ impl Sequencer {
     pub(super) async fn dial(&self, address: &str) -> Result<(), Error> {
         self.op_node.control("stub_dial", &json!([address])).await?;
         Ok(())
+    }
+
+    /// Returns the URL of a stub's stream of flashblocks.
+    pub(super) fn flashblocks_url(&self) -> String {
+        self.urls().execution_client.replacen("http", "ws", 1) + "/flashblocks"
+    }
+
+    /// Returns whether the WebSocket port at `address` relays a stub's flashblocks. The stub refuses
+    /// the call if the port is closed, or if a flashblock is changed.
+    pub(super) async fn relays_flashblocks(&self, address: &str) -> Result<bool, Error> {
+        let result = self
+            .op_node
+            .control("stub_readFlashblocks", &json!([address]))
+            .await?;
+        Ok(result == true)
     }
 
     /// Makes a stub fetch the Prometheus metrics at `address`, whose port is not published.

@@ -28,6 +28,14 @@ impl Capability {
     pub(super) const PORT_CHECK: Self =
         Self::new("the port check of new members", Feature::PortCheck);
     pub(super) const STOP: Self = Self::new("conductor_stop", Feature::Stop);
+    pub(super) const OP_NODE_CHECK: Self = Self::new(
+        "the check of op-node's --conductor.enabled",
+        Feature::OpNodeCheck,
+    );
+    pub(super) const BOOTSTRAP_PAUSE: Self =
+        Self::new("the pause after a bootstrap", Feature::SafeBootstrap);
+    pub(super) const REPEATED_BOOTSTRAP: Self =
+        Self::new("a restart with --raft.bootstrap", Feature::SafeBootstrap);
     pub(super) const OVERRIDE: Self =
         Self::new("conductor_overrideLeader", Feature::LeaderOverride);
     pub(super) const OVERRIDDEN: Self =

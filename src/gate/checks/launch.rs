@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::{CheckContext, CheckResult, Direction};
 use crate::durable::temp_dir;
 use crate::gate::conductor_cluster::ConductorCluster;
-use crate::gate::conductor_image::ConductorImage;
+use crate::gate::conductor_image::{ConductorImage, parse_flag_name};
 use crate::gate::container::Storage;
 use crate::gate::node_spec::NodeSpec;
 use crate::gate::settings::Phase;
@@ -23,6 +23,9 @@ pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] = [
 /// The flag that keeps op-conductor from controlling its sequencer until it is resumed.
 pub(in crate::gate) const PAUSED_FLAG: &str = "--paused";
 
+/// The flag that makes an unhealthy leader hand over to the voter with the next id.
+const ROUND_ROBIN_FLAG: &str = "--raft.round-robin-leader-transfer=true";
+
 /// The settings with which servers run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Profile {
@@ -34,7 +37,7 @@ pub(super) enum Profile {
     Bootstrap,
     /// Like `Checks`, with [`SNAPSHOT_FLAGS`].
     FrequentSnapshots,
-    /// Like `Checks`, with [`PAUSED_FLAG`]. The servers must be resumed after every start.
+    /// Like `Checks`, with [`PAUSED_FLAG`] and [`ROUND_ROBIN_FLAG`]. The servers must be resumed after every start.
     StartsPaused,
 }
 
@@ -90,11 +93,21 @@ impl<'a> CheckContext<'a> {
         }
     }
 
+    /// Returns whether the tested release has [`ROUND_ROBIN_FLAG`], and the user does not disable it.
+    pub(super) fn can_use_round_robin(&self) -> bool {
+        let is_enabled = parse_flag_name(ROUND_ROBIN_FLAG)
+            .and_then(|flag| self.new_program.settings.boolean(flag));
+        self.new_program.supports(ROUND_ROBIN_FLAG) && is_enabled != Some(false)
+    }
+
     /// Starts each server at its address, with its release, on a copy of its directory in `root`.
     pub(super) async fn start_servers(&mut self, ids: &[String], root: &Path) -> Result<(), Error> {
         let mut flags = self.state.required_flags().to_vec();
         match self.profile {
             Profile::FrequentSnapshots => flags.extend(SNAPSHOT_FLAGS),
+            Profile::StartsPaused if self.can_use_round_robin() => {
+                flags.extend([PAUSED_FLAG, ROUND_ROBIN_FLAG])
+            }
             Profile::StartsPaused => flags.push(PAUSED_FLAG),
             Profile::Boot | Profile::Checks | Profile::Bootstrap => {}
         }

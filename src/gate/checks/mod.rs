@@ -8,7 +8,6 @@ mod failover;
 mod final_state;
 mod follower;
 mod health;
-mod health_rules;
 mod isolated_load;
 mod kind;
 mod launch;

@@ -70,7 +70,10 @@ impl CheckContext<'_> {
             return Ok(detail);
         }
 
-        let event = format!("{event} on a halted chain");
+        let mut event = format!("{event} on a halted chain");
+        if first_leader == FirstLeader::CannotStart {
+            event += " whose first leader could not sequence";
+        }
         let head_age = self.new_program.settings.unhealthy_head_age();
         self.cluster.set_head_age(head_age).await?;
         self.start_unhealthy_servers(first_leader)
@@ -101,12 +104,30 @@ impl CheckContext<'_> {
         };
         self.expect_all_started_paused().await?;
         if first_leader == FirstLeader::CannotStart {
-            let stub = self.cluster.sequencer(&leader)?;
-            stub.fail_calls(START_SEQUENCER, CallFailure::Always)
-                .await?;
+            self.force_handover(leader).await?;
         }
         for id in &self.state.nodes {
             self.call_server(id, "conductor_resume").await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the op-node of the paused `leader` refuse to sequence. With round-robin transfers,
+    /// leadership must then pass through all voters, because only the last one can sequence.
+    async fn force_handover(&self, leader: String) -> CheckResult<()> {
+        let mut refusing_ids = vec![leader];
+        if self.can_use_round_robin() {
+            refusing_ids = self.voters();
+            refusing_ids.sort();
+            refusing_ids.pop();
+            if let Some(first) = refusing_ids.first() {
+                self.move_leadership_to(first).await?;
+            }
+        }
+        for id in &refusing_ids {
+            let stub = self.cluster.sequencer(id)?;
+            stub.fail_calls(START_SEQUENCER, CallFailure::Always)
+                .await?;
         }
         Ok(())
     }

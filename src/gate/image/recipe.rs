@@ -54,6 +54,7 @@ const SOURCES: &[SourceFile] = sources![
     "op-conductor/v0.9.4/stub/chain.go",
     "op-conductor/v0.9.4/stub/events.go",
     "op-conductor/v0.9.4/stub/failures.go",
+    "op-conductor/v0.9.4/stub/flashblocks.go",
     "op-conductor/v0.9.4/stub/main.go",
     "op-conductor/v0.9.4/stub/sequencer.go",
     "op-conductor/v1.12.2/go.mod",

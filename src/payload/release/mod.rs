@@ -67,10 +67,14 @@ pub(crate) enum Feature {
     PortCheck,
     /// `conductor_stop` exists.
     Stop,
+    /// A server exits if its op-node would not commit its blocks.
+    OpNodeCheck,
     /// An override of the leader can be queried and removed.
     LeaderOverride,
     /// The proxy forwards `miner_setMaxDASize`. (optimism #12869)
     MinerProxy,
+    /// `--raft.bootstrap` pauses a new server, and is ignored on existing state. (optimism #14927)
+    SafeBootstrap,
     /// The proxy returns the errors of `miner_setMaxDASize`.
     MinerErrors,
     /// A server that is elected while its builder is down hands over. (optimism #17158)

@@ -47,6 +47,7 @@ const ISTHMUS: Release = Release {
 };
 const RAFT_1_7_3: Release = Release {
     raft: "1.7.3",
+    newest_feature: Feature::SafeBootstrap,
     ..ISTHMUS
 };
 const MINER_ERRORS: Release = Release {

@@ -99,7 +99,9 @@ func (stubAPI) ReadMetrics(address string) (string, error) {
 	return string(text), err
 }
 
-func (a adminAPI) ConductorEnabled() bool                { return true }
+func (stubAPI) ReadFlashblocks(address string) (bool, error) { return readFlashblocks(address) }
+
+func (a adminAPI) ConductorEnabled() bool                { return !a.s.hasFault(conductorDisabled) }
 func (a adminAPI) SequencerActive() bool                 { return a.s.isActive() }
 func (a adminAPI) StartSequencer(hash common.Hash) error { return a.s.startSequencer(hash) }
 func (a adminAPI) StopSequencer() (common.Hash, error)   { return a.s.stopSequencer() }

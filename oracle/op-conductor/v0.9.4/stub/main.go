@@ -3,7 +3,8 @@
 //
 // POST / accepts single and batched JSON-RPC requests, and GET /events returns the recorded calls.
 // POST /control accepts the requests of both programs and of the namespace stub, also during a
-// simulated failure. GET /healthz and GET /healthz.json are the health checks of rollup-boost.
+// simulated failure. GET /healthz and GET /healthz.json are the health checks of rollup-boost, and
+// GET /flashblocks is its WebSocket stream.
 package main
 
 import (
@@ -126,6 +127,7 @@ func (s *sequencer) handler(programs ...program) (http.Handler, error) {
 	if slices.Contains(programs, executionClient) {
 		mux.HandleFunc("GET /healthz", s.serveBuilderHealth)
 		mux.HandleFunc("GET /healthz.json", s.serveBuilderHealthAsJSON)
+		mux.HandleFunc("GET /flashblocks", serveFlashblocks)
 	}
 	return mux, nil
 }

@@ -35,6 +35,8 @@ const (
 	clientIsolated fault = "client-isolated"
 	// builderDown makes rollup-boost report that only its fallback builds blocks.
 	builderDown fault = "builder-down"
+	// conductorDisabled reports that op-node was started without --conductor.enabled.
+	conductorDisabled fault = "conductor-disabled"
 )
 
 // healthyPeerCount exceeds the minimum that any deployment requires.
@@ -103,7 +105,7 @@ func (s *sequencer) setFault(f fault) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch f {
-	case noFault, isolated, clientIsolated, builderDown:
+	case noFault, isolated, clientIsolated, builderDown, conductorDisabled:
 	case crashed:
 		s.active = false
 	default:

@@ -1,0 +1,146 @@
+//! Checks the first start of a standalone server, its restarts, and `conductor_stop`.
+
+use std::collections::BTreeSet;
+
+use super::Absence;
+use super::ports::{RAFT_PORT, RPC_PORT};
+use super::server::Server;
+use crate::gate::checks::capability::Capability;
+use crate::gate::checks::refusal::{is_unknown_method, refusal_message};
+use crate::gate::checks::start::describe_difference;
+use crate::gate::checks::{CheckResult, fail};
+use crate::gate::poll_until;
+use crate::gate::reported_member::Member;
+use crate::gate::stub_control::StubFault;
+use crate::report::with_sources;
+
+/// The result of a start.
+#[derive(PartialEq, Eq)]
+enum Start {
+    Serving,
+    Exited,
+}
+
+impl Server<'_> {
+    /// Checks that the server leads its new cluster at the given address, and leaves it paused.
+    pub(super) async fn check_bootstrap(&self) -> CheckResult<Option<Absence>> {
+        let id = self.id;
+        self.require(&format!("did not serve --rpc.port={RPC_PORT}"), || async {
+            self.call("conductor_paused").await.is_ok()
+        })
+        .await?;
+        self.require("did not lead after --raft.bootstrap", || async {
+            self.call("conductor_leader")
+                .await
+                .is_ok_and(|result| result == true)
+        })
+        .await?;
+        self.check_raft_port().await?;
+
+        // An older release stores the IP address on which it listens.
+        if self.program.supports("--consensus.advertised") {
+            let expected = BTreeSet::from([Member {
+                id: id.to_owned(),
+                address: self.raft_address(),
+                suffrage: 0,
+            }]);
+            if let Some(difference) = describe_difference(&self.members().await?, &expected) {
+                return fail(format!("after --raft.bootstrap, {id} {difference}"));
+            }
+        }
+
+        if self.expect_call("conductor_paused").await? == true {
+            return Ok(None);
+        }
+        self.expect_call("conductor_pause").await?;
+        let reason = format!("{id} did not pause itself after --raft.bootstrap");
+        Ok(Some((Capability::BOOTSTRAP_PAUSE, reason)))
+    }
+
+    /// Checks that the server, which was not told to bootstrap itself, can be added to a cluster.
+    pub(super) async fn check_waiting(&self) -> CheckResult<()> {
+        if !self.members().await?.is_empty() {
+            return fail(format!(
+                "{} formed a cluster without --raft.bootstrap",
+                self.id
+            ));
+        }
+        self.check_raft_port().await
+    }
+
+    async fn check_raft_port(&self) -> CheckResult<()> {
+        if !self.has_open_raft_port().await? {
+            return fail(format!(
+                "{} does not listen on --consensus.port={RAFT_PORT}",
+                self.id
+            ));
+        }
+        Ok(())
+    }
+
+    async fn has_open_raft_port(&self) -> CheckResult<bool> {
+        match self.stub()?.dial(&self.raft_address()).await {
+            Ok(()) => Ok(true),
+            Err(error) if refusal_message(&error).is_some() => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Restarts the server with its bootstrap flag. It must start, except beside an op-node that
+    /// would publish blocks without committing them.
+    pub(super) async fn check_restarts(&self) -> CheckResult<Option<Absence>> {
+        let id = self.id;
+        if self.restart().await? == Start::Exited {
+            let line = self.cluster.most_relevant_log_line(id).await?;
+            let reason = format!("{id} exited when it was restarted with --raft.bootstrap: {line}");
+            return Ok(Some((Capability::REPEATED_BOOTSTRAP, reason)));
+        }
+        self.stub()?.set_fault(StubFault::ConductorDisabled).await?;
+        if self.restart().await? == Start::Serving {
+            let reason = format!("{id} started although its op-node lacks --conductor.enabled");
+            return Ok(Some((Capability::OP_NODE_CHECK, reason)));
+        }
+        Ok(None)
+    }
+
+    /// Kills and starts the server, and waits until it serves requests or has exited.
+    async fn restart(&self) -> CheckResult<Start> {
+        self.cluster.kill(self.id).await?;
+        self.cluster.restart(self.id).await?;
+        let start = poll_until(self.timeout, || async {
+            if self.call("conductor_paused").await.is_ok() {
+                return CheckResult::Ok(Some(Start::Serving));
+            }
+            Ok(self
+                .cluster
+                .exit_code(self.id)
+                .await?
+                .map(|_| Start::Exited))
+        });
+        match start.await? {
+            Some(start) => Ok(start),
+            None => Err(self.timeout_error("neither started nor exited").await),
+        }
+    }
+
+    /// Checks that `conductor_stop` shuts down Raft. The process may exit or stay.
+    pub(super) async fn check_stop(&self) -> CheckResult<Option<Absence>> {
+        let method = Capability::STOP;
+        match self.call(method.name).await {
+            Err(error) if is_unknown_method(&error) => {
+                return Ok(Some((method, with_sources(&error))));
+            }
+            Err(error) if refusal_message(&error).is_some() => return fail(with_sources(&error)),
+            // The server closes its own RPC port, so the response may be lost.
+            Ok(_) | Err(_) => {}
+        }
+        let closed = poll_until(self.timeout, || async {
+            CheckResult::Ok((!self.has_open_raft_port().await?).then_some(()))
+        });
+        if closed.await?.is_none() {
+            let failure = format!("did not close its Raft port after {}", method.name);
+            return Err(self.timeout_error(&failure).await);
+        }
+        Ok(None)
+    }
+}

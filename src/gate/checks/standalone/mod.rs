@@ -1,0 +1,127 @@
+//! The `standalone` check: two new servers without peers must follow their settings.
+//!
+//! One server bootstraps itself, and the other waits to be added to a cluster, so no election can
+//! disturb them. The check mostly waits for health checks, and therefore runs beside the other
+//! checks, in a network of its own.
+
+mod health;
+mod health_rules;
+mod lifecycle;
+mod ports;
+mod sequencer;
+mod server;
+
+use std::time::Duration;
+
+use futures_util::future::OptionFuture;
+use tokio::sync::oneshot;
+
+use self::health_rules::{DEFAULT_RULES, OTHER_RULES};
+use self::server::{Role, Server, start_server};
+use super::capability::Capability;
+use super::{CheckContext, CheckResult};
+use crate::gate::Error;
+use crate::gate::conductor_cluster::ConductorCluster;
+use crate::gate::conductor_image::ConductorImage;
+use crate::gate::network::Network;
+
+/// A capability that a server lacks, and the reason for a failure if its release must have it.
+type Absence = (Capability, String);
+
+/// The result of the check, before it is compared with what the release must have.
+pub(super) struct StandaloneOutcome {
+    absences: CheckResult<Vec<Absence>>,
+    /// The logs of the containers, unless the servers have done everything.
+    logs: String,
+}
+
+impl<'a> CheckContext<'a> {
+    /// Returns the work of the check, which the caller must run beside the other checks.
+    pub(in crate::gate) fn prepare_standalone(&mut self) -> impl Future<Output = ()> + use<'a> {
+        let (sender, receiver) = oneshot::channel();
+        self.standalone = Some(receiver);
+        let work = run(self.new_program, self.head_payload(), self.options.timeout);
+        async { _ = sender.send(work.await) }
+    }
+
+    /// Waits until the work of [`Self::prepare_standalone`] has finished, and returns its result.
+    pub(super) async fn check_standalone(&mut self) -> CheckResult {
+        let Some(Ok(outcome)) = OptionFuture::from(self.standalone.take()).await else {
+            return Err(Error::not_started("the standalone server").into());
+        };
+        self.isolated_logs = outcome.logs;
+        for (capability, reason) in outcome.absences? {
+            self.allow_absence_in_tested_release(capability, reason)?;
+        }
+        Ok(
+            "new servers follow the settings of their ports, their start and their health checks"
+                .to_owned(),
+        )
+    }
+}
+
+/// Tests the servers in a new network, and removes it.
+async fn run(program: &ConductorImage, payload: &[u8], timeout: Duration) -> StandaloneOutcome {
+    let mut cluster = match Network::create().await {
+        Ok(network) => ConductorCluster::new(network),
+        Err(error) => {
+            return StandaloneOutcome {
+                absences: Err(error.into()),
+                logs: String::new(),
+            };
+        }
+    };
+    let mut absences = test_servers(&mut cluster, program, payload, timeout).await;
+    let mut logs = String::new();
+    if !absences.as_ref().is_ok_and(Vec::is_empty) {
+        logs = format!("==== standalone servers\n{}", cluster.logs().await);
+    }
+    if let Err(error) = cluster.tear_down().await {
+        absences = absences.and(Err(error.into()));
+    }
+    StandaloneOutcome { absences, logs }
+}
+
+async fn test_servers(
+    cluster: &mut ConductorCluster,
+    program: &ConductorImage,
+    payload: &[u8],
+    timeout: Duration,
+) -> CheckResult<Vec<Absence>> {
+    let setups = [
+        (Role::Leader, &OTHER_RULES),
+        (Role::Waiting, &DEFAULT_RULES),
+    ];
+    for (role, rules) in setups {
+        start_server(cluster, program, payload, role, rules).await?;
+    }
+    let [leader, waiting] = setups.map(|(role, rules)| Server {
+        cluster,
+        program,
+        id: role.id(),
+        rules,
+        timeout,
+    });
+    let (mut absences, other_absence) =
+        tokio::try_join!(test_leader(&leader, payload), test_waiting_server(&waiting))?;
+    absences.extend(other_absence);
+    Ok(absences)
+}
+
+async fn test_leader(server: &Server<'_>, payload: &[u8]) -> CheckResult<Vec<Absence>> {
+    let mut absences = Vec::from_iter(server.check_bootstrap().await?);
+    server.check_disabled_proxy().await?;
+    server.check_health_rules().await?;
+    server.check_tolerance().await?;
+    server.check_flashblocks_of_leader().await?;
+    server.check_sequencer_control(payload).await?;
+    absences.extend(server.check_restarts().await?);
+    Ok(absences)
+}
+
+async fn test_waiting_server(server: &Server<'_>) -> CheckResult<Option<Absence>> {
+    server.check_health_rules().await?;
+    server.check_waiting().await?;
+    server.check_flashblocks_of_follower().await?;
+    server.check_stop().await
+}

@@ -1,0 +1,70 @@
+//! Checks what the optional parts of a standalone server's ports serve: the proxy and flashblocks.
+
+use super::server::Server;
+use crate::gate::checks::refusal::refusal_message;
+use crate::gate::checks::{CheckResult, fail};
+use crate::gate::poll_until;
+
+/// The ports of the servers. They differ from the defaults, which the other checks may use.
+pub(super) const RAFT_PORT: u16 = 17312;
+pub(super) const RPC_PORT: u16 = 17313;
+pub(super) const WEBSOCKET_PORT: u16 = 17314;
+
+pub(super) const NO_PROXY_FLAG: &str = "--rpc.enable-proxy=false";
+pub(super) const FLASHBLOCKS_FLAG: &str = "--rollupboost.ws-url";
+
+impl Server<'_> {
+    /// Fails if the server, which leads, forwards a request although its proxy is disabled.
+    pub(super) async fn check_disabled_proxy(&self) -> CheckResult<()> {
+        if self.program.supports(NO_PROXY_FLAG) && self.call("optimism_syncStatus").await.is_ok() {
+            return fail(format!(
+                "{} forwards requests in spite of {NO_PROXY_FLAG}",
+                self.id
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks that the server, which leads, relays flashblocks unchanged and in order. The stub has
+    /// ended the first stream by now, so the server must have connected again.
+    pub(super) async fn check_flashblocks_of_leader(&self) -> CheckResult<()> {
+        if !self.program.supports(FLASHBLOCKS_FLAG) {
+            return Ok(());
+        }
+        // A slow host can interrupt the stream, so only a lasting fault counts.
+        let success = poll_until(self.timeout, || async {
+            self.ensure_running().await?;
+            CheckResult::Ok(self.find_relay_fault().await?.is_none().then_some(()))
+        });
+        if success.await?.is_none()
+            && let Some(fault) = self.find_relay_fault().await?
+        {
+            return fail(format!("{} does not relay flashblocks: {fault}", self.id));
+        }
+        Ok(())
+    }
+
+    /// Fails if the server, which does not lead, relays flashblocks.
+    pub(super) async fn check_flashblocks_of_follower(&self) -> CheckResult<()> {
+        if self.program.supports(FLASHBLOCKS_FLAG) && self.find_relay_fault().await?.is_none() {
+            return fail(format!(
+                "{} relays flashblocks although it is not the leader",
+                self.id
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the reason why a client does not get the stub's flashblocks, unless it does.
+    async fn find_relay_fault(&self) -> CheckResult<Option<String>> {
+        let address = format!("{}:{WEBSOCKET_PORT}", self.id);
+        match self.stub()?.relays_flashblocks(&address).await {
+            Ok(true) => Ok(None),
+            Ok(false) => Ok(Some("a client received none".to_owned())),
+            Err(error) => match refusal_message(&error) {
+                Some(message) => Ok(Some(message.to_owned())),
+                None => Err(error.into()),
+            },
+        }
+    }
+}

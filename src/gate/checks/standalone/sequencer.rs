@@ -1,0 +1,85 @@
+//! Checks how a standalone leader handles the errors on the way to starting its sequencer.
+//! (op-conductor/conductor/service.go `Resume`, `startSequencer`, `compareUnsafeHead`)
+
+use tokio::time::sleep;
+
+use super::server::Server;
+use crate::gate::checks::{CheckResult, SETTLE_TIME, fail};
+use crate::gate::poll_until;
+use crate::gate::sequencer_containers::START_SEQUENCER;
+use crate::gate::stub_control::{CallFailure, Readings};
+use crate::payload::Envelope;
+
+const ACTIVE_METHOD: &str = "admin_sequencerActive";
+
+impl Server<'_> {
+    /// Resumes the paused server, and commits the block in `payload`. The server must start its
+    /// sequencer in spite of failed calls, and must then still control it.
+    pub(super) async fn check_sequencer_control(&self, payload: &[u8]) -> CheckResult<()> {
+        let stub = self.stub()?;
+        stub.fail_calls("eth_getBlockByNumber", CallFailure::Once)
+            .await?;
+        stub.fail_calls(START_SEQUENCER, CallFailure::OnceAfterEffect)
+            .await?;
+        self.resume().await?;
+        // The server now leads without an unsafe head.
+        sleep(SETTLE_TIME).await;
+        self.ensure_running()
+            .await
+            .map_err(|error| error.after("a leader was resumed before its first block"))?;
+
+        let block = Envelope::decode(payload)
+            .or_else(|error| fail(format!("cannot decode the unsafe head: {error}")))?;
+        self.expect_response(self.cluster.commit(self.id, &block, self.timeout).await)
+            .await?;
+        self.wait_for_sequencer(true, "did not start its sequencer")
+            .await
+            .map_err(|error| {
+                error.after(
+                    "the first block was committed, and one query of the execution client failed",
+                )
+            })?;
+        // Upstream learns from its next attempt that the start took effect. A release may also use a
+        // query instead.
+        poll_until(self.timeout, || async {
+            CheckResult::Ok((self.count_calls(START_SEQUENCER).await? > 1).then_some(()))
+        })
+        .await?;
+
+        stub.set_readings(Readings {
+            peers: 0,
+            ..self.rules.healthy
+        })
+        .await?;
+        self.wait_for_sequencer(false, "did not stop the sequencer")
+            .await
+            .map_err(|error| {
+                error.after("the response to the start of a sequencer was lost, and op-node then lost its peers")
+            })
+    }
+
+    /// Resumes the server. It must refuse that while it cannot learn whether its sequencer is active.
+    async fn resume(&self) -> CheckResult<()> {
+        let stub = self.stub()?;
+        stub.fail_calls(ACTIVE_METHOD, CallFailure::Always).await?;
+        if self.call("conductor_resume").await.is_ok() {
+            return fail(format!(
+                "{} was resumed although {ACTIVE_METHOD} failed",
+                self.id
+            ));
+        }
+        stub.fail_calls(ACTIVE_METHOD, CallFailure::Never).await?;
+        self.expect_call("conductor_resume").await?;
+        Ok(())
+    }
+
+    async fn wait_for_sequencer(&self, expected: bool, failure: &str) -> CheckResult<()> {
+        let stub = self.stub()?;
+        self.require(failure, || async {
+            stub.is_active()
+                .await
+                .is_ok_and(|is_active| is_active == expected)
+        })
+        .await
+    }
+}

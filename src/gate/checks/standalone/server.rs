@@ -1,0 +1,177 @@
+//! Starts and queries a standalone server.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::health_rules::{LIMIT_FLAGS, Rules};
+use super::ports::{FLASHBLOCKS_FLAG, NO_PROXY_FLAG, RAFT_PORT, RPC_PORT, WEBSOCKET_PORT};
+use crate::durable::temp_dir;
+use crate::gate::checks::{CheckError, CheckResult, PAUSED_FLAG, call_error, fail};
+use crate::gate::conductor_cluster::ConductorCluster;
+use crate::gate::conductor_image::ConductorImage;
+use crate::gate::container::Storage;
+use crate::gate::node_spec::{NodeSpec, RaftAddress, STORAGE_DIR};
+use crate::gate::reported_member::Member;
+use crate::gate::sequencer_containers::{ChainHead, Sequencer};
+use crate::gate::{Error, Image, poll_until};
+
+/// Overrides the user's interval, because every release crashes at a snapshot without a block.
+const NO_SNAPSHOT_FLAG: &str = "--raft.snapshot-interval=24h";
+
+/// What a server does with its empty storage directory.
+#[derive(Clone, Copy)]
+pub(super) enum Role {
+    /// The server bootstraps itself.
+    Leader,
+    /// The server is paused, and waits to be added to a cluster.
+    Waiting,
+}
+
+impl Role {
+    /// Returns the id of the server with this role, which is also its host name.
+    pub(super) fn id(self) -> &'static str {
+        match self {
+            Role::Leader => "standalone-leader",
+            Role::Waiting => "standalone-follower",
+        }
+    }
+}
+
+/// Starts a stub, and a server that has no directory yet.
+pub(super) async fn start_server(
+    cluster: &mut ConductorCluster,
+    program: &ConductorImage,
+    payload: &[u8],
+    role: Role,
+    rules: &Rules,
+) -> Result<(), Error> {
+    let id = role.id();
+    let image = Image::stub(&|_| ()).await?;
+    cluster
+        .start_stub(&image, id, payload, ChainHead::Seeded)
+        .await?;
+    let stub = cluster.sequencer(id)?;
+    stub.set_readings(rules.healthy).await?;
+
+    let own_flags = [
+        // The server must create its own directory in this empty one.
+        format!("--raft.storage.dir={STORAGE_DIR}/{id}"),
+        format!("{FLASHBLOCKS_FLAG}={}", stub.flashblocks_url()),
+        format!("--websocket.server-port={WEBSOCKET_PORT}"),
+    ];
+    let mut flags = Vec::from_iter(own_flags.iter().map(String::as_str));
+    flags.push(match role {
+        Role::Leader => "--raft.bootstrap=true",
+        Role::Waiting => PAUSED_FLAG,
+    });
+    flags.extend([NO_PROXY_FLAG, NO_SNAPSHOT_FLAG]);
+    flags.extend(LIMIT_FLAGS);
+    flags.extend(rules.flags);
+
+    let mut program = program.clone();
+    program.image.rpc_port = RPC_PORT;
+    let directory = temp_dir("gate")?;
+    let node = NodeSpec {
+        id,
+        address: RaftAddress {
+            host: id,
+            port: RAFT_PORT,
+        },
+        storage: Storage::Copy(directory.path()),
+    };
+    cluster.start_nodes(&program, &[node], &flags).await
+}
+
+/// A running server without peers.
+pub(super) struct Server<'a> {
+    pub cluster: &'a ConductorCluster,
+    pub program: &'a ConductorImage,
+    pub id: &'a str,
+    pub rules: &'a Rules,
+    pub timeout: Duration,
+}
+
+impl Server<'_> {
+    /// Polls until `condition` holds. `failure` continues after the server's id.
+    pub(super) async fn require<F>(
+        &self,
+        failure: &str,
+        condition: impl Fn() -> F,
+    ) -> CheckResult<()>
+    where
+        F: Future<Output = bool>,
+    {
+        let result = poll_until(self.timeout, || async {
+            if condition().await {
+                return CheckResult::Ok(Some(()));
+            }
+            self.ensure_running().await?;
+            Ok(None)
+        });
+        match result.await? {
+            Some(()) => Ok(()),
+            None => Err(self.timeout_error(failure).await),
+        }
+    }
+
+    /// Fails if this server has exited. The other one may have done so rightly.
+    pub(super) async fn ensure_running(&self) -> CheckResult<()> {
+        let Some(code) = self.cluster.exit_code(self.id).await? else {
+            return Ok(());
+        };
+        let reason = self.cluster.most_relevant_log_line(self.id).await?;
+        fail(format!("{} exited with code {code}: {reason}", self.id))
+    }
+
+    /// Returns the failure for an event that did not occur. `failure` continues after the server's id.
+    pub(super) async fn timeout_error(&self, failure: &str) -> CheckError {
+        match self.cluster.most_relevant_log_line(self.id).await {
+            Ok(line) => CheckError::Failed(format!(
+                "{} {failure} within {} s; it logged: {line}",
+                self.id,
+                self.timeout.as_secs()
+            )),
+            Err(error) => error.into(),
+        }
+    }
+
+    /// Returns how often the stub has recorded `event`.
+    pub(super) async fn count_calls(&self, event: &str) -> Result<usize, Error> {
+        let calls = self.cluster.calls(self.id).await?;
+        Ok(calls.iter().filter(|call| call.event == event).count())
+    }
+
+    pub(super) async fn call(&self, method: &str) -> Result<Value, Error> {
+        self.cluster
+            .call_with_timeout(self.id, method, &json!([]), self.timeout)
+            .await
+    }
+
+    /// Calls a method without parameters that the server must serve.
+    pub(super) async fn expect_call(&self, method: &str) -> CheckResult<Value> {
+        self.expect_response(self.call(method).await).await
+    }
+
+    pub(super) async fn members(&self) -> CheckResult<BTreeSet<Member>> {
+        self.expect_response(self.cluster.members(self.id).await)
+            .await
+    }
+
+    /// Fails unless the server has served a request.
+    pub(super) async fn expect_response<T>(&self, response: Result<T, Error>) -> CheckResult<T> {
+        match response {
+            Ok(result) => Ok(result),
+            Err(error) => Err(call_error(self.cluster, error).await),
+        }
+    }
+
+    pub(super) fn stub(&self) -> Result<&Sequencer, Error> {
+        self.cluster.sequencer(self.id)
+    }
+
+    pub(super) fn raft_address(&self) -> String {
+        format!("{}:{RAFT_PORT}", self.id)
+    }
+}
