@@ -249,8 +249,9 @@ mod tests {
 
     #[test]
     fn every_section_of_the_gate_checks_parses() {
+        // The first section is the table of what the checks cover.
         assert_eq!(
-            CHECKS.len(),
+            CHECKS.len() + 1,
             CHECKS_DOCUMENT.matches("\n## ").count(),
             "a check cannot be parsed"
         );
