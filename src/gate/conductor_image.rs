@@ -242,7 +242,8 @@ fn find_listed_release(version: &str) -> Option<Release> {
 ///
 /// The image's `CMD` comes first, because it names the program if the entry point is an init
 /// program, and otherwise has flags that a deployment without arguments gets. A last argument
-/// that asks for the help or the version is a placeholder that every deployment replaces.
+/// that asks for the help or the version is a placeholder that every deployment replaces. The
+/// whole `CMD` is dropped if the command with it does not run op-conductor.
 fn possible_command_prefixes(image: &Image) -> Vec<Vec<String>> {
     const PLACEHOLDERS: [&str; 5] = ["--help", "-h", "help", "--version", "-v"];
     let mut command = image.command_prefix.clone();

@@ -1,8 +1,13 @@
 //! Builds a bootable cluster from backups that each hold only some of its servers.
 //!
 //! Hosts make their backups at different times, so together they are a state that never existed:
-//! `verify` would report the older servers as rolled back. Each server is therefore verified alone,
-//! and all members get a copy of the most advanced one.
+//! `verify` would report the older servers as rolled back. The latest backup of each voter is
+//! therefore verified alone, and the cluster is the first of these that applies:
+//!
+//! 1. A backup that contains a quorum, and has the latest members and block version.
+//! 2. New state with the members and the unsafe head of the most advanced server, if that server is
+//!    a follower that has never run.
+//! 3. A copy of the most advanced server for every member.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

@@ -2,8 +2,11 @@
 //!
 //! A full disk, exhausted memory or a stalled daemon can make any check fail, with any message. So
 //! the gate does not interpret the failure. It blames the release only if work that does not depend
-//! on the release succeeded: the daemon responded throughout the check, and the host can still
-//! store data and start a container.
+//! on the release succeeded:
+//!
+//! - During the check, the daemon was never unresponsive for more than 5 s.
+//! - No container of the cluster was killed because memory ran out.
+//! - The host can still store 32 MiB in a new container, and start it.
 
 use std::time::Duration;
 
