@@ -10,10 +10,8 @@ use std::pin::pin;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::Instant;
 
-use super::Error;
-use super::checks::{CheckContext, CheckError, CheckKind, CheckResult};
+use super::checks::{CheckContext, CheckError, CheckKind, CheckResult, excuse_host_fault};
 use super::daemon_monitor::DaemonMonitor;
-use super::host_fault::find_host_fault;
 use super::image::Image;
 
 /// The result of one check.
@@ -62,14 +60,10 @@ pub(super) fn run_checks(
     let work = async move {
         for check in checks {
             let start = Instant::now();
-            let mut finished = FinishedCheck::new(context.run(check).await, start);
-            if let Err(CheckError::Failed(failure)) = &finished.result
-                && let Some(fault) =
-                    find_host_fault(monitor, start, context.cluster.network(), image).await
-            {
-                let failure = failure.clone();
-                finished.result = Err(Error::HostFault { fault, failure }.into());
-            }
+            let result = context.run(check).await;
+            let result =
+                excuse_host_fault(result, monitor, start, context.cluster.network(), image).await;
+            let finished = FinishedCheck::new(result, start);
             let is_decisive = finished.is_decisive();
             if sender.send(finished).is_err() || is_decisive {
                 break;

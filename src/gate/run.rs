@@ -495,7 +495,7 @@ impl Runner<'_> {
         let mut results = Vec::new();
         for (context, checks) in contexts.iter_mut().zip(assignments) {
             if checks.contains(&CheckKind::Standalone) {
-                standalone_workers.push(context.prepare_standalone());
+                standalone_workers.push(context.prepare_standalone(monitor));
             }
             let (worker, cluster_results) =
                 run_checks(context, checks, &old_program.image, monitor);

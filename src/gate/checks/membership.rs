@@ -17,7 +17,7 @@ use crate::report::with_sources;
 /// The configuration version that makes a change unconditional. (hashicorp/raft api.go `AddVoter`)
 const ANY_VERSION: u64 = 0;
 /// A configuration version that is out of date after any change, because it is the first index.
-const STALE_VERSION: u64 = 1;
+pub(super) const STALE_VERSION: u64 = 1;
 /// A port on which no server listens.
 const CLOSED_PORT: u16 = 9;
 
@@ -147,11 +147,15 @@ impl CheckContext<'_> {
         self.expect_recovery(&event).await
     }
 
+    /// Returns an address on the host of server `id` at which nothing listens.
+    pub(super) fn closed_address(&self, id: &str) -> Result<String, Error> {
+        Ok(format!("{}:{CLOSED_PORT}", self.state.address(id)?.host))
+    }
+
     /// Fails if the leader adds a server at a closed port of the host of `member`. A mistyped address
     /// could otherwise cost the quorum.
     async fn expect_closed_port_refused(&self, member: &Member) -> CheckResult<()> {
-        let host = self.state.address(&member.id)?.host;
-        let params = json!([UNKNOWN_ID, format!("{host}:{CLOSED_PORT}"), ANY_VERSION]);
+        let params = json!([UNKNOWN_ID, self.closed_address(&member.id)?, ANY_VERSION]);
         for method in [
             "conductor_addServerAsNonvoter",
             "conductor_addServerAsVoter",

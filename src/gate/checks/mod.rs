@@ -48,11 +48,14 @@ use self::standalone::StandaloneOutcome;
 use super::boot_or_upgrade::Job;
 use super::conductor_cluster::ConductorCluster;
 use super::conductor_image::ConductorImage;
+use super::daemon_monitor::DaemonMonitor;
+use super::host_fault::find_host_fault;
 use super::interface::Observations;
+use super::network::Network;
 use super::options::GateOptions;
 use super::raft_containers::{Campaign, UnexpectedExit};
 use super::state_copy::StateCopy;
-use super::{Error, poll_until};
+use super::{Error, Image, poll_until};
 use crate::durable::TempDir;
 use crate::payload::{Envelope, Head};
 use crate::report::with_sources;
@@ -432,6 +435,24 @@ impl<'a> CheckContext<'a> {
     /// Classifies the error of an RPC call that a server should have served.
     async fn call_error(&self, error: Error) -> CheckError {
         call_error(&self.cluster, error).await
+    }
+}
+
+/// Makes the failure of a check that began at `start` inconclusive if a fault of the host can explain
+/// it. A container of `image` must have been started before.
+pub(super) async fn excuse_host_fault<T>(
+    result: CheckResult<T>,
+    monitor: &DaemonMonitor,
+    start: Instant,
+    network: &Network,
+    image: &Image,
+) -> CheckResult<T> {
+    let Err(CheckError::Failed(failure)) = result else {
+        return result;
+    };
+    match find_host_fault(monitor, start, network, image).await {
+        Some(fault) => Err(Error::HostFault { fault, failure }.into()),
+        None => fail(failure),
     }
 }
 

@@ -5,8 +5,10 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::capability::Capability;
+use super::follower::UNKNOWN_ID;
+use super::membership::STALE_VERSION;
 use super::proxied_requests::THROTTLE_METHOD;
-use super::refusal::{is_unknown_method, refusal_message};
+use super::refusal::{is_dial_failure, is_unknown_method, refusal_message};
 use super::{CheckContext, CheckResult, Direction, Job, ensure_running};
 use crate::gate::interface::{MetricEvent, ObservedRelease};
 use crate::gate::stub_control::{CallFailure, StubFault};
@@ -19,7 +21,7 @@ const METRIC_DELAY: Duration = Duration::from_secs(5);
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl CheckContext<'_> {
-    fn is_upgrade(&self) -> bool {
+    pub(super) fn is_upgrade(&self) -> bool {
         matches!(self.job, Job::Upgrade(_))
     }
 
@@ -118,6 +120,16 @@ impl CheckContext<'_> {
             {
                 self.record_presence(leader, method);
             }
+        }
+
+        // The stale version keeps a release without the port check from adding the server.
+        let params = json!([UNKNOWN_ID, self.closed_address(leader)?, STALE_VERSION]);
+        let response = self
+            .cluster
+            .call(leader, "conductor_addServerAsNonvoter", &params)
+            .await;
+        if response.is_err_and(|error| is_dial_failure(&error)) {
+            self.record_presence(leader, Capability::PORT_CHECK);
         }
 
         let stub = self.cluster.sequencer(leader)?;

@@ -15,14 +15,16 @@ use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use self::health_rules::{DEFAULT_RULES, OTHER_RULES};
 use self::server::{Role, Server, start_server};
 use super::capability::Capability;
-use super::{CheckContext, CheckResult};
+use super::{CheckContext, CheckError, CheckResult, excuse_host_fault, fail};
 use crate::gate::Error;
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::conductor_image::ConductorImage;
+use crate::gate::daemon_monitor::DaemonMonitor;
 use crate::gate::network::Network;
 
 /// A capability that a server lacks, and the reason for a failure if its release must have it.
@@ -31,17 +33,42 @@ type Absence = (Capability, String);
 /// The result of the check, before it is compared with what the release must have.
 pub(super) struct StandaloneOutcome {
     absences: CheckResult<Vec<Absence>>,
-    /// The logs of the containers, unless the servers have done everything.
+    /// Whether the old release of an upgrade has shown that it lacks nothing.
+    is_old_release_complete: bool,
+    /// The containers' logs. They are empty if the check passed and no capability is absent.
     logs: String,
 }
 
 impl<'a> CheckContext<'a> {
     /// Returns the work of the check, which the caller must run beside the other checks.
-    pub(in crate::gate) fn prepare_standalone(&mut self) -> impl Future<Output = ()> + use<'a> {
+    pub(in crate::gate) fn prepare_standalone<'m>(
+        &mut self,
+        monitor: &'m DaemonMonitor,
+    ) -> impl Future<Output = ()> + use<'a, 'm> {
         let (sender, receiver) = oneshot::channel();
         self.standalone = Some(receiver);
-        let work = run(self.new_program, self.head_payload(), self.options.timeout);
-        async { _ = sender.send(work.await) }
+        let program = self.new_program;
+        let old_program = self.old_program;
+        let is_old_release_unlisted = self.is_upgrade() && old_program.release.is_none();
+        let payload = self.head_payload();
+        let timeout = self.options.timeout;
+        async move {
+            let mut outcome = run(program, payload, timeout, monitor).await;
+            if is_old_release_unlisted
+                && outcome
+                    .absences
+                    .as_ref()
+                    .is_ok_and(|absences| !absences.is_empty())
+            {
+                match run(old_program, payload, timeout, monitor).await.absences {
+                    Ok(absences) => outcome.is_old_release_complete = absences.is_empty(),
+                    // The old release is not under test.
+                    Err(CheckError::Failed(_)) => {}
+                    Err(error) => outcome.absences = Err(error),
+                }
+            }
+            _ = sender.send(outcome);
+        }
     }
 
     /// Waits until the work of [`Self::prepare_standalone`] has finished, and returns its result.
@@ -51,6 +78,9 @@ impl<'a> CheckContext<'a> {
         };
         self.isolated_logs = outcome.logs;
         for (capability, reason) in outcome.absences? {
+            if outcome.is_old_release_complete {
+                return fail(reason);
+            }
             self.allow_absence_in_tested_release(capability, reason)?;
         }
         Ok(
@@ -61,25 +91,32 @@ impl<'a> CheckContext<'a> {
 }
 
 /// Tests the servers in a new network, and removes it.
-async fn run(program: &ConductorImage, payload: &[u8], timeout: Duration) -> StandaloneOutcome {
-    let mut cluster = match Network::create().await {
-        Ok(network) => ConductorCluster::new(network),
-        Err(error) => {
-            return StandaloneOutcome {
-                absences: Err(error.into()),
-                logs: String::new(),
-            };
-        }
-    };
-    let mut absences = test_servers(&mut cluster, program, payload, timeout).await;
+async fn run(
+    program: &ConductorImage,
+    payload: &[u8],
+    timeout: Duration,
+    monitor: &DaemonMonitor,
+) -> StandaloneOutcome {
+    let start = Instant::now();
     let mut logs = String::new();
-    if !absences.as_ref().is_ok_and(Vec::is_empty) {
-        logs = format!("==== standalone servers\n{}", cluster.logs().await);
+    let work = async {
+        let mut cluster = ConductorCluster::new(Network::create().await?);
+        let result = test_servers(&mut cluster, program, payload, timeout).await;
+        let result =
+            excuse_host_fault(result, monitor, start, cluster.network(), &program.image).await;
+        if !result.as_ref().is_ok_and(Vec::is_empty) {
+            logs = format!("==== standalone servers\n{}", cluster.logs().await);
+        }
+        let removal = cluster.tear_down().await;
+        let absences = result?;
+        removal?;
+        Ok(absences)
+    };
+    StandaloneOutcome {
+        absences: work.await,
+        is_old_release_complete: false,
+        logs,
     }
-    if let Err(error) = cluster.tear_down().await {
-        absences = absences.and(Err(error.into()));
-    }
-    StandaloneOutcome { absences, logs }
 }
 
 async fn test_servers(
