@@ -18,7 +18,7 @@ impl Server<'_> {
         })
         .await?;
         for fault in self.rules.faults {
-            if fault.flag.is_none_or(|flag| self.program.supports(flag)) {
+            if fault.flags.iter().all(|flag| self.has_flag(flag)) {
                 self.expect_detection(fault.cause, fault.description)
                     .await?;
             }
@@ -52,10 +52,10 @@ impl Server<'_> {
             .map_err(|error| error.after("every enabled health check was just within its limit"))
     }
 
-    /// Checks that the server tolerates as many reports of a missing builder as its settings allow,
-    /// and no endless number.
+    /// Checks that the server tolerates the configured number of reports of a missing builder, and
+    /// then becomes unhealthy.
     pub(super) async fn check_tolerance(&self) -> CheckResult<()> {
-        if !self.program.supports(NEXT_BUILDER_FLAG) || !self.program.supports(TOLERANCE_FLAG) {
+        if !self.has_flag(NEXT_BUILDER_FLAG) || !self.has_flag(TOLERANCE_FLAG) {
             return Ok(());
         }
         let earlier_count = self.count_calls(BUILDER_REPORT).await?;

@@ -10,19 +10,22 @@ use crate::gate::stub_control::Readings;
 pub(super) const TOLERATED_REPORT_COUNT: usize = 2;
 pub(super) const TOLERANCE_FLAG: &str =
     "--healthcheck.rollup-boost-partial-healthiness-tolerance-limit=2";
+pub(super) const TOLERANCE_INTERVAL_FLAG: &str =
+    "--healthcheck.rollup-boost-partial-healthiness-tolerance-interval-seconds=3600";
 
-const SAFE_FLAG: &str = "--healthcheck.safe-enabled=true";
-const CLIENT_FLAG: &str = "--healthcheck.execution-p2p-enabled=true";
+pub(super) const SAFE_FLAG: &str = "--healthcheck.safe-enabled=true";
+pub(super) const CLIENT_FLAG: &str = "--healthcheck.execution-p2p-enabled=true";
+const ADMIN_API_FLAG: &str = "--healthcheck.execution-p2p-check-api=admin";
 const BUILDER_FLAG: &str = "--rollup-boost.enabled=true";
 pub(super) const NEXT_BUILDER_FLAG: &str = "--rollup-boost.next-enabled=true";
 
+const UNSAFE_LIMIT: &str = "--healthcheck.unsafe-interval=100";
+pub(super) const SAFE_LIMIT: &str = "--healthcheck.safe-interval=500";
+const PEER_LIMIT: &str = "--healthcheck.min-peer-count=7";
+pub(super) const CLIENT_PEER_LIMIT: &str = "--healthcheck.execution-p2p-min-peer-count=4";
+
 /// The limits of both sets of rules.
-pub(super) const LIMIT_FLAGS: [&str; 4] = [
-    "--healthcheck.unsafe-interval=100",
-    "--healthcheck.safe-interval=500",
-    "--healthcheck.min-peer-count=7",
-    "--healthcheck.execution-p2p-min-peer-count=4",
-];
+pub(super) const LIMIT_FLAGS: [&str; 4] = [UNSAFE_LIMIT, SAFE_LIMIT, PEER_LIMIT, CLIENT_PEER_LIMIT];
 
 /// Readings that are just within [`LIMIT_FLAGS`]. The ages leave 20 s for a slow host.
 const WITHIN_LIMITS: Readings = Readings {
@@ -49,8 +52,8 @@ pub(super) struct Rules {
 
 /// A reason to report unhealthy.
 pub(super) struct Fault {
-    /// The flag that enables the check of this fault. Without one, the check always runs.
-    pub flag: Option<&'static str>,
+    /// The flags without which a release need not detect the fault.
+    pub flags: &'static [&'static str],
     pub cause: Cause,
     pub description: &'static str,
 }
@@ -64,9 +67,9 @@ pub(super) enum Cause {
 }
 
 impl Fault {
-    const fn new(flag: Option<&'static str>, cause: Cause, description: &'static str) -> Fault {
+    const fn new(flags: &'static [&'static str], cause: Cause, description: &'static str) -> Fault {
         Fault {
-            flag,
+            flags,
             cause,
             description,
         }
@@ -85,22 +88,22 @@ pub(super) const DEFAULT_RULES: Rules = Rules {
     ],
     healthy: WITHIN_LIMITS,
     faults: &[
-        Fault::new(None, Cause::Readings(Readings { head_age: 120, safe_head_lag: 0, ..WITHIN_LIMITS }),
+        Fault::new(&[UNSAFE_LIMIT], Cause::Readings(Readings { head_age: 120, safe_head_lag: 0, ..WITHIN_LIMITS }),
             "the unsafe head was older than --healthcheck.unsafe-interval"),
-        Fault::new(Some(SAFE_FLAG), Cause::Readings(Readings { safe_head_lag: 440, ..WITHIN_LIMITS }),
+        Fault::new(&[SAFE_FLAG], Cause::Readings(Readings { safe_head_lag: 440, ..WITHIN_LIMITS }),
             "the safe head was older than --healthcheck.safe-interval"),
-        Fault::new(None, Cause::Readings(Readings { peers: 6, ..WITHIN_LIMITS }),
+        Fault::new(&[PEER_LIMIT], Cause::Readings(Readings { peers: 6, ..WITHIN_LIMITS }),
             "op-node had one peer less than --healthcheck.min-peer-count"),
-        Fault::new(Some(CLIENT_FLAG), Cause::Readings(Readings { client_peers: 3, ..WITHIN_LIMITS }),
+        Fault::new(&[CLIENT_FLAG], Cause::Readings(Readings { client_peers: 3, ..WITHIN_LIMITS }),
             "the execution client had one peer less than --healthcheck.execution-p2p-min-peer-count"),
-        Fault::new(Some(BUILDER_FLAG), Cause::Readings(Readings { builder_status: 206, ..WITHIN_LIMITS }),
+        Fault::new(&[BUILDER_FLAG], Cause::Readings(Readings { builder_status: 206, ..WITHIN_LIMITS }),
             "rollup-boost had lost its builder"),
-        Fault::new(Some(BUILDER_FLAG), Cause::Readings(Readings { builder_status: 503, ..WITHIN_LIMITS }),
+        Fault::new(&[BUILDER_FLAG], Cause::Readings(Readings { builder_status: 503, ..WITHIN_LIMITS }),
             "rollup-boost could not build blocks"),
-        Fault::new(Some(BUILDER_FLAG), Cause::Readings(Readings { builder_status: 500, ..WITHIN_LIMITS }),
+        Fault::new(&[BUILDER_FLAG], Cause::Readings(Readings { builder_status: 500, ..WITHIN_LIMITS }),
             "the health check of rollup-boost failed"),
-        Fault::new(None, Cause::Method("optimism_syncStatus"), "optimism_syncStatus failed"),
-        Fault::new(None, Cause::Method("opp2p_peerStats"), "opp2p_peerStats failed"),
+        Fault::new(&[], Cause::Method("optimism_syncStatus"), "optimism_syncStatus failed"),
+        Fault::new(&[], Cause::Method("opp2p_peerStats"), "opp2p_peerStats failed"),
     ],
 };
 
@@ -110,20 +113,20 @@ pub(super) const OTHER_RULES: Rules = Rules {
     flags: &[
         "--healthcheck.safe-enabled=false",
         CLIENT_FLAG,
-        "--healthcheck.execution-p2p-check-api=admin",
+        ADMIN_API_FLAG,
         "--rollup-boost.enabled=false",
         NEXT_BUILDER_FLAG,
         TOLERANCE_FLAG,
-        "--healthcheck.rollup-boost-partial-healthiness-tolerance-interval-seconds=3600",
+        TOLERANCE_INTERVAL_FLAG,
     ],
     healthy: OLD_SAFE_HEAD,
     faults: &[
-        Fault::new(Some(CLIENT_FLAG), Cause::Readings(Readings { client_peers: 3, ..OLD_SAFE_HEAD }),
+        Fault::new(&[CLIENT_FLAG], Cause::Readings(Readings { client_peers: 3, ..OLD_SAFE_HEAD }),
             "admin_peers listed one peer less than --healthcheck.execution-p2p-min-peer-count"),
-        Fault::new(Some(CLIENT_FLAG), Cause::Method("admin_peers"), "admin_peers failed"),
-        Fault::new(Some(NEXT_BUILDER_FLAG), Cause::Readings(Readings { builder_status: 503, ..OLD_SAFE_HEAD }),
+        Fault::new(&[CLIENT_FLAG, ADMIN_API_FLAG], Cause::Method("admin_peers"), "admin_peers failed"),
+        Fault::new(&[NEXT_BUILDER_FLAG], Cause::Readings(Readings { builder_status: 503, ..OLD_SAFE_HEAD }),
             "the JSON of rollup-boost said that it could not build blocks"),
-        Fault::new(Some(NEXT_BUILDER_FLAG), Cause::Readings(Readings { builder_status: 500, ..OLD_SAFE_HEAD }),
+        Fault::new(&[NEXT_BUILDER_FLAG], Cause::Readings(Readings { builder_status: 500, ..OLD_SAFE_HEAD }),
             "the JSON of rollup-boost had an unknown status"),
     ],
 };

@@ -11,12 +11,13 @@ pub(super) const RPC_PORT: u16 = 17313;
 pub(super) const WEBSOCKET_PORT: u16 = 17314;
 
 pub(super) const NO_PROXY_FLAG: &str = "--rpc.enable-proxy=false";
+pub(super) const WEBSOCKET_PORT_FLAG: &str = "--websocket.server-port";
 pub(super) const FLASHBLOCKS_FLAG: &str = "--rollupboost.ws-url";
 
 impl Server<'_> {
     /// Fails if the server, which leads, forwards a request although its proxy is disabled.
     pub(super) async fn check_disabled_proxy(&self) -> CheckResult<()> {
-        if self.program.supports(NO_PROXY_FLAG) && self.call("optimism_syncStatus").await.is_ok() {
+        if self.has_flag(NO_PROXY_FLAG) && self.call("optimism_syncStatus").await.is_ok() {
             return fail(format!(
                 "{} forwards requests in spite of {NO_PROXY_FLAG}",
                 self.id
@@ -28,7 +29,7 @@ impl Server<'_> {
     /// Checks that the server, which leads, relays flashblocks unchanged and in order. The stub has
     /// ended the first stream by now, so the server must have connected again.
     pub(super) async fn check_flashblocks_of_leader(&self) -> CheckResult<()> {
-        if !self.program.supports(FLASHBLOCKS_FLAG) {
+        if !self.has_flag(FLASHBLOCKS_FLAG) {
             return Ok(());
         }
         // A slow host can interrupt the stream, so only a lasting fault counts.
@@ -46,7 +47,7 @@ impl Server<'_> {
 
     /// Fails if the server, which does not lead, relays flashblocks.
     pub(super) async fn check_flashblocks_of_follower(&self) -> CheckResult<()> {
-        if self.program.supports(FLASHBLOCKS_FLAG) && self.find_relay_fault().await?.is_none() {
+        if self.has_flag(FLASHBLOCKS_FLAG) && self.find_relay_fault().await?.is_none() {
             return fail(format!(
                 "{} relays flashblocks although it is not the leader",
                 self.id

@@ -5,12 +5,17 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::health_rules::{LIMIT_FLAGS, Rules};
-use super::ports::{FLASHBLOCKS_FLAG, NO_PROXY_FLAG, RAFT_PORT, RPC_PORT, WEBSOCKET_PORT};
+use super::health_rules::{
+    CLIENT_FLAG, CLIENT_PEER_LIMIT, LIMIT_FLAGS, NEXT_BUILDER_FLAG, Rules, SAFE_FLAG, SAFE_LIMIT,
+    TOLERANCE_FLAG, TOLERANCE_INTERVAL_FLAG,
+};
+use super::ports::{
+    FLASHBLOCKS_FLAG, NO_PROXY_FLAG, RAFT_PORT, RPC_PORT, WEBSOCKET_PORT, WEBSOCKET_PORT_FLAG,
+};
 use crate::durable::temp_dir;
 use crate::gate::checks::{CheckError, CheckResult, PAUSED_FLAG, call_error, fail};
 use crate::gate::conductor_cluster::ConductorCluster;
-use crate::gate::conductor_image::ConductorImage;
+use crate::gate::conductor_image::{ConductorImage, parse_flag_name};
 use crate::gate::container::Storage;
 use crate::gate::node_spec::{NodeSpec, RaftAddress, STORAGE_DIR};
 use crate::gate::reported_member::Member;
@@ -19,6 +24,17 @@ use crate::gate::{Error, Image, poll_until};
 
 /// Overrides the user's interval, because every release crashes at a snapshot without a block.
 const NO_SNAPSHOT_FLAG: &str = "--raft.snapshot-interval=24h";
+
+/// Flags on which op-conductor exits, or which are of no use, without the second flag of the pair.
+/// If a release has renamed the second one, the first is left out. (op-conductor/conductor/config.go)
+const DEPENDENT_FLAGS: [(&str, &str); 6] = [
+    (SAFE_FLAG, SAFE_LIMIT),
+    (CLIENT_FLAG, CLIENT_PEER_LIMIT),
+    (NEXT_BUILDER_FLAG, "--rollup-boost.next-healthcheck-url"),
+    (TOLERANCE_FLAG, TOLERANCE_INTERVAL_FLAG),
+    (TOLERANCE_INTERVAL_FLAG, TOLERANCE_FLAG),
+    (FLASHBLOCKS_FLAG, WEBSOCKET_PORT_FLAG),
+];
 
 /// What a server does with its empty storage directory.
 #[derive(Clone, Copy)]
@@ -59,7 +75,7 @@ pub(super) async fn start_server(
         // The server must create its own directory in this empty one.
         format!("--raft.storage.dir={STORAGE_DIR}/{id}"),
         format!("{FLASHBLOCKS_FLAG}={}", stub.flashblocks_url()),
-        format!("--websocket.server-port={WEBSOCKET_PORT}"),
+        format!("{WEBSOCKET_PORT_FLAG}={WEBSOCKET_PORT}"),
     ];
     let mut flags = Vec::from_iter(own_flags.iter().map(String::as_str));
     flags.push(match role {
@@ -69,6 +85,7 @@ pub(super) async fn start_server(
     flags.extend([NO_PROXY_FLAG, NO_SNAPSHOT_FLAG]);
     flags.extend(LIMIT_FLAGS);
     flags.extend(rules.flags);
+    flags.retain(|flag| can_use_flag(program, flag));
 
     let mut program = program.clone();
     program.image.rpc_port = RPC_PORT;
@@ -84,6 +101,15 @@ pub(super) async fn start_server(
     cluster.start_nodes(&program, &[node], &flags).await
 }
 
+/// Returns whether `program` has the flag that `argument` sets, and the flags that it depends on.
+fn can_use_flag(program: &ConductorImage, argument: &str) -> bool {
+    let name = parse_flag_name(argument);
+    program.supports(argument)
+        && DEPENDENT_FLAGS
+            .iter()
+            .all(|(flag, required)| parse_flag_name(flag) != name || program.supports(required))
+}
+
 /// A running server without peers.
 pub(super) struct Server<'a> {
     pub cluster: &'a ConductorCluster,
@@ -94,6 +120,11 @@ pub(super) struct Server<'a> {
 }
 
 impl Server<'_> {
+    /// Returns whether the release can use the flag that `argument` sets.
+    pub(super) fn has_flag(&self, argument: &str) -> bool {
+        can_use_flag(self.program, argument)
+    }
+
     /// Polls until `condition` holds. `failure` continues after the server's id.
     pub(super) async fn require<F>(
         &self,
@@ -116,7 +147,8 @@ impl Server<'_> {
         }
     }
 
-    /// Fails if this server has exited. The other one may have done so rightly.
+    /// Fails if this server has exited. The other server is not checked, because its test may stop
+    /// it on purpose.
     pub(super) async fn ensure_running(&self) -> CheckResult<()> {
         let Some(code) = self.cluster.exit_code(self.id).await? else {
             return Ok(());
