@@ -73,7 +73,7 @@ fn parse_default(line: &str) -> Option<String> {
 /// The differences between the flags of the old and the new release of an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub(crate) struct FlagChanges {
-    pub(super) added: Vec<String>,
+    added: Vec<String>,
     pub(super) removed: Vec<String>,
     pub(super) changed_defaults: Vec<ChangedDefault>,
     removed_variables: Vec<String>,

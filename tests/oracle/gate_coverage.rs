@@ -306,7 +306,7 @@ fn a_working_release_without_raft_log_lines_passes() {
             "--soak",
             "1s",
             "--checks",
-            "transfer,restart",
+            "transfer,unhealthy,restart",
         ],
         0,
     );

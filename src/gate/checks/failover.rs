@@ -280,7 +280,11 @@ impl CheckContext<'_> {
             if let Some(leader) = self.raft_leader().await? {
                 // A transfer that fails is requested again.
                 let target = self.state.members.server(id);
-                _ = self.cluster.transfer_leadership(&leader, target).await;
+                let transfer = self.cluster.transfer_leadership(&leader, target).await;
+                // Without Raft's log lines, only the response shows such a brief leadership.
+                if transfer.is_ok() && !self.cluster.logs_raft_states(id).await? {
+                    return Ok(Some(()));
+                }
             }
             Ok(None)
         })

@@ -94,10 +94,13 @@ impl<'a> CheckContext<'a> {
     }
 
     /// Returns whether the tested release has [`ROUND_ROBIN_FLAG`], and the user does not disable it.
+    /// Every voter must run, because upstream can halt after a round-robin transfer that fails.
     pub(super) fn can_use_round_robin(&self) -> bool {
         let is_enabled = parse_flag_name(ROUND_ROBIN_FLAG)
             .and_then(|flag| self.new_program.settings.boolean(flag));
-        self.new_program.supports(ROUND_ROBIN_FLAG) && is_enabled != Some(false)
+        self.new_program.supports(ROUND_ROBIN_FLAG)
+            && is_enabled != Some(false)
+            && self.state.present_voter_count() == self.state.members.voters().count()
     }
 
     /// Starts each server at its address, with its release, on a copy of its directory in `root`.

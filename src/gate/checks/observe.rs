@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::json;
+use tokio::time::{Instant, sleep};
 
 use super::capability::Capability;
 use super::follower::UNKNOWN_ID;
@@ -12,7 +13,7 @@ use super::refusal::{is_dial_failure, is_unknown_method, refusal_message};
 use super::{CheckContext, CheckResult, Direction, Job, ensure_running};
 use crate::gate::interface::{MetricEvent, ObservedRelease};
 use crate::gate::stub_control::{CallFailure, StubFault};
-use crate::gate::{Error, lock, poll_until};
+use crate::gate::{POLL_INTERVAL, lock, poll_until};
 use crate::report::with_sources;
 
 /// The time within which a server counts an event whose effect is already visible.
@@ -59,29 +60,32 @@ impl CheckContext<'_> {
             return Ok(());
         };
         let address = format!("{}:{port}", self.cluster.container(id)?.host);
-        let scrapes = poll_until(METRIC_DELAY, || async {
-            let text = stub.read_metrics(&address).await?;
-            let is_awaited = self.observe(id, |release| {
-                release.metrics.add_scrape(&text);
-                release.metrics.awaits(event)
-            });
-            Ok::<_, Error>((!is_awaited).then_some(()))
-        });
-        match scrapes.await {
-            Ok(_) => {
-                self.observe(id, |release| release.metrics.add_event(event));
-                self.record_presence(id, Capability::METRICS);
-                Ok(())
+        // A server that has just started opens its metrics port after its RPC port.
+        let deadline = Instant::now() + METRIC_DELAY;
+        loop {
+            let is_last_attempt = Instant::now() > deadline;
+            match stub.read_metrics(&address).await {
+                Ok(text) => {
+                    self.record_presence(id, Capability::METRICS);
+                    self.observe(id, |release| release.metrics.add_scrape(&text));
+                    if is_last_attempt || !self.observe(id, |release| release.metrics.awaits(event))
+                    {
+                        self.observe(id, |release| release.metrics.add_event(event));
+                        return Ok(());
+                    }
+                }
+                Err(error) if refusal_message(&error).is_none() => return Err(error.into()),
+                Err(error) if is_last_attempt => {
+                    ensure_running(&self.cluster).await?;
+                    let reason = format!(
+                        "{id} serves no metrics on --metrics.port: {}",
+                        with_sources(&error)
+                    );
+                    return self.allow_absence(id, Capability::METRICS, reason);
+                }
+                Err(_) => {}
             }
-            Err(error) if refusal_message(&error).is_some() => {
-                ensure_running(&self.cluster).await?;
-                let reason = format!(
-                    "{id} serves no metrics on --metrics.port: {}",
-                    with_sources(&error)
-                );
-                self.allow_absence(id, Capability::METRICS, reason)
-            }
-            Err(error) => Err(error.into()),
+            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::launch::{PAUSED_FLAG, Profile};
-use super::{CheckContext, CheckError, CheckResult, Direction, SETTLE_TIME, ensure_running, fail};
+use super::{
+    CheckContext, CheckError, CheckResult, Direction, SETTLE_TIME, ensure_running, fail, repeat,
+};
 use crate::backup::{self, BackupFormat};
 use crate::durable::temp_dir;
 use crate::gate::exit::Shutdown;
@@ -15,6 +17,10 @@ use crate::gate::stub_control::CallFailure;
 use crate::gate::{Error, poll_until};
 use crate::report::{FindingId, with_sources};
 use crate::restore;
+
+/// The log line with which upstream takes a transfer that has timed out for a success. The leader then
+/// acts as a follower. (op-conductor/conductor/service.go `transferLeaderRoundRobin`)
+const ROUND_ROBIN_RACE: &str = "leadership transfer already in progress";
 
 /// Whether the op-node of the first leader on a halted chain accepts the start of its sequencer.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -147,6 +153,11 @@ impl CheckContext<'_> {
         });
         if lasting.await?.is_some() {
             return Ok(());
+        }
+        for id in &self.state.nodes {
+            if self.cluster.stdout(id).await?.contains(ROUND_ROBIN_RACE) {
+                return repeat(format!("a round-robin transfer of {id} timed out"));
+            }
         }
         match self
             .cluster

@@ -90,7 +90,7 @@ impl CheckContext<'_> {
         }
         // A release that stores its state in another way looks like one that stores nothing.
         if let Some(finding) = self.find_verify_error(id).await? {
-            return fail(describe_invalid_files(id, &finding));
+            return fail(describe_invalid_files(id, &finding, failure));
         }
         let mut reason = format!(
             "{id} {failure} within {} s, according to its files in {STORAGE_DIR}/{id}; it logged: {}",
@@ -143,8 +143,9 @@ impl CheckContext<'_> {
     }
 }
 
-/// Describes the error that `verify` reports for the files of server `id`.
-fn describe_invalid_files(id: &str, finding: &Finding) -> String {
+/// Describes the error that `verify` reports for the files of server `id`. It can be the reason why
+/// they seem to show the `failure`.
+fn describe_invalid_files(id: &str, finding: &Finding, failure: &str) -> String {
     let reason = format!(
         "the files of {id} are not as upstream writes them, and verify reports {}",
         describe_finding(finding)
@@ -152,7 +153,7 @@ fn describe_invalid_files(id: &str, finding: &Finding) -> String {
     if finding.is(FindingId::UnsupportedStore) {
         return reason + "; gate cannot judge a release with another log store";
     }
-    reason
+    format!("{reason}; that may be why they show that {id} {failure}")
 }
 
 /// Reads a server's directory. An unreadable state fails the check.

@@ -82,8 +82,8 @@ impl CheckContext<'_> {
         let ip_address = self.cluster.container(leader)?.ip_address().await?;
         let is_correct = Member::deserialize(&result).is_ok_and(|named| {
             let is_at_address = RaftAddress::parse(&named.address).is_some_and(|address| {
-                let is_host =
-                    address.host == expected.host || address.host.parse().ok() == ip_address;
+                let is_host = address.host == expected.host
+                    || address.host.parse().is_ok_and(|ip| Some(ip) == ip_address);
                 is_host && address.port == expected.port
             });
             is_at_address && named.suffrage == 0

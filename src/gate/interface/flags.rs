@@ -28,8 +28,10 @@ pub(in crate::gate) fn compare_flags(
             // The removal of a flag includes its variable.
             None if help.removed.contains(&format!("--{old_flag}")) => continue,
             None => format!("the new release does not read {name}"),
-            // A flag that the old release lacks is the new name of the same setting.
-            Some(flag) if flag == old_flag || help.added.contains(&format!("--{flag}")) => continue,
+            // Unless the old flag still has an entry of its own, it has only been renamed.
+            Some(flag) if flag == old_flag || !new.values().any(|other| other == old_flag) => {
+                continue;
+            }
             Some(flag) => format!("{name} now sets --{flag} instead of --{old_flag}"),
         };
         let change = Change::new(ChangeKind::Variable, name, description);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 const BOOTSTRAP: &str = "raft.bootstrap";
 const UNSAFE_INTERVAL: &str = "healthcheck.unsafe-interval";
 const METRICS_ADDRESS: &str = "metrics.addr";
+const ANY_ADDRESS: &str = "0.0.0.0";
 const METRICS_ENABLED: &str = "metrics.enabled";
 const METRICS_PORT: &str = "metrics.port";
 
@@ -21,7 +22,7 @@ pub(super) const DEFAULTS: [FlagValue; 7] = [
     ("healthcheck.interval", "1"),
     (UNSAFE_INTERVAL, "10"),
     ("healthcheck.min-peer-count", "1"),
-    (METRICS_ADDRESS, "0.0.0.0"),
+    (METRICS_ADDRESS, ANY_ADDRESS),
     (METRICS_ENABLED, "true"),
     (METRICS_PORT, DEFAULT_METRICS_PORT),
 ];
@@ -107,7 +108,11 @@ impl ReleaseSettings {
     /// Returns the port of the metrics, unless the user's settings disable them, or may put them out
     /// of the reach of other containers.
     pub(in crate::gate) fn metrics_port(&self) -> Option<u16> {
-        if self.boolean(METRICS_ENABLED) == Some(false) || self.values.contains_key(METRICS_ADDRESS)
+        if self.boolean(METRICS_ENABLED) == Some(false)
+            || self
+                .values
+                .get(METRICS_ADDRESS)
+                .is_some_and(|address| address != ANY_ADDRESS)
         {
             return None;
         }
@@ -211,6 +216,7 @@ mod tests {
         for (flag, value, port) in [
             (METRICS_ENABLED, "true", Some(17311)),
             (METRICS_PORT, "7300", Some(7300)),
+            (METRICS_ADDRESS, ANY_ADDRESS, Some(17311)),
             (METRICS_PORT, "0", None),
             (METRICS_ENABLED, "false", None),
             (METRICS_ADDRESS, "127.0.0.1", None),

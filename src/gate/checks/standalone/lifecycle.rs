@@ -69,21 +69,12 @@ impl Server<'_> {
     }
 
     async fn check_raft_port(&self) -> CheckResult<()> {
-        if !self.has_open_raft_port().await? {
-            return fail(format!(
-                "{} does not listen on --consensus.port={RAFT_PORT}",
-                self.id
-            ));
-        }
-        Ok(())
-    }
-
-    async fn has_open_raft_port(&self) -> CheckResult<bool> {
-        match self.stub()?.dial(&self.raft_address()).await {
-            Ok(()) => Ok(true),
-            Err(error) if refusal_message(&error).is_some() => Ok(false),
-            Err(error) => Err(error.into()),
-        }
+        let stub = self.stub()?;
+        self.require(
+            &format!("did not listen on --consensus.port={RAFT_PORT}"),
+            || async { stub.dial(&self.raft_address()).await.is_ok() },
+        )
+        .await
     }
 
     /// Restarts the server with its bootstrap flag. It must start, except beside an op-node that
@@ -135,11 +126,29 @@ impl Server<'_> {
             Ok(_) | Err(_) => {}
         }
         let closed = poll_until(self.timeout, || async {
-            CheckResult::Ok((!self.has_open_raft_port().await?).then_some(()))
+            // A timeout of the connection proves nothing.
+            let connection = self.stub()?.dial(&self.raft_address()).await;
+            let is_refused = connection.is_err_and(|error| {
+                refusal_message(&error)
+                    .is_some_and(|message| message.contains("connection refused"))
+            });
+            let has_exited = self.cluster.exit_code(self.id).await?.is_some();
+            CheckResult::Ok((is_refused || has_exited).then_some(()))
         });
         if closed.await?.is_none() {
             let failure = format!("did not close its Raft port after {}", method.name);
             return Err(self.timeout_error(&failure).await);
+        }
+        if self
+            .cluster
+            .exit_code(self.id)
+            .await?
+            .is_some_and(|code| code != 0)
+        {
+            let event = format!("{} was called", method.name);
+            self.ensure_running()
+                .await
+                .map_err(|error| error.after(&event))?;
         }
         Ok(None)
     }
