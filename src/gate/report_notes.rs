@@ -40,7 +40,7 @@ impl TargetReport {
         if !self.absent_capabilities.is_empty() {
             let names = Vec::from_iter(self.absent_capabilities.iter().copied());
             notes.push(format!(
-                "the tested release lacks what only some releases have: {}",
+                "the tested release lacks these optional features: {}",
                 names.join(", ")
             ));
         }

@@ -96,8 +96,7 @@ impl CheckContext<'_> {
         Ok(())
     }
 
-    /// Calls a method that server `id` must serve if it has it. Returns `None` if it may lack it,
-    /// and does.
+    /// Calls an optional method. Returns `None` if server `id` lacks it, and is allowed to.
     pub(super) async fn call_optional(
         &self,
         id: &str,

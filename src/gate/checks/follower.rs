@@ -51,7 +51,7 @@ impl CheckContext<'_> {
     }
 
     /// Sets or removes the override of server `id`, and checks that the server reports it. Returns
-    /// false if the release may lack overrides, and does.
+    /// false if the release has no overrides, and need not have them.
     pub(super) async fn set_override(&self, id: &str, is_overridden: bool) -> CheckResult<bool> {
         // A release that cannot report an override cannot remove it either.
         if self

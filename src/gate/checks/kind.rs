@@ -198,8 +198,8 @@ impl CheckKind {
         !self.can_use_real_stack() && RELEASE_CHECKS.contains(&self)
     }
 
-    /// Returns whether the check can leave the first cluster, because no later check needs the state
-    /// that it leaves. The first cluster of an upgrade has more work, so it gives away more.
+    /// Returns whether the check may run on the second cluster. An upgrade moves more checks there,
+    /// because its first cluster also runs the mixed checks.
     fn can_use_second_cluster(self, job: &Job) -> bool {
         match self {
             CheckKind::Follower

@@ -71,7 +71,8 @@ impl Metrics {
         self.events.insert(event);
     }
 
-    /// Returns whether `event` occurs for the first time, and one of its metrics has yet to appear.
+    /// Returns whether a scrape should wait, because `event` is not yet recorded and one of its
+    /// metrics is missing.
     pub(in crate::gate) fn awaits(&self, event: MetricEvent) -> bool {
         !self.events.contains(&event)
             && EVENTS.iter().any(|(name, cause)| {

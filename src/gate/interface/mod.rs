@@ -47,7 +47,8 @@ impl Observations {
         let Observations { old, tested, .. } = self;
         let mut changes = tested.metrics.changes_since(&old.metrics);
         changes.extend(tested.results.changes_since(&old.results));
-        // Raft waits for connection attempts to stopped peers, so one exit excuses the other stops.
+        // A slow stop can be Raft waiting for a stopped peer, so the warning requires that no server
+        // has exited.
         if tested.kill_count > 0 && tested.exit_count == 0 {
             let description = "no server of the tested release has exited on SIGTERM, so each of \
                                its restarts must wait until the server is killed";
