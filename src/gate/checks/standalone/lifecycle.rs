@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Absence;
-use super::ports::{RAFT_PORT, RPC_PORT};
-use super::server::Server;
+use super::server::{RAFT_PORT, RPC_PORT, Server};
 use crate::gate::checks::capability::Capability;
 use crate::gate::checks::refusal::{is_unknown_method, refusal_message};
 use crate::gate::checks::start::describe_difference;

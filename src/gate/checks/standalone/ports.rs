@@ -1,18 +1,9 @@
 //! Checks what the optional parts of a standalone server's ports serve: the proxy and flashblocks.
 
-use super::server::Server;
+use super::server::{FLASHBLOCKS_FLAG, NO_PROXY_FLAG, Server, WEBSOCKET_PORT};
 use crate::gate::checks::refusal::refusal_message;
 use crate::gate::checks::{CheckResult, fail};
 use crate::gate::poll_until;
-
-/// The ports of the servers. They differ from the defaults, which the other checks may use.
-pub(super) const RAFT_PORT: u16 = 17312;
-pub(super) const RPC_PORT: u16 = 17313;
-pub(super) const WEBSOCKET_PORT: u16 = 17314;
-
-pub(super) const NO_PROXY_FLAG: &str = "--rpc.enable-proxy=false";
-pub(super) const WEBSOCKET_PORT_FLAG: &str = "--websocket.server-port";
-pub(super) const FLASHBLOCKS_FLAG: &str = "--rollupboost.ws-url";
 
 impl Server<'_> {
     /// Fails if the server, which leads, forwards a request although its proxy is disabled.

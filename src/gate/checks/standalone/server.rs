@@ -9,9 +9,6 @@ use super::health_rules::{
     CLIENT_FLAG, CLIENT_PEER_LIMIT, LIMIT_FLAGS, NEXT_BUILDER_FLAG, Rules, SAFE_FLAG, SAFE_LIMIT,
     TOLERANCE_FLAG, TOLERANCE_INTERVAL_FLAG,
 };
-use super::ports::{
-    FLASHBLOCKS_FLAG, NO_PROXY_FLAG, RAFT_PORT, RPC_PORT, WEBSOCKET_PORT, WEBSOCKET_PORT_FLAG,
-};
 use crate::durable::temp_dir;
 use crate::gate::checks::{CheckError, CheckResult, PAUSED_FLAG, call_error, fail};
 use crate::gate::conductor_cluster::ConductorCluster;
@@ -21,6 +18,15 @@ use crate::gate::node_spec::{NodeSpec, RaftAddress, STORAGE_DIR};
 use crate::gate::reported_member::Member;
 use crate::gate::sequencer_containers::{ChainHead, Sequencer};
 use crate::gate::{Error, Image, poll_until};
+
+/// The ports of the servers. They differ from the defaults, which the other checks may use.
+pub(super) const RAFT_PORT: u16 = 17312;
+pub(super) const RPC_PORT: u16 = 17313;
+pub(super) const WEBSOCKET_PORT: u16 = 17314;
+
+pub(super) const NO_PROXY_FLAG: &str = "--rpc.enable-proxy=false";
+const WEBSOCKET_PORT_FLAG: &str = "--websocket.server-port";
+pub(super) const FLASHBLOCKS_FLAG: &str = "--rollupboost.ws-url";
 
 /// Overrides the user's interval, because every release crashes at a snapshot without a block.
 const NO_SNAPSHOT_FLAG: &str = "--raft.snapshot-interval=24h";
