@@ -37,6 +37,15 @@ var interfaceDefects = map[string]func(*release){
 			return success(c.forward().Error == nil)
 		})
 	},
+	"proxy-changes-error-code": func(r *release) {
+		r.interceptAPI("miner_setMaxDASize", func(c call) reply {
+			response := c.forward()
+			if response.Error != nil {
+				return failure(response.Error.Message)
+			}
+			return response
+		})
+	},
 	"proxy-swaps-heads": func(r *release) {
 		r.interceptAPI("optimism_syncStatus", func(c call) reply {
 			response := c.forward()

@@ -23,6 +23,9 @@ pub(super) enum StubFault {
     ConductorDisabled,
 }
 
+/// The JSON-RPC error code of a call that a stub fails.
+pub(super) const FAILURE_CODE: i64 = -32602;
+
 /// The way in which a stub fails the calls of one method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallFailure {

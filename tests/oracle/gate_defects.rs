@@ -72,6 +72,7 @@ const DEFECTS: &[Defect] = &[
     defect("proxy-swaps-limits", Target, "proxy", "forwarded miner_setMaxDASize with"),
     defect("proxy-swaps-heads", Target, "proxy", "/safe_l2/"),
     defect("proxy-hides-error", Target, "proxy", "error for miner_setMaxDASize"),
+    defect("proxy-changes-error-code", Target, "proxy", "error code"),
     defect("proxies-as-follower", Target, "proxy", "served optimism_syncStatus"),
     defect("rejects-large-blocks", Target, "large-block", "invalid block"),
     defect("refuses-leadership", Target, "transfer", "was asked to transfer leadership"),

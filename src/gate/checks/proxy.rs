@@ -6,9 +6,9 @@ use tokio::time::{Instant, sleep};
 use super::block::BlockSize;
 use super::capability::Capability;
 use super::proxied_requests::{Request, THROTTLE_METHOD, proxied_requests};
-use super::refusal::refusal_message;
+use super::refusal::{refusal_code, refusal_message};
 use super::{CheckContext, CheckResult, Direction, SETTLE_TIME, fail, skip};
-use crate::gate::stub_control::CallFailure;
+use crate::gate::stub_control::{CallFailure, FAILURE_CODE};
 use crate::payload::Feature;
 use crate::report::with_sources;
 
@@ -149,6 +149,16 @@ impl CheckContext<'_> {
             stub.fail_calls(method, CallFailure::Never).await?;
             let result = match response {
                 Ok(result) => result,
+                // op-batcher reads this code to decide whether it shuts down or tries again.
+                // (op-batcher/batcher/driver.go `singleEndpointThrottler`)
+                Err(error)
+                    if method == THROTTLE_METHOD && refusal_code(&error) != Some(FAILURE_CODE) =>
+                {
+                    let error = with_sources(&error);
+                    return Ok(Some(format!(
+                        "the leader changed its sequencer's error code {FAILURE_CODE}: {error}"
+                    )));
+                }
                 Err(error) if refusal_message(&error).is_some() => continue,
                 Err(error) => return Ok(Some(with_sources(&error))),
             };

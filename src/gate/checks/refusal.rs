@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::gate::{Cause, Error};
 
 /// (JSON-RPC 2.0, section 5.1)
-const METHOD_NOT_FOUND: i32 = -32601;
+const METHOD_NOT_FOUND: i64 = -32601;
 
 /// The text of Raft's error for a request that reached a follower.
 /// (hashicorp/raft api.go `ErrNotLeader`)
@@ -30,6 +30,12 @@ pub(super) fn refusal_message(error: &Error) -> Option<&str> {
     }
 }
 
+/// Returns the JSON-RPC error code with which a server refused a request.
+pub(super) fn refusal_code(error: &Error) -> Option<i64> {
+    let error: Value = serde_json::from_str(refusal_message(error)?).ok()?;
+    error["code"].as_i64()
+}
+
 /// Returns whether a server refused a request because it is not, or is no longer, the leader.
 pub(super) fn is_leader_change(error: &Error) -> bool {
     refusal_message(error).is_some_and(|message| {
@@ -41,9 +47,7 @@ pub(super) fn is_leader_change(error: &Error) -> bool {
 
 /// Returns whether a server refused a request with JSON-RPC's error "method not found".
 pub(super) fn is_unknown_method(error: &Error) -> bool {
-    refusal_message(error)
-        .and_then(|message| serde_json::from_str::<Value>(message).ok())
-        .is_some_and(|error| error["code"] == METHOD_NOT_FOUND)
+    refusal_code(error) == Some(METHOD_NOT_FOUND)
 }
 
 /// Returns whether a server refused a request because it could not connect to another server.

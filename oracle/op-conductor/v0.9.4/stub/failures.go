@@ -11,6 +11,9 @@ import (
 	"sync"
 )
 
+// failureCode is JSON-RPC's "invalid params". It differs from the code that go-ethereum gives to a wrapped error.
+const failureCode = -32602
+
 // failure describes how the next calls of one method fail.
 type failure struct {
 	// Count is the number of calls that still fail.
@@ -66,6 +69,6 @@ func (f *failures) serve(w http.ResponseWriter, r *http.Request, server http.Han
 		server.ServeHTTP(httptest.NewRecorder(), r)
 	}
 	w.Header().Set("Content-Type", "application/json")
-	cause := jsonObject{"code": -32000, "message": "simulated failure of " + call.Method}
+	cause := jsonObject{"code": failureCode, "message": "simulated failure of " + call.Method}
 	_ = json.NewEncoder(w).Encode(jsonObject{"jsonrpc": "2.0", "id": call.ID, "error": cause})
 }

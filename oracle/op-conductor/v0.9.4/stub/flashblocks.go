@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorilla/websocket"
@@ -27,7 +28,10 @@ func flashblock(index int) string {
 	return fmt.Sprintf(`{"index":%d,"diff":"%s"}`, index, strings.Repeat("ab", 8<<10))
 }
 
-// serveFlashblocks sends the stream to one reader.
+var endedStreamCount atomic.Int64
+
+// serveFlashblocks sends the stream to one reader. The streams end in turn as at a restart of rollup-boost, and as at
+// its crash.
 func serveFlashblocks(w http.ResponseWriter, r *http.Request) {
 	connection, err := new(websocket.Upgrader).Upgrade(w, r, nil)
 	if err != nil {
@@ -39,6 +43,9 @@ func serveFlashblocks(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		time.Sleep(flashblockInterval)
+	}
+	if endedStreamCount.Add(1)%2 == 1 {
+		_ = connection.WriteMessage(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""))
 	}
 }
 

@@ -18,7 +18,7 @@ impl Server<'_> {
     }
 
     /// Checks that the server, which leads, relays flashblocks unchanged and in order. The stub has
-    /// ended the first stream by now, so the server must have connected again.
+    /// ended several streams by now, so the server must have connected again.
     pub(super) async fn check_flashblocks_of_leader(&self) -> CheckResult<()> {
         if !self.has_flag(FLASHBLOCKS_FLAG) {
             return Ok(());
