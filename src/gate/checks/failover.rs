@@ -1,40 +1,14 @@
-//! The checks in which the leader changes or is lost: `transfer`, `behind`, `unhealthy`, `failover` and
-//! `quorum`.
+//! The checks in which the leader changes or is lost: `transfer`, `behind`, `failover` and `quorum`.
 
 use futures_util::future::{join_all, try_join_all};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::block::BlockSize;
 use super::refusal::{NOT_LEADER_ERROR, refusal_message};
-use super::{CheckContext, CheckError, CheckResult, MAX_ATTEMPTS, SETTLE_TIME, fail, repeat, skip};
+use super::{CheckContext, CheckError, CheckResult, MAX_ATTEMPTS, fail, repeat, skip};
 use crate::gate::interface::MetricEvent;
-use crate::gate::sequencer_containers::{START_SEQUENCER, STOP_SEQUENCER};
-use crate::gate::stub_control::{CallFailure, StubFault};
 use crate::gate::timeline::TimelineEventKind;
-use crate::payload::Feature;
 use crate::report::with_sources;
-
-/// A failure that op-conductor's health check must detect.
-/// (op-conductor/health/monitor.go healthCheck)
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Failure {
-    /// The unsafe head is too old.
-    Stall,
-    Stub(StubFault),
-}
-
-/// The flags that enable the health check of rollup-boost.
-const BUILDER_FLAGS: [&str; 2] = ["rollup-boost.enabled", "rollup-boost.next-enabled"];
-
-/// The cluster's reaction to a fault of the leader's op-node.
-#[derive(PartialEq, Eq)]
-enum FaultOutcome {
-    FailedOver,
-    /// The transfer failed, and the same server won the next election. It then keeps sequencing,
-    /// because it assumes that the whole chain is halted.
-    /// (op-conductor/conductor/service.go action)
-    ElectedAgain,
-}
 
 /// The role in which a server without a quorum received the block that it refused.
 #[derive(PartialEq, Eq)]
@@ -141,159 +115,6 @@ impl CheckContext<'_> {
         commit.map_err(|error| error.after(event))?;
         let transfer = self.transfer_leadership(&leader).await;
         transfer.map_err(|error| error.after(event))?;
-        Ok(())
-    }
-
-    /// Makes the leader's sequencer fail in each way that the settings let op-conductor detect, while
-    /// op-conductor keeps running.
-    pub(super) async fn check_unhealthy(&mut self) -> CheckResult {
-        self.require_sequencer()?;
-        let leader = self.wait_for_leader().await?;
-        self.other_voter(&leader)?;
-        let mut descriptions = Vec::new();
-        for (failure, program, effect) in self.detectable_failures() {
-            self.wait_until_healthy().await?;
-            let leader = self.wait_for_leader().await?;
-            let event = format!("the {program} of {leader} {effect}");
-            let outcome = self.inject_fault(&leader, failure).await;
-            let outcome = outcome.map_err(|error| error.after(&event))?;
-            self.expect_recovery(&format!("{event} and recovered"))
-                .await?;
-            if outcome == FaultOutcome::ElectedAgain {
-                return repeat(format!("{event}, but {leader} was elected again"));
-            }
-            descriptions.push(format!("the {program} {effect}"));
-        }
-        self.elect_server_without_op_node().await?;
-        Ok(format!(
-            "another server took over when {}",
-            descriptions.join(", ")
-        ))
-    }
-
-    /// Checks that a follower whose op-node has crashed hands over if it is elected.
-    async fn elect_server_without_op_node(&self) -> CheckResult<()> {
-        let leader = self.wait_for_leader().await?;
-        let id = self.other_voter(&leader)?;
-        let stub = self.cluster.sequencer(&id)?;
-        let event = format!("the op-node of the follower {id} crashed");
-        stub.set_fault(StubFault::Crashed).await?;
-        self.wait_until_unhealthy(&id)
-            .await
-            .map_err(|error| error.after(&event))?;
-        self.expect_handover_after_election(&id, "an op-node")
-            .await
-            .map_err(|error| error.after(&event))?;
-        stub.set_fault(StubFault::None).await?;
-        self.wait_until_healthy().await
-    }
-
-    /// Returns the failures to test, each with the program that fails and what happens to it.
-    fn detectable_failures(&self) -> Vec<(Failure, &'static str, &'static str)> {
-        let settings = &self.new_program.settings;
-        let mut failures = vec![
-            (Failure::Stub(StubFault::Crashed), "op-node", "crashed"),
-            (Failure::Stall, "op-node", "stalled"),
-            (
-                Failure::Stub(StubFault::Isolated),
-                "op-node",
-                "lost its peers",
-            ),
-        ];
-        if settings.is_enabled("healthcheck.execution-p2p-enabled") {
-            failures.push((
-                Failure::Stub(StubFault::ClientIsolated),
-                "execution client",
-                "lost its peers",
-            ));
-        }
-        if BUILDER_FLAGS.iter().any(|flag| settings.is_enabled(flag)) {
-            failures.push((
-                Failure::Stub(StubFault::BuilderDown),
-                "builder",
-                "went down",
-            ));
-        }
-        failures
-    }
-
-    /// Injects `failure` into the stub of `leader` until another server sequences, and waits until
-    /// `leader` is healthy again.
-    async fn inject_fault(&self, leader: &str, failure: Failure) -> CheckResult<FaultOutcome> {
-        let stub = self.cluster.sequencer(leader)?;
-        let election_count = self.cluster.won_elections().await?.len();
-        match failure {
-            Failure::Stall => {
-                // A stalled op-node may also fail a call, which op-conductor must repeat.
-                stub.fail_calls(STOP_SEQUENCER, CallFailure::Once).await?;
-                self.cluster
-                    .fail_calls(START_SEQUENCER, CallFailure::Once)
-                    .await?;
-                stub.set_head_age(self.new_program.settings.unhealthy_head_age())
-                    .await?;
-            }
-            Failure::Stub(fault) => stub.set_fault(fault).await?,
-        }
-        self.wait_until_unhealthy(leader).await?;
-
-        let successor = self
-            .poll(|| async { Ok(self.working_leader().await?.filter(|id| id != leader)) })
-            .await?;
-        let outcome = if successor.is_some() {
-            for event in [MetricEvent::HealthCheck, MetricEvent::Handover] {
-                self.observe_event(leader, event).await?;
-            }
-            FaultOutcome::FailedOver
-        } else if self.was_elected_since(leader, election_count).await? {
-            FaultOutcome::ElectedAgain
-        } else {
-            return self.fail_with_leadership().await;
-        };
-        if failure == Failure::Stub(StubFault::BuilderDown)
-            && !self.new_program.lacks(Feature::BuilderHandover)
-        {
-            // The server must first have handled its loss of leadership.
-            sleep(SETTLE_TIME).await;
-            self.expect_handover_after_election(leader, "a builder")
-                .await?;
-        }
-        stub.fail_calls(STOP_SEQUENCER, CallFailure::Never).await?;
-        self.cluster
-            .fail_calls(START_SEQUENCER, CallFailure::Never)
-            .await?;
-        stub.set_fault(StubFault::None).await?;
-        stub.set_head_age(0).await?;
-        self.wait_until_healthy().await?;
-        Ok(outcome)
-    }
-
-    /// Checks that server `id` hands over if it is elected without its builder or its op-node,
-    /// which is the `missing` program. With any other failure, it assumes that the whole chain is
-    /// halted, and keeps sequencing.
-    async fn expect_handover_after_election(&self, id: &str, missing: &str) -> CheckResult<()> {
-        let election_count = self.cluster.won_elections().await?.len();
-        self.require("it could not be elected", || async {
-            // The server may lead too briefly to be seen by polling.
-            if self.was_elected_since(id, election_count).await? {
-                return Ok(Some(()));
-            }
-            if let Some(leader) = self.raft_leader().await? {
-                // A transfer that fails is requested again.
-                let target = self.state.members.server(id);
-                let transfer = self.cluster.transfer_leadership(&leader, target).await;
-                // Without Raft's log lines, only the response shows such a brief leadership.
-                if transfer.is_ok() && !self.cluster.logs_raft_states(id).await? {
-                    return Ok(Some(()));
-                }
-            }
-            Ok(None)
-        })
-        .await?;
-        self.require(
-            &format!("it was elected without {missing}, and did not hand over"),
-            || async { Ok(self.working_leader().await?.filter(|leader| leader != id)) },
-        )
-        .await?;
         Ok(())
     }
 

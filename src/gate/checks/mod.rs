@@ -25,6 +25,7 @@ mod standalone;
 mod start;
 mod state;
 mod status_api;
+mod unhealthy;
 mod upgrade;
 
 use std::collections::BTreeSet;
