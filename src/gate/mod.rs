@@ -12,6 +12,7 @@ mod check_selection;
 mod checks;
 mod cleanup;
 mod cluster_run;
+mod cluster_start;
 mod compat;
 mod conductor_cluster;
 mod conductor_help;

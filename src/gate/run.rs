@@ -14,29 +14,24 @@ use super::checks::{
 use super::cluster_run::{
     ClusterResults, FinishedCheck, receive_result, run_beside, run_checks, seconds_since,
 };
+use super::cluster_start::{start_cluster, start_on_stubs};
 use super::conductor_cluster::ConductorCluster;
 use super::conductor_help::FlagChanges;
 use super::conductor_image::ConductorImage;
-use super::container::Storage;
 use super::daemon_monitor::DaemonMonitor;
 use super::docker::check_docker;
 use super::hidden_flags::probe_unlisted_flags;
-use super::host_fault::{check_peer_is_reachable, check_port_is_reachable};
 use super::image::{Image, ensure_buildable};
 use super::interface::{ChangeStatus, Observations, compare_flags, review};
 use super::labels::Retention;
 use super::network::Network;
-use super::node_spec::NodeSpec;
 use super::options::{GateOptions, Stack};
-use super::raft_containers::Cluster;
 use super::report::{BootedImage, Check, Fault, Status, TargetReport};
-use super::sequencer_containers::{ChainHead, Sequencer};
 use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
 use super::timeline::{longest_uptime, record_removal};
 use super::{Error, OnProgress, SampleBlock, lock};
-use crate::durable::temp_dir;
 use crate::report::with_sources;
 
 /// The reason why an interrupted job is inconclusive.
@@ -217,7 +212,7 @@ impl Runner<'_> {
         (self.progress)(&format!("{}: starting the servers", self.job));
         let starts = networks
             .into_iter()
-            .map(|network| self.start_on_stubs(network, &programs[0], sample));
+            .map(|network| start_on_stubs(self.state, network, &programs[0], sample));
         let clusters = try_join_all(starts).await?;
         self.run_clusters(self.state, &programs, clusters, assignments, monitor)
             .await?;
@@ -422,49 +417,6 @@ impl Runner<'_> {
         assign_to_clusters(&checks, self.job)
     }
 
-    /// Starts a cluster of `program` on stubs, after checking that the network works.
-    async fn start_on_stubs(
-        &self,
-        network: Network,
-        program: &ConductorImage,
-        sample: SampleBlock,
-    ) -> Result<ConductorCluster, Error> {
-        let stubs = self.start_stubs(&network, sample).await?;
-        match stubs.first().zip(stubs.last()) {
-            Some((first, last)) => {
-                check_port_is_reachable(&first.op_node).await?;
-                check_peer_is_reachable(&first.op_node, &last.op_node).await?;
-            }
-            None => probe_raft_node(&program.image).await?,
-        }
-        start_cluster(network, stubs, self.state, program).await
-    }
-
-    /// Starts one stub for each op-conductor.
-    async fn start_stubs(
-        &self,
-        network: &Network,
-        sample: SampleBlock,
-    ) -> Result<Vec<Sequencer>, Error> {
-        if !self.job.initial_target().has_conductor() {
-            return Ok(Vec::new());
-        }
-        let image = &Image::stub(self.progress).await?;
-        let hosts: Vec<String> = self
-            .state
-            .nodes
-            .iter()
-            .map(|_| network.next_name("stub"))
-            .collect();
-        let head = self.state.head_payload(sample);
-        try_join_all(
-            hosts
-                .iter()
-                .map(|host| Sequencer::start_stub(network, host, image, head, ChainHead::Seeded)),
-        )
-        .await
-    }
-
     /// Runs the checks of each cluster at the same time, and then removes or keeps the clusters.
     async fn run_clusters(
         &mut self,
@@ -661,51 +613,12 @@ fn conclude(mut report: TargetReport, mut pending: VecDeque<CheckKind>) -> Targe
     report
 }
 
-/// Starts `program` for every server that has a directory in `state`, each with its sequencer.
-async fn start_cluster(
-    network: Network,
-    sequencers: Vec<Sequencer>,
-    state: &StateCopy,
-    program: &ConductorImage,
-) -> Result<ConductorCluster, Error> {
-    let mut cluster = ConductorCluster::new(network);
-    cluster
-        .sequencers
-        .extend(state.nodes.iter().cloned().zip(sequencers));
-    let directories: Vec<_> = state.nodes.iter().map(|id| state.directory(id)).collect();
-    let mut nodes = Vec::new();
-    for (id, directory) in state.nodes.iter().zip(&directories) {
-        nodes.push(NodeSpec {
-            id,
-            address: state.address(id)?,
-            storage: Storage::Copy(directory),
-        });
-    }
-    cluster
-        .start_nodes(
-            &program.in_phase(Phase::Boot),
-            &nodes,
-            state.required_flags(),
-        )
-        .await?;
-    Ok(cluster)
-}
-
 fn interface(program: &ConductorImage) -> Interface<'_> {
     Interface {
         flags: &program.flags,
         hidden_flags: &program.hidden_flags,
         variables: &program.variables,
     }
-}
-
-/// Checks that the port of a Raft-only node without state can be reached.
-async fn probe_raft_node(image: &Image) -> Result<(), Error> {
-    let empty_dir = temp_dir("gate")?;
-    let mut cluster = Cluster::new(Network::create().await?);
-    cluster.start(image, "probe", empty_dir.path(), &[]).await?;
-    check_port_is_reachable(cluster.container("probe")?).await?;
-    cluster.tear_down().await
 }
 
 /// Returns the warning for an upgrade between images that run as different users. No check can
