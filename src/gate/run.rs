@@ -161,7 +161,7 @@ struct Runner<'a> {
     report: TargetReport,
     /// The checks whose results are not yet in the report.
     pending: VecDeque<CheckKind>,
-    /// What the checks have observed of the releases.
+    /// The observations of the releases, which the checks collect.
     observations: &'a Mutex<Observations>,
     start: Instant,
 }

@@ -329,8 +329,11 @@ fn every_defect_fails_its_check() {
     let selection = std::env::var("DEFECTS").unwrap_or_default();
     let mut cases: Vec<(&str, &str, Box<dyn Fn()>)> = Vec::new();
     for defect in DEFECTS {
-        let case = move || defect.assert_detected(&["--timeout=30s"]);
-        cases.push((defect.name, defect.check, Box::new(case)));
+        cases.push((
+            defect.name,
+            defect.check,
+            Box::new(|| defect.assert_detected(&["--timeout=30s"])),
+        ));
     }
     for (name, checks, change) in CHANGES {
         cases.push((

@@ -176,7 +176,7 @@ pub(super) struct CheckContext<'a> {
     pub has_compacted_state: bool,
     /// The receiver of the outcome of the `standalone` check, which runs beside the others.
     standalone: Option<oneshot::Receiver<StandaloneOutcome>>,
-    /// What the job has observed of its releases, on all of its clusters.
+    /// The observations of the job's releases, which all of its clusters share.
     observations: &'a Mutex<Observations>,
     /// The logs of the servers outside the cluster, if their check has failed.
     pub isolated_logs: String,

@@ -16,7 +16,7 @@ const LEADER_METHOD: &str = "conductor_leaderWithID";
 const MEMBERSHIP_METHOD: &str = "conductor_clusterMembership";
 
 impl CheckContext<'_> {
-    /// Checks the answers of server `id`, which has run a health check and is not overridden.
+    /// Checks the responses of server `id`, which has run a health check and is not overridden.
     pub(super) async fn check_status_queries(&self, id: &str) -> CheckResult<()> {
         let is_paused = self.call_server(id, "conductor_paused").await? == true;
         self.expect_pause_reported(id, is_paused).await?;

@@ -18,7 +18,7 @@ pub(super) use self::metrics::MetricEvent;
 use self::metrics::Metrics;
 use self::results::ResultShapes;
 
-/// What the checks have observed of one release, on all of its servers.
+/// The observations of one release, from all of its servers.
 #[derive(Debug, Default)]
 pub(super) struct ObservedRelease {
     pub metrics: Metrics,
@@ -31,7 +31,7 @@ pub(super) struct ObservedRelease {
     pub kill_count: usize,
 }
 
-/// What the checks have observed during one job.
+/// The observations of one job.
 #[derive(Debug, Default)]
 pub(super) struct Observations {
     /// The old release of an upgrade. For any other job, it stays empty.

@@ -42,7 +42,7 @@ const DEPENDENT_FLAGS: [(&str, &str); 6] = [
     (FLASHBLOCKS_FLAG, WEBSOCKET_PORT_FLAG),
 ];
 
-/// What a server does with its empty storage directory.
+/// The role of a server, which starts on an empty storage directory.
 #[derive(Clone, Copy)]
 pub(super) enum Role {
     /// The server bootstraps itself.
