@@ -109,7 +109,7 @@ impl<'a> CheckContext<'a> {
         match self.profile {
             Profile::FrequentSnapshots => flags.extend(SNAPSHOT_FLAGS),
             Profile::StartsPaused if self.can_use_round_robin() => {
-                flags.extend([PAUSED_FLAG, ROUND_ROBIN_FLAG])
+                flags.extend([PAUSED_FLAG, ROUND_ROBIN_FLAG]);
             }
             Profile::StartsPaused => flags.push(PAUSED_FLAG),
             Profile::Boot | Profile::Checks | Profile::Bootstrap => {}

@@ -27,7 +27,7 @@ impl CheckContext<'_> {
 
         let membership = self.call_server(id, MEMBERSHIP_METHOD).await?;
         self.observe(id, |release| {
-            release.results.add(MEMBERSHIP_METHOD, &membership)
+            release.results.add(MEMBERSHIP_METHOD, &membership);
         });
         self.scrape_metrics(id, MetricEvent::HealthCheck).await
     }
