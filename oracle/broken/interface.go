@@ -95,7 +95,7 @@ var interfaceDefects = map[string]func(*release){
 	// Metrics.
 	"serves-no-metrics": func(r *release) { r.setFlag("metrics.enabled", "false") },
 	"renames-metric":    func(r *release) { r.replaceInMetrics("leader_transfers_count", "leader_transfers_total") },
-	"renames-label":     func(r *release) { r.replaceInMetrics("{error=", "{reason=") },
+	"renames-label":     func(r *release) { r.replaceInMetrics("checks_count{error=", "checks_count{reason=") },
 }
 
 // params returns the parameters of a call.
