@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{Observations, ServerKey};
+use crate::status::observation::{Observations, ServerKey, ServerObservation};
 use crate::status::problem::{Age, ProblemCause};
 
 /// The largest difference that cannot cause a fault. Gossip rejects a block that is more than 5 s in
@@ -48,7 +48,7 @@ pub(crate) fn find_suspect_clock(
 ) -> Option<ClockSkew> {
     let leader = ClusterView::new(observations)
         .leader
-        .map(|leader| leader.key());
+        .map(ServerObservation::key);
     let mut skews = find_skews(observations, MAX_HARMLESS_SKEW_SECONDS);
     if status.production != BlockProduction::Halted {
         // The leader's clock dates the blocks, so its error shows as a fault of the other servers.
