@@ -22,6 +22,7 @@ use crate::common::state::{
 };
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
+use crate::fixtures::files::copy_dir;
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
 
@@ -179,6 +180,36 @@ fn servers_inside_a_backup_do_not_count() {
     assert_eq!(
         workspace.succeed("recover plan state")["plan"]["coverage"]["covered"],
         true
+    );
+}
+
+#[test]
+fn backup_with_later_blocks_disproves_the_quorum_although_another_is_newer() {
+    let workspace = Workspace::new();
+    copy_dir(&workspace.path("state"), &workspace.path("lost"));
+    let mut block = Envelope::decode(V3_PAYLOAD).unwrap().child().unwrap();
+    for index in 6..9 {
+        block = block.child().unwrap();
+        let data = block.encode();
+        for id in SERVERS {
+            let log = workspace.path("lost").join(id).join(LOG_FILE);
+            append_log_entry(&log, index, LEADER_TERM, LogType::Command, Some(&data));
+        }
+    }
+    workspace.succeed("backup lost backups");
+    // The date of a backup has a resolution of one second.
+    std::thread::sleep(std::time::Duration::from_millis(1100));
+    workspace.succeed("backup state backups");
+
+    let output = workspace.run("recover plan state backups").json();
+
+    assert_eq!(output["plan"]["coverage"]["covered"], false, "{output}");
+    assert!(
+        output["refused_by"]
+            .as_array()
+            .unwrap()
+            .contains(&json!(ENTRIES_MAY_BE_LOST)),
+        "{output}"
     );
 }
 
