@@ -108,8 +108,12 @@ impl ServerAccess {
     }
 
     /// Returns the access of the first server in `root` that has a database. A server that cannot be
-    /// inspected is skipped, because its failed disk must not block the command.
+    /// inspected is skipped, because its failed disk must not block the command. The entries of a
+    /// sticky directory, such as /tmp, belong to unrelated users, and are ignored.
     pub(super) fn find_in(root: &Path) -> Option<ServerAccess> {
+        if read_access(root).ok()??.mode & STICKY != 0 {
+            return None;
+        }
         let mut servers: Vec<_> = possible_servers(root).collect();
         servers.sort();
         servers
@@ -145,12 +149,14 @@ impl ServerAccess {
             .any(FileAccess::has_list)
     }
 
-    /// Takes the access of the missing parts from `sibling`, unless its directory has another owner.
+    /// Takes the access of the missing parts from `sibling`, unless this server's directory belongs
+    /// to another user. A directory of root, such as a new mount point, suggests no user.
     fn complete_from(&mut self, sibling: &ServerAccess) {
         if self.directory.is_none() {
             self.directory.clone_from(&sibling.directory);
         }
-        if self.database.is_none() && self.directory_uid() == sibling.directory_uid() {
+        let has_same_users = [Some(0), sibling.directory_uid()].contains(&self.directory_uid());
+        if self.database.is_none() && has_same_users {
             self.database.clone_from(&sibling.database);
         }
     }
@@ -170,6 +176,9 @@ struct FormerOwner {
 pub(super) struct AccessPlan {
     sharing: Sharing,
     former_owner: Option<FormerOwner>,
+    /// The owner of another server's databases. If the caller has created this server's directory
+    /// again, that user may be op-conductor's.
+    sibling_uid: Option<u32>,
     /// The access of the old state, which also applies to entries that replace nothing.
     old: ServerAccess,
 }
@@ -195,6 +204,7 @@ impl AccessPlan {
             && !own.has_database()
         {
             plan.old.complete_from(sibling);
+            plan.sibling_uid = sibling.database_uid();
         }
         if staging.has_requested_owner() {
             return Ok(plan);
@@ -383,7 +393,10 @@ impl AccessPlan {
     ) -> Option<LostAttribute> {
         let owner_uid = match old {
             Some(old) => Some(old.owner.uid),
-            None => self.former_owner.map(|owner| owner.uid),
+            None => self
+                .former_owner
+                .map(|owner| owner.uid)
+                .or(self.sibling_uid),
         };
         let is_shared_by_caller = self.sharing != Sharing::OwnerOnly && !geteuid().is_root();
         if let Some(uid) = owner_uid

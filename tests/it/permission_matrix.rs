@@ -437,6 +437,58 @@ fn cases(layout: Layout, callers: &[Caller]) -> Vec<Case> {
     cases
 }
 
+/// Returns a host with a backup of op-conductor's state, on which `user` has `rights`.
+fn host_with_backup(user: u32, rights: &str) -> Host {
+    let host = Host::new();
+    host.expect_success(&format!(
+        "cp -a generated state; chown -R {SERVICE}:{SERVICE} state
+         setfacl -R -m u:{user}:{rights} state
+         ./tool backup state backup --archive --quiet; chmod -R a+rX backup"
+    ));
+    host
+}
+
+#[test]
+#[ignore = "extended: needs root and setfacl"]
+fn directory_that_root_has_created_again_gets_the_access_of_the_other_servers() {
+    let host = host_with_backup(READER, "rX");
+    let before = host.observe();
+
+    host.expect_success("rm -r state/b; mkdir -m 755 state/b; ./tool restore backup state --force");
+
+    assert_eq!(host.observe(), before);
+}
+
+#[test]
+#[ignore = "extended: needs root and setfacl"]
+fn directory_that_the_caller_has_created_again_gives_a_warning() {
+    let host = host_with_backup(OPERATOR, "rwX");
+    let operator = Identity(OPERATOR, OPERATOR).command_prefix();
+
+    let output = host.run(&format!(
+        "rm -r state/b; {operator} mkdir state/b
+         {operator} ./tool restore backup state --force --json"
+    ));
+
+    assert!(is_warning(&output.expect_exit(0)));
+}
+
+#[test]
+#[ignore = "extended: needs root and setfacl"]
+fn unrelated_server_in_a_sticky_directory_passes_on_no_access() {
+    let host = host_with_backup(READER, "-");
+    let service = Identity(SERVICE, SERVICE).command_prefix();
+
+    let mode = host.expect_success(&format!(
+        "mkdir -m 1777 shared; cp -a generated/c shared/other
+         chown -R {BYSTANDER} shared/other; chmod -R go=rwX shared/other
+         {service} ./tool restore backup shared/a --node a --force --quiet >/dev/null
+         stat -c %a shared/a/raft-log.db"
+    ));
+
+    assert_eq!(mode.trim(), "600");
+}
+
 #[test]
 #[ignore = "extended: needs root and setfacl"]
 fn access_is_kept_in_a_sample_of_the_cases() {
