@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crate::status::cluster_status::{BlockProduction, ClusterStatus};
+use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{Observations, ServerKey, ServerObservation};
 use crate::status::problem::{Age, ProblemCause};
@@ -22,17 +22,31 @@ pub(crate) struct ClockSkew {
     pub server: ServerKey,
     /// This is negative if the server's clock is behind.
     pub seconds: i64,
+    /// The other server, if only two clocks are visible. Either clock can then be wrong.
+    pub only_peer: Option<ServerKey>,
 }
 
 impl fmt::Display for ClockSkew {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let direction = if self.seconds < 0 { "behind" } else { "ahead" };
-        write!(
-            f,
-            "the clock of {} seems to be {} {direction}",
-            self.server.as_str(),
-            Age(self.seconds.unsigned_abs())
-        )
+        let server = self.server.as_str();
+        let size = Age(self.seconds.unsigned_abs());
+        match &self.only_peer {
+            Some(peer) => write!(
+                f,
+                "the clocks of {server} and {} seem to differ by {size}",
+                peer.as_str()
+            ),
+            None if self.seconds < 0 => {
+                write!(
+                    f,
+                    "the clock of {server} seems to be {size} behind the others"
+                )
+            }
+            None => write!(
+                f,
+                "the clock of {server} seems to be {size} ahead of the others"
+            ),
+        }
     }
 }
 
@@ -46,6 +60,9 @@ pub(crate) fn find_suspect_clock(
     observations: &Observations,
     status: &ClusterStatus,
 ) -> Option<ClockSkew> {
+    if status.state == State::SplitBrain {
+        return None;
+    }
     let leader = ClusterView::new(observations)
         .leader
         .map(ServerObservation::key);
@@ -55,7 +72,8 @@ pub(crate) fn find_suspect_clock(
         skews.retain(|skew| {
             status.problems.iter().any(|problem| {
                 can_clock_cause(&problem.cause)
-                    && (problem.servers.contains(&skew.server)
+                    && (skew.only_peer.is_some()
+                        || problem.servers.contains(&skew.server)
                         || leader.as_ref() == Some(&skew.server))
             })
         });
@@ -95,11 +113,16 @@ fn find_skews(observations: &Observations, max_seconds: u64) -> Vec<ClockSkew> {
     let Some(median) = median else {
         return Vec::new();
     };
+    let only_peer = offsets
+        .iter()
+        .find(|(offset, _)| offsets.len() == 2 && *offset == median)
+        .map(|(_, server)| server.clone());
     offsets
         .into_iter()
         .map(|(offset, server)| ClockSkew {
             server,
             seconds: offset.saturating_sub(median),
+            only_peer: only_peer.clone(),
         })
         .filter(|skew| skew.seconds.unsigned_abs() > max_seconds)
         .collect()
@@ -127,7 +150,6 @@ mod tests {
         for (offsets, expected) in [
             (&[0, -50, 1][..], Some(("b", -50))),
             (&[600, 600, 611], Some(("c", 11))),
-            (&[-50, 1], Some(("a", -51))),
             (&[0, i64::MIN, 1], Some(("b", i64::MIN))),
             (&[0, 0, 10], None),
             (&[600, 600, 600], None),
@@ -137,10 +159,20 @@ mod tests {
             let expected = expected.map(|(id, seconds)| ClockSkew {
                 server: key(id),
                 seconds,
+                only_peer: None,
             });
             let skews = find_large_skews(&with_offsets(offsets).0);
             assert_eq!(skews, Vec::from_iter(expected), "{offsets:?}");
         }
+    }
+
+    #[test]
+    fn neither_of_two_clocks_is_blamed() {
+        let skews = find_large_skews(&with_offsets(&[50, 0]).0);
+        assert_eq!(
+            skews.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            ["the clocks of a and b seem to differ by 50s"]
+        );
     }
 
     #[test]

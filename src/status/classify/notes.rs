@@ -32,10 +32,7 @@ impl fmt::Display for Note<'_> {
                  host fails"
             ),
             Note::MissingFlag(problem) => write!(f, "{problem}, so its op-conductor cannot start"),
-            Note::ClockSkew(skew) => write!(
-                f,
-                "{skew}, compared with the other servers, unless that is the clock of a gateway"
-            ),
+            Note::ClockSkew(skew) => write!(f, "{skew}, unless a gateway has set the time"),
         }
     }
 }

@@ -61,11 +61,9 @@ pub(super) fn render(
         rendered.text = format!("{}. Otherwise, {instruction}", describe_wait(reason));
     }
     if let Some(skew) = find_suspect_clock(observations, status) {
-        let instruction = lowercase_initial(&rendered.text);
-        rendered.text = format!(
-            "Check the clocks first, because {}, which may be the cause. Then {instruction}",
-            one_line(&skew.to_string())
-        );
+        // The clock comes last, so that it cannot delay an urgent step.
+        let skew = one_line(&skew.to_string());
+        rendered.text += &format!(". A possible cause is that {skew}");
     }
     rendered
 }

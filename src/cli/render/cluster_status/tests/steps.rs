@@ -278,12 +278,12 @@ fn wrong_clock_of_the_leader_is_named_before_the_servers_that_it_makes_unhealthy
     op-conductor-1  follower  active     no       no
     op-conductor-2  follower  active     no       no
 
-    Note: the clock of op-conductor-0 seems to be 50s behind, compared with the
-      other servers, unless that is the clock of a gateway
+    Note: the clock of op-conductor-0 seems to be 50s behind the others, unless a
+      gateway has set the time
     Quorum: 1 of 3 voters ready, but Raft has a leader. Fault tolerance: 0
 
-    Next step: check the clocks first, because the clock of op-conductor-0 seems to
-    be 50s behind, which may be the cause. Then run `op-conductor-init status` on
-    the hosts of op-conductor-1 and op-conductor-2, where more can be checked.
+    Next step: run `op-conductor-init status` on the hosts of op-conductor-1 and
+    op-conductor-2, where more can be checked. A possible cause is that the clock of
+    op-conductor-0 seems to be 50s behind the others.
     ");
 }
