@@ -168,9 +168,9 @@ impl Report {
                  {ALLOW_IN_GATEWAY}. Then run `status` before you repeat this command"
             ),
             _ if self.is_halted => format!(
-                "do not repeat this command. Either {id} ({address}) stores no entries, or the \
-                 leader {leader} is blocked, for example by a hung volume. To end the halt, \
-                 {UNBLOCK_LEADER}"
+                "do not repeat this command. {id} ({address}) may store no entries, or the \
+                 leader {leader} may be blocked, for example by a hung volume. To end the halt, \
+                 {UNBLOCK_LEADER}. If both hosts are sound, carry out the next step of `status`"
             ),
             _ => format!(
                 "run `status` on the host of {id} ({address}), which may store no entries because \

@@ -52,6 +52,11 @@ Exit status:
   1  a safety check refused, or the change has not had its effect
   2  the result is not known, or the arguments are invalid";
 
+const REMOVE_HELP: &str = "\
+The removal of the leader begins with a transfer. If that has timed out or was
+interrupted, run `status` on the target's host before you repeat the command,
+because a second transfer can halt the chain.";
+
 const TRANSFER_HELP: &str = "\
 Do not retry this command in a loop. If it has timed out or was interrupted, run
 `status` on the target's host before you repeat it, because a second transfer
@@ -90,6 +95,7 @@ enum MemberCommand {
         change: ChangeOptions,
     },
     /// Remove a server, after moving leadership away from it
+    #[command(after_help = REMOVE_HELP)]
     Remove {
         /// Raft id of the server
         #[arg(value_name = "ID", value_parser = parse_id)]
