@@ -315,7 +315,8 @@ impl AccessPlan {
 
         // The group of a directory matters only for databases that every user may read.
         let is_public = (self.old.database.iter()).any(|database| database.mode & OTHERS_READ != 0);
-        if !is_database(path) && !(is_public && is_server_directory(path, &staged)) {
+        let gives_access = is_database(path) || (is_public && is_server_directory(path, &staged));
+        if !gives_access {
             return Ok(None);
         }
         let result = read_staged(staging, path)?;
