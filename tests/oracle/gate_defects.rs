@@ -326,8 +326,10 @@ fn renamed_label_is_a_warning() {
 #[test]
 #[ignore = "takes about an hour; run `just gate-defects`"]
 fn every_defect_fails_its_check() {
+    type Case = Box<dyn Fn()>;
+
     let selection = std::env::var("DEFECTS").unwrap_or_default();
-    let mut cases: Vec<(&str, &str, Box<dyn Fn()>)> = Vec::new();
+    let mut cases: Vec<(&str, &str, Case)> = Vec::new();
     for defect in DEFECTS {
         cases.push((
             defect.name,
