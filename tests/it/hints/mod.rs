@@ -25,6 +25,7 @@ const OTHER_QUOTED_WORDS: &[&str] = &[
     "chmod",
     "chown",
     "cp",
+    "dmesg",
     "docker",
     "drain",
     "git",
