@@ -63,7 +63,8 @@ pub(super) fn render(
     if let Some(skew) = find_suspect_clock(observations, status) {
         // The clock comes last, so that it cannot delay an urgent step.
         let skew = one_line(&skew.to_string());
-        rendered.text += &format!(". A possible cause is that {skew}");
+        let punctuation = rendered.text.pop().unwrap_or('.');
+        rendered.text += &format!(" ({skew}, which may be the cause){punctuation}");
     }
     rendered
 }

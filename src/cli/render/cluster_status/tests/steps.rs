@@ -260,7 +260,7 @@ fn leader_whose_volume_hangs_is_replaced_before_the_volume_is_examined() {
 }
 
 #[test]
-fn wrong_clock_of_the_leader_is_named_before_the_servers_that_it_makes_unhealthy() {
+fn wrong_clock_of_the_leader_is_named_as_a_cause_of_unhealthy_servers() {
     let mut observations = healthy(&IDS);
     for (server, offset) in observations.servers.iter_mut().zip([-50, 0, 0]) {
         let is_leader = offset != 0;
@@ -283,7 +283,7 @@ fn wrong_clock_of_the_leader_is_named_before_the_servers_that_it_makes_unhealthy
     Quorum: 1 of 3 voters ready, but Raft has a leader. Fault tolerance: 0
 
     Next step: run `op-conductor-init status` on the hosts of op-conductor-1 and
-    op-conductor-2, where more can be checked. A possible cause is that the clock of
-    op-conductor-0 seems to be 50s behind the others.
+    op-conductor-2, where more can be checked (the clock of op-conductor-0 seems to
+    be 50s behind the others, which may be the cause).
     ");
 }
