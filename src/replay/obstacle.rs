@@ -219,8 +219,8 @@ impl Obstacle {
                 "if the chain is halted, check that the L1 origin of block {client} is no longer \
                  on L1. Only then follow the row on an L1 reorg in `explain \"If a replay does not \
                  end the halt\"`, which has the commands, and abandons published blocks. If L1 \
-                 still has that origin, restart op-node without --syncmode=execution-layer, and \
-                 run `status`. If the chain is not halted, only run `status`"
+                 still has that origin, restart op-node without the sync mode execution-layer, \
+                 and run `status`. If the chain is not halted, only run `status`"
             ),
             Obstacle::OtherBranch { .. }
             | Obstacle::OpNodeSequencing
