@@ -58,6 +58,10 @@ pub struct Release {
 
 /// A feature of op-conductor. The variants are in the order in which upstream added them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(
+    not(feature = "gate"),
+    allow(dead_code, reason = "only `gate` asks for some features")
+)]
 pub(crate) enum Feature {
     /// Everything that the first release had.
     Original,
