@@ -7,7 +7,7 @@ use super::server::{RAFT_PORT, RPC_PORT, Server};
 use crate::gate::checks::capability::Capability;
 use crate::gate::checks::refusal::{is_unknown_method, refusal_message};
 use crate::gate::checks::start::describe_difference;
-use crate::gate::checks::{CheckResult, fail};
+use crate::gate::checks::{CheckError, CheckResult, fail};
 use crate::gate::poll_until;
 use crate::gate::reported_member::Member;
 use crate::gate::stub_control::StubFault;
@@ -114,7 +114,22 @@ impl Server<'_> {
     }
 
     /// Checks that `conductor_stop` shuts down Raft. The process may exit or stay.
+    ///
+    /// Upstream's shutdown races with its relay of flashblocks, and sometimes panics. The check
+    /// therefore fails only if every attempt does.
+    /// (op-conductor/rpc/ws/flashblocks_handler.go Stop)
     pub(super) async fn check_stop(&self) -> CheckResult<Option<Absence>> {
+        const RETRIES: usize = 3;
+        for _ in 0..RETRIES {
+            match self.stop().await {
+                Err(CheckError::Failed(_)) => self.restart().await?,
+                result => return result,
+            };
+        }
+        self.stop().await
+    }
+
+    async fn stop(&self) -> CheckResult<Option<Absence>> {
         let method = Capability::STOP;
         match self.call(method.name).await {
             Err(error) if is_unknown_method(&error) => {
