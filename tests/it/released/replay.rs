@@ -31,11 +31,18 @@ pub(super) struct LineResult {
 }
 
 impl LineResult {
-    /// Returns whether both results are equal, apart from standard error.
+    /// Returns whether both results are equal, apart from standard error and measured times.
     pub(super) fn has_same_effect(&self, other: &LineResult) -> bool {
         self.status == other.status
-            && self.stdout == other.stdout
+            && self.stable_lines().eq(other.stable_lines())
             && self.changed_files == other.changed_files
+    }
+
+    /// Returns the lines of standard output, without those that hold the time of a handover's step.
+    fn stable_lines(&self) -> impl Iterator<Item = &str> {
+        self.stdout
+            .split_inclusive('\n')
+            .filter(|line| !line.trim_start().starts_with("\"elapsed_ms\":"))
     }
 }
 
