@@ -1,4 +1,7 @@
 //! Verifies many backups, and continues past those that are corrupt or unreadable.
+//!
+//! A backup counts as pruned if its name is gone. A new backup can take that name only if both were
+//! created in the same second, and the pruned backup may then be reported as invalid.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -13,6 +16,9 @@ use super::verification::verify;
 use crate::durable::parent;
 use crate::report::{Finding, Progress, lossy_path, with_sources};
 use crate::state::Validity;
+
+/// The maximum number of times that a directory is listed because all of its backups were pruned.
+const MAX_LISTINGS: usize = 10;
 
 /// The result of verifying one of many backups.
 #[derive(Debug, Serialize)]
@@ -75,48 +81,85 @@ pub(crate) fn audit(
     paths: &[PathBuf],
     progress: &dyn Progress,
 ) -> Result<Vec<AuditedBackup>, Error> {
-    let mut backups = Vec::new();
     // A path that never existed is a mistake, and must not pass as a backup that was pruned.
-    let mut never_seen = HashSet::new();
+    let never_seen: HashSet<_> = paths.iter().filter(|path| was_removed(path)).collect();
+    let directories: HashSet<_> = paths.iter().filter(|path| holds_backups(path)).collect();
+    let mut auditor = Auditor {
+        progress,
+        never_seen,
+        canonical_paths: HashSet::new(),
+        audited: Vec::new(),
+    };
     for path in paths {
-        if holds_backups(path) {
-            let entries = Catalog::read(path)?.entries;
-            backups.extend(
-                entries
-                    .into_iter()
-                    .map(|entry| (path.as_path(), entry.path)),
-            );
+        if directories.contains(path) {
+            auditor.add_directory(path)?;
         } else {
-            if was_removed(path) {
-                never_seen.insert(path);
-            }
-            backups.push((parent(path), path.clone()));
+            auditor.add_backup(parent(path), path.clone());
         }
     }
-    let mut unique = HashSet::new();
-    backups.retain(|(_, path)| unique.insert(path.canonicalize().unwrap_or_else(|_| path.clone())));
+    Ok(auditor.audited)
+}
 
-    let mut audited = Vec::new();
-    for (directory, backup) in backups {
-        let verified = verify(&backup, None, progress).map(|verified| verified.report.findings);
+/// Collects one result for each backup, also if several paths lead to it.
+struct Auditor<'a> {
+    progress: &'a dyn Progress,
+    /// The arguments that did not exist at the start.
+    never_seen: HashSet<&'a PathBuf>,
+    /// The canonical paths of the backups in `audited`.
+    canonical_paths: HashSet<PathBuf>,
+    audited: Vec<AuditedBackup>,
+}
+
+impl Auditor<'_> {
+    /// Verifies the backups in `directory`. If all of them are pruned meanwhile, this verifies the
+    /// backups that have replaced them.
+    fn add_directory(&mut self, directory: &Path) -> Result<(), Error> {
+        for _ in 0..MAX_LISTINGS {
+            let mut has_result = false;
+            for entry in Catalog::read(directory)?.entries {
+                has_result |= self.add_backup(directory, entry.path);
+            }
+            if has_result {
+                return Ok(());
+            }
+        }
+        self.audited.push(AuditedBackup {
+            backup: directory.to_owned(),
+            directory: directory.to_owned(),
+            result: AuditResult::NotChecked,
+            problem: Some("every backup was removed before it could be verified".to_owned()),
+            findings: Vec::new(),
+        });
+        Ok(())
+    }
+
+    /// Verifies `backup`, and returns whether it has a result. A pruned backup has none.
+    fn add_backup(&mut self, directory: &Path, backup: PathBuf) -> bool {
+        let canonical = backup.canonicalize().unwrap_or_else(|_| backup.clone());
+        if self.canonical_paths.contains(&canonical) {
+            return true;
+        }
+        let verified =
+            verify(&backup, None, self.progress).map(|verified| verified.report.findings);
         // `prune` takes away the name before any file, so missing files are never misreported.
-        if was_removed(&backup) && !never_seen.contains(&backup) {
-            continue;
+        if was_removed(&backup) && !self.never_seen.contains(&backup) {
+            return false;
         }
         let result = match &verified {
             Ok(findings) if Validity::new(findings).passes() => AuditResult::Valid,
             Err(error) if !error.is_corruption() => AuditResult::NotChecked,
             Ok(_) | Err(_) => AuditResult::Invalid,
         };
-        audited.push(AuditedBackup {
+        self.canonical_paths.insert(canonical);
+        self.audited.push(AuditedBackup {
             backup,
             directory: directory.to_owned(),
             result,
             problem: verified.as_ref().err().map(|error| with_sources(error)),
             findings: verified.unwrap_or_default(),
         });
+        true
     }
-    Ok(audited)
 }
 
 #[cfg(test)]
@@ -127,12 +170,16 @@ mod tests {
     use crate::backup::names::GO_TOOL_FILE;
     use crate::raft::LOG_FILE;
 
-    /// Removes backups as soon as the first one has been opened.
-    struct Pruner<'a>(&'a [PathBuf]);
+    /// Creates and removes backups as soon as the first one has been opened.
+    struct OtherJobs<'a> {
+        created: &'a [PathBuf],
+        pruned: &'a [PathBuf],
+    }
 
-    impl Progress for Pruner<'_> {
+    impl Progress for OtherJobs<'_> {
         fn expect(&self, _: u64) {
-            for path in self.0.iter().filter(|path| !was_removed(path)) {
+            create_backups(self.created);
+            for path in self.pruned.iter().filter(|path| !was_removed(path)) {
                 fs::remove_dir_all(path).unwrap();
             }
         }
@@ -140,20 +187,60 @@ mod tests {
         fn advance(&self, _: u64) {}
     }
 
+    fn backup_paths(directory: &Path) -> [PathBuf; 3] {
+        [1, 2, 3].map(|day| directory.join(format!("raft-backup-2020010{day}-000000")))
+    }
+
+    fn create_backups(backups: &[PathBuf]) {
+        for backup in backups {
+            fs::create_dir_all(backup).unwrap();
+            fs::write(backup.join(GO_TOOL_FILE), "").unwrap();
+            fs::write(backup.join(LOG_FILE), "").unwrap();
+        }
+    }
+
     #[test]
     fn backups_that_are_pruned_during_the_run_are_skipped() {
         let dir = tempfile::tempdir().unwrap();
-        let backups =
-            [1, 2, 3].map(|day| dir.path().join(format!("raft-backup-2020010{day}-000000")));
+        let backups = backup_paths(dir.path());
+        let jobs = OtherJobs {
+            created: &[],
+            pruned: &backups[..2],
+        };
         for arguments in [&[dir.path().to_owned()][..], &backups] {
-            for backup in &backups {
-                fs::create_dir_all(backup).unwrap();
-                fs::write(backup.join(GO_TOOL_FILE), "").unwrap();
-                fs::write(backup.join(LOG_FILE), "").unwrap();
-            }
-            let audited = audit(arguments, &Pruner(&backups[..2])).unwrap();
+            create_backups(&backups);
+            let audited = audit(arguments, &jobs).unwrap();
             let paths: Vec<_> = audited.iter().map(|row| &row.backup).collect();
             assert_eq!(paths, [&backups[2]]);
         }
+    }
+
+    #[test]
+    fn new_backup_is_verified_if_all_others_are_pruned_during_the_run() {
+        let dir = tempfile::tempdir().unwrap();
+        let backups = backup_paths(dir.path());
+        let (pruned, created) = backups.split_at(2);
+        create_backups(pruned);
+
+        let audited = audit(&[dir.path().to_owned()], &OtherJobs { created, pruned }).unwrap();
+
+        let paths: Vec<_> = audited.iter().map(|row| &row.backup).collect();
+        assert_eq!(paths, [&backups[2]]);
+    }
+
+    #[test]
+    fn directory_that_is_emptied_during_the_run_is_not_checked() {
+        let dir = tempfile::tempdir().unwrap();
+        let backups = backup_paths(dir.path());
+        create_backups(&backups);
+        let jobs = OtherJobs {
+            created: &[],
+            pruned: &backups,
+        };
+
+        let audited = audit(&[dir.path().to_owned()], &jobs).unwrap();
+
+        let results: Vec<_> = audited.iter().map(|row| row.result).collect();
+        assert_eq!(results, [AuditResult::NotChecked]);
     }
 }

@@ -186,6 +186,7 @@ pub(crate) fn prune_with_timeout(
 ///
 /// Another process can be pruning too, because a dry run takes no lock, and NFS does not pass the
 /// lock of a directory to other hosts. A backup that it removes looks corrupt or unreadable.
+/// The last attempt counts in any case, because such a backup is never taken for a valid one.
 fn plan_until_unchanged(directory: &Path, keep: usize) -> Result<PruneReport, Error> {
     let mut attempt = 1;
     loop {

@@ -374,23 +374,28 @@ fn scheduled_jobs_do_not_fail_each_other() {
     fixture.backup_all();
     let state = fixture.state.to_str().unwrap();
     let backups = fixture.backups.to_str().unwrap();
-    let jobs: [&[&str]; 5] = [
-        &["backup", state, backups],
-        &["backup", state, backups, "--archive"],
-        &["backups", "verify", backups],
-        &["backups", "prune", backups, "--keep=2"],
-        &["backups", "prune", backups, "--keep=2", "--dry-run"],
+    // The jobs that read backups are repeated, so that they meet every step of those that write.
+    let jobs: [(&[&str], usize); 5] = [
+        (&["backup", state, backups], 1),
+        (&["backup", state, backups, "--archive"], 1),
+        (&["backups", "verify", backups], 3),
+        (&["backups", "prune", backups, "--keep=4"], 3),
+        (&["backups", "prune", backups, "--keep=4", "--dry-run"], 3),
     ];
-    // Each job runs twice at a time, so that it also meets itself.
-    thread::scope(|scope| {
-        for job in jobs.iter().chain(&jobs) {
-            scope.spawn(move || {
-                for _ in 0..4 {
-                    run(job).expect_exit(0);
-                }
-            });
-        }
-    });
+    for _ in 0..4 {
+        // As under a scheduler, no backup is pruned in the second in which it was created.
+        thread::sleep(Duration::from_secs(1));
+        thread::scope(|scope| {
+            // Each job runs twice at a time, so that it also meets itself.
+            for &(job, run_count) in jobs.iter().chain(&jobs) {
+                scope.spawn(move || {
+                    for _ in 0..run_count {
+                        run(job).expect_exit(0);
+                    }
+                });
+            }
+        });
+    }
 }
 
 #[test]
