@@ -48,6 +48,9 @@ pub(crate) struct SkippedBackup {
     pub(crate) reason: String,
     /// The number of blocks by which its unsafe head is ahead of the chosen backups, if known.
     pub(crate) blocks_lost: Option<u64>,
+    /// The number of its unsafe head, if that is known and the backup is not of another cluster.
+    #[serde(skip)]
+    pub(crate) head_number: Option<u64>,
 }
 
 /// The reason why a backup was not chosen.
@@ -417,10 +420,8 @@ impl<'a> Choice<'a> {
         };
         for (entry, mut skipped) in self.skipped {
             if skipped.cause != SkipCause::OtherCluster {
-                let heads = entry
-                    .advancement(self.only_server)
-                    .head_number
-                    .zip(reached.head_number);
+                skipped.head_number = entry.advancement(self.only_server).head_number;
+                let heads = skipped.head_number.zip(reached.head_number);
                 skipped.blocks_lost = heads.map(|(head, chosen)| head.saturating_sub(chosen));
             }
             selection.skipped.push(skipped);
@@ -437,6 +438,7 @@ impl SkippedBackup {
             finding: None,
             reason: reason.to_owned(),
             blocks_lost: None,
+            head_number: None,
         }
     }
 }

@@ -132,6 +132,7 @@ impl CollectedServer {
             .collect();
         let mut input = Input {
             hidden_tip: self.hidden_tip,
+            skipped_tip: None,
             recent_blocks,
             origin,
             path: path.to_owned(),

@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use super::Error;
 use super::clients::ObservedClient;
 use super::facts::ServerFacts;
-use super::input::{Input, LoggedBlock, WhichHead};
+use super::input::{Input, LoggedBlock, StoredTip, WhichHead};
 use super::quorum_coverage::Coverage;
 use super::source_server::SourceServer;
 use crate::payload::{Ancestry, BlockRef, Envelope, EnvelopeError, Fate, Head};
@@ -270,6 +270,8 @@ pub(super) struct SeenBlocks<'a> {
     pub(super) other_tips: Vec<OtherTip<'a>>,
     /// The blocks that were found in corrupt logs, and cannot be read from them.
     pub(super) hidden_tips: Vec<(&'a Input, BlockRef)>,
+    /// See [`Input::skipped_tip`].
+    pub(super) skipped_tip: Option<&'a StoredTip>,
     pub(super) has_quorum: bool,
     pub(super) clients: &'a [ObservedClient],
     pub(super) ancestry: Ancestry,
@@ -338,6 +340,10 @@ impl<'a> SeenBlocks<'a> {
                 .iter()
                 .filter_map(|input| Some((input, input.hidden_tip?)))
                 .collect(),
+            skipped_tip: inputs
+                .iter()
+                .filter_map(|input| input.skipped_tip.as_ref())
+                .max_by_key(|tip| tip.number),
             has_quorum: coverage.has_quorum(),
             clients,
             ancestry,

@@ -55,6 +55,9 @@ pub struct Input {
     pub(super) recent_blocks: Vec<LoggedBlock>,
     /// The highest block in the bytes of a corrupt log, if it is above all readable blocks.
     pub(super) hidden_tip: Option<BlockRef>,
+    /// The highest block of the backups that were passed beside this input, and were skipped for
+    /// their date or as corrupt. On a rebuilt site, only they may show that this state is not current.
+    pub(super) skipped_tip: Option<StoredTip>,
     /// What the log proves about the other servers, and what their proofs are tested against.
     pub(super) outline: LogOutline,
     /// Notes about replaced state that could not be compared with this state.
@@ -63,6 +66,13 @@ pub struct Input {
     pub(super) is_origin_unknown: bool,
     /// The kind of copy, for which the stored formats have only [`Origin::Backup`].
     pub(crate) state_origin: StateOrigin,
+}
+
+/// The number of the highest block at a path.
+#[derive(Debug, Clone)]
+pub(super) struct StoredTip {
+    pub(super) path: PathBuf,
+    pub(super) number: u64,
 }
 
 /// Where the encoded blocks of an input can be read.
@@ -236,6 +246,7 @@ impl Input {
             origin: Origin::Directory,
             path: given_path.to_owned(),
             hidden_tip: find_hidden_tip(dir, &node).or(undecodable.map(BlockRef::from)),
+            skipped_tip: None,
             recent_blocks: builder.recent_blocks(&node),
             outline: LogOutline::new(&node, &builder.history),
             facts: builder.finish(&node),

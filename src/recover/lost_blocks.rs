@@ -7,7 +7,7 @@
 
 use super::clients::ObservedClient;
 use super::head_choice::{Commitment, OtherTip, SeenBlocks};
-use super::input::Input;
+use super::input::StoredTip;
 use crate::payload::{BlockRef, Fate, Relation};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};
@@ -35,36 +35,41 @@ pub(super) fn check_blocks_kept(seen: &SeenBlocks<'_>, head: BlockRef) -> Vec<Fi
     findings
 }
 
-/// Returns the highest block of any input, if that block proves that the source server lacks a
-/// committed block.
+/// Returns the highest block of any input or skipped backup, if that block proves that the source
+/// server lacks a committed block.
 ///
 /// op-node builds a block only after its parent is committed, so no log is more than one block
 /// ahead of the most up-to-date log of a quorum. State that was generated again can still outrank
 /// such a log, because elections raise its term. Neither a lead of one block nor a source without
-/// any block proves anything. [`Input::has_started_anew`] recognizes the latter.
-pub(super) fn find_block_beyond_source<'a>(seen: &SeenBlocks<'a>) -> Option<(&'a Input, BlockRef)> {
+/// any block proves anything. `Input::has_started_anew` recognizes the latter.
+pub(super) fn find_block_beyond_source(seen: &SeenBlocks<'_>) -> Option<StoredTip> {
     let source_number = seen.source.input.tip()?.number;
     seen.other_tips
         .iter()
         .map(|tip| (tip.input, BlockRef::from(tip.block)))
         .chain(seen.hidden_tips.iter().copied())
         .filter(|(input, _)| !seen.source.is_same_input(input))
-        .filter(|(_, block)| block.number.saturating_sub(1) > source_number)
-        .max_by_key(|(_, block)| block.number)
+        .map(|(input, block)| StoredTip {
+            path: input.path.clone(),
+            number: block.number,
+        })
+        .chain(seen.skipped_tip.cloned())
+        .filter(|tip| tip.number.saturating_sub(1) > source_number)
+        .max_by_key(|tip| tip.number)
 }
 
 /// Refuses a plan whose source server is older than another input (RECOVER-001), whichever head is
 /// planned. The cluster may have committed further blocks after that input's highest block.
 fn check_source_is_current(seen: &SeenBlocks<'_>) -> Option<Finding> {
-    let (input, block) = find_block_beyond_source(seen)?;
+    let tip = find_block_beyond_source(seen)?;
     let message = format!(
         "the source server {} ends at block {}, but {} has block {}. The source server lacks \
          committed blocks, as after a rebuild or a rollback, so even later blocks may have been \
          committed",
         seen.source.id(),
         seen.source.input.tip()?.number,
-        input.path.display(),
-        block.number
+        tip.path.display(),
+        tip.number
     );
     let hint = if seen.clients.iter().any(|client| client.latest.is_ok()) {
         "confirm that no other node has a later block than the planned head, and allow this check"

@@ -184,7 +184,7 @@ fn servers_inside_a_backup_do_not_count() {
 }
 
 #[test]
-fn backup_with_later_blocks_disproves_the_quorum_although_another_is_newer() {
+fn skipped_backup_with_later_blocks_disproves_the_quorum() {
     let workspace = Workspace::new();
     copy_dir(&workspace.path("state"), &workspace.path("lost"));
     let mut block = Envelope::decode(V3_PAYLOAD).unwrap().child().unwrap();
@@ -197,20 +197,25 @@ fn backup_with_later_blocks_disproves_the_quorum_although_another_is_newer() {
         }
     }
     workspace.succeed("backup lost backups");
+    let mut backups = fs::read_dir(workspace.path("backups")).unwrap();
+    let old_backup = backups.next().unwrap().unwrap().path();
     // The date of a backup has a resolution of one second.
     std::thread::sleep(std::time::Duration::from_millis(1100));
     workspace.succeed("backup state backups");
 
-    let output = workspace.run("recover plan state backups").json();
-
-    assert_eq!(output["plan"]["coverage"]["covered"], false, "{output}");
-    assert!(
-        output["refused_by"]
-            .as_array()
-            .unwrap()
-            .contains(&json!(ENTRIES_MAY_BE_LOST)),
-        "{output}"
-    );
+    for cause in ["earlier_date", "corrupt"] {
+        if cause == "corrupt" {
+            fs::write(old_backup.join("a").join(LOG_FILE), "").unwrap();
+        }
+        let output = workspace.run("recover plan state backups").json();
+        assert_eq!(output["skipped"][0]["cause"], cause, "{output}");
+        assert_eq!(output["plan"]["coverage"]["covered"], false, "{output}");
+        assert_eq!(
+            output["refused_by"],
+            json!([ENTRIES_MAY_BE_LOST]),
+            "{output}"
+        );
+    }
 }
 
 #[test]
