@@ -52,7 +52,7 @@ impl CheckContext<'_> {
         }
     }
 
-    /// Fails if server `id` has a method without parameters, and does not return `expected` for it.
+    /// Fails if `method` returns anything but `expected` on server `id`. A release may lack the method.
     pub(super) async fn expect_flag(
         &self,
         id: &str,

@@ -7,7 +7,7 @@ use super::server::{RAFT_PORT, RPC_PORT, Server};
 use crate::gate::checks::capability::Capability;
 use crate::gate::checks::refusal::{is_unknown_method, refusal_message};
 use crate::gate::checks::start::describe_difference;
-use crate::gate::checks::{CheckError, CheckResult, fail};
+use crate::gate::checks::{CheckResult, fail};
 use crate::gate::poll_until;
 use crate::gate::reported_member::Member;
 use crate::gate::stub_control::StubFault;
@@ -24,10 +24,7 @@ impl Server<'_> {
     /// Checks that the server leads its new cluster at the given address, and leaves it paused.
     pub(super) async fn check_bootstrap(&self) -> CheckResult<Option<Absence>> {
         let id = self.id;
-        self.require(&format!("did not serve --rpc.port={RPC_PORT}"), || async {
-            self.call("conductor_paused").await.is_ok()
-        })
-        .await?;
+        self.check_rpc_port().await?;
         self.require("did not lead after --raft.bootstrap", || async {
             self.call("conductor_leader")
                 .await
@@ -65,6 +62,13 @@ impl Server<'_> {
             ));
         }
         self.check_raft_port().await
+    }
+
+    async fn check_rpc_port(&self) -> CheckResult<()> {
+        self.require(&format!("did not serve --rpc.port={RPC_PORT}"), || async {
+            self.call("conductor_paused").await.is_ok()
+        })
+        .await
     }
 
     async fn check_raft_port(&self) -> CheckResult<()> {
@@ -114,22 +118,10 @@ impl Server<'_> {
     }
 
     /// Checks that `conductor_stop` shuts down Raft. The process may exit or stay.
-    ///
-    /// Upstream's shutdown races with its relay of flashblocks, and sometimes panics. The check
-    /// therefore fails only if every attempt does.
-    /// (op-conductor/rpc/ws/flashblocks_handler.go Stop)
     pub(super) async fn check_stop(&self) -> CheckResult<Option<Absence>> {
-        const RETRIES: usize = 3;
-        for _ in 0..RETRIES {
-            match self.stop().await {
-                Err(CheckError::Failed(_)) => self.restart().await?,
-                result => return result,
-            };
-        }
-        self.stop().await
-    }
+        self.check_rpc_port().await?;
+        self.check_raft_port().await?;
 
-    async fn stop(&self) -> CheckResult<Option<Absence>> {
         let method = Capability::STOP;
         match self.call(method.name).await {
             Err(error) if is_unknown_method(&error) => {

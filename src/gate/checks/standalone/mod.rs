@@ -1,6 +1,6 @@
-//! The `standalone` check: two new servers without peers must follow their settings.
+//! The `standalone` check: three new servers without peers must follow their settings.
 //!
-//! One server bootstraps itself, and the other waits to be added to a cluster, so no election can
+//! One server bootstraps itself, and the others wait to be added to a cluster, so no election can
 //! disturb them. The check mostly waits for health checks, and therefore runs beside the other
 //! checks, in a network of its own.
 
@@ -128,20 +128,21 @@ async fn test_servers(
     let setups = [
         (Role::Leader, &OTHER_RULES),
         (Role::Waiting, &DEFAULT_RULES),
+        (Role::Stopping, &DEFAULT_RULES),
     ];
     for (role, rules) in setups {
         start_server(cluster, program, payload, role, rules).await?;
     }
-    let [leader, waiting] = setups.map(|(role, rules)| Server {
+    let [leader, waiting, stopping] = setups.map(|(role, rules)| Server {
         cluster,
         program,
         id: role.id(),
         rules,
         timeout,
     });
-    let (mut absences, other_absence) =
+    let (mut absences, ()) =
         tokio::try_join!(test_leader(&leader, payload), test_waiting_server(&waiting))?;
-    absences.extend(other_absence);
+    absences.extend(stopping.check_stop().await?);
     Ok(absences)
 }
 
@@ -156,9 +157,8 @@ async fn test_leader(server: &Server<'_>, payload: &[u8]) -> CheckResult<Vec<Abs
     Ok(absences)
 }
 
-async fn test_waiting_server(server: &Server<'_>) -> CheckResult<Option<Absence>> {
+async fn test_waiting_server(server: &Server<'_>) -> CheckResult<()> {
     server.check_health_rules().await?;
     server.check_waiting().await?;
-    server.check_flashblocks_of_follower().await?;
-    server.check_stop().await
+    server.check_flashblocks_of_follower().await
 }

@@ -49,6 +49,9 @@ pub(super) enum Role {
     Leader,
     /// The server is paused, and waits to be added to a cluster.
     Waiting,
+    /// The server waits too, and is then stopped. It relays no flashblocks, because upstream's
+    /// shutdown races with that relay and can panic. (op-conductor/rpc/ws/flashblocks_handler.go Stop)
+    Stopping,
 }
 
 impl Role {
@@ -57,6 +60,7 @@ impl Role {
         match self {
             Role::Leader => "standalone-leader",
             Role::Waiting => "standalone-follower",
+            Role::Stopping => "standalone-stop",
         }
     }
 }
@@ -77,18 +81,16 @@ pub(super) async fn start_server(
     let stub = cluster.sequencer(id)?;
     stub.set_readings(rules.healthy).await?;
 
-    let own_flags = [
-        // The server must create its own directory in this empty one.
-        format!("--raft.storage.dir={STORAGE_DIR}/{id}"),
-        format!("{FLASHBLOCKS_FLAG}={}", stub.flashblocks_url()),
-        format!("{WEBSOCKET_PORT_FLAG}={WEBSOCKET_PORT}"),
-    ];
-    let mut flags = Vec::from_iter(own_flags.iter().map(String::as_str));
-    flags.push(match role {
-        Role::Leader => "--raft.bootstrap=true",
-        Role::Waiting => PAUSED_FLAG,
-    });
-    flags.extend([NO_PROXY_FLAG, NO_SNAPSHOT_FLAG]);
+    // The server must create its own directory in this empty one.
+    let storage = format!("--raft.storage.dir={STORAGE_DIR}/{id}");
+    let relay_source = format!("{FLASHBLOCKS_FLAG}={}", stub.flashblocks_url());
+    let relay_port = format!("{WEBSOCKET_PORT_FLAG}={WEBSOCKET_PORT}");
+    let mut flags = match role {
+        Role::Leader => vec!["--raft.bootstrap=true", &relay_source, &relay_port],
+        Role::Waiting => vec![PAUSED_FLAG, &relay_source, &relay_port],
+        Role::Stopping => vec![PAUSED_FLAG],
+    };
+    flags.extend([&storage, NO_PROXY_FLAG, NO_SNAPSHOT_FLAG]);
     flags.extend(LIMIT_FLAGS);
     flags.extend(rules.flags);
     flags.retain(|flag| can_use_flag(program, flag));
@@ -153,8 +155,8 @@ impl Server<'_> {
         }
     }
 
-    /// Fails if this server has exited. The other server is not checked, because its test may stop
-    /// it on purpose.
+    /// Fails if this server has exited. The other servers are not checked, because their tests may
+    /// stop them on purpose.
     pub(super) async fn ensure_running(&self) -> CheckResult<()> {
         let Some(code) = self.cluster.exit_code(self.id).await? else {
             return Ok(());
