@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -89,6 +90,11 @@ var interfaceDefects = map[string]func(*release){
 	// The start.
 	"ignores-op-node-without-conductor": func(r *release) {
 		r.interceptOpNode("admin_conductorEnabled", func(call) reply { return success(true) })
+	},
+	"pauses-at-every-bootstrap": func(r *release) {
+		if slices.Contains(r.args, "--raft.bootstrap=true") {
+			r.setFlag("paused", "true")
+		}
 	},
 	"relays-no-flashblocks": func(r *release) { r.setFlag("rollupboost.ws-url", "") },
 

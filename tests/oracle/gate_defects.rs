@@ -113,6 +113,7 @@ const DEFECTS: &[Defect] = &[
     defect("lacks-demotion", Target, "membership", "conductor_demoteVoter").with(&["--checks=membership"]),
     defect("ignores-safe-head", Target, "standalone", "--healthcheck.safe-interval").with(&["--checks=standalone"]),
     defect("ignores-op-node-without-conductor", Target, "standalone", "lacks --conductor.enabled").with(&["--checks=standalone"]),
+    defect("pauses-at-every-bootstrap", Target, "standalone", "paused itself when it was restarted").with(&["--checks=standalone"]),
     defect("relays-no-flashblocks", Target, "standalone", "does not relay flashblocks").with(&["--checks=standalone"]),
     defect("ignores-stop", Target, "standalone", "after conductor_stop").with(&["--checks=standalone"]),
     defect("crashes-at-shutdown", Target, "state-left", "crashed at shutdown").with(&["--checks=none"]),

@@ -80,13 +80,17 @@ impl Server<'_> {
         .await
     }
 
-    /// Restarts the server with its bootstrap flag. It must start, except beside an op-node that
-    /// would publish blocks without committing them.
+    /// Restarts the server with its bootstrap flag. It must start without pausing itself again, but
+    /// must exit beside an op-node that would publish blocks without committing them.
     pub(super) async fn check_restarts(&self) -> CheckResult<Option<Absence>> {
         let id = self.id;
         if self.restart().await? == Start::Exited {
             let line = self.cluster.most_relevant_log_line(id).await?;
             let reason = format!("{id} exited when it was restarted with --raft.bootstrap: {line}");
+            return Ok(Some((Capability::REPEATED_BOOTSTRAP, reason)));
+        }
+        if self.expect_call("conductor_paused").await? == true {
+            let reason = format!("{id} paused itself when it was restarted with --raft.bootstrap");
             return Ok(Some((Capability::REPEATED_BOOTSTRAP, reason)));
         }
         self.stub()?.set_fault(StubFault::ConductorDisabled).await?;
