@@ -344,14 +344,15 @@ impl Cluster {
     /// the exit says nothing about the release.
     pub(super) async fn supervise_nodes(&self) -> Result<Option<UnexpectedExit>, Error> {
         for (id, container) in &self.containers {
+            let Some(code) = container.exit_code().await? else {
+                continue;
+            };
+            // This comes after the request, during which a concurrent check can kill the node.
             let start_count = self.start_count_since_stop(id);
             let was_stopped_on_purpose = start_count == 0;
             if was_stopped_on_purpose {
                 continue;
             }
-            let Some(code) = container.exit_code().await? else {
-                continue;
-            };
 
             let reason = self.most_relevant_log_line(id).await?;
             let shortage = HostShortage::from_log_line(&reason);
