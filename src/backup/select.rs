@@ -48,7 +48,7 @@ pub(crate) struct SkippedBackup {
     pub(crate) reason: String,
     /// The number of blocks by which its unsafe head is ahead of the chosen backups, if known.
     pub(crate) blocks_lost: Option<u64>,
-    /// The number of its unsafe head, if that is known and the backup is not of another cluster.
+    /// The number of its unsafe head, if that is ahead of the chosen backups and may be on their chain.
     #[serde(skip)]
     pub(crate) head_number: Option<u64>,
 }
@@ -392,7 +392,7 @@ impl<'a> Choice<'a> {
     }
 
     /// Returns the result, or the reason why no backup could be chosen.
-    fn into_selection(self, directory: &Path) -> Result<Selection, Error> {
+    fn into_selection(mut self, directory: &Path) -> Result<Selection, Error> {
         let Some(reached) = self
             .chosen
             .iter()
@@ -418,11 +418,14 @@ impl<'a> Choice<'a> {
             backups: self.chosen.iter().map(|entry| entry.path.clone()).collect(),
             skipped: Vec::new(),
         };
-        for (entry, mut skipped) in self.skipped {
+        for (entry, mut skipped) in std::mem::take(&mut self.skipped) {
             if skipped.cause != SkipCause::OtherCluster {
-                skipped.head_number = entry.advancement(self.only_server).head_number;
-                let heads = skipped.head_number.zip(reached.head_number);
+                let head_number = entry.advancement(self.only_server).head_number;
+                let heads = head_number.zip(reached.head_number);
                 skipped.blocks_lost = heads.map(|(head, chosen)| head.saturating_sub(chosen));
+                if head_number > reached.head_number && !self.is_of_other_chain(entry) {
+                    skipped.head_number = head_number;
+                }
             }
             selection.skipped.push(skipped);
         }

@@ -55,8 +55,8 @@ pub struct Input {
     pub(super) recent_blocks: Vec<LoggedBlock>,
     /// The highest block in the bytes of a corrupt log, if it is above all readable blocks.
     pub(super) hidden_tip: Option<BlockRef>,
-    /// The highest block of the backups that were passed beside this input, and were skipped for
-    /// their date or as corrupt. On a rebuilt site, only they may show that this state is not current.
+    /// The highest block of the backups that were passed beside this input, but were skipped, for
+    /// example as corrupt. On a rebuilt site, only they may show that this state is not current.
     pub(super) skipped_tip: Option<StoredTip>,
     /// What the log proves about the other servers, and what their proofs are tested against.
     pub(super) outline: LogOutline,

@@ -9,7 +9,7 @@ use super::collect::CollectedFile;
 use super::error::{Error, FormatError};
 use super::input::{Input, StoredTip};
 use super::rollback_check::mark_rolled_back;
-use crate::backup::{self, Backup, BackupContent, Catalog, Verification};
+use crate::backup::{self, Backup, BackupContent, Catalog, SkipCause, Verification};
 use crate::bolt::is_archive;
 use crate::durable::{IoError, Presence, TempDir, open_file, parent, presence, read_input};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
@@ -77,7 +77,10 @@ pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
         return Err(Error::UnreadState { path: path.clone() });
     }
 
-    inputs.record_skipped_tip();
+    if !inputs.list.iter().all(Input::is_copy) {
+        inputs.add_backups_with_later_blocks();
+        inputs.record_skipped_tip();
+    }
     mark_rolled_back(&mut inputs.list)?;
     Ok(inputs)
 }
@@ -137,6 +140,19 @@ impl Inputs {
             self.add_path(path)?;
         }
         Ok(())
+    }
+
+    /// Adds the backups that were skipped for their date, although they have later blocks. On a
+    /// rebuilt site, only they show that the servers and the newest backups hold state that was
+    /// generated again. A backup that cannot be read stays skipped.
+    fn add_backups_with_later_blocks(&mut self) {
+        for skipped in std::mem::take(&mut self.skipped_backups) {
+            let has_later_blocks = skipped.cause == SkipCause::EarlierDate
+                && skipped.blocks_lost.is_some_and(|count| count > 0);
+            if !has_later_blocks || self.add_path(&skipped.backup).is_err() {
+                self.skipped_backups.push(skipped);
+            }
+        }
     }
 
     /// Sets [`Input::skipped_tip`] of every input that can count toward a quorum.

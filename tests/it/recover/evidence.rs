@@ -203,19 +203,22 @@ fn skipped_backup_with_later_blocks_disproves_the_quorum() {
     std::thread::sleep(std::time::Duration::from_millis(1100));
     workspace.succeed("backup state backups");
 
-    for cause in ["earlier_date", "corrupt"] {
-        if cause == "corrupt" {
-            fs::write(old_backup.join("a").join(LOG_FILE), "").unwrap();
-        }
-        let output = workspace.run("recover plan state backups").json();
-        assert_eq!(output["skipped"][0]["cause"], cause, "{output}");
-        assert_eq!(output["plan"]["coverage"]["covered"], false, "{output}");
-        assert_eq!(
-            output["refused_by"],
-            json!([ENTRIES_MAY_BE_LOST]),
-            "{output}"
-        );
-    }
+    // An intact backup is an input, as if its path had been passed.
+    let output = workspace.run("recover plan state backups").json();
+    let by_path = workspace
+        .run(&format!("recover plan state {}", old_backup.display()))
+        .json();
+    assert_eq!(output["plan"]["coverage"]["covered"], false, "{output}");
+    assert_eq!(output["refused_by"][0], ENTRIES_MAY_BE_LOST, "{output}");
+    assert_eq!(output["refused_by"], by_path["refused_by"]);
+    assert_eq!(output["skipped"], by_path["skipped"]);
+
+    // The manifest of a corrupt backup still shows that blocks are missing.
+    fs::write(old_backup.join("a").join(LOG_FILE), "").unwrap();
+    let output = workspace.run("recover plan state backups").json();
+    assert_eq!(output["skipped"][0]["cause"], "corrupt", "{output}");
+    assert_eq!(output["plan"]["coverage"]["covered"], false, "{output}");
+    assert_eq!(output["refused_by"], json!([ENTRIES_MAY_BE_LOST]));
 }
 
 #[test]
