@@ -104,14 +104,23 @@ impl CheckContext<'_> {
 
     /// Makes `member` a voter, with the configuration version that the leader reports.
     async fn promote(&self, member: &Member) -> CheckResult<()> {
-        let leader = self.wait_for_leader().await?;
-        let membership = self
-            .call_server(&leader, "conductor_clusterMembership")
-            .await?;
-        let version = membership["version"].as_u64().unwrap_or(ANY_VERSION);
-        let params = json!([member.id, member.address, version]);
-        self.change_members("conductor_addServerAsVoter", &params)
-            .await?;
+        // A request that has failed with a change of leader may still have raised the version.
+        self.call_leader(|leader| async move {
+            let membership = self
+                .cluster
+                .call_with_timeout(
+                    &leader,
+                    "conductor_clusterMembership",
+                    &json!([]),
+                    self.options.timeout,
+                )
+                .await?;
+            let version = membership["version"].as_u64().unwrap_or(ANY_VERSION);
+            let params = json!([member.id, member.address, version]);
+            self.send_change(&leader, "conductor_addServerAsVoter", &params)
+                .await
+        })
+        .await?;
         self.check_members()
             .await
             .map_err(|error| error.after(&format!("{} was promoted", member.id)))?;
@@ -173,27 +182,35 @@ impl CheckContext<'_> {
         Ok(())
     }
 
-    /// Requests a change, and repeats it while the leader cannot connect to the new member.
+    /// Requests a change from whichever server leads.
+    async fn change_members(&self, method: &str, params: &Value) -> CheckResult<()> {
+        self.call_leader(|leader| async move { self.send_change(&leader, method, params).await })
+            .await?;
+        Ok(())
+    }
+
+    /// Sends a change, and repeats it while `leader` cannot connect to the new member.
     ///
     /// The leader may still wait for a DNS query that it sent while the member's container did not
     /// exist. Go shares the failure of that query with later ones for the same name.
-    async fn change_members(&self, method: &str, params: &Value) -> CheckResult<()> {
+    async fn send_change(
+        &self,
+        leader: &str,
+        method: &str,
+        params: &Value,
+    ) -> Result<Value, Error> {
         let timeout = self.options.timeout;
         let deadline = Instant::now() + timeout;
-        self.call_leader(|leader| async move {
-            loop {
-                let result = self
-                    .cluster
-                    .call_with_timeout(&leader, method, params, timeout)
-                    .await;
-                if !result.as_ref().is_err_and(is_dial_failure) || Instant::now() > deadline {
-                    return result;
-                }
-                sleep(POLL_INTERVAL).await;
+        loop {
+            let result = self
+                .cluster
+                .call_with_timeout(leader, method, params, timeout)
+                .await;
+            if !result.as_ref().is_err_and(is_dial_failure) || Instant::now() > deadline {
+                return result;
             }
-        })
-        .await?;
-        Ok(())
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Returns the error with which the leader refuses a change whose `params` have
