@@ -85,13 +85,16 @@ impl CheckContext<'_> {
         self.start_unhealthy_servers(first_leader)
             .await
             .map_err(|error| error.after(&event))?;
-        self.wait_for_lasting_sequencer()
-            .await
-            .map_err(|error| error.after(&event))?;
+        let result = self.wait_for_lasting_sequencer().await;
         self.cluster.set_head_age(0).await?;
         self.cluster
             .fail_calls(START_SEQUENCER, CallFailure::Never)
             .await?;
+        if matches!(result, Err(CheckError::Disturbed(_))) {
+            // The next attempt needs a working cluster, but the leader is stuck until it restarts.
+            self.use_profile(Profile::Checks).await?;
+        }
+        result.map_err(|error| error.after(&event))?;
         self.expect_recovery(&event).await
     }
 
