@@ -361,16 +361,23 @@ impl Cluster {
                 continue;
             }
 
-            let is_out_of_memory = container.was_oom_killed().await?;
-            if shortage.is_some() || is_out_of_memory {
-                return Err(Error::host_exhausted(id, reason));
-            }
+            self.rule_out_host_shortage(id).await?;
             return Ok(Some(UnexpectedExit {
                 id: id.clone(),
                 code,
             }));
         }
         Ok(None)
+    }
+
+    /// Fails with [`Error::NoRoom`] if node `id` has exited because the host lacks a resource.
+    pub(super) async fn rule_out_host_shortage(&self, id: &str) -> Result<(), Error> {
+        let reason = self.most_relevant_log_line(id).await?;
+        let is_out_of_memory = self.container(id)?.was_oom_killed().await?;
+        if HostShortage::from_log_line(&reason).is_some() || is_out_of_memory {
+            return Err(Error::host_exhausted(id, reason));
+        }
+        Ok(())
     }
 
     /// Returns how often a node was started since it was last stopped.

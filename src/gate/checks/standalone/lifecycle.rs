@@ -109,11 +109,7 @@ impl Server<'_> {
             if self.call("conductor_paused").await.is_ok() {
                 return CheckResult::Ok(Some(Start::Serving));
             }
-            Ok(self
-                .cluster
-                .exit_code(self.id)
-                .await?
-                .map(|_| Start::Exited))
+            Ok(self.exit_code().await?.map(|_| Start::Exited))
         });
         match start.await? {
             Some(start) => Ok(start),
@@ -142,19 +138,14 @@ impl Server<'_> {
                 refusal_message(&error)
                     .is_some_and(|message| message.contains("connection refused"))
             });
-            let has_exited = self.cluster.exit_code(self.id).await?.is_some();
+            let has_exited = self.exit_code().await?.is_some();
             CheckResult::Ok((is_refused || has_exited).then_some(()))
         });
         if closed.await?.is_none() {
             let failure = format!("did not close its Raft port after {}", method.name);
             return Err(self.timeout_error(&failure).await);
         }
-        if self
-            .cluster
-            .exit_code(self.id)
-            .await?
-            .is_some_and(|code| code != 0)
-        {
+        if self.exit_code().await?.is_some_and(|code| code != 0) {
             let event = format!("{} was called", method.name);
             self.ensure_running()
                 .await

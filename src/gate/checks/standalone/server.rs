@@ -158,11 +158,21 @@ impl Server<'_> {
     /// Fails if this server has exited. The other servers are not checked, because their tests may
     /// stop them on purpose.
     pub(super) async fn ensure_running(&self) -> CheckResult<()> {
-        let Some(code) = self.cluster.exit_code(self.id).await? else {
+        let Some(code) = self.exit_code().await? else {
             return Ok(());
         };
         let reason = self.cluster.most_relevant_log_line(self.id).await?;
         fail(format!("{} exited with code {code}: {reason}", self.id))
+    }
+
+    /// Returns the server's exit code, or `None` while it runs. An exit that the host has caused is
+    /// an error, because it says nothing about the release.
+    pub(super) async fn exit_code(&self) -> Result<Option<i64>, Error> {
+        let code = self.cluster.exit_code(self.id).await?;
+        if code.is_some() {
+            self.cluster.rule_out_host_shortage(self.id).await?;
+        }
+        Ok(code)
     }
 
     /// Returns the failure for an event that did not occur. `failure` continues after the server's id.
