@@ -153,3 +153,39 @@ fn block_on_a_quorum_is_kept_although_a_trial_has_held_later_elections() {
         "{outcome:#?}"
     );
 }
+
+#[test]
+fn corrupt_backup_from_before_a_reset_does_not_contradict_a_quorum() {
+    /// The position of the timestamp in an encoded envelope.
+    const TIMESTAMP_OFFSET: usize = 460;
+
+    let backups = tempfile::tempdir().unwrap();
+    let back_up_at = |head: &[u8]| {
+        let cluster = TestCluster::empty();
+        for id in ABC {
+            cluster.write_server(
+                id,
+                &[bootstrap(ABC), noop(2, 5), block(3, 5, head)],
+                5,
+                Some("a"),
+            );
+        }
+        let format = BackupFormat::Directory;
+        let created = backup(cluster.path(), backups.path(), format, Duration::ZERO, &()).unwrap();
+        (cluster, created.path)
+    };
+    let block_103 = child_of(&child_of(&child_of(BLOCK_100)));
+    let (_, old_backup) = back_up_at(&block_103);
+    fs::write(old_backup.join("a").join(STABLE_FILE), "").unwrap();
+
+    let later = Head::peek(&block_103).unwrap().timestamp + 3600;
+    let mut after_reset = BLOCK_100.to_vec();
+    after_reset[TIMESTAMP_OFFSET..][..8].copy_from_slice(&later.to_le_bytes());
+    let (live, _) = back_up_at(&child_of(&after_reset));
+
+    let inputs = read_inputs(&[live.path(), backups.path()]).unwrap();
+    assert_eq!(inputs.skipped_backups[0].blocks_lost, Some(2));
+    let outcome = default_plan(inputs.list);
+    assert_eq!(outcome.refused_by, NO_IDS);
+    assert!(outcome.file.coverage.covered);
+}
