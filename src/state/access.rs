@@ -284,11 +284,8 @@ impl AccessPlan {
             .or_else(|| self.access_of_new_entry(path, &staged));
         let mut new = self.choose_access(staging, &staged, old.as_ref());
 
-        if was_denied(staging.set_group(path, new.owner.gid))? {
-            if let Sharing::Group(gid) = self.sharing {
-                let reason = format!("their group cannot be set to {gid}");
-                self.refuse_lockout(staging, path, &reason)?;
-            }
+        let is_group_denied = was_denied(staging.set_group(path, new.owner.gid))?;
+        if is_group_denied {
             if new.has_list() {
                 *new.groups.entry(new.owner.gid).or_default() |= (new.mode & GROUP_BITS) >> 3;
             }
@@ -303,8 +300,16 @@ impl AccessPlan {
         let needs_lists =
             new.has_list() || (old.is_some() && read_staged(staging, path)?.has_list());
         if needs_lists && was_denied(staging.set_lists(path, &new))? {
-            if self.sharing == Sharing::OwnerOnly {
-                self.refuse_lockout(staging, path, "their access control list cannot be set")?;
+            // Without an entry in the list, the former owner depends on the sharing.
+            match self.sharing {
+                Sharing::OwnerOnly => {
+                    self.refuse_lockout(staging, path, "their access control list cannot be set")?;
+                }
+                Sharing::Group(gid) if is_group_denied => {
+                    let reason = format!("their group cannot be set to {gid}");
+                    self.refuse_lockout(staging, path, &reason)?;
+                }
+                Sharing::Group(_) | Sharing::AllUsers => {}
             }
             // The inherited list is the best substitute, and takes effect only within the mask.
             if read_staged(staging, path)?.has_list() {

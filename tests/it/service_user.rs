@@ -357,7 +357,7 @@ fn empty_volume_is_filled_although_its_group_cannot_be_set() {
 #[ignore = "extended: needs root, setfacl and strace"]
 fn denied_group_or_list_is_fatal_only_if_it_locks_the_owner_out() {
     for (preparation, syscall) in [
-        ("chmod -R g-s state", "fchownat"),
+        ("chmod -R g-s state", "fchownat,fsetxattr"),
         ("setfacl -R -m u:4712:rwX state", "fsetxattr"),
     ] {
         let host = shared_host("4711:4711");
@@ -375,6 +375,15 @@ fn denied_group_or_list_is_fatal_only_if_it_locks_the_owner_out() {
         assert_eq!(host.run("find state ! -uid 4711").stdout, "");
         host.expect(0, &format!("{strace} $SERVICE restore old state --force"));
     }
+
+    // If only the group is denied, the owner keeps access through the list.
+    let host = shared_host("4711:4711");
+    let strace = "strace -f -o /dev/null -e inject=fchownat:error=EOPNOTSUPP";
+    host.expect(
+        0,
+        &format!("chmod -R g-s state; {strace} {AS_MEMBER} restore old state --force"),
+    );
+    assert_service_user_can_write(&host, "without the group");
 }
 
 #[test]
