@@ -102,16 +102,22 @@ fn modified_backup_counts_as_damage() {
     assert_eq!(count_manifest_damage(&path), 0);
 }
 
-/// Returns the inputs of a backup of three servers with `log` in `term`, and the directory with it.
-fn backup_with_log(log: &[Log<'static>], term: u64) -> (TempDir, Vec<Input>) {
+/// Backs up three servers with `log` in `term`. Returns the servers, and the path of the backup.
+fn back_up_log(log: &[Log<'static>], term: u64, backup_dir: &Path) -> (TestCluster, PathBuf) {
     let cluster = TestCluster::empty();
     for id in ABC {
         cluster.write_server(id, log, term, Some("a"));
     }
-    let backups = tempfile::tempdir().unwrap();
     let format = BackupFormat::Directory;
-    let created = backup(cluster.path(), backups.path(), format, Duration::ZERO, &()).unwrap();
-    (backups, read_inputs(&[&created.path]).unwrap().list)
+    let created = backup(cluster.path(), backup_dir, format, Duration::ZERO, &()).unwrap();
+    (cluster, created.path)
+}
+
+/// Returns the inputs of a backup of three servers with `log` in `term`, and the directory with it.
+fn backup_with_log(log: &[Log<'static>], term: u64) -> (TempDir, Vec<Input>) {
+    let backups = tempfile::tempdir().unwrap();
+    let (_cluster, path) = back_up_log(log, term, backups.path());
+    (backups, read_inputs(&[path]).unwrap().list)
 }
 
 #[test]
@@ -160,28 +166,20 @@ fn corrupt_backup_from_before_a_reset_does_not_contradict_a_quorum() {
     const TIMESTAMP_OFFSET: usize = 460;
 
     let backups = tempfile::tempdir().unwrap();
-    let back_up_at = |head: &[u8]| {
-        let cluster = TestCluster::empty();
-        for id in ABC {
-            cluster.write_server(
-                id,
-                &[bootstrap(ABC), noop(2, 5), block(3, 5, head)],
-                5,
-                Some("a"),
-            );
-        }
-        let format = BackupFormat::Directory;
-        let created = backup(cluster.path(), backups.path(), format, Duration::ZERO, &()).unwrap();
-        (cluster, created.path)
-    };
     let block_103 = child_of(&child_of(&child_of(BLOCK_100)));
-    let (_, old_backup) = back_up_at(&block_103);
+    let old_log = [bootstrap(ABC), noop(2, 5), block(3, 5, &block_103)];
+    let (_, old_backup) = back_up_log(&old_log, 5, backups.path());
     fs::write(old_backup.join("a").join(STABLE_FILE), "").unwrap();
 
     let later = Head::peek(&block_103).unwrap().timestamp + 3600;
     let mut after_reset = BLOCK_100.to_vec();
     after_reset[TIMESTAMP_OFFSET..][..8].copy_from_slice(&later.to_le_bytes());
-    let (live, _) = back_up_at(&child_of(&after_reset));
+    let new_log = [
+        bootstrap(ABC),
+        noop(2, 5),
+        block(3, 5, &child_of(&after_reset)),
+    ];
+    let (live, _) = back_up_log(&new_log, 5, backups.path());
 
     let inputs = read_inputs(&[live.path(), backups.path()]).unwrap();
     assert_eq!(inputs.skipped_backups[0].blocks_lost, Some(2));
