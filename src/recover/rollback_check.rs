@@ -11,13 +11,13 @@ use crate::payload::Hash;
 use crate::raft::{Index, Term};
 use crate::report::FindingId;
 use crate::state::StateDir;
-use crate::verify::{self, Claim, Suspect, Witness, find_violations};
+use crate::verify::{self, Claim, Suspect, UsedServer, Witness, find_violations};
 
 /// Records the evidence for each server that the other inputs show to be rolled back. A server that
 /// already has evidence keeps it.
 ///
 /// # Errors
-/// Fails if the directories belong to two clusters.
+/// Fails if the inputs belong to two clusters.
 pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
     mark_corrupt_heads(inputs);
     // A server that has lost its state says nothing about what it had, or about the other servers.
@@ -27,8 +27,16 @@ pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
         .collect();
 
     // Only the directories have the bytes of all entries.
-    let untrusted = verify::find_untrusted_servers(&newest_directories(&comparable))?;
-    if let Some(Suspect { id, evidence }) = untrusted.foreign {
+    let directories = comparable
+        .iter()
+        .copied()
+        .filter(|input| input.origin == Origin::Directory);
+    let directories: Vec<StateDir> = newest_restart_states(directories)
+        .map(|input| StateDir::new(&input.path))
+        .collect();
+    let untrusted = verify::find_untrusted_servers(&directories)?;
+    let foreign = untrusted.foreign.or_else(|| find_forked_input(&comparable));
+    if let Some(Suspect { id, evidence }) = foreign {
         return Err(Error::TwoClusters {
             id,
             reason: evidence,
@@ -72,13 +80,15 @@ fn mark_corrupt_heads(inputs: &mut [Input]) {
     }
 }
 
-/// Returns the directory that each stopped server would restart from. If several disks of one
-/// server are given, the one with the most up-to-date log is chosen.
-fn newest_directories(inputs: &[&Input]) -> Vec<StateDir> {
+/// Returns the state that each stopped server would restart from. If several disks of one server
+/// are given, the one with the most up-to-date log is chosen.
+fn newest_restart_states<'a>(
+    inputs: impl Iterator<Item = &'a Input>,
+) -> impl Iterator<Item = &'a Input> {
     let mut newest_by_id: BTreeMap<&str, &Input> = BTreeMap::new();
-    for &input in inputs {
+    for input in inputs {
         let has_corrupt_head = input.facts.has_corruption(FindingId::BlockHashMismatch);
-        if !is_restart_state(input) || input.origin != Origin::Directory || has_corrupt_head {
+        if !is_restart_state(input) || has_corrupt_head {
             continue;
         }
         let newest = newest_by_id.entry(&input.facts.id).or_insert(input);
@@ -89,10 +99,21 @@ fn newest_directories(inputs: &[&Input]) -> Vec<StateDir> {
             *newest = input;
         }
     }
-    newest_by_id
-        .into_values()
-        .map(|input| StateDir::new(&input.path))
-        .collect()
+    newest_by_id.into_values()
+}
+
+/// Finds a server whose log has forked from that of a quorum, in directories and `recover collect`
+/// files alike.
+fn find_forked_input(inputs: &[&Input]) -> Option<Suspect> {
+    let servers: Vec<UsedServer<'_>> = newest_restart_states(inputs.iter().copied())
+        .filter(|input| input.facts.has_been_used())
+        .map(|input| UsedServer {
+            id: &input.facts.id,
+            outline: &input.outline,
+            members: input.facts.members(),
+        })
+        .collect();
+    verify::find_forked_server(&servers)
 }
 
 /// Finds the voters that lack what a majority must once have stored.

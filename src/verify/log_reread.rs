@@ -64,34 +64,3 @@ pub(super) fn relation_in_log(node: Option<&Node>, block: &Head, other: &Head) -
     }
     ancestry.relation(block, other)
 }
-
-/// Blocks in a log that build on each other.
-///
-/// All but the last were committed, because a sequencer builds a block only after its parent is
-/// committed. (op-node rollup/sequencing/sequencer.go onBuildSealed)
-pub(super) struct ConsecutiveBlocks {
-    pub first_number: u64,
-    pub last_number: u64,
-}
-
-impl ConsecutiveBlocks {
-    /// Searches the log of `node` from `start` on. Returns `None` unless some block directly
-    /// follows its parent.
-    pub(super) fn find(node: &Node, start: Index) -> Option<ConsecutiveBlocks> {
-        let mut found: Option<ConsecutiveBlocks> = None;
-        let mut previous: Option<LoggedBlock> = None;
-        for block in read_blocks(&node.path, start) {
-            if let Some(parent) = previous
-                && parent.head.hash == block.head.parent_hash
-            {
-                let first_number = found.map_or(parent.head.number, |earlier| earlier.first_number);
-                found = Some(ConsecutiveBlocks {
-                    first_number,
-                    last_number: block.head.number,
-                });
-            }
-            previous = Some(block);
-        }
-        found
-    }
-}

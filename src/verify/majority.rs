@@ -174,17 +174,24 @@ impl Claim {
 }
 
 impl LogOutline {
-    /// Summarizes a server whose log was read into `history`.
+    /// Summarizes a server whose log was read into `history`, in a size that can be stored.
     pub(crate) fn new(node: &Node, history: &LogHistory) -> LogOutline {
+        let mut outline = LogOutline::with_all_terms(node, history);
+        if let Some(log) = &mut outline.log {
+            log.terms.take_if(|terms| terms.len() > MAX_TERMS);
+        }
+        outline
+    }
+
+    /// Summarizes a server as [`LogOutline::new`] does, but keeps any number of terms.
+    pub(super) fn with_all_terms(node: &Node, history: &LogHistory) -> LogOutline {
         let log = ServerLog { node, history };
-        let spans = history.spans();
+        let spans = history.spans().iter();
+        let runs = spans.map(|span| (span.first, span.last, span.term));
         let entries = StoredEntries {
             last: last_log_id(node),
             head: unsafe_head(node).map(|head| BlockRef::from(&head)),
-            terms: (spans.len() <= MAX_TERMS).then(|| {
-                let runs = spans.iter().map(|span| (span.first, span.last, span.term));
-                runs.collect()
-            }),
+            terms: Some(runs.collect()),
             snapshot: newest_snapshot(node).map(|meta| (meta.term, meta.index)),
             is_snapshot_received: node.log_ends_below_snapshot(),
         };
@@ -208,8 +215,7 @@ impl LogOutline {
             (Claim::Term(term), _) => self.seen_term.is_some_and(|seen| seen < term),
             (_, None) => false,
             (Claim::Snapshot(entry) | Claim::Configuration { entry, .. }, Some(log)) => {
-                let was_compacted = log.snapshot_covers(entry) && !log.is_snapshot_received;
-                !was_compacted && log.lacks_in_log(entry)
+                !log.has_stored(entry)
             }
             (Claim::Replicated(entry) | Claim::Lease(entry), Some(log)) => log.last < entry,
             // State that was generated again has the block at another index.
@@ -231,13 +237,54 @@ impl LogOutline {
             Claim::Parent { .. } if log.head.is_none() => true,
             Claim::Snapshot(entry)
             | Claim::Configuration { entry, .. }
-            | Claim::Parent { entry, .. } => !log.snapshot_covers(entry) && log.lacks_in_log(entry),
+            | Claim::Parent { entry, .. } => log.lacks_entry(entry),
             Claim::Term(_) | Claim::Replicated(_) | Claim::Lease(_) => false,
+        })
+    }
+
+    /// Returns the last term in which an elected leader appended entries to the log.
+    pub(super) fn last_leader_term(&self) -> Option<Term> {
+        self.proofs.iter().find_map(|proof| match proof.claim {
+            Claim::Term(term) => Some(term),
+            _ => None,
+        })
+    }
+
+    /// Returns the entry of the last block that its child follows in the log, and that child.
+    pub(super) fn last_child(&self) -> Option<(EntryId, BlockRef)> {
+        self.proofs.iter().find_map(|proof| match proof.claim {
+            Claim::Parent { entry, child } => Some((entry, child)),
+            _ => None,
         })
     }
 }
 
 impl StoredEntries {
+    /// Returns whether the entry is in neither the log nor the snapshot.
+    pub(super) fn lacks_entry(&self, entry: EntryId) -> bool {
+        !self.snapshot_covers(entry) && self.lacks_in_log(entry)
+    }
+
+    /// Returns whether the entry is in the log, or was there before a compaction. If the terms are
+    /// unknown, this is true of every entry that the log can have.
+    pub(super) fn has_stored(&self, entry: EntryId) -> bool {
+        let was_compacted = self.snapshot_covers(entry) && !self.is_snapshot_received;
+        was_compacted || !self.lacks_in_log(entry)
+    }
+
+    /// Returns the term at `index`, if the snapshot ends there or the log is known to have that
+    /// entry.
+    pub(super) fn term_at(&self, index: Index) -> Option<Term> {
+        if let Some((term, snapshot_index)) = self.snapshot
+            && snapshot_index == index
+        {
+            return Some(term);
+        }
+        let mut runs = self.terms.iter().flatten();
+        let (.., term) = runs.find(|(first, last, _)| (*first..=*last).contains(&index.0))?;
+        Some(*term)
+    }
+
     fn snapshot_covers(&self, (term, index): EntryId) -> bool {
         self.snapshot
             .is_some_and(|snapshot| snapshot.0 >= term && snapshot.1 >= index)

@@ -49,6 +49,7 @@ pub use benign_causes::Cause;
 pub(crate) use checks::cluster_file::is_about_outdated_file;
 #[doc(hidden)]
 pub use checks::expected_members::compare_members;
+pub(crate) use checks::forks::UsedServer;
 pub(crate) use checks::interruptions::has_staging_directory;
 pub(crate) use checks::layout::check_unmounted_volumes;
 pub use checks::permissions::User;
@@ -78,7 +79,7 @@ pub use preflight::{HostEnvironment, VolumeForecast};
 pub(crate) use report::ExternalFacts;
 pub use report::{Counts, Report};
 pub use term_history::TermHistory;
-pub(crate) use untrusted_servers::{Suspect, find_untrusted_servers};
+pub(crate) use untrusted_servers::{Suspect, find_forked_server, find_untrusted_servers};
 pub(crate) use vote_records::{VoteRecord, VoteTally};
 
 use self::checks::missing_servers;

@@ -3,9 +3,11 @@
 //! A recovery proves that it keeps all committed entries by counting servers. That proof holds only
 //! for servers of one cluster that still have everything that they ever stored.
 
+use super::checks::forks::{UsedServer, check_forked_outlines};
 use super::checks::{identity, log_matching};
 use super::node_queries::is_about_server;
 use super::scan::{ClusterScan, StateLocation};
+use crate::report::Finding;
 use crate::state::{CheckLevel, Error, Node, StateDir};
 
 /// A server that cannot be trusted, and the evidence against it.
@@ -15,8 +17,19 @@ pub(crate) struct Suspect {
     pub evidence: String,
 }
 
+impl Suspect {
+    /// Returns the server that the first of `findings` is about.
+    fn from_first(findings: Vec<Finding>) -> Option<Suspect> {
+        let finding = findings.into_iter().next()?;
+        Some(Suspect {
+            id: finding.place.node?,
+            evidence: finding.message,
+        })
+    }
+}
+
 /// The servers that cannot be trusted as witnesses.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct UntrustedServers {
     /// The first server that belongs to another cluster. If there is one, no others are searched
     /// for.
@@ -41,12 +54,11 @@ impl UntrustedServers {
 /// unreliable. [`super::majority`] has the checks that need only an outline of each log.
 pub(crate) fn find_untrusted_servers(dirs: &[StateDir]) -> Result<UntrustedServers, Error> {
     let scan = ClusterScan::read(dirs, CheckLevel::Content, StateLocation::Copied, &())?;
-    let mut untrusted = UntrustedServers::default();
-    if let Some(finding) = scan.check_foreign_servers()?.into_iter().next() {
-        untrusted.foreign = finding.place.node.map(|id| Suspect {
-            id,
-            evidence: finding.message,
-        });
+    let mut untrusted = UntrustedServers {
+        foreign: Suspect::from_first(scan.check_foreign_servers()?),
+        rolled_back: Vec::new(),
+    };
+    if untrusted.foreign.is_some() {
         return Ok(untrusted);
     }
 
@@ -72,4 +84,10 @@ pub(crate) fn find_untrusted_servers(dirs: &[StateDir]) -> Result<UntrustedServe
         "its directory appears to be a copy of another server's (CLUSTER-019)",
     );
     Ok(untrusted)
+}
+
+/// Returns the first server whose log has forked from that of a quorum. This is the part of
+/// [`find_untrusted_servers`] that needs no directories.
+pub(crate) fn find_forked_server(servers: &[UsedServer<'_>]) -> Option<Suspect> {
+    Suspect::from_first(check_forked_outlines(servers))
 }

@@ -106,3 +106,49 @@ fn majority_that_lacks_the_term_of_a_leader_is_not_counted() {
     assert_eq!(coverage.counted, ["c"]);
     assert_eq!(uncounted_ids(&coverage), ["a", "b"]);
 }
+
+/// Returns the server that `read_inputs` assigns to another cluster, if any. The result must be the
+/// same for directories, for `recover collect` files, and for a mix of both.
+fn forked_server(cluster: &TestCluster) -> Option<String> {
+    let mut results = Vec::new();
+    for collected_ids in [&[], &["c"][..], ABC] {
+        let mut paths = Vec::new();
+        for id in ABC {
+            let mut path = cluster.dir(id);
+            if collected_ids.contains(id) {
+                let file = collect(&path).unwrap();
+                path.set_extension("json");
+                fs::write(&path, file.encode()).unwrap();
+            }
+            paths.push(path);
+        }
+        results.push(match read_inputs(&paths) {
+            Ok(_) => None,
+            Err(Error::TwoClusters { id, .. }) => Some(id),
+            Err(error) => panic!("{error}"),
+        });
+    }
+    results.dedup();
+    assert_eq!(results.len(), 1, "{results:?}");
+    results.remove(0)
+}
+
+/// Servers a and b have committed entry 3 of term 5, which server c lacks in every case.
+#[test]
+fn forked_log_is_refused_in_directories_and_in_collected_files() {
+    let cluster = TestCluster::with_three_voters();
+    let mut log = vec![bootstrap(ABC), noop(2, 2), block(3, 2, BLOCK_100)];
+    cluster.write_server("c", &log, 2, None);
+    assert_eq!(
+        forked_server(&cluster),
+        None,
+        "a single block need not be committed"
+    );
+
+    log.push(block(4, 2, &child_of(BLOCK_100)));
+    cluster.write_server("c", &log, 2, None);
+    assert_eq!(forked_server(&cluster).as_deref(), Some("c"));
+
+    cluster.write_server("c", &[bootstrap(ABC), noop(2, 5), noop(3, 9)], 9, None);
+    assert_eq!(forked_server(&cluster).as_deref(), Some("c"));
+}

@@ -3,7 +3,7 @@
 //! Examples are a volume from before a chain was reset, a copy that ran elsewhere, and a backup
 //! that was restored under new names on only some servers.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::log_matching::read_content_hash;
 use crate::cluster::canonical_address;
@@ -12,40 +12,59 @@ use crate::report::{Finding, FindingId};
 use crate::state::entries::Entries;
 use crate::state::{Node, epoch_offset};
 use crate::verify::history::{ServerLog, ServerLogs};
-use crate::verify::log_reread::{ConsecutiveBlocks, map_entries};
-use crate::verify::node_queries::{
-    current_term, is_voter, last_index, last_term, members_of, most_up_to_date, newest_snapshot,
-    node_ids,
-};
+use crate::verify::log_reread::map_entries;
+use crate::verify::majority::{EntryId, LogOutline, StoredEntries};
+use crate::verify::node_queries::{is_voter, last_index, members_of, node_ids};
 
 /// The last block of a log is searched for among this many of its last entries.
 const LAST_BLOCK_SEARCH_LEN: u64 = 1000;
+
+/// A server that has been used, as far as its `recover collect` file describes it.
+pub(crate) struct UsedServer<'a> {
+    pub id: &'a str,
+    pub outline: &'a LogOutline,
+    /// The members of the server's latest configuration.
+    pub members: Option<Configuration>,
+}
+
+/// Runs [`check_forked_outlines`] on the used servers among `logs`.
+pub(crate) fn check_forked_logs(logs: ServerLogs<'_>) -> Vec<Finding> {
+    let outlines: Vec<(ServerLog<'_>, LogOutline)> = logs
+        .iter()
+        .filter(|log| log.node.has_been_used())
+        .map(|log| (log, LogOutline::with_all_terms(log.node, log.history)))
+        .collect();
+    let servers: Vec<UsedServer<'_>> = outlines
+        .iter()
+        .map(|(log, outline)| UsedServer {
+            id: log.id(),
+            outline,
+            members: log.node.members().map(|at| (*at.configuration).clone()),
+        })
+        .collect();
+    check_forked_outlines(&servers)
+}
 
 /// Reports servers that lack a committed entry and also have committed state of their own.
 ///
 /// By the Leader Completeness property, every later leader has each committed entry, so no leader
 /// of this cluster can have sent that state. (Raft paper, section 5.4.3) A server that was merely
 /// rolled back is not reported, because all that it has is also in the newer logs.
-pub(crate) fn check_forked_logs(logs: ServerLogs<'_>) -> Vec<Finding> {
-    let logs: Vec<ServerLog<'_>> = logs.iter().collect();
-    let Some(committed) = CommittedEntry::find_latest(&logs) else {
+pub(crate) fn check_forked_outlines(servers: &[UsedServer<'_>]) -> Vec<Finding> {
+    let Some(committed) = CommittedEntry::find_latest(servers) else {
         return Vec::new();
     };
-    let CommittedEntry { index, term, .. } = committed;
+    let (term, index) = committed.entry;
     let mut findings = Vec::new();
-    for log in logs {
-        if !log.node.has_been_used() {
+    for server in servers {
+        let log = server.outline.log.as_ref();
+        if !log.is_some_and(|log| log.lacks_entry(committed.entry)) {
             continue;
         }
-        // A snapshot that covers the entry counts even if the log before it is gone.
-        let may_have_entry = log.snapshot_covers(index, term) || !log.lacks_entry(index, term);
-        if may_have_entry {
-            continue;
-        }
-        let Some(own_state) = committed.describe_conflicting_state(log) else {
+        let Some(own_state) = committed.describe_conflicting_state(server.outline) else {
             continue;
         };
-        let holder_ids: Vec<&str> = committed.holders.iter().map(|holder| holder.id()).collect();
+        let holder_ids: Vec<&str> = committed.holders.iter().map(|(own, _)| own.id).collect();
         let message = format!(
             "this server has {own_state}, but lacks entry {index} of term {term}, which is \
              committed on {}. Either it ran in another cluster or in a copy of this one, or the \
@@ -54,111 +73,94 @@ pub(crate) fn check_forked_logs(logs: ServerLogs<'_>) -> Vec<Finding> {
         );
         findings.push(
             Finding::error(FindingId::ConfigurationsDiffer, message)
-                .in_node(log.id())
+                .in_node(server.id)
                 .at_index(index.0),
         );
     }
     findings
 }
 
+/// A server whose log is readable, and that log.
+type KnownLog<'a> = (&'a UsedServer<'a>, &'a StoredEntries);
+
 /// An entry that a quorum stored during the term in which it was appended, which commits it.
 struct CommittedEntry<'a> {
-    index: Index,
-    term: Term,
+    entry: EntryId,
     /// The voters that have the entry.
-    holders: Vec<ServerLog<'a>>,
+    holders: Vec<KnownLog<'a>>,
 }
 
 impl<'a> CommittedEntry<'a> {
-    /// Returns the latest entry that `logs` prove to be committed.
+    /// Returns the latest entry that the logs of `servers` prove to be committed.
     ///
     /// Only servers that have seen no later term than that of their last entry count, because they
     /// must have stored the entry during its own term.
-    fn find_latest(logs: &[ServerLog<'a>]) -> Option<CommittedEntry<'a>> {
-        let witnesses: Vec<ServerLog<'a>> = logs
-            .iter()
-            .copied()
-            .filter(|log| {
-                log.node.has_been_used()
-                    && log.is_known()
-                    && current_term(log.node) == Some(last_term(log.node))
-            })
-            .collect();
-        let terms: BTreeSet<Term> = witnesses.iter().map(|log| last_term(log.node)).collect();
-        terms
-            .into_iter()
+    fn find_latest(servers: &'a [UsedServer<'a>]) -> Option<CommittedEntry<'a>> {
+        let mut by_last_term: BTreeMap<Term, Vec<KnownLog<'a>>> = BTreeMap::new();
+        for server in servers {
+            if let Some(log) = &server.outline.log
+                && let (last_term, _) = log.last
+                && server.outline.seen_term == Some(last_term)
+            {
+                let logs = by_last_term.entry(last_term).or_default();
+                logs.push((server, log));
+            }
+        }
+        by_last_term
+            .into_values()
             .rev()
-            .find_map(|term| CommittedEntry::find_in_term(&witnesses, term))
+            .find_map(CommittedEntry::find_in_term)
     }
 
-    /// Returns the last entry that all voters whose logs end in `term` have, if they are a quorum.
-    fn find_in_term(witnesses: &[ServerLog<'a>], term: Term) -> Option<CommittedEntry<'a>> {
-        let mut holders: Vec<ServerLog<'a>> = witnesses
-            .iter()
-            .copied()
-            .filter(|log| last_term(log.node) == term)
-            .collect();
-        let members = most_up_to_date(holders.iter().map(|log| log.node))?
-            .members()?
-            .configuration;
-        holders.retain(|log| is_voter(&members, log.id()));
-
-        let index = holders.iter().map(|log| last_index(log.node)).min()?;
+    /// Returns the last entry that all voters among `holders` have, if they are a quorum. All of
+    /// these logs must end in the same term.
+    fn find_in_term(mut holders: Vec<KnownLog<'a>>) -> Option<CommittedEntry<'a>> {
+        let (most_up_to_date, _) = holders.iter().copied().max_by_key(|(_, log)| log.last)?;
+        let members = most_up_to_date.members.as_ref()?;
+        holders.retain(|(server, _)| is_voter(members, server.id));
         if holders.len() < members.quorum() {
             return None;
         }
-        Some(CommittedEntry {
-            index,
-            term,
-            holders,
-        })
+        let entry = holders.iter().map(|(_, log)| log.last).min()?;
+        Some(CommittedEntry { entry, holders })
     }
 
-    /// Describes the state in `log` that a server without this entry cannot have: entries of a
+    /// Describes the state in `outline` that a server without this entry cannot have: entries of a
     /// later leader, or a snapshot or committed blocks that the holders lack.
-    fn describe_conflicting_state(&self, log: ServerLog<'_>) -> Option<String> {
-        if let Some((_, leader_term)) = log.history.last_leader_start()
-            && leader_term > self.term
+    fn describe_conflicting_state(&self, outline: &LogOutline) -> Option<String> {
+        let (committed_term, _) = self.entry;
+        if let Some(leader_term) = outline.last_leader_term()
+            && leader_term > committed_term
         {
             return Some(format!("entries of term {leader_term}"));
         }
-        if let Some(snapshot) = newest_snapshot(log.node)
-            && !self
-                .holders
-                .iter()
-                .any(|holder| holder.has_entry(snapshot.index, snapshot.term))
+        if let Some(snapshot @ (term, index)) = outline.log.as_ref()?.snapshot
+            && !self.holders.iter().any(|(_, log)| log.has_stored(snapshot))
         {
-            return Some(format!(
-                "a snapshot up to entry {} of term {}",
-                snapshot.index, snapshot.term
-            ));
+            return Some(format!("a snapshot up to entry {index} of term {term}"));
         }
-        // A block is built only after its parent is committed, so consecutive blocks after the last
-        // shared entry were committed elsewhere.
-        let last_shared = self
-            .holders
-            .iter()
-            .map(|holder| last_index_known_to(*holder, log))
-            .max()?;
-        let blocks = ConsecutiveBlocks::find(log.node, Index(last_shared.0.saturating_add(1)))?;
-        Some(format!(
-            "consecutive blocks {} to {}",
-            blocks.first_number, blocks.last_number
-        ))
+        // A block is built only after its parent is committed, so a parent that no holder has was
+        // committed elsewhere.
+        let (parent, child) = outline.last_child()?;
+        if self.holders.iter().any(|(_, log)| may_include(log, parent)) {
+            return None;
+        }
+        Some(format!("blocks of its own up to block {}", child.number))
     }
 }
 
-/// Returns the last index of `log` that the history of `holder` may include.
-fn last_index_known_to(holder: ServerLog<'_>, log: ServerLog<'_>) -> Index {
-    let last_shared = log.last_shared_index(holder);
-    let Some(snapshot) = newest_snapshot(holder.node) else {
-        return last_shared;
-    };
+/// Returns whether the history of `log` may include an entry. An entry that has been compacted may
+/// have had any term.
+fn may_include(log: &StoredEntries, (term, index): EntryId) -> bool {
+    if let Some(own_term) = log.term_at(index) {
+        return own_term == term;
+    }
+    let (_, last_index) = log.last;
+    let (_, snapshot_index) = log.snapshot.unwrap_or_default();
     // The indexes that a recovery has skipped are no compacted entries.
-    let (last_index, _) = log.node.last();
-    match epoch_offset(last_index, snapshot.index) {
-        0 => last_shared,
-        offset => last_shared.min(Index(snapshot.index.0 - offset)),
+    match epoch_offset(index, snapshot_index) {
+        0 => index <= last_index,
+        offset => index.0 <= snapshot_index.0 - offset,
     }
 }
 
