@@ -311,7 +311,7 @@ impl Error {
                 "list all members with --members, or with --nodes ID=HOST:PORT,..."
             }
             Error::TwoClusters { .. } => {
-                "pass only the directories of one cluster, as in `recover plan DIR/a DIR/b`. If \
+                "pass only the inputs of one cluster, as in `recover plan DIR/a DIR/b`. If \
                  another cluster's directory is in the place of a member, move it aside"
             }
             Error::UnreadState { .. } => {

@@ -102,8 +102,10 @@ fn newest_restart_states<'a>(
     newest_by_id.into_values()
 }
 
-/// Finds a server whose log has forked from that of a quorum, in directories and `recover collect`
-/// files alike.
+/// Finds a server whose log has forked from that of a quorum, also in `recover collect` files.
+///
+/// A file can hide a fork if it lacks the terms of the log, because the log has too many or an old
+/// release wrote the file. The final check of the plan still compares the blocks.
 fn find_forked_input(inputs: &[&Input]) -> Option<Suspect> {
     let servers: Vec<UsedServer<'_>> = newest_restart_states(inputs.iter().copied())
         .filter(|input| input.facts.has_been_used())

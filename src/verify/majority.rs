@@ -174,7 +174,8 @@ impl Claim {
 }
 
 impl LogOutline {
-    /// Summarizes a server whose log was read into `history`, in a size that can be stored.
+    /// Summarizes a server whose log was read into `history`. The terms are left out if there are
+    /// more than [`MAX_TERMS`], to keep `recover collect` files small.
     pub(crate) fn new(node: &Node, history: &LogHistory) -> LogOutline {
         let mut outline = LogOutline::with_all_terms(node, history);
         if let Some(log) = &mut outline.log {
@@ -242,15 +243,8 @@ impl LogOutline {
         })
     }
 
-    /// Returns the last term in which an elected leader appended entries to the log.
-    pub(super) fn last_leader_term(&self) -> Option<Term> {
-        self.proofs.iter().find_map(|proof| match proof.claim {
-            Claim::Term(term) => Some(term),
-            _ => None,
-        })
-    }
-
-    /// Returns the entry of the last block that its child follows in the log, and that child.
+    /// Finds the last block in the log that directly follows its parent. Returns the parent's entry
+    /// and that block.
     pub(super) fn last_child(&self) -> Option<(EntryId, BlockRef)> {
         self.proofs.iter().find_map(|proof| match proof.claim {
             Claim::Parent { entry, child } => Some((entry, child)),
@@ -260,13 +254,14 @@ impl LogOutline {
 }
 
 impl StoredEntries {
-    /// Returns whether the entry is in neither the log nor the snapshot.
+    /// Returns whether the entry is known to be in neither the log nor the snapshot.
     pub(super) fn lacks_entry(&self, entry: EntryId) -> bool {
         !self.snapshot_covers(entry) && self.lacks_in_log(entry)
     }
 
-    /// Returns whether the entry is in the log, or was there before a compaction. If the terms are
-    /// unknown, this is true of every entry that the log can have.
+    /// Returns whether the entry is in the log, or was there before a compaction. A received
+    /// snapshot that ends beyond the log does not count. If the terms are unknown, every entry up
+    /// to the last term and index counts.
     pub(super) fn has_stored(&self, entry: EntryId) -> bool {
         let was_compacted = self.snapshot_covers(entry) && !self.is_snapshot_received;
         was_compacted || !self.lacks_in_log(entry)

@@ -86,8 +86,10 @@ pub(crate) fn find_untrusted_servers(dirs: &[StateDir]) -> Result<UntrustedServe
     Ok(untrusted)
 }
 
-/// Returns the first server whose log has forked from that of a quorum. This is the part of
-/// [`find_untrusted_servers`] that needs no directories.
+/// Returns the first server whose log has forked from that of a quorum.
+///
+/// [`find_untrusted_servers`] runs the same check on directories. This function needs only
+/// outlines, so it also works on `recover collect` files.
 pub(crate) fn find_forked_server(servers: &[UsedServer<'_>]) -> Option<Suspect> {
     Suspect::from_first(check_forked_outlines(servers))
 }

@@ -19,11 +19,12 @@ use crate::verify::node_queries::{is_voter, last_index, members_of, node_ids};
 /// The last block of a log is searched for among this many of its last entries.
 const LAST_BLOCK_SEARCH_LEN: u64 = 1000;
 
-/// A server that has been used, as far as its `recover collect` file describes it.
+/// A server that has been a leader or a follower, reduced to the facts that both a directory and a
+/// `recover collect` file provide.
 pub(crate) struct UsedServer<'a> {
     pub id: &'a str,
     pub outline: &'a LogOutline,
-    /// The members of the server's latest configuration.
+    /// The members of the server's latest configuration, or `None` if it has lost that.
     pub members: Option<Configuration>,
 }
 
@@ -115,8 +116,10 @@ impl<'a> CommittedEntry<'a> {
     /// Returns the last entry that all voters among `holders` have, if they are a quorum. All of
     /// these logs must end in the same term.
     fn find_in_term(mut holders: Vec<KnownLog<'a>>) -> Option<CommittedEntry<'a>> {
-        let (most_up_to_date, _) = holders.iter().copied().max_by_key(|(_, log)| log.last)?;
-        let members = most_up_to_date.members.as_ref()?;
+        let (_, members) = holders
+            .iter()
+            .filter_map(|&(server, log)| Some((log.last, server.members.as_ref()?)))
+            .max_by_key(|(last, _)| *last)?;
         holders.retain(|(server, _)| is_voter(members, server.id));
         if holders.len() < members.quorum() {
             return None;
@@ -128,13 +131,13 @@ impl<'a> CommittedEntry<'a> {
     /// Describes the state in `outline` that a server without this entry cannot have: entries of a
     /// later leader, or a snapshot or committed blocks that the holders lack.
     fn describe_conflicting_state(&self, outline: &LogOutline) -> Option<String> {
+        let own_log = outline.log.as_ref()?;
+        let (last_term, _) = own_log.last;
         let (committed_term, _) = self.entry;
-        if let Some(leader_term) = outline.last_leader_term()
-            && leader_term > committed_term
-        {
-            return Some(format!("entries of term {leader_term}"));
+        if last_term > committed_term {
+            return Some(format!("entries of term {last_term}"));
         }
-        if let Some(snapshot @ (term, index)) = outline.log.as_ref()?.snapshot
+        if let Some(snapshot @ (term, index)) = own_log.snapshot
             && !self.holders.iter().any(|(_, log)| log.has_stored(snapshot))
         {
             return Some(format!("a snapshot up to entry {index} of term {term}"));
@@ -142,15 +145,28 @@ impl<'a> CommittedEntry<'a> {
         // A block is built only after its parent is committed, so a parent that no holder has was
         // committed elsewhere.
         let (parent, child) = outline.last_child()?;
-        if self.holders.iter().any(|(_, log)| may_include(log, parent)) {
+        // A server that receives a snapshot keeps its earlier entries, although the snapshot has
+        // superseded them. (hashicorp/raft raft.go installSnapshot)
+        let is_superseded = own_log
+            .snapshot
+            .is_some_and(|snapshot| snapshot.1 >= parent.1 && self.may_be_shared(snapshot));
+        if is_superseded || self.may_be_shared(parent) {
             return None;
         }
-        Some(format!("blocks of its own up to block {}", child.number))
+        Some(format!(
+            "blocks from another history, up to block {}",
+            child.number
+        ))
+    }
+
+    /// Returns whether an entry of another server may be part of the history of a holder.
+    fn may_be_shared(&self, entry: EntryId) -> bool {
+        self.holders.iter().any(|(_, log)| may_include(log, entry))
     }
 }
 
-/// Returns whether the history of `log` may include an entry. An entry that has been compacted may
-/// have had any term.
+/// Returns whether the entry may be part of the history of `log`. If the term at its index is
+/// unknown, as after a compaction, every index that the log has reached counts.
 fn may_include(log: &StoredEntries, (term, index): EntryId) -> bool {
     if let Some(own_term) = log.term_at(index) {
         return own_term == term;
@@ -301,4 +317,78 @@ fn shared_address_error(member: &Server, foreign_id: &str) -> Finding {
          from its cluster with `member remove`"
     );
     Finding::error(FindingId::AddressSharedByClusters, message).hint(hint)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::payload::Head;
+    use crate::raft::Suffrage;
+    use crate::state::EPOCH_LEN;
+    use crate::verify::majority::{Claim, MajorityProof};
+
+    const BLOCK: &[u8] = include_bytes!("../../../tests/vectors/payload/v3.ssz");
+
+    /// Returns the outline of a log with the entries `first` to `last` of one term. The last two
+    /// entries hold consecutive blocks.
+    fn outline(first: u64, last: u64, term: u64, snapshot: Option<(u64, u64)>) -> LogOutline {
+        let snapshot = snapshot.map(|(term, index)| (Term(term), Index(index)));
+        let last_entry = (Term(term), Index(last)).max(snapshot.unwrap_or_default());
+        let claim = Claim::Parent {
+            entry: (Term(term), Index(last - 1)),
+            child: (&Head::peek(BLOCK).unwrap()).into(),
+        };
+        LogOutline {
+            seen_term: Some(last_entry.0),
+            log: Some(StoredEntries {
+                last: last_entry,
+                head: None,
+                terms: Some(vec![(first, last, Term(term))]),
+                snapshot,
+                is_snapshot_received: last_entry.1 > Index(last),
+            }),
+            proofs: vec![MajorityProof {
+                claim,
+                configurations: Vec::new(),
+            }],
+        }
+    }
+
+    /// Returns whether server c is reported, if the voters a and b both have the log `quorum`.
+    fn is_forked(quorum: &LogOutline, own: &LogOutline, ids_without_members: &[&str]) -> bool {
+        let voters = ["a", "b", "c"].map(|id| Server {
+            suffrage: Suffrage::Voter,
+            id: id.to_owned(),
+            address: format!("{id}:50050"),
+        });
+        let members = Configuration::from_iter(voters);
+        let servers = [("a", quorum), ("b", quorum), ("c", own)].map(|(id, outline)| UsedServer {
+            id,
+            outline,
+            members: (!ids_without_members.contains(&id)).then(|| members.clone()),
+        });
+        !check_forked_outlines(&servers).is_empty()
+    }
+
+    #[test]
+    fn fork_is_found_whichever_server_has_lost_its_configuration() {
+        let quorum = outline(4, 30, 5, Some((5, 25)));
+        let later_term = outline(20, 21, 9, None);
+        for id in ["a", "b", "c"] {
+            assert!(is_forked(&quorum, &later_term, &[id]), "{id}");
+        }
+    }
+
+    #[test]
+    fn blocks_that_a_recovery_has_not_seen_are_a_fork_until_its_snapshot_supersedes_them() {
+        let index = EPOCH_LEN + 20;
+        let recovered = outline(index + 1, index + 5, 1005, Some((1005, index)));
+
+        assert!(!is_forked(&recovered, &outline(1, 4, 5, None), &[]));
+        assert!(is_forked(&recovered, &outline(1, 32, 5, None), &[]));
+        let with_own_snapshot = outline(1, 32, 5, Some((5, 32)));
+        assert!(is_forked(&recovered, &with_own_snapshot, &[]));
+        let with_received_snapshot = outline(1, 32, 5, Some((1005, index)));
+        assert!(!is_forked(&recovered, &with_received_snapshot, &[]));
+    }
 }
