@@ -53,6 +53,17 @@ const SPECIALIZED_DOCUMENTS: [&str; 6] = [
     "runbooks/kubernetes",
 ];
 
+/// The procedures that discard state or blocks. A query must have the whole heading or a keyword to
+/// find one, because "deleted" or "reorg" alone describes other incidents too.
+const DESTRUCTIVE_SECTIONS: [&str; 6] = [
+    "guides/inspecting-state#truncate-or-import-a-log",
+    "guides/kubernetes#delete-the-cluster",
+    "runbooks/chain-halted#discard-invalid-blocks",
+    "runbooks/chain-halted#restart-after-an-l1-reorg",
+    "runbooks/chain-halted#roll-back-an-execution-client",
+    "runbooks/disaster-recovery#rebuild-without-a-backup",
+];
+
 /// A section that matches a query.
 #[derive(Debug, serde::Serialize)]
 pub(crate) struct SectionMatch {
@@ -71,6 +82,7 @@ pub(crate) struct SectionMatch {
 struct IndexedSection {
     section: Section,
     is_whole_document: bool,
+    is_destructive: bool,
     heading: BTreeSet<String>,
     /// The terms of each keyword. A keyword counts only if the query has all of them.
     keywords: Vec<BTreeSet<String>>,
@@ -123,9 +135,11 @@ fn index_document(document: &Document) -> Vec<IndexedSection> {
         if is_whole_document {
             keywords.push(file_name);
         }
+        let reference = reference_to(&section, is_whole_document);
         indexed.push(IndexedSection {
             section,
             is_whole_document,
+            is_destructive: DESTRUCTIVE_SECTIONS.contains(&reference.as_str()),
             heading: significant_terms(without_step_number(section.title)),
             keywords: keywords.into_iter().map(significant_terms).collect(),
             document_name: document_name.clone(),
@@ -254,6 +268,8 @@ struct Candidate {
     words: Vec<Presence>,
     /// The factor for the properties of the section that do not depend on a single word.
     weight: f64,
+    /// Whether the query has all words of the heading or of a keyword.
+    has_complete_name: bool,
 }
 
 impl Candidate {
@@ -288,6 +304,7 @@ impl Candidate {
             indexed,
             words,
             weight,
+            has_complete_name: name_share >= 1.0,
         }
     }
 
@@ -300,6 +317,9 @@ impl Candidate {
     /// Returns whether the section has enough of the query's words. One word of an unknown message
     /// must select nothing.
     fn is_relevant(&self) -> bool {
+        if self.indexed.is_destructive && !self.has_complete_name {
+            return false;
+        }
         if self.words.iter().any(|word| word.name > 0.0) {
             self.coverage() >= MIN_COVERAGE_WITH_NAME
         } else {
@@ -399,6 +419,9 @@ mod tests {
         for reference in SEARCH_INDEX.sections.keys() {
             assert!(all.contains(reference), "{reference}");
         }
+        for reference in DESTRUCTIVE_SECTIONS {
+            assert!(all.iter().any(|known| known == reference), "{reference}");
+        }
         for name in CATALOGS.iter().chain(&SPECIALIZED_DOCUMENTS) {
             assert!(manual::document(name).is_some(), "{name}");
         }
@@ -422,6 +445,25 @@ mod tests {
             references("remove a server on k8s")[0],
             "guides/kubernetes#remove-a-server"
         );
+    }
+
+    #[test]
+    fn destructive_procedure_is_listed_only_for_a_query_that_names_it() {
+        for (incident, request, procedure) in [
+            (
+                "pod crashes after its PVC was deleted",
+                "delete the cluster on k8s",
+                "guides/kubernetes#delete-the-cluster",
+            ),
+            (
+                "reorg after failover",
+                "L1 reorg",
+                "runbooks/chain-halted#restart-after-an-l1-reorg",
+            ),
+        ] {
+            assert!(!references(incident).iter().any(|name| name == procedure));
+            assert!(references(request).iter().any(|name| name == procedure));
+        }
     }
 
     #[test]
