@@ -104,8 +104,9 @@ fn newest_restart_states<'a>(
 
 /// Finds a server whose log has forked from that of a quorum, also in `recover collect` files.
 ///
-/// A file can hide a fork if it lacks the terms of the log, because the log has too many or an old
-/// release wrote the file. The final check of the plan still compares the blocks.
+/// A file has no list of terms if the log has more than 1,000 terms, or if release 0.6.0 or earlier
+/// wrote it. This check can then miss a fork, but the final check of the plan still compares the
+/// blocks.
 fn find_forked_input(inputs: &[&Input]) -> Option<Suspect> {
     let servers: Vec<UsedServer<'_>> = newest_restart_states(inputs.iter().copied())
         .filter(|input| input.facts.has_been_used())

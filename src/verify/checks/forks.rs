@@ -154,7 +154,7 @@ impl<'a> CommittedEntry<'a> {
             return None;
         }
         Some(format!(
-            "blocks from another history, up to block {}",
+            "committed blocks below block {} that the quorum does not have",
             child.number
         ))
     }
@@ -166,17 +166,19 @@ impl<'a> CommittedEntry<'a> {
 }
 
 /// Returns whether the entry may be part of the history of `log`. If the term at its index is
-/// unknown, as after a compaction, every index that the log has reached counts.
+/// unknown, as after a compaction, the log need only have reached that index.
 fn may_include(log: &StoredEntries, (term, index): EntryId) -> bool {
-    if let Some(own_term) = log.term_at(index) {
-        return own_term == term;
+    // An index that a recovery has skipped is not part of the history, even if the log still has a
+    // superseded entry there.
+    let (_, snapshot_index) = log.snapshot.unwrap_or_default();
+    let offset = epoch_offset(index, snapshot_index);
+    if offset > 0 && index.0 > snapshot_index.0 - offset {
+        return false;
     }
     let (_, last_index) = log.last;
-    let (_, snapshot_index) = log.snapshot.unwrap_or_default();
-    // The indexes that a recovery has skipped are no compacted entries.
-    match epoch_offset(index, snapshot_index) {
-        0 => index <= last_index,
-        offset => index.0 <= snapshot_index.0 - offset,
+    match log.term_at(index) {
+        Some(own_term) => own_term == term,
+        None => index <= last_index,
     }
 }
 
@@ -390,5 +392,10 @@ mod tests {
         assert!(is_forked(&recovered, &with_own_snapshot, &[]));
         let with_received_snapshot = outline(1, 32, 5, Some((1005, index)));
         assert!(!is_forked(&recovered, &with_received_snapshot, &[]));
+        assert!(is_forked(
+            &with_received_snapshot,
+            &outline(1, 32, 5, None),
+            &[]
+        ));
     }
 }
