@@ -451,6 +451,11 @@ mod tests {
     fn destructive_procedure_is_listed_only_for_a_query_that_names_it() {
         for (incident, request, procedure) in [
             (
+                "rebuild a server",
+                "rebuild the cluster",
+                "runbooks/disaster-recovery#rebuild-without-a-backup",
+            ),
+            (
                 "pod crashes after its PVC was deleted",
                 "delete the cluster on k8s",
                 "guides/kubernetes#delete-the-cluster",
