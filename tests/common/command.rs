@@ -41,7 +41,8 @@ pub(crate) fn run_in(dir: &Path, args: &[&str]) -> RunOutput {
     // The other test binaries are exempt because the state of real servers differs between runs.
     // `salvage` is exempt because a problem that it has repaired is no longer an error.
     if env!("CARGO_CRATE_NAME") == "it" && args.first() != Some(&"salvage") {
-        // The JSON of `explain` has entries of the catalog, which can list several severities.
+        // `explain` is exempt because its JSON has catalog entries, not findings, and an entry can
+        // list several severities.
         if args.first() != Some(&"explain")
             && let Ok(json) = serde_json::from_str(&output.stdout)
         {
