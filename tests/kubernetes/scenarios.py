@@ -363,7 +363,11 @@ def passes_watcher_check() -> bool:
     """Runs a job of the CronJob to its end, and returns whether it has succeeded."""
     name = "op-conductor-watcher-check-now"
     kubectl("delete", "job", name, "--ignore-not-found")
-    kubectl("create", "job", name, "--from=cronjob/op-conductor-watcher-check")
+    source = "--from=cronjob/op-conductor-watcher-check"
+    job = json.loads(kubectl("create", "job", name, source, "--dry-run=client", "--output=json"))
+    # The CronJob keeps only its latest successful job, so a scheduled run could delete this one while it is being read.
+    del job["metadata"]["ownerReferences"]
+    create(json.dumps(job))
     wait_until("the job ends", lambda: job_conditions(name) & {"Complete", "Failed"})
     return "Complete" in job_conditions(name)
 
