@@ -217,6 +217,14 @@ impl Disk {
         })
     }
 
+    /// Removes the entries that a gap separates from the first entry after the snapshot.
+    pub(super) fn remove_entries_before_gap(&mut self) {
+        let mut covered = (1..=self.snapshot_index()).rev();
+        if let Some(missing) = covered.find(|index| !self.log.contains_key(index)) {
+            self.log.retain(|index, _| *index > missing);
+        }
+    }
+
     /// Returns whether a block in the log is not above the one before it.
     pub(super) fn has_reorg(&self) -> bool {
         let numbers = self.log.values().filter_map(|entry| match entry.content {

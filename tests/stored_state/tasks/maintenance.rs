@@ -93,9 +93,17 @@ pub(super) fn maintain(world: &mut World) {
         let branch = disk.head().map(|head| world.tree.branch(head));
         !disk.has_run() && branch.is_some_and(|branch| branch.contains(&present.head))
     });
+    // Exemption: `salvage` leaves out the entries before a gap that the snapshot covers, because Raft
+    // does not need them.
+    let mut salvaged = present.disks.clone();
+    if command.starts_with("salvage ") {
+        salvaged[0].remove_entries_before_gap();
+    }
     world.check(
         "maintenance: all servers keep their state, or all are recovered",
-        recovered.count() == present.disks.len() || world.holds(&dir, &present.disks),
+        recovered.count() == present.disks.len()
+            || world.holds(&dir, &present.disks)
+            || world.holds(&dir, &salvaged),
     );
     let backup = world.try_back_up(&dir, &disks);
     let rule = "maintenance: the service can make a backup afterwards";
