@@ -61,12 +61,15 @@ impl Workspace {
         self.directory.path().join(name)
     }
 
-    /// Runs `gate` on the generated state.
+    /// Runs `gate` on the generated state, with the configuration file gate.toml if it exists.
     fn run_gate(&self, args: &[&str]) -> RunOutput {
         let mut command = program_with_docker();
         command
             .current_dir(self.directory.path())
             .args(["gate", "--state-dir", "raft-state"]);
+        if self.path("gate.toml").exists() {
+            command.env("OP_CONDUCTOR_INIT_CONFIG", "gate.toml");
+        }
         command.args(args).capture()
     }
 
@@ -194,24 +197,20 @@ fn a_change_is_only_a_note_if_it_is_accepted_or_the_settings_avoid_it() {
     let release = BrokenRelease::build("changes-default-port");
     let workspace = Workspace::new(&["a"]);
     fs::write(workspace.path("settings"), "--rpc.port=9000").unwrap();
-    fs::write(
-        workspace.path("gate.toml"),
-        "[gate]\naccept = [\"default:rpc.port\"]",
-    )
-    .unwrap();
     let upgrade = format!("--upgrade=v0.9.4..{}", release.image);
-    for (flag, status) in [
-        ("--accept=default:rpc.port", "accepted"),
-        ("--config=gate.toml", "accepted"),
-        ("--conductor-settings=settings", "unaffected"),
+    for (flag, config, status) in [
+        (Some("--accept=default:rpc.port"), "", "accepted"),
+        (None, "[gate]\naccept = [\"default:rpc.port\"]", "accepted"),
+        (Some("--conductor-settings=settings"), "", "unaffected"),
     ] {
-        let args = [
+        fs::write(workspace.path("gate.toml"), config).unwrap();
+        let mut args = vec![
             &upgrade,
-            flag,
             "--checks=none",
             "--no-rollback",
             "--fail-on=warning",
         ];
+        args.extend(flag);
         let report = workspace.run_gate_json(&args, 0);
         assert_eq!(
             report["targets"][0]["changes"][0]["status"], status,
