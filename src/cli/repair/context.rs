@@ -136,7 +136,7 @@ impl<'a> RepairContext<'a> {
         for node in self.nodes {
             if self.has_finding(&node.id, FindingId::NewerStateReplaced)
                 && let Some((_, state)) =
-                    newest_replaced_state(ReplacedState::find(&node.path, &node.id).readable)
+                    newest_replaced_state(node, ReplacedState::find(&node.path, &node.id).readable)
             {
                 found
                     .entry(state.point)

@@ -23,12 +23,8 @@ pub(crate) fn check(servers: &ServerDirs, nodes: &[Node]) -> Vec<Finding> {
 
 /// Warns if the state that this server replaced has a newer block than its current state.
 fn check_server(node: &Node, states: Vec<ReplacedState>) -> Option<Finding> {
-    let (replaced, state) = newest_replaced_state(states)?;
-    let head = unsafe_head(node);
-    if !is_behind_replaced_block(head, replaced) {
-        return None;
-    }
-    let current_state = match head {
+    let (replaced, state) = newest_replaced_state(node, states)?;
+    let current_state = match unsafe_head(node) {
         Some(current) => format!("ends at block {}", current.number),
         None => "has no readable block".to_owned(),
     };
@@ -47,10 +43,17 @@ fn check_server(node: &Node, states: Vec<ReplacedState>) -> Option<Finding> {
     )
 }
 
-/// Returns the newest block in any of `states`, and the state that has it.
-pub(crate) fn newest_replaced_state(states: Vec<ReplacedState>) -> Option<(Head, ReplacedState)> {
+/// Returns the newest block in any of `states` that `node` is behind, and the state that has it.
+///
+/// Every state is compared with `node`, because the one with the latest timestamp can belong to
+/// another chain.
+pub(crate) fn newest_replaced_state(
+    node: &Node,
+    states: Vec<ReplacedState>,
+) -> Option<(Head, ReplacedState)> {
     states
         .into_iter()
         .filter_map(|state| Some((state.last_block()?, state)))
+        .filter(|(head, _)| is_behind_replaced_block(unsafe_head(node), *head))
         .max_by_key(|(head, _)| (head.timestamp, head.number))
 }
