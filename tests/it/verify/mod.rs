@@ -20,6 +20,7 @@ mod preflight;
 mod printed_recovery;
 mod remediation;
 mod repair_choice;
+mod replaced_state;
 mod rollback;
 mod running_log;
 mod running_servers;
