@@ -42,6 +42,8 @@ pub(crate) enum RestartMethod {
     /// Find out why the current state cannot be verified.
     InspectCurrentState,
     RecoverFromCurrentState,
+    /// Recover from the current state and from the backup or undo point, which has a higher block.
+    RecoverFromBoth,
     /// Recover from the backup that was to be restored.
     RecoverFromBackup,
     /// Recover from these backups, which each hold different servers.
@@ -86,10 +88,21 @@ pub(crate) fn choose_restart_method(plan: &RestorePlan) -> RestartMethod {
     } else if is_healthy(&report) {
         RestartMethod::StartUnchanged
     } else if report.nodes.iter().any(|node| node.known_log().is_some()) {
-        RestartMethod::RecoverFromCurrentState
+        if backup_has_higher_block(plan, &report) {
+            RestartMethod::RecoverFromBoth
+        } else {
+            RestartMethod::RecoverFromCurrentState
+        }
     } else {
         choose_backups_to_recover(plan)
     }
+}
+
+/// Returns whether the state that was to be restored has a higher block than every server in `report`.
+fn backup_has_higher_block(plan: &RestorePlan, report: &Report) -> bool {
+    let restored = plan.nodes.iter().filter_map(|node| node.head);
+    let current = report.nodes.iter().filter_map(|node| node.head);
+    restored.map(|head| head.number).max() > current.map(|stored| stored.head.number).max()
 }
 
 /// Returns whether the state has no errors, elects a leader, and lets that leader sequence.

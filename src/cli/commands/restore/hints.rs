@@ -119,6 +119,12 @@ pub(super) fn restart_hint(
             &[state_dir],
             invocation,
         ),
+        RestartMethod::RecoverFromBoth => plan_hint(
+            "create a recovery plan from the current state and the state that was to be restored, \
+             which has a higher block",
+            &[state_dir, &plan.backup],
+            invocation,
+        ),
         RestartMethod::RecoverFromBackup => plan_hint(
             "the current state is missing or unreadable. Create a recovery plan from the backup, \
              and add any state that is left on a host, even if it is corrupt",
