@@ -1,5 +1,6 @@
 //! The earlier state of a server that commands have kept in `.replaced-<time>` directories.
 
+use std::ffi::OsStr;
 use std::fmt::Display;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -8,8 +9,10 @@ use jiff::Timestamp;
 
 use super::entries::{Entries, block_head};
 use super::log_segments::LogSegments;
+use super::replacement_record::ReplacementRecord;
 use super::server_dirs::has_state;
 use super::snapshots::heads_of_snapshots;
+use super::{CheckLevel, Node, Operation, StateDir};
 use crate::durable::{REPLACED_PREFIX, list_replaced_dirs, open_file, parent, parse_time_prefix};
 use crate::payload::Head;
 use crate::raft::{Index, LOG_FILE, STABLE_FILE};
@@ -54,15 +57,24 @@ impl ReplacedStates {
 }
 
 impl ReplacedState {
-    /// Finds the earlier states of the server `id` in `server_dir`. They are beside that directory or,
-    /// if it is a mounted volume, inside it.
+    /// Finds the earlier states of the server `id` in `server_dir`. They are beside that directory,
+    /// beside its target if it is a symbolic link, or inside it if it is a mounted volume.
     pub(crate) fn find(server_dir: &Path, id: &str) -> ReplacedStates {
         let absolute = std::path::absolute(server_dir).unwrap_or_default();
         let has_name = server_dir.file_name().is_some();
         let storage_dir = parent(if has_name { server_dir } else { &absolute });
 
+        let mut places = vec![(storage_dir, Some(OsStr::new(id))), (server_dir, None)];
+        let target = server_dir.canonicalize().ok();
+        let own_path = storage_dir.canonicalize().ok().map(|dir| dir.join(id));
+        if target != own_path
+            && let Some(target) = &target
+        {
+            places.push((parent(target), target.file_name()));
+        }
+
         let mut found = ReplacedStates::default();
-        for (root, inner) in [(storage_dir, Some(id)), (server_dir, None)] {
+        for (root, inner) in places {
             let names = match list_replaced_dirs(root) {
                 Ok(names) => names,
                 Err(error) => {
@@ -72,7 +84,7 @@ impl ReplacedState {
             };
             for name in names {
                 let point = root.join(name);
-                let path = inner.map_or_else(|| point.clone(), |id| point.join(id));
+                let path = inner.map_or_else(|| point.clone(), |name| point.join(name));
                 match can_be_read(&path) {
                     Ok(true) => {
                         // The blocks can still be compared, but the term cannot.
@@ -93,6 +105,15 @@ impl ReplacedState {
     pub(crate) fn replaced_at(&self) -> Option<Timestamp> {
         let name = self.point.file_name()?.to_str()?;
         parse_time_prefix(name.strip_prefix(REPLACED_PREFIX)?)
+    }
+
+    /// Returns whether `generate` wrote this state, and `undo` replaced it before it was used. No server
+    /// has acknowledged a block with such state, and the operator has rejected its unsafe head.
+    pub(crate) fn is_undone_generation(&self) -> bool {
+        let record = ReplacementRecord::read(&self.point).ok().flatten();
+        record.is_some_and(|record| record.is_of(Operation::Undo))
+            && Node::load(&StateDir::new(&self.path), CheckLevel::Content)
+                .is_ok_and(|node| node.is_freshly_generated())
     }
 
     /// Returns the last block near the end of the log, or else that of the newest snapshot. A corrupt
@@ -122,10 +143,12 @@ impl ReplacedState {
     }
 }
 
-/// Returns whether a server whose unsafe head is `current` is behind the `replaced` block.
+/// Returns whether a server whose unsafe head is `current` is behind the `replaced` block. A server
+/// without an unsafe head is behind every block.
 ///
-/// After a chain was reset, its blocks have lower numbers but later timestamps. Equal timestamps show
-/// no reset, because a chain can have several blocks per second.
+/// A head with a lower number but a later timestamp is not behind, because the chain was reset. A
+/// `generate --force` with the head of another chain can look the same, and then goes unnoticed. Equal
+/// timestamps show no reset, because a chain can have several blocks per second.
 pub(crate) fn is_behind_replaced_block(current: Option<Head>, replaced: Head) -> bool {
     current.is_none_or(|current| {
         current.number < replaced.number && current.timestamp <= replaced.timestamp

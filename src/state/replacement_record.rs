@@ -156,6 +156,11 @@ impl ReplacementRecord {
         }
     }
 
+    /// Returns whether `operation` is known to have made the replacement.
+    pub(super) fn is_of(&self, operation: Operation) -> bool {
+        self.command.as_deref() == Some(operation.subcommand())
+    }
+
     /// Returns the kind of directory to which the names of the entries are relative.
     pub(crate) fn root_kind(&self) -> RootKind {
         if self.is_inside_server {

@@ -133,6 +133,11 @@ pub(super) fn replaced_by_mistake() -> Condition {
     Condition::main_branch(ConditionId::ReplacedByMistake, clause)
 }
 
+pub(super) fn replaced_on_purpose() -> Condition {
+    let clause = "the newer state was replaced on purpose";
+    Condition::main_branch(ConditionId::ReplacedOnPurpose, clause)
+}
+
 /// The checked directories are not copies.
 pub(super) fn runs_on_this_volume() -> Condition {
     let clause = "op-conductor runs on this volume";

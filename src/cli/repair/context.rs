@@ -1,7 +1,7 @@
 //! The facts from which steps are planned: the report, the command line, and the servers in scope.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::condition;
 use super::step::{self, MemberAddress, RepairStep, ServerDir, VerifyCommand, only_if};
@@ -9,7 +9,7 @@ use crate::member::DrainForecast;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
 use crate::state::{Node, ReplacedState};
-use crate::verify::{RecoveryHead, Report, UnreachableMember, User, newest_replaced_state};
+use crate::verify::{RecoveryHead, Report, UnreachableMember, User, newer_replaced_states};
 
 /// The facts that a `verify` command has in addition to the state files.
 #[derive(Debug, Default)]
@@ -134,10 +134,11 @@ impl<'a> RepairContext<'a> {
     pub(super) fn newer_replaced_state(&self) -> BTreeMap<PathBuf, Vec<ServerDir>> {
         let mut found: BTreeMap<PathBuf, Vec<ServerDir>> = BTreeMap::new();
         for node in self.nodes {
-            if self.has_finding(&node.id, FindingId::NewerStateReplaced)
-                && let Some((_, state)) =
-                    newest_replaced_state(node, ReplacedState::find(&node.path, &node.id).readable)
-            {
+            if !self.has_finding(&node.id, FindingId::NewerStateReplaced) {
+                continue;
+            }
+            let states = ReplacedState::find(&node.path, &node.id).readable;
+            for (_, state) in newer_replaced_states(node, states) {
                 found
                     .entry(state.point)
                     .or_default()
@@ -145,15 +146,6 @@ impl<'a> RepairContext<'a> {
             }
         }
         found
-    }
-
-    /// Returns whether `point` holds the state that was replaced last on each of `servers`. If it
-    /// does not, its blocks may have been discarded on purpose before a later mistake.
-    pub(super) fn is_latest_replacement(&self, point: &Path, servers: &[ServerDir]) -> bool {
-        self.nodes
-            .iter()
-            .filter(|node| servers.iter().any(|server| server.id == node.id))
-            .all(|node| ReplacedState::find(&node.path, &node.id).is_latest(point))
     }
 
     /// Returns the inputs of a recovery plan, which are all directories that can hold its head.

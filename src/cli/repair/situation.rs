@@ -23,6 +23,15 @@ impl Situation {
         ))
     }
 
+    /// Limits the description to the case that newer state was replaced on purpose.
+    pub(super) fn unless_replaced_by_mistake(self) -> Situation {
+        Situation(format!(
+            "Newer state was replaced. If that was a mistake, undo it, and ignore the rest of this \
+             paragraph. {}",
+            self.0
+        ))
+    }
+
     /// Adds that the checked directories are on a full volume, which can accompany any situation.
     pub(super) fn on_full_volume(self) -> Situation {
         Situation(format!("The volume is full. {}", self.0))

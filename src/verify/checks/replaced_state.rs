@@ -1,7 +1,7 @@
-//! Checks that a server's state is not older than the state that it replaced.
+//! Checks that a server's state is not older than any state that it has replaced.
 //!
-//! Commands keep the replaced state in a `.replaced-<time>` directory. If that has a newer block, a
-//! restore, a recovery or `generate` was forced, or was meant for another server.
+//! Commands keep the state that they replace in `.replaced-<time>` directories. If one of those has a
+//! newer block, the server may have lost committed blocks.
 
 use crate::payload::Head;
 use crate::report::{Finding, FindingId};
@@ -21,18 +21,25 @@ pub(crate) fn check(servers: &ServerDirs, nodes: &[Node]) -> Vec<Finding> {
     findings
 }
 
-/// Warns if the state that this server replaced has a newer block than its current state.
+/// Warns if any of the replaced `states` has a newer block than the server's current state.
 fn check_server(node: &Node, states: Vec<ReplacedState>) -> Option<Finding> {
-    let (replaced, state) = newest_replaced_state(node, states)?;
+    let newer_blocks: Vec<String> = newer_replaced_states(node, states)
+        .map(|(block, state)| {
+            let path = state.path.display();
+            format!("the replaced state in {path} has block {}", block.number)
+        })
+        .collect();
+    if newer_blocks.is_empty() {
+        return None;
+    }
     let current_state = match unsafe_head(node) {
         Some(current) => format!("ends at block {}", current.number),
         None => "has no readable block".to_owned(),
     };
     let message = format!(
-        "the current state {current_state}, but the replaced state in {} has block {}. Committed \
-         blocks will be lost if this server helps to elect a leader that lacks them",
-        state.path.display(),
-        replaced.number
+        "the current state {current_state}, but {}. Committed blocks will be lost if this server \
+         helps to elect a leader that lacks them",
+        newer_blocks.join(", and ")
     );
     let hint = "start this server only if you rolled back all servers on purpose. Otherwise, put \
                 the replaced state back, or remove and re-add the server with an empty directory";
@@ -43,17 +50,17 @@ fn check_server(node: &Node, states: Vec<ReplacedState>) -> Option<Finding> {
     )
 }
 
-/// Returns the newest block in any of `states` that `node` is behind, and the state that has it.
+/// Returns each of `states` that is ahead of the unsafe head of `node`, with its last block.
 ///
-/// Every state is compared with `node`, because the one with the latest timestamp can belong to
-/// another chain.
-pub(crate) fn newest_replaced_state(
+/// Any of them can belong to another chain. The files do not show which, so none is preferred.
+pub(crate) fn newer_replaced_states(
     node: &Node,
     states: Vec<ReplacedState>,
-) -> Option<(Head, ReplacedState)> {
+) -> impl Iterator<Item = (Head, ReplacedState)> {
+    let current = unsafe_head(node);
     states
         .into_iter()
         .filter_map(|state| Some((state.last_block()?, state)))
-        .filter(|(head, _)| is_behind_replaced_block(unsafe_head(node), *head))
-        .max_by_key(|(head, _)| (head.timestamp, head.number))
+        .filter(move |(block, _)| is_behind_replaced_block(current, *block))
+        .filter(|(_, state)| !state.is_undone_generation())
 }

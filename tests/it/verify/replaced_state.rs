@@ -1,11 +1,32 @@
 //! `verify` compares a server's state with the states that commands have replaced.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 
-use crate::fixtures::cluster::{ABC, Cluster, block_chain, identical_servers};
-use crate::fixtures::verify_report::{finding_labels, steps_text, verify_json};
+use serde_json::Value;
+
+use crate::fixtures::cluster::{ABC, Cluster, block_chain, identical_servers, zero_log_metas};
+use crate::fixtures::command_line::run_line;
+use crate::fixtures::verify_report::{
+    actions, commands, finding_labels, findings_with_id, steps_text, verify_json,
+};
 use crate::verify::finding_ids::NEWER_STATE_REPLACED;
 use crate::verify::fixture::json_report;
+
+const POINT: &str = ".replaced-20260131-235959";
+const LATER_POINT: &str = ".replaced-20260201-000000";
+
+/// Adds an undo point in which every server has `block_count` blocks after block 100.
+fn add_undo_point(cluster: &Cluster, name: &str, block_count: usize) {
+    let replaced = identical_servers(&block_chain(block_count));
+    fs::rename(replaced.path(), cluster.path().join(name)).unwrap();
+}
+
+fn warnings(report: &Value) -> Vec<&str> {
+    findings_with_id(report, NEWER_STATE_REPLACED)
+        .map(|finding| finding["message"].as_str().unwrap())
+        .collect()
+}
 
 #[test]
 fn newer_replaced_state_is_a_warning_until_the_server_catches_up() {
@@ -42,9 +63,10 @@ fn newer_replaced_state_is_a_warning_until_the_server_catches_up() {
 }
 
 #[test]
-fn undo_points_are_listed_unless_the_latest_one_has_the_newest_block() {
+fn undo_points_are_listed_unless_only_the_latest_one_has_newer_blocks() {
     for (block_counts, command) in [
-        ([2, 5], "undo . 20260131-235959-10\n"),
+        ([0, 5], "undo . 20260131-235959-10\n"),
+        ([2, 5], "undo .\n"),
         ([5, 2], "undo .\n"),
         ([5, 0], "undo .\n"),
     ] {
@@ -59,5 +81,97 @@ fn undo_points_are_listed_unless_the_latest_one_has_the_newest_block() {
         }
         let steps = steps_text(&json_report(cluster.path(), ".", &[]));
         assert!(steps.contains(command), "{block_counts:?}: {steps}");
+    }
+}
+
+/// The state with the highest block may be of another chain.
+#[test]
+fn every_newer_state_is_named_and_is_an_input_of_the_recovery() {
+    let cluster = identical_servers(&block_chain(0));
+    add_undo_point(&cluster, POINT, 2);
+    add_undo_point(&cluster, LATER_POINT, 5);
+    zero_log_metas(&cluster, "b");
+    zero_log_metas(&cluster, "c");
+
+    let report = json_report(cluster.path(), ".", &[]);
+    let warning = warnings(&report)[0];
+    assert!(warning.contains("235959/a has block 102"), "{warning}");
+    assert!(warning.contains("000000/a has block 105"), "{warning}");
+    let commands = commands(&report);
+    let plan = commands.iter().find(|line| line.contains("recover plan"));
+    let plan = plan.unwrap();
+    assert!(plan.contains(POINT) && plan.contains(LATER_POINT), "{plan}");
+}
+
+#[test]
+fn undo_is_the_alternative_to_the_repair_of_another_server() {
+    let cluster = identical_servers(&block_chain(0));
+    add_undo_point(&cluster, POINT, 3);
+    zero_log_metas(&cluster, "c");
+
+    let report = json_report(cluster.path(), ".", &[]);
+    let mut conditions: Vec<&Value> = actions(&report).map(|step| &step["condition_id"]).collect();
+    conditions.dedup();
+    assert_eq!(conditions, ["replaced_by_mistake", "replaced_on_purpose"]);
+    assert_eq!(
+        commands(&report)[0],
+        "op-conductor-init undo . 20260131-235959"
+    );
+
+    // The corrupt server prevents the undo, so the way forward must keep the replaced blocks.
+    let refusal = run_line(cluster.path(), "undo . 20260131-235959 --force").expect_exit(1);
+    let plan = format!("recover plan . ./{POINT} ");
+    assert!(refusal.stderr.contains(&plan), "{}", refusal.stderr);
+}
+
+#[test]
+fn corruption_alone_is_no_reason_for_an_undo() {
+    let cluster = identical_servers(&block_chain(3));
+    add_undo_point(&cluster, POINT, 0);
+    zero_log_metas(&cluster, "c");
+
+    let steps = steps_text(&json_report(cluster.path(), ".", &[]));
+    assert!(steps.contains("Remove member c"), "{steps}");
+    assert!(!steps.contains("undo"), "{steps}");
+}
+
+#[test]
+fn replaced_state_is_found_through_a_symbolic_link() {
+    let cluster = identical_servers(&block_chain(0));
+    add_undo_point(&cluster, POINT, 3);
+    let links = Cluster::new();
+    symlink(cluster.path().join("a"), links.path().join("a")).unwrap();
+
+    for state in [".", "a", "a/"] {
+        let report = json_report(links.path(), state, &[]);
+        assert_eq!(warnings(&report).len(), 1, "{state}: {report:#}");
+    }
+}
+
+#[test]
+fn generated_state_counts_unless_an_undo_has_replaced_it() {
+    for (replaces_by_undo, warning_count) in [(true, 0), (false, 3)] {
+        let cluster = Cluster::new();
+        let run = |line: &str| run_line(cluster.path(), line).expect_exit(0);
+        let generate = |block_count| {
+            let (_, (_, payload)) = block_chain(block_count).pop().unwrap();
+            fs::write(cluster.path().join("head.ssz"), payload).unwrap();
+            run(
+                "generate --nodes a=a.example:1,b=b.example:1,c=c.example:1 --initial-leader a \
+                 --output-dir state --unsafe-head head.ssz --force",
+            );
+        };
+        generate(0);
+        generate(5);
+        if replaces_by_undo {
+            let points = run("undo state --json").json();
+            let point = points["points"][0]["point"].as_str().unwrap();
+            run(&format!("undo state {point} --force"));
+        } else {
+            generate(0);
+        }
+
+        let report = json_report(cluster.path(), "state", &[]);
+        assert_eq!(warnings(&report).len(), warning_count, "{report:#}");
     }
 }

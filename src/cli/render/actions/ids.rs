@@ -121,6 +121,7 @@ pub(crate) enum ConditionId {
     DirectoryIsCopy,
     DirectoryBelongsToMember,
     ReplacedByMistake,
+    ReplacedOnPurpose,
     RunsOnThisVolume,
     SingleChain,
     PlanRefused,

@@ -113,7 +113,7 @@ pub(super) fn plan_for_warnings(
         steps.push(step::rejoin_one_at_a_time(&returned));
     }
     steps.extend(restore_fault_tolerance(context));
-    steps.extend(fix_storage_warnings(context));
+    steps.extend(free_full_volume(context));
     steps.extend(start_in_order(warnings, context));
     let lacks_unsafe_head = !context.report.nodes.is_empty()
         && *context.report.forecast().sequencing() == Sequence::NoHead;
@@ -187,7 +187,7 @@ pub(super) fn plan_for_single_server(
     if has_warnings {
         steps.push(step::read_warnings());
     }
-    steps.extend(fix_storage_warnings(context));
+    steps.extend(free_full_volume(context));
     steps.extend(first_start_precautions(id, awaited_leader, context));
 
     // A server without warnings gets one suggestion: the recovery if there is one, and otherwise
@@ -276,21 +276,13 @@ pub(super) fn plan_match_expected(context: &RepairContext<'_>) -> RepairPlan {
     RepairPlan::new(situation::differs_from_expected(), steps)
 }
 
-/// Returns the steps that free up a full volume, and those that put back replaced newer state.
-fn fix_storage_warnings(context: &RepairContext<'_>) -> Vec<RepairStep> {
+/// Returns the steps that free up a full volume.
+fn free_full_volume(context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     if context.has_any_finding(FindingId::VolumeFullOrReadOnly) {
         for node in context.nodes {
             steps.extend(compact_sparse_log(node, context));
         }
-    }
-    for (replaced_dir, servers) in context.newer_replaced_state() {
-        let restore = if context.is_latest_replacement(&replaced_dir, &servers) {
-            step::restore_replaced_state(&servers, &replaced_dir)
-        } else {
-            step::choose_undo_point(&servers, &replaced_dir)
-        };
-        steps.push(restore.only_if(condition::replaced_by_mistake()));
     }
     steps
 }

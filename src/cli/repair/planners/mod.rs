@@ -14,6 +14,7 @@ mod recovery_dry_run;
 mod rejoin;
 #[cfg(test)]
 mod tests;
+mod undo;
 mod unfinished_recovery;
 mod unsafe_head;
 
@@ -56,8 +57,8 @@ impl Diagnosis {
     }
 }
 
-/// Plans all steps for a report: first the checks for harmless causes, then the repairs outside the
-/// Raft state, and last the repair of the state itself.
+/// Plans all steps for a report: first the undo of a mistaken replacement, then the checks for harmless
+/// causes, then the repairs outside the Raft state, and last the repair of the state itself.
 pub(crate) fn plan_repair(
     report: &Report,
     diagnosis: &Diagnosis,
@@ -104,6 +105,7 @@ pub(crate) fn plan_repair(
         steps.push(step::verify_unresolved(&recommendation.unresolved));
     }
     let plan = RepairPlan::new(situation, drain::guard_stops(steps, &context));
+    let plan = undo::offer_undo(plan, &context);
     if invocation.has_backup {
         return backups::without_changes(plan);
     }

@@ -10,7 +10,6 @@ use crate::cli::render::replacement_notices::undo_command;
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::shell;
 use crate::cli::render::text::{format_bytes, shell_quote, shell_quote_path};
-use crate::durable::parent;
 use crate::raft::Index;
 use crate::report::FindingId;
 use crate::text::one_line;
@@ -263,18 +262,14 @@ pub(crate) fn restore_replaced_state(servers: &[ServerDir], replaced_dir: &Path)
     RepairStep::new(ActionId::RestoreReplacedState, Starts::NoServer, text).command(command)
 }
 
-/// Lists the undo points beside `replaced_dir`, because only the operator knows which one is right.
-pub(crate) fn choose_undo_point(servers: &[ServerDir], replaced_dir: &Path) -> RepairStep {
-    let ids: Vec<String> = servers.iter().map(|dir| dir.id.clone()).collect();
+/// Lists the undo points in `dir`, because only the operator knows which one is right.
+pub(crate) fn choose_undo_point(ids: &[String], dir: &Path) -> RepairStep {
     let text = format!(
         "The state of {} was replaced several times. List the undo points, stop op-conductor, and \
          undo the replacement that was the mistake.",
-        join_with_and(&ids)
+        join_with_and(ids)
     );
-    let command = format!(
-        "op-conductor-init undo {}",
-        shell_quote_path(parent(replaced_dir))
-    );
+    let command = format!("op-conductor-init undo {}", shell_quote_path(dir));
     RepairStep::new(ActionId::RestoreReplacedState, Starts::NoServer, text).command(command)
 }
 
