@@ -38,6 +38,7 @@ const CATALOG_WEIGHT: f64 = 0.55;
 /// The number of terms in a section of ordinary length.
 const TYPICAL_TEXT_LEN: f64 = 120.0;
 
+const CHECKLIST: &str = "guides/checklist";
 const GATE_CHECKS: &str = "reference/gate-checks";
 
 /// The documents whose headings are entries that `explain` also finds by a fragment or an id.
@@ -53,15 +54,17 @@ const SPECIALIZED_DOCUMENTS: [&str; 6] = [
     "runbooks/kubernetes",
 ];
 
-/// The procedures that discard state or blocks. A query must have the whole heading or a keyword to
-/// find one, because "deleted" or "reorg" alone describes other incidents too.
-const DESTRUCTIVE_SECTIONS: [&str; 6] = [
+/// The procedures that discard state or blocks, or dismantle the cluster. A query must have the whole
+/// heading or a keyword to find one, because "deleted" or "reorg" alone describes other incidents too.
+const DESTRUCTIVE_SECTIONS: [&str; 8] = [
     "guides/inspecting-state#truncate-or-import-a-log",
     "guides/kubernetes#delete-the-cluster",
+    "guides/migrate-to-ha#roll-back-to-one-sequencer",
     "runbooks/chain-halted#discard-invalid-blocks",
     "runbooks/chain-halted#restart-after-an-l1-reorg",
     "runbooks/chain-halted#roll-back-an-execution-client",
     "runbooks/disaster-recovery#rebuild-without-a-backup",
+    "runbooks/kubernetes#return-to-a-single-sequencer",
 ];
 
 /// A section that matches a query.
@@ -78,7 +81,7 @@ pub(crate) struct SectionMatch {
     pub is_named_by_query: bool,
 }
 
-/// The terms of a section. Those of its subsections are not included.
+/// The terms of a section. Those of its steps are included, but those of other subsections are not.
 struct IndexedSection {
     section: Section,
     is_whole_document: bool,
@@ -128,8 +131,20 @@ fn index_document(document: &Document) -> Vec<IndexedSection> {
     let document_title = &significant_terms(whole.title) | &document_name;
 
     let sections = document.sections();
-    let mut indexed = Vec::new();
+    let mut indexed: Vec<IndexedSection> = Vec::new();
     for (position, &section) in sections.iter().enumerate() {
+        let text = text_before(&section, sections.get(position + 1));
+        if is_step(&section)
+            && let Some(procedure) = indexed
+                .iter_mut()
+                .rfind(|earlier| earlier.section.markdown.contains(section.markdown))
+        {
+            count_terms(text, &mut procedure.text);
+            continue;
+        }
+        let mut counts = BTreeMap::new();
+        count_terms(text, &mut counts);
+
         let is_whole_document = position == 0;
         let mut keywords = keywords_for(&section, is_whole_document);
         if is_whole_document {
@@ -144,10 +159,20 @@ fn index_document(document: &Document) -> Vec<IndexedSection> {
             keywords: keywords.into_iter().map(significant_terms).collect(),
             document_name: document_name.clone(),
             document_title: document_title.clone(),
-            text: count_terms(text_before(&section, sections.get(position + 1))),
+            text: counts,
         });
     }
     indexed
+}
+
+/// Returns whether `section` is one step of a procedure, or the list of its steps.
+///
+/// Such a section is never a match by itself, because a step is unsafe without the preconditions of its
+/// procedure. The items of the checklist are numbered too, but are independent.
+fn is_step(section: &Section) -> bool {
+    let is_numbered = without_step_number(section.title) != section.title;
+    (is_numbered && section.document != CHECKLIST)
+        || ["Steps", "The steps"].contains(&section.title)
 }
 
 /// Removes the number from a heading such as "3. Start the server".
@@ -164,19 +189,17 @@ fn text_before(section: &Section, next: Option<&Section>) -> &'static str {
         .map_or(section.markdown, |(text, _)| text)
 }
 
-/// Counts the terms of Markdown text, without the targets of its links.
-fn count_terms(markdown: &str) -> BTreeMap<String, u32> {
+/// Adds the terms of Markdown text to `counts`, without the targets of its links.
+fn count_terms(markdown: &str, counts: &mut BTreeMap<String, u32>) {
     let mut parts = markdown.split("](");
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         text += " ";
         text += part.split_once(')').map_or(part, |(_, rest)| rest);
     }
-    let mut counts = BTreeMap::new();
     for term in split_terms(&text) {
         *counts.entry(term).or_default() += 1;
     }
-    counts
 }
 
 /// Returns the keywords that the search index gives to a section, as a section, as the guide of a
@@ -465,10 +488,28 @@ mod tests {
                 "L1 reorg",
                 "runbooks/chain-halted#restart-after-an-l1-reorg",
             ),
+            (
+                "one sequencer lost its disk",
+                "go back to a single sequencer",
+                "guides/migrate-to-ha#roll-back-to-one-sequencer",
+            ),
         ] {
             assert!(!references(incident).iter().any(|name| name == procedure));
             assert!(references(request).iter().any(|name| name == procedure));
         }
+    }
+
+    #[test]
+    fn steps_are_part_of_their_procedure() {
+        let document = Document {
+            name: "sample",
+            markdown: "# Cat\n## Fox\n### 1. Dog\nhen\n## Owl\n## Steps\n### 1. Ant\n",
+        };
+        let indexed = index_document(&document);
+        let titles: Vec<_> = indexed.iter().map(|entry| entry.section.title).collect();
+        assert_eq!(titles, ["Cat", "Fox", "Owl"]);
+        assert!(indexed[0].text.contains_key("ant"));
+        assert!(indexed[1].text.contains_key("hen"));
     }
 
     #[test]
