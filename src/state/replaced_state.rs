@@ -107,8 +107,9 @@ impl ReplacedState {
         parse_time_prefix(name.strip_prefix(REPLACED_PREFIX)?)
     }
 
-    /// Returns whether `generate` wrote this state, and `undo` replaced it before it was used. No server
-    /// has acknowledged a block with such state, and the operator has rejected its unsafe head.
+    /// Returns whether `generate` wrote this state, and `undo` replaced it before any server ran on it.
+    /// Such state is no evidence of a loss, because no server has acknowledged its block, and the
+    /// operator has rejected it.
     pub(crate) fn is_undone_generation(&self) -> bool {
         let record = ReplacementRecord::read(&self.point).ok().flatten();
         record.is_some_and(|record| record.is_of(Operation::Undo))
@@ -146,9 +147,10 @@ impl ReplacedState {
 /// Returns whether a server whose unsafe head is `current` is behind the `replaced` block. A server
 /// without an unsafe head is behind every block.
 ///
-/// A head with a lower number but a later timestamp is not behind, because the chain was reset. A
-/// `generate --force` with the head of another chain can look the same, and then goes unnoticed. Equal
-/// timestamps show no reset, because a chain can have several blocks per second.
+/// If `current` has a lower number but a later timestamp, the chain is assumed to have been reset, and
+/// the result is false. A mistaken `generate --force` with the head of another chain can write such a
+/// head too, and is then not detected. Equal timestamps show no reset, because a chain can have several
+/// blocks per second.
 pub(crate) fn is_behind_replaced_block(current: Option<Head>, replaced: Head) -> bool {
     current.is_none_or(|current| {
         current.number < replaced.number && current.timestamp <= replaced.timestamp

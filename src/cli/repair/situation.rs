@@ -26,8 +26,8 @@ impl Situation {
     /// Limits the description to the case that newer state was replaced on purpose.
     pub(super) fn unless_replaced_by_mistake(self) -> Situation {
         Situation(format!(
-            "Newer state was replaced. If that was a mistake, undo it, and ignore the rest of this \
-             paragraph. {}",
+            "A command has replaced state with newer blocks. If that was a mistake, undo the \
+             replacement, and skip the other repairs. If it was intended, the following applies. {}",
             self.0
         ))
     }

@@ -52,7 +52,8 @@ fn check_server(node: &Node, states: Vec<ReplacedState>) -> Option<Finding> {
 
 /// Returns each of `states` that is ahead of the unsafe head of `node`, with its last block.
 ///
-/// Any of them can belong to another chain. The files do not show which, so none is preferred.
+/// The newest state alone is not enough, because the files do not show whether it belongs to another
+/// chain. Generated state that `undo` replaced before it was used is left out.
 pub(crate) fn newer_replaced_states(
     node: &Node,
     states: Vec<ReplacedState>,

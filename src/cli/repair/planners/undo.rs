@@ -12,11 +12,10 @@ use crate::state::ReplacedState;
 /// An undo point with newer blocks, and the servers that lack them.
 type UndoPoint = (PathBuf, Vec<ServerDir>);
 
-/// Puts the undo of replaced newer state in front of `plan`, which would start the servers without the
-/// replaced blocks.
+/// Returns `plan`, preceded by the steps that put back replaced state with newer blocks.
 ///
-/// A repair of errors becomes the alternative to the undo, because it could discard the state that the
-/// undo has put back.
+/// If the report has errors, the steps of `plan` apply only if the state was replaced on purpose,
+/// because they could discard the state that `undo` has put back.
 pub(super) fn offer_undo(plan: RepairPlan, context: &RepairContext<'_>) -> RepairPlan {
     let mut undo = undo_steps(context);
     if undo.is_empty() {
@@ -57,8 +56,8 @@ fn is_intact(id: &str, context: &RepairContext<'_>) -> bool {
 
 /// Returns the steps that undo the `points` of `dir`, or the step that lets the operator choose.
 ///
-/// The operator must choose unless each point is the latest one of its servers. The blocks of an
-/// earlier point may have been discarded on purpose, or the later point may belong to another chain.
+/// The operator must choose if a server's state was replaced again after one of the `points`. The blocks
+/// in the earlier point may have been discarded on purpose, or the later point may be of another chain.
 fn undo_in(dir: &Path, points: &[UndoPoint]) -> Vec<RepairStep> {
     if points.iter().all(is_latest_replacement) {
         return points
