@@ -44,7 +44,11 @@ def metrics() -> None:
     deployment.require_cluster()
     wait_until_protected()
     wait_until_reported_healthy()
-    expect(guide.run("Check the cluster", "kubectl exec").count("Watcher: protected") == len(PODS), "status sees each watcher")
+    # The metrics can predate a pause by an earlier scenario, which each watcher reports until its next self-check.
+    wait_until(
+        "status sees each watcher",
+        lambda: guide.run("Check the cluster", "kubectl exec").count("Watcher: protected") == len(PODS),
+    )
     for pod in PODS:
         expect(has_sample(pod, "replaced_blocks", f'server="{pod}"', 0), f"status searches the Raft log of {pod}")
 
