@@ -234,6 +234,30 @@ impl Disk {
         !numbers.is_sorted_by(|earlier, later| earlier < later)
     }
 
+    /// Returns whether the last block in the log is below the highest one that Raft applies.
+    pub(super) fn ends_in_reorg(&self) -> bool {
+        let last = self
+            .log
+            .values()
+            .rev()
+            .find_map(|entry| match entry.content {
+                Content::Block(block) => Some(block),
+                _ => None,
+            });
+        last.zip(self.applied_head())
+            .is_some_and(|(last, highest)| last.number < highest.number)
+    }
+
+    /// Returns whether the latest configuration adds the server `id`, and at most one entry follows.
+    pub(super) fn ends_with_addition_of(&self, id: &str) -> bool {
+        self.members().is_some_and(|(index, members)| {
+            let previous = self.rewind(index - 1).and_then(|disk| disk.members());
+            self.last_index() <= index + 1
+                && members.server(id).is_some()
+                && previous.is_some_and(|(_, members)| members.server(id).is_none())
+        })
+    }
+
     /// Returns the highest block that Raft applies. The log below a snapshot can have stale ones.
     pub(super) fn applied_head(&self) -> Option<Block> {
         let mut applied = self.clone();

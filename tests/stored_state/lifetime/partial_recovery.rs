@@ -84,7 +84,7 @@ impl Site<'_> {
         let backed_up = self.now();
         let backup = self.back_up_and_continue();
         let before = self.now();
-        let (_clients, mut client_flag) = self.start_clients(Some(before.head));
+        let (clients, mut client_flag) = self.start_clients(Some(before.head));
         if self.world().inject("plans without clients", 3) {
             client_flag.clear();
         }
@@ -95,7 +95,15 @@ impl Site<'_> {
         let input_count = self.world().any(&[1, 1, 2]);
         let mut inputs = vec![backup.clone()];
         inputs.extend(ids[..input_count].iter().map(|id| self.server_dir(id)));
-        let Some(first) = self.plan_and_accept_risks(&inputs, &flags) else {
+        // Exemption: if a log ends within a reorg, the operator must choose the branch.
+        let mut first_flags = flags.clone();
+        let mut disks = before.disks.iter();
+        if disks.any(|disk| ids[..input_count].contains(&disk.id) && disk.ends_in_reorg()) {
+            let situation = "situation: an input ends within a reorg";
+            self.world().count(situation.to_owned(), 1);
+            first_flags = format!("{flags} --execution-rpc {}", clients[0].url());
+        }
+        let Some(first) = self.plan_and_accept_risks(&inputs, &first_flags) else {
             return;
         };
         // If no host refuses the plan, the operator is interrupted before the last one.

@@ -141,8 +141,13 @@ impl Site<'_> {
         let (_clients, flag) = self.start_clients(Some(root));
         let report = self.run(&format!("verify {} {flag}", self.server_dirs()));
         let mut steps = items(&report.json["what_to_do"]["steps"]).iter();
-        let leads_on = steps
-            .any(|step| step.get("only_if").is_none() && !text(&step["action"]).contains("wait"));
+        // A mistake is undone within its own task, so any remaining rollback was on purpose.
+        let leads_on = steps.any(|step| {
+            let applies = step
+                .get("only_if")
+                .is_none_or(|branch| branch["condition_id"] == "replaced_on_purpose");
+            applies && !text(&step["action"]).contains("wait")
+        });
         self.check(
             "verify: after a reset, waiting is not the only step",
             leads_on,

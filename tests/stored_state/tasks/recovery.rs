@@ -169,18 +169,30 @@ pub(super) fn follow_verify(world: &mut World) {
 /// Returns `command` with the current address of each member for which `verify` must ask.
 ///
 /// Exemption: if servers from two runs of `generate` voted for different candidates in one term,
-/// `verify` cannot rule out swapped addresses, and prints `ID=HOST:PORT`. A placeholder that it
-/// prints for any other reason is left unfilled, so that the command and the test fail.
+/// `verify` cannot rule out swapped addresses, and prints `ID=HOST:PORT`. It does the same if no
+/// input shows that a new member was reached at its address. A placeholder that it prints for any other
+/// reason is left unfilled, so that the command and the test fail.
 fn fill_in_addresses(world: &mut World, command: &str, inputs: &[Input]) -> String {
     let mut command = command.to_owned();
     for member in &world.present().members.servers {
         let placeholder = format!("{}=HOST:PORT", member.id);
-        if command.contains(&placeholder) && is_candidate_of_other_generation(member, inputs) {
+        let is_doubtful =
+            is_candidate_of_other_generation(member, inputs) || may_be_unreached(member, inputs);
+        if command.contains(&placeholder) && is_doubtful {
             world.count("situation: verify asks for an address".to_owned(), 1);
             command = command.replace(&placeholder, &format!("{}={}", member.id, member.address));
         }
     }
     command
+}
+
+/// Returns whether a log ends with the addition of `member`, whose own input is empty or corrupt.
+fn may_be_unreached(member: &Server, inputs: &[Input]) -> bool {
+    let own = inputs.iter().find(|input| input.disk.id == member.id);
+    own.is_some_and(|own| own.disk.last_index() == 0 || own.origin == Origin::Corrupt)
+        && inputs
+            .iter()
+            .any(|input| input.disk.ends_with_addition_of(&member.id))
 }
 
 /// Returns whether a server from another run of `generate` voted for `member` in a term in which
