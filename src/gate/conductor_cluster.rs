@@ -9,6 +9,7 @@ use futures_util::future::{join_all, try_join_all};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::Error;
 use super::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
 use super::container::{Storage, format_log_section};
 use super::image::Image;
@@ -19,7 +20,6 @@ use super::reported_member::Member;
 use super::sequencer_containers::{ChainHead, OpNodeCall, Sequencer, SequencerUrls};
 use super::stub_control::{CallFailure, StubFault};
 use super::timeline::{TimelineEvent, TimelineEventKind, remove_redundant_stops};
-use super::{Error, wait_for};
 use crate::payload::Envelope;
 use crate::raft::Server;
 use crate::rpc::responses::Membership;
@@ -230,7 +230,7 @@ impl ConductorCluster {
         &self,
         timeout: Duration,
     ) -> Result<Vec<SequencerStart>, Error> {
-        wait_for("a sequencer that is started", timeout, || async {
+        self.wait_for_nodes("a sequencer that is started", timeout, || async {
             let starts = self.sequencer_starts().await?;
             Ok(if starts.is_empty() {
                 None

@@ -348,15 +348,12 @@ impl Cluster {
                 continue;
             };
             // This comes after the request, during which a concurrent check can kill the node.
-            let start_count = self.start_count_since_stop(id);
-            let was_stopped_on_purpose = start_count == 0;
+            let was_stopped_on_purpose = self.start_count_since_stop(id) == 0;
             if was_stopped_on_purpose {
                 continue;
             }
 
-            let reason = self.most_relevant_log_line(id).await?;
-            let shortage = HostShortage::from_log_line(&reason);
-            if shortage == Some(HostShortage::Port) && start_count == 1 {
+            if self.was_port_taken_at_first_start(id).await? {
                 self.restart(id).await?;
                 continue;
             }
@@ -368,6 +365,37 @@ impl Cluster {
             }));
         }
         Ok(None)
+    }
+
+    /// Returns whether node `id`, which has exited, found its port in use, and has not been
+    /// restarted since.
+    async fn was_port_taken_at_first_start(&self, id: &str) -> Result<bool, Error> {
+        let reason = self.most_relevant_log_line(id).await?;
+        let shortage = HostShortage::from_log_line(&reason);
+        Ok(shortage == Some(HostShortage::Port) && self.start_count_since_stop(id) == 1)
+    }
+
+    /// Polls `probe` until it returns a value. Meanwhile, restarts the nodes whose port was taken
+    /// at their first start.
+    pub(super) async fn wait_for_nodes<T, F>(
+        &self,
+        description: &str,
+        timeout: Duration,
+        probe: impl Fn() -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Option<T>, Error>>,
+    {
+        wait_for(description, timeout, || async {
+            for (id, container) in &self.containers {
+                let has_exited = container.exit_code().await?.is_some();
+                if has_exited && self.was_port_taken_at_first_start(id).await? {
+                    self.restart(id).await?;
+                }
+            }
+            probe().await
+        })
+        .await
     }
 
     /// Fails with [`Error::NoRoom`] if node `id` has exited because the host lacks a resource.
@@ -523,10 +551,11 @@ impl Cluster {
 
     /// Waits until an election has been won, and returns the id of the first leader.
     pub async fn wait_for_leader(&self, timeout: Duration) -> Result<String, Error> {
-        let first_election = wait_for("a leader", timeout, || async {
-            Ok(self.won_elections().await?.into_iter().next())
-        })
-        .await?;
+        let first_election = self
+            .wait_for_nodes("a leader", timeout, || async {
+                Ok(self.won_elections().await?.into_iter().next())
+            })
+            .await?;
         Ok(first_election.node)
     }
 
@@ -552,7 +581,7 @@ impl Cluster {
     ) -> Result<T, Error> {
         // The mutex lets the future of each attempt call the same `FnMut`.
         let find = Mutex::new(find);
-        wait_for(description, timeout, || async {
+        self.wait_for_nodes(description, timeout, || async {
             let events = self.events().await?;
             Ok(lock(&find)(&events))
         })
