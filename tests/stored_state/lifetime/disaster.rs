@@ -258,7 +258,7 @@ impl Site<'_> {
         {
             let overrides = plan.overrides();
             let is_accepted =
-                overrides.contains(&"RECOVER-003") || overrides.contains(&"RECOVER-016");
+                overrides.contains("RECOVER-003") || overrides.contains("RECOVER-016");
             self.check(
                 "recover: discarding an acknowledged block needs --allow",
                 is_accepted,

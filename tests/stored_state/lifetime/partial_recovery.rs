@@ -1,5 +1,7 @@
 //! A recovery plan reaches only some of the hosts.
 
+use std::collections::BTreeSet;
+
 use super::Site;
 use crate::stored_state::disk::Disk;
 use crate::stored_state::tasks::planned_head;
@@ -146,13 +148,13 @@ impl Site<'_> {
             let mut overrides = second.overrides();
             // Exemption: the state of the first plan records its branch as committed.
             if !is_one_branch {
-                overrides.retain(|id| *id != "RECOVER-003");
+                overrides.remove("RECOVER-003");
                 let situation = "situation: a half-applied plan is on another branch";
                 self.world().count(situation.to_owned(), 1);
             }
             // Exemption: as in a disaster, no input shows that a compacted reorg has replaced the
             // committed blocks of a server that missed it.
-            if overrides == ["RECOVER-003"]
+            if overrides == BTreeSet::from(["RECOVER-003"])
                 && input_disks
                     .iter()
                     .any(|disk| self.has_missed_compacted_reorg(disk, &before))

@@ -1,5 +1,7 @@
 //! The steps that all recoveries share: collect the state, accept a plan, and apply it.
 
+use std::collections::BTreeSet;
+
 use super::Site;
 use crate::stored_state::host::{Outcome, items};
 
@@ -11,7 +13,7 @@ pub(super) struct AcceptedPlan {
 
 impl AcceptedPlan {
     /// Returns the ids of the checks that the operator had to override.
-    pub(super) fn overrides(&self) -> Vec<&str> {
+    pub(super) fn overrides(&self) -> BTreeSet<&str> {
         items(&self.outcome.json["plan"]["overrides"])
             .iter()
             .map(|check| check["id"].as_str().unwrap())
@@ -73,7 +75,7 @@ impl Site<'_> {
     fn run_apply(&mut self, plan: &AcceptedPlan, arguments: &str) -> Outcome {
         let command = format!("recover apply {} {arguments}", plan.file);
         let outcome = self.replace(&command);
-        if outcome.status != Some(1) || !plan.overrides().contains(&"RECOVER-016") {
+        if outcome.status != Some(1) || !plan.overrides().contains("RECOVER-016") {
             return outcome;
         }
         self.world().count("override: RECOVER-016".to_owned(), 1);

@@ -48,7 +48,7 @@ impl Site<'_> {
         );
         self.check(
             "recover: rebuilt state does not vouch for the lost state",
-            plan.overrides().contains(&"RECOVER-001"),
+            plan.overrides().contains("RECOVER-001"),
         );
         self.apply(&plan, &client_flag);
         self.adopt(head);
