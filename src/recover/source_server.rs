@@ -29,6 +29,8 @@ struct Preference<'a> {
     last_term: Term,
     last_index: Index,
     is_intact: bool,
+    /// Corruption can destroy the configuration in one log, and spare it in an equal one.
+    has_configuration: bool,
     /// Whether the input is the server's own state, and not a copy.
     is_original: bool,
     is_voter: bool,
@@ -135,6 +137,7 @@ impl<'a> SourceServer<'a> {
             last_term: self.term,
             last_index: self.index,
             is_intact: self.facts().is_intact(),
+            has_configuration: self.configuration().is_some(),
             is_original: !self.input.is_copy(),
             is_voter: member.is_some_and(|member| member.suffrage == Suffrage::Voter),
             lowest_id: Reverse(self.id()),

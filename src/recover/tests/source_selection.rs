@@ -105,6 +105,18 @@ fn directory_is_preferred_to_its_backup() {
 }
 
 #[test]
+fn equal_log_with_a_configuration_is_preferred_even_as_a_copy() {
+    let cluster = TestCluster::with_three_voters();
+    let mut without_configuration = cluster.input("a");
+    without_configuration.facts.configuration = None;
+    let mut backup_of_b = cluster.input("b");
+    backup_of_b.origin = Origin::Backup;
+
+    let outcome = default_plan(vec![without_configuration, backup_of_b]);
+    assert_eq!(outcome.file.base.id, "b");
+}
+
+#[test]
 fn voter_is_preferred_to_nonvoter_with_an_equal_log() {
     let cluster = TestCluster::empty();
     let log = [
