@@ -91,17 +91,8 @@ impl Site<'_> {
         let first = self.run(&command);
         self.check_findings(&first);
         if has_quorum {
-            // Exemption: once a reorg is compacted, no input shows that it has replaced the
-            // committed blocks of a server that missed it.
-            let is_justified = first.refused_by() == BTreeSet::from(["RECOVER-003"])
-                && before
-                    .disks
-                    .iter()
-                    .any(|disk| self.has_missed_compacted_reorg(disk, &before));
-            if is_justified {
-                let situation = "situation: a server has missed a compacted reorg";
-                self.world().count(situation.to_owned(), 1);
-            }
+            let is_justified =
+                self.is_refusal_for_missed_reorg(&first.refused_by(), &before.disks, &before);
             let rule = "recover: an intact quorum needs no --allow";
             if !self.check(rule, first.is_success() || is_justified) {
                 return;
@@ -154,9 +145,50 @@ impl Site<'_> {
         }
     }
 
+    /// Returns whether a plan is refused only by RECOVER-003, and one of `inputs` has missed a reorg
+    /// in a way that justifies this even with a quorum.
+    ///
+    /// Exemption: once a reorg is compacted, the source's log does not show that it has replaced
+    /// the committed blocks of such a server. A proposal also counts as possibly committed if the
+    /// source does not keep its parent (see `judge_commitment`).
+    pub(super) fn is_refusal_for_missed_reorg(
+        &mut self,
+        refused_by: &BTreeSet<&str>,
+        inputs: &[Disk],
+        moment: &Moment,
+    ) -> bool {
+        if *refused_by != BTreeSet::from(["RECOVER-003"]) {
+            return false;
+        }
+        let situation = inputs.iter().find_map(|input| {
+            if self.has_missed_compacted_reorg(input, moment) {
+                Some("situation: a server has missed a compacted reorg")
+            } else if self.ends_in_proposal_on_replaced_block(input, moment) {
+                Some("situation: a reorg has replaced the parent of a proposal")
+            } else {
+                None
+            }
+        });
+        if let Some(situation) = situation {
+            self.world().count(situation.to_owned(), 1);
+        }
+        situation.is_some()
+    }
+
+    /// Returns whether `server` ends in a block that was never acknowledged, and a reorg has
+    /// replaced the parent of that block.
+    fn ends_in_proposal_on_replaced_block(&self, server: &Disk, moment: &Moment) -> bool {
+        let tree = &self.cluster.world.tree;
+        server.head().is_some_and(|head| {
+            let parent = tree.branch(head).get(1).copied();
+            !self.cluster.acknowledged.contains(&head)
+                && parent.is_some_and(|parent| !tree.branch(moment.head).contains(&parent))
+        })
+    }
+
     /// Returns whether `server` ends in an acknowledged block that a reorg has replaced, and an
     /// up-to-date peer has compacted its log beyond the last entry of `server`.
-    pub(super) fn has_missed_compacted_reorg(&self, server: &Disk, moment: &Moment) -> bool {
+    fn has_missed_compacted_reorg(&self, server: &Disk, moment: &Moment) -> bool {
         let branch = self.cluster.world.tree.branch(moment.head);
         let is_replaced = server.head().is_some_and(|head| {
             self.cluster.acknowledged.contains(&head) && !branch.contains(&head)

@@ -1,7 +1,5 @@
 //! A recovery plan reaches only some of the hosts.
 
-use std::collections::BTreeSet;
-
 use super::Site;
 use crate::stored_state::disk::Disk;
 use crate::stored_state::tasks::planned_head;
@@ -152,19 +150,9 @@ impl Site<'_> {
                 let situation = "situation: a half-applied plan is on another branch";
                 self.world().count(situation.to_owned(), 1);
             }
-            // Exemption: as in a disaster, no input shows that a compacted reorg has replaced the
-            // committed blocks of a server that missed it.
-            if overrides == BTreeSet::from(["RECOVER-003"])
-                && input_disks
-                    .iter()
-                    .any(|disk| self.has_missed_compacted_reorg(disk, &before))
-            {
-                overrides.clear();
-                let situation = "situation: a server has missed a compacted reorg";
-                self.world().count(situation.to_owned(), 1);
-            }
+            let is_justified = self.is_refusal_for_missed_reorg(&overrides, &input_disks, &before);
             let rule = "recover: an intact quorum beside a half-applied plan needs no --allow";
-            self.check(rule, overrides.is_empty());
+            self.check(rule, overrides.is_empty() || is_justified);
         }
         let head = planned_head(&second.outcome).unwrap();
         let keeps_all = self.world().tree.branch(head).contains(&before.head);

@@ -87,7 +87,8 @@ impl Site<'_> {
     /// Recovers all members on empty hosts with new addresses. Of the old hosts, only that of
     /// `retired_id` keeps its state.
     fn move_to_new_hosts(&mut self, retired_id: &str) {
-        let ids = self.now().ids();
+        let before = self.now();
+        let ids = before.ids();
         let inputs: Vec<String> = ids.iter().map(|id| self.server_dir(id)).collect();
         let flags: Vec<String> = (0..ids.len())
             .map(|member| self.change_address(member))
@@ -95,9 +96,11 @@ impl Site<'_> {
         let plan = self
             .plan_and_accept_risks(&inputs, &flags.join(" "))
             .unwrap();
+        let overrides = plan.overrides();
+        let is_justified = self.is_refusal_for_missed_reorg(&overrides, &before.disks, &before);
         self.check(
             "recover: an intact quorum needs no --allow",
-            plan.overrides().is_empty(),
+            overrides.is_empty() || is_justified,
         );
 
         let old_dir = self.storage_dir(retired_id);
