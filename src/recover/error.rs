@@ -52,8 +52,8 @@ pub enum Error {
     /// The input `id` belongs to another cluster than the other inputs.
     #[error("{id}: {reason}")]
     TwoClusters { id: String, reason: String },
-    /// The source server has no configuration from which the members could be taken.
-    #[error("the members are unknown, because the source server has no configuration")]
+    /// The source server has no configuration, or corruption has left it only an outdated one.
+    #[error("the members are unknown, because the source server lacks the latest configuration")]
     NoConfiguration,
     /// A stored index or term is too close to 2^64.
     // The crate creates this variant with `near_overflow`.

@@ -35,11 +35,15 @@ pub struct MemberChanges {
 
 impl Members {
     /// Returns the configuration of the recovered cluster.
-    pub(super) fn resolve(&self, source: &SourceServer<'_>) -> Result<Configuration, Error> {
+    pub(super) fn resolve(
+        &self,
+        source: &SourceServer<'_>,
+        inputs: &[Input],
+    ) -> Result<Configuration, Error> {
         match self {
             Members::List(members) => Ok(members.clone()),
             Members::Changed(changes) => {
-                let old_members = source.facts().members().ok_or(Error::NoConfiguration)?;
+                let old_members = source.known_members(inputs).ok_or(Error::NoConfiguration)?;
                 changes.with_resolved_ids(&old_members).apply(old_members)
             }
         }

@@ -225,7 +225,7 @@ fn draft_plan<'a>(
     let coverage = Coverage::new(&source, inputs);
     let foreign_inputs = find_foreign_inputs(inputs, &source)?;
     let snapshot = choose_snapshot_position(inputs, &source)?;
-    let members = options.members.resolve(&source)?;
+    let members = options.members.resolve(&source, inputs)?;
 
     // The client of a removed member still counts, but any other id is probably misspelled.
     let old_members = source.facts().members().unwrap_or_default();

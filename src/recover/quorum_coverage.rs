@@ -49,7 +49,7 @@ pub struct Uncounted {
 impl Coverage {
     /// Counts the voters of the source server's latest configuration that have usable state.
     pub(super) fn new(source: &SourceServer<'_>, inputs: &[Input]) -> Coverage {
-        let members = source.facts().members().unwrap_or_default();
+        let members = source.known_members(inputs).unwrap_or_default();
         let mut counted = Vec::new();
         let mut uncounted = Vec::new();
         for voter in members.voters() {
@@ -148,7 +148,7 @@ impl Coverage {
         let loss = format!("Entries after index {} may be lost.", source.index);
         if self.voter_count == 0 {
             return format!(
-                "{loss} The voters are unknown, because server {} has no configuration.",
+                "{loss} The voters are unknown, because server {} lacks the latest configuration.",
                 source.id()
             );
         }

@@ -50,13 +50,18 @@ pub(super) fn choose_snapshot_position(
         highest_term = highest_term.max(facts.highest_term.0);
     }
 
-    let members = source.facts().members().unwrap_or_default();
-    let has_all_members = members.servers.iter().all(|member| {
+    let has_current_state = |id: &str| {
         inputs.iter().any(|input| {
-            input.facts.id == member.id
+            input.facts.id == id
                 && !exclusion_reason(input, source, inputs)
                     .is_some_and(|reason| reason.may_hide_entries())
         })
+    };
+    let has_all_members = source.known_members(inputs).is_some_and(|members| {
+        members
+            .servers
+            .iter()
+            .all(|member| has_current_state(&member.id))
     });
     let index_distance = if has_all_members {
         1

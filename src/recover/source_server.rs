@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::Error;
 use super::facts::{History, ServerFacts};
 use super::input::Input;
-use crate::raft::{ConfigurationAt, Index, Suffrage, Term};
+use crate::raft::{Configuration, ConfigurationAt, Index, Suffrage, Term};
 use crate::state::is_ahead_of_recovery;
 
 /// The input with the most up-to-date log. As in Raft, the last entries are compared by term and
@@ -83,6 +83,22 @@ impl<'a> SourceServer<'a> {
     /// Returns the server's latest configuration.
     pub fn configuration(&self) -> Option<&'a ConfigurationAt> {
         self.facts().configuration.as_ref()
+    }
+
+    /// Returns the members of the cluster, or `None` if the server lacks its latest configuration.
+    ///
+    /// Corruption can destroy that configuration and spare an earlier one, whose quorum proves
+    /// nothing. Any quorum of the earlier one includes a server that has a later one, if that was
+    /// committed.
+    pub(super) fn known_members(&self, inputs: &[Input]) -> Option<Configuration> {
+        let own = self.configuration()?;
+        let is_outdated = !self.facts().is_intact()
+            && inputs
+                .iter()
+                .filter(|input| input.facts.has_been_used() && is_of_present_history(input, inputs))
+                .filter_map(|input| input.facts.configuration.as_ref())
+                .any(|other| other.index > own.index && other.configuration != own.configuration);
+        self.facts().members().filter(|_| !is_outdated)
     }
 
     pub(super) fn facts(&self) -> &'a ServerFacts {

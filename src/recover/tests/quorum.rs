@@ -39,6 +39,36 @@ fn two_of_four_voters_are_not_a_quorum() {
     assert_counts(&coverage, &["a", "b"], &["c", "d"], 3);
 }
 
+/// The cluster has grown from one voter to three, and c has lost the entry that added b and c.
+#[test]
+fn outdated_configuration_of_a_corrupt_source_gives_no_members_and_no_quorum() {
+    let cluster = TestCluster::empty();
+    let log = [
+        bootstrap(&["a"]),
+        noop(2, 2),
+        configuration_entry(3, 2, &voters(ABC)),
+        block(4, 2, BLOCK_100),
+        block(5, 2, BLOCK_101),
+    ];
+    cluster.write_server("a", &log[..4], 2, None);
+    cluster.write_server("c", &log, 2, None);
+    cluster.corrupt_entry("c", 3);
+
+    let result = plan(cluster.inputs(&["a", "c"]), &default_options());
+    assert!(matches!(result, Err(Error::NoConfiguration)), "{result:?}");
+
+    let members = Members::List(voters(ABC));
+    let options = PlanOptions {
+        members: &members,
+        ..default_options()
+    };
+    let outcome = plan(cluster.inputs(&["a", "c"]), &options).unwrap();
+    assert!(!outcome.file.coverage.covered);
+    assert_eq!(outcome.refused_by, ["RECOVER-001", "RECOVER-005"]);
+    // The log of b can be longer than that of every input.
+    assert!(outcome.file.index > Index(1 << 32));
+}
+
 #[test]
 fn sole_voter_is_a_quorum() {
     let cluster = TestCluster::empty();
