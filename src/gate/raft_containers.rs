@@ -370,13 +370,13 @@ impl Cluster {
     /// Returns whether node `id`, which has exited, found its port in use, and has not been
     /// restarted since.
     async fn was_port_taken_at_first_start(&self, id: &str) -> Result<bool, Error> {
+        let is_first_start = self.start_count_since_stop(id) == 1;
         let reason = self.most_relevant_log_line(id).await?;
-        let shortage = HostShortage::from_log_line(&reason);
-        Ok(shortage == Some(HostShortage::Port) && self.start_count_since_stop(id) == 1)
+        Ok(is_first_start && HostShortage::from_log_line(&reason) == Some(HostShortage::Port))
     }
 
-    /// Polls `probe` until it returns a value. Meanwhile, restarts the nodes whose port was taken
-    /// at their first start.
+    /// Polls `probe` until it returns a value. Meanwhile, restarts each node that has exited
+    /// because its port was in use, at most once per deliberate start.
     pub(super) async fn wait_for_nodes<T, F>(
         &self,
         description: &str,
