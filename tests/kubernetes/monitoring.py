@@ -44,7 +44,7 @@ def metrics() -> None:
     deployment.require_cluster()
     wait_until_protected()
     wait_until_reported_healthy()
-    # The metrics can predate a pause by an earlier scenario, which each watcher reports until its next self-check.
+    # An earlier scenario may have paused the cluster. Each watcher reports that pause until its next self-check.
     wait_until(
         "status sees each watcher",
         lambda: guide.run("Check the cluster", "kubectl exec").count("Watcher: protected") == len(PODS),

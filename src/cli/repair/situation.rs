@@ -26,7 +26,7 @@ impl Situation {
     /// Limits the description to the case that newer state was replaced on purpose.
     pub(super) fn unless_replaced_by_mistake(self) -> Situation {
         Situation(format!(
-            "A command has replaced state with newer blocks. If that was a mistake, undo the \
+            "A command has replaced state that had newer blocks. If that was a mistake, undo the \
              replacement, and skip the other repairs. If it was intended, the following applies. {}",
             self.0
         ))

@@ -148,9 +148,9 @@ impl Site<'_> {
     /// Returns whether a plan is refused only by RECOVER-003, and one of `inputs` has missed a reorg
     /// in a way that justifies this even with a quorum.
     ///
-    /// Exemption: once a reorg is compacted, the source's log does not show that it has replaced
-    /// the committed blocks of such a server. A proposal also counts as possibly committed if the
-    /// source does not keep its parent (see `judge_commitment`).
+    /// Exemption: the refusal is justified in two cases. A server ends in committed blocks that a
+    /// reorg has replaced, and the source has compacted that reorg. Or a server ends in an
+    /// unacknowledged block whose parent a reorg has replaced (see `judge_commitment`).
     pub(super) fn is_refusal_for_missed_reorg(
         &mut self,
         refused_by: &BTreeSet<&str>,

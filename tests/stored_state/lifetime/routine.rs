@@ -141,7 +141,7 @@ impl Site<'_> {
         let (_clients, flag) = self.start_clients(Some(root));
         let report = self.run(&format!("verify {} {flag}", self.server_dirs()));
         let mut steps = items(&report.json["what_to_do"]["steps"]).iter();
-        // A mistake is undone within its own task, so any remaining rollback was on purpose.
+        // Each task undoes its own mistaken replacements, so `replaced_on_purpose` applies here.
         let leads_on = steps.any(|step| {
             let applies = step
                 .get("only_if")

@@ -12,7 +12,7 @@ use crate::state::ReplacedState;
 /// An undo point with newer blocks, and the servers that lack them.
 type UndoPoint = (PathBuf, Vec<ServerDir>);
 
-/// Returns `plan`, preceded by the steps that put back replaced state with newer blocks.
+/// Returns `plan`, preceded by the steps that put back replaced state that has newer blocks.
 ///
 /// If the report has errors, the steps of `plan` apply only if the state was replaced on purpose,
 /// because they could discard the state that `undo` has put back.
