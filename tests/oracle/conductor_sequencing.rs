@@ -523,3 +523,35 @@ async fn sequencing_resumes_after_a_snapshot_and_a_restart() {
     assert_sequencing_resumes_after_snapshot("v0.9.4").await;
     assert_sequencing_resumes_after_snapshot("v0.1.0-rc.1").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_restarts_a_server_once_if_its_port_was_taken() {
+    // The conflict is permanent, because op-conductor's own RPC server uses this port.
+    let cluster = TestCluster::start(ClusterConfig {
+        server_count: 1,
+        leader: 1,
+        conductor_flags: &["--consensus.port=8545"],
+        ..ClusterConfig::new("v0.9.4")
+    })
+    .await;
+    let conductors = &cluster.conductors;
+
+    // Each round lets the server exit, and then gives a wait the chance to restart it.
+    for _ in 0..3 {
+        let exit = timeout(TIMEOUT, async {
+            while conductors.exit_code("s1").await.unwrap().is_none() {
+                sleep(POLL_INTERVAL).await;
+            }
+        });
+        cluster.unwrap_with_logs(exit.await).await;
+        let wait = conductors.wait_for("nothing", TIMEOUT, |_| Some(()));
+        cluster.unwrap_with_logs(wait.await).await;
+    }
+
+    let logs = conductors.logs().await;
+    let exits = logs
+        .lines()
+        .filter(|line| line.contains("lvl=crit") && line.contains("address already in use"));
+    assert_eq!(exits.count(), 2, "{logs}");
+    cluster.shut_down().await;
+}

@@ -215,19 +215,6 @@ impl RaftCluster {
         .await;
     }
 
-    /// Waits until server `id` has exited, and returns its exit code.
-    async fn wait_for_exit(&self, id: &str) -> i64 {
-        let exit = tokio::time::timeout(ELECTION_TIMEOUT, async {
-            loop {
-                if let Some(code) = self.containers.exit_code(id).await.unwrap() {
-                    return code;
-                }
-                sleep(Duration::from_millis(100)).await;
-            }
-        });
-        self.unwrap_with_logs(exit.await).await
-    }
-
     async fn wait_for_first_leader(&self) -> String {
         self.wait_for("a leader", ELECTION_TIMEOUT, |events| {
             elected_leaders(events).first().cloned()
@@ -426,25 +413,6 @@ async fn follower_takes_over_when_the_initial_leader_is_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiting_restarts_a_server_once_if_its_port_was_taken() {
-    // The conflict is permanent, because the server's own API uses Raft's port.
-    let mut cluster = RaftCluster::prepare(ClusterConfig::new(1, 1)).await;
-    cluster
-        .start_server("s1", &["--http", "0.0.0.0:50050"])
-        .await;
-
-    // Each round lets the server exit, and then gives a wait the chance to restart it.
-    for _ in 0..3 {
-        cluster.wait_for_exit("s1").await;
-        cluster.wait_until("nothing", |_| true).await;
-    }
-
-    let logs = cluster.containers.logs().await;
-    assert_eq!(logs.matches("address already in use").count(), 2, "{logs}");
-    cluster.shut_down().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn cluster_recovers_if_the_initial_leader_exits_as_it_wins() {
     // s1 wins the election and exits at once.
     let mut cluster = RaftCluster::prepare(ClusterConfig::new(3, 1)).await;
@@ -452,7 +420,13 @@ async fn cluster_recovers_if_the_initial_leader_exits_as_it_wins() {
     cluster.start_server("s3", &[]).await;
     cluster.start_server("s1", &["--exit-on-leader"]).await;
     cluster.assert_initial_leader_wins().await;
-    assert_eq!(cluster.wait_for_exit("s1").await, 9);
+    let exit = tokio::time::timeout(ELECTION_TIMEOUT, async {
+        while cluster.containers.exit_code("s1").await.unwrap().is_none() {
+            sleep(Duration::from_millis(100)).await;
+        }
+    });
+    exit.await.expect("the leader exits when it wins");
+    assert_eq!(cluster.containers.exit_code("s1").await.unwrap(), Some(9));
 
     // Give the followers time for an election, and then restart s1 on the state that it left.
     sleep(Duration::from_secs(4)).await;
