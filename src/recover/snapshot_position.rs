@@ -50,18 +50,11 @@ pub(super) fn choose_snapshot_position(
         highest_term = highest_term.max(facts.highest_term.0);
     }
 
-    let has_current_state = |id: &str| {
-        inputs.iter().any(|input| {
-            input.facts.id == id
-                && !exclusion_reason(input, source, inputs)
-                    .is_some_and(|reason| reason.may_hide_entries())
-        })
-    };
     let has_all_members = source.known_members(inputs).is_some_and(|members| {
         members
             .servers
             .iter()
-            .all(|member| has_current_state(&member.id))
+            .all(|member| has_current_state(&member.id, source, inputs))
     });
     let index_distance = if has_all_members {
         1
@@ -73,5 +66,14 @@ pub(super) fn choose_snapshot_position(
     Ok(Position {
         term: Term(highest_term + TERM_DISTANCE),
         index: Index(highest_index + index_distance),
+    })
+}
+
+/// Returns whether an input shows every entry that server `id` has stored.
+fn has_current_state(id: &str, source: &SourceServer<'_>, inputs: &[Input]) -> bool {
+    inputs.iter().any(|input| {
+        input.facts.id == id
+            && !exclusion_reason(input, source, inputs)
+                .is_some_and(|reason| reason.may_hide_entries())
     })
 }

@@ -88,8 +88,8 @@ impl<'a> SourceServer<'a> {
     /// Returns the members of the cluster, or `None` if the server lacks its latest configuration.
     ///
     /// Corruption can destroy that configuration and spare an earlier one, whose quorum proves
-    /// nothing. Any quorum of the earlier one includes a server that has a later one, if that was
-    /// committed.
+    /// nothing. If the lost configuration was committed, every quorum of the earlier configuration
+    /// includes a server that has stored a later one, so the other inputs reveal the loss.
     pub(super) fn known_members(&self, inputs: &[Input]) -> Option<Configuration> {
         let own = self.configuration()?;
         let is_outdated = !self.facts().is_intact()
@@ -98,7 +98,10 @@ impl<'a> SourceServer<'a> {
                 .filter(|input| input.facts.has_been_used() && is_of_present_history(input, inputs))
                 .filter_map(|input| input.facts.configuration.as_ref())
                 .any(|other| other.index > own.index && other.configuration != own.configuration);
-        self.facts().members().filter(|_| !is_outdated)
+        if is_outdated {
+            return None;
+        }
+        self.facts().members()
     }
 
     pub(super) fn facts(&self) -> &'a ServerFacts {
