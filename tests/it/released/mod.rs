@@ -153,6 +153,11 @@ fn watcher_records_of_0_11_0_are_read() {
     assert_watcher_records_are_read("0.11.0");
 }
 
+#[test]
+fn watcher_records_of_0_12_0_are_read() {
+    assert_watcher_records_are_read("0.12.0");
+}
+
 fn assert_watcher_records_are_read(version: &str) {
     let dir = crate::common::temp_dir();
     replay::unpack_named_directories(&read_archive(version), dir.path(), "watched");
@@ -197,6 +202,11 @@ fn watcher_continues_with_the_directories_of_0_10_0() {
 #[test]
 fn watcher_continues_with_the_directories_of_0_11_0() {
     assert_watchers_continue("0.11.0");
+}
+
+#[test]
+fn watcher_continues_with_the_directories_of_0_12_0() {
+    assert_watchers_continue("0.12.0");
 }
 
 /// A watcher that overlooked the saved block 101 would save it again, and one that overlooked block

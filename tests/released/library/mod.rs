@@ -51,6 +51,8 @@ mod live_error_0_3_0;
 mod monitor_0_1_0;
 #[path = "0.2.0/monitor.rs"]
 mod monitor_0_2_0;
+#[path = "0.12.0/missing_directory.rs"]
+mod missing_directory_0_12_0;
 #[path = "0.10.0/named_parts.rs"]
 mod named_parts_0_10_0;
 #[path = "0.3.0/outlook.rs"]
@@ -75,7 +77,7 @@ mod witnesses_0_7_0;
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 34] = [
+pub(crate) const PROGRAMS: [(&str, Main); 35] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -110,4 +112,5 @@ pub(crate) const PROGRAMS: [(&str, Main); 34] = [
     ("0.9.0/forecast.rs", forecast_0_9_0::main),
     ("0.10.0/named_parts.rs", named_parts_0_10_0::main),
     ("0.11.0/former_address.rs", former_address_0_11_0::main),
+    ("0.12.0/missing_directory.rs", missing_directory_0_12_0::main),
 ];
