@@ -399,7 +399,7 @@ pub(crate) fn search(query: &str) -> Vec<SectionMatch> {
     if terms.is_empty() || terms.len() > MAX_QUERY_TERMS {
         return Vec::new();
     }
-    let query: Vec<QueryTerm> = terms.into_iter().map(QueryTerm::new).collect();
+    let query: Vec<QueryTerm> = terms.iter().cloned().map(QueryTerm::new).collect();
     let candidates: Vec<Candidate> = INDEX
         .iter()
         .map(|indexed| Candidate::new(indexed, &query))
@@ -411,6 +411,7 @@ pub(crate) fn search(query: &str) -> Vec<SectionMatch> {
     let mut ranked: Vec<(f64, &Candidate)> = candidates
         .iter()
         .filter(|candidate| candidate.is_relevant())
+        .filter(|candidate| !SEARCH_INDEX.is_misleading(&candidate.to_match().reference, &terms))
         .map(|candidate| (candidate.score(&rarities), candidate))
         .collect();
     // The sort is stable, so sections with equal scores stay in reading order.
@@ -439,7 +440,11 @@ mod tests {
             .iter()
             .map(|indexed| reference_to(&indexed.section, indexed.is_whole_document))
             .collect();
-        for reference in SEARCH_INDEX.sections.keys() {
+        for reference in SEARCH_INDEX
+            .sections
+            .keys()
+            .chain(&SEARCH_INDEX.first_start_sections)
+        {
             assert!(all.contains(reference), "{reference}");
         }
         for reference in DESTRUCTIVE_SECTIONS {

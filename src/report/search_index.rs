@@ -1,12 +1,13 @@
 //! The phrases and keywords by which `explain` finds a symptom, a guide or a section, parsed from
 //! `search_index.toml`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use serde::Deserialize;
 
 use super::manual::{self, LOG_MESSAGES};
+use super::search_terms::search_terms;
 
 pub(super) static SEARCH_INDEX: LazyLock<SearchIndex> = LazyLock::new(|| {
     toml::from_str(include_str!("search_index.toml")).expect("the embedded index is valid")
@@ -26,6 +27,21 @@ pub(super) struct SearchIndex {
     pub synonyms: Vec<Vec<String>>,
     /// Words that a search of the manual ignores, in addition to the stop words of all searches.
     pub filler_words: Vec<String>,
+    /// Words that show that a query is about bringing state back.
+    recovery_words: Vec<String>,
+    /// The references of the sections that start a new cluster.
+    pub first_start_sections: Vec<String>,
+}
+
+impl SearchIndex {
+    /// Returns whether the section `reference` starts a new cluster, although the terms of `query`
+    /// ask to bring state back. A first start would replace the lost cluster at an old block.
+    pub(super) fn is_misleading(&self, reference: &str, query: &BTreeSet<String>) -> bool {
+        self.first_start_sections
+            .iter()
+            .any(|name| name == reference)
+            && !search_terms(&self.recovery_words.join(" ")).is_disjoint(query)
+    }
 }
 
 /// The terms that lead to one symptom, in addition to its heading.

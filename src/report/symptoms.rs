@@ -143,6 +143,8 @@ pub(crate) struct Cause {
 struct KeywordEntry {
     keywords: Vec<&'static str>,
     symptom: Symptom,
+    /// The name of the document that a topic leads to.
+    guide: Option<&'static str>,
 }
 
 impl KeywordEntry {
@@ -157,6 +159,7 @@ impl KeywordEntry {
         Some(Self {
             keywords,
             symptom: symptom.clone(),
+            guide: None,
         })
     }
 
@@ -169,7 +172,11 @@ impl KeywordEntry {
             look: String::new(),
             cure: topic.guide.clone(),
         };
-        Self { keywords, symptom }
+        Self {
+            keywords,
+            symptom,
+            guide: topic.document(),
+        }
     }
 }
 
@@ -299,6 +306,12 @@ pub(crate) fn with_keyword_in(query: &str) -> Vec<&'static Symptom> {
     let mut best_len = query.len().div_ceil(2);
     let mut found = Vec::new();
     for entry in KEYWORD_ENTRIES.iter() {
+        if entry
+            .guide
+            .is_some_and(|guide| SEARCH_INDEX.is_misleading(guide, &query))
+        {
+            continue;
+        }
         let keywords = entry.keywords.iter().map(|keyword| search_terms(keyword));
         let Some(len) = keywords
             .filter(|terms| terms.is_subset(&query))

@@ -76,6 +76,30 @@ fn keyword_with_another_meaning_in_the_query_names_no_cause() {
 }
 
 #[test]
+fn search_for_restoring_never_leads_to_the_first_start() {
+    for verb in ["restore", "recover", "disaster recovery", "move backup"] {
+        for object in [
+            "new cluster",
+            "to a new kubernetes cluster",
+            "bootstrap",
+            "first start",
+            "start the cluster with systemd",
+            "from scratch",
+        ] {
+            let text = explain_text(&format!("{verb} {object}"));
+            for first_start in [
+                "guides/new-cluster`",
+                "guides/new-cluster\n",
+                "#start-the-cluster",
+            ] {
+                assert!(!text.contains(first_start), "{verb} {object}: {text}");
+            }
+        }
+    }
+    assert!(explain_text("new cluster").contains("guides/new-cluster`"));
+}
+
+#[test]
 fn power_failure_leads_to_the_replay() {
     for query in ["power failure", "power cut", "lost blocks"] {
         let text = explain_text(query);
