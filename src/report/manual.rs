@@ -105,6 +105,14 @@ const FORMER_NAMES: [(&str, &str); 3] = [
 /// Pairs of a document and the one to which some of its released sections have moved.
 const MOVED_SECTIONS: [(&str, &str); 1] = [("runbooks/chain-halted", "reference/problems")];
 
+/// The released anchors of sections that were merged into another section of their document. Each
+/// row has the document, the released anchor and the current one.
+const FORMER_ANCHORS: [(&str, &str, &str); 3] = [
+    ("guides/backup-restore", "pruning", "delete-old-backups"),
+    ("guides/backup-restore", "restoring", "restore-a-backup"),
+    ("guides/backup-restore", "verification", "verify-a-backup"),
+];
+
 /// A whole document, or one of its sections with its subsections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct Section {
@@ -155,8 +163,12 @@ impl Document {
         sections
     }
 
-    /// Returns the section with this anchor, even if it has moved to another document.
+    /// Returns the section with this anchor, even if it was merged or has moved to another document.
     fn find_section(&self, anchor: &str) -> Option<Section> {
+        let anchor = FORMER_ANCHORS
+            .iter()
+            .find(|(name, former_anchor, _)| *name == self.name && *former_anchor == anchor)
+            .map_or(anchor, |(_, _, current_anchor)| current_anchor);
         for section in self.sections() {
             if anchor_for(section.title) == anchor {
                 return Some(section);

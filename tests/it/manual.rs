@@ -148,6 +148,35 @@ fn merged_documents_are_found_under_their_released_names() {
     }
 }
 
+#[test]
+fn released_anchors_of_the_backup_guide_print_a_section() {
+    for anchor in [
+        "back-up-and-restore",
+        "what-a-backup-adds",
+        "create-a-backup",
+        "verify-a-backup",
+        "rehearse-a-recovery",
+        "delete-old-backups",
+        "copy-backups-off-the-host",
+        "encrypt-the-off-site-copy",
+        "go-back-after-a-failed-upgrade",
+        "restore-a-backup",
+        "undo",
+        "contents-of-a-backup",
+        "backups-to-standard-output",
+        "verification",
+        "pruning",
+        "restoring",
+        "select-the-backup",
+        "safety-checks",
+        "safety-checks-of-an-undo",
+    ] {
+        let section = format!("guides/backup-restore#{anchor}");
+        let json = run(&["explain", &section, "--json"]).json();
+        assert!(json["document"].is_object(), "{section}: {json}");
+    }
+}
+
 /// Operators keep their copy of the alert rules when they upgrade the program.
 #[test]
 fn sections_that_released_alert_rules_name_are_found() {
