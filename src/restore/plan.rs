@@ -99,6 +99,13 @@ impl RestorePlan {
             .any(|check| self.is_refused_by(check))
     }
 
+    /// Returns whether a member may be running on another host, because the restore leaves out a voter
+    /// or because a restored server has no readable state here.
+    pub(crate) fn may_have_members_elsewhere(&self) -> bool {
+        self.is_refused_by(FindingId::RestoreSingleServer)
+            || self.nodes.iter().any(|node| node.now.is_none())
+    }
+
     /// Returns whether the restore is refused only because servers whose state was read would go back.
     pub(super) fn is_refused_only_for_rollback(&self) -> bool {
         let mut refusals = self.refused_by.clone();

@@ -26,9 +26,9 @@ Inspect and troubleshoot:
   log          Show, search and compare Raft log entries
 Back up and repair:
   backup       Back up the state of one or all servers, and verify the backup
-  restore      Restore the state of one or all servers from a backup
+  restore      Restore a backup of servers that are all on one host
   salvage      Repair a corrupt server, or extract its readable data
-  recover      Recover from a lost quorum, or change addresses or unsafe head
+  recover      Recover from a lost quorum or a backup, or change addresses
   replay       Bring back blocks that the execution clients lost in a crash
 ";
 /// The subcommands that only the long help lists. The first two continue the last group of

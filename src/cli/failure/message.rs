@@ -35,13 +35,18 @@ impl Message {
 
     /// Joins hints, or returns `None` if there is none. The first has no `hint: ` prefix, because a
     /// [`Failure`](super::Failure) adds it.
-    pub(crate) fn from_hints(mut hints: Vec<Message>) -> Option<Message> {
-        for hint in hints.iter_mut().skip(1) {
-            if let Some(first_line) = hint.lines.first_mut() {
-                first_line.insert_str(0, "hint: ");
-            }
+    pub(crate) fn from_hints(hints: Vec<Message>) -> Option<Message> {
+        hints
+            .into_iter()
+            .reduce(|joined, hint| joined.followed_by(hint.with_prefix("hint: ")))
+    }
+
+    /// Returns the message with `prefix` at the start of its first line.
+    pub(crate) fn with_prefix(mut self, prefix: &str) -> Message {
+        if let Some(first_line) = self.lines.first_mut() {
+            first_line.insert_str(0, prefix);
         }
-        hints.into_iter().reduce(Message::followed_by)
+        self
     }
 
     /// Creates an instruction that is followed by an indented shell command.

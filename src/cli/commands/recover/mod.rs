@@ -37,11 +37,14 @@ Each safety check has an id. For details, run `explain RECOVER-001`.
 
 Exit status: 0 success; 1 refused, nothing was changed; 2 failed.";
 
-/// Recover a cluster that lost its quorum, its addresses or its head
+/// Recover from a lost quorum or a backup, or change addresses or the unsafe head
 ///
-/// Create one plan from the surviving state, then apply it on every host. The plan reports whether
-/// committed entries can be lost before any state is changed, and produces identical files wherever
-/// it is applied.
+/// Create one plan from the surviving state or from backups, then apply it on every host. The plan
+/// reports whether committed entries can be lost before any state is changed, and produces identical
+/// files wherever it is applied.
+///
+/// If one server is lost and the others are running, replace that server instead. See
+/// `explain runbooks/replace-server`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {

@@ -91,6 +91,29 @@ pub(super) fn restart_hint(
     plan: &RestorePlan,
     invocation: &Invocation<'_>,
 ) -> Message {
+    let hint = restart_method_hint(method, plan, invocation);
+    if plan.may_have_members_elsewhere() && !matches!(method, RestartMethod::StartUnchanged) {
+        return unless_others_are_running(hint);
+    }
+    hint
+}
+
+/// Returns `hint` as the alternative to replacing one server. The replacement comes first, because it
+/// is the most common case, and because a recovery would stop a running chain.
+pub(super) fn unless_others_are_running(hint: Message) -> Message {
+    Message::with_command(
+        "if one server is lost and the others are running, restore nothing. Check the others with \
+         `status`, and replace the lost server. To read the steps, run:",
+        "op-conductor-init explain runbooks/replace-server",
+    )
+    .followed_by(hint.with_prefix("hint: otherwise, "))
+}
+
+fn restart_method_hint(
+    method: &RestartMethod,
+    plan: &RestorePlan,
+    invocation: &Invocation<'_>,
+) -> Message {
     let state_dir = plan.root.as_path();
     let verify = format!("op-conductor-init verify {}", shell_quote_path(state_dir));
     match method {
@@ -126,8 +149,8 @@ pub(super) fn restart_hint(
             invocation,
         ),
         RestartMethod::RecoverFromBackup => plan_hint(
-            "the current state is missing or unreadable. Create a recovery plan from the backup, \
-             and add any state that is left on a host, even if it is corrupt",
+            "create a recovery plan from the backup, because the current state is missing or \
+             unreadable. Add any state that is left on a host, even if it is corrupt",
             &[&plan.backup],
             invocation,
         ),

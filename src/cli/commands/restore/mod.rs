@@ -38,6 +38,14 @@ use crate::rpc::Endpoint;
 use crate::state::{RunMode, Validity};
 
 const HELP: &str = "\
+The command to use depends on what is lost:
+  One server is lost, and the   Restore nothing, and replace the server:
+  others are running            `explain runbooks/replace-server`
+  The quorum or all servers     Pass the backups to `recover plan`:
+  are lost                      `explain runbooks/disaster-recovery`
+  All servers are on one host   Use `restore`, or `recover plan` if the chain
+                                has advanced since the backup
+
 Examples:
   Preview a restore of the latest backup:
     op-conductor-init restore /backups ./raft-state --dry-run
@@ -58,7 +66,7 @@ Exit status:
   1  refused, or declined at the prompt; nothing was changed
   2  failed: invalid usage, or an I/O error; nothing was changed";
 
-/// Restore the Raft state of one or all servers from a backup
+/// Restore a backup of servers on one host. For separate hosts, see `recover`
 ///
 /// The command copies the backup to a staging area in the state directory and verifies the copy
 /// before it asks for confirmation. State is replaced atomically: for all servers or for none. The
@@ -193,7 +201,7 @@ impl Options {
         if let Some(complete) = complete {
             hint = hint.followed_by(hints::restore_complete_backup(&complete, invocation));
         }
-        Err(Failure::refused(error).hint(hint))
+        Err(Failure::refused(error).hint(hints::unless_others_are_running(hint)))
     }
 }
 
