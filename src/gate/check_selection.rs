@@ -2,54 +2,43 @@
 
 use std::str::FromStr;
 
-/// The names of the checks that `--checks` can leave out.
-pub(super) const OPTIONAL_CHECKS: [&str; 22] = [
-    "follower",
-    "proxy",
-    "large-block",
-    "transfer",
-    "behind",
-    "pause",
-    "unhealthy",
-    "failover",
-    "quorum",
-    "restart",
-    "crash",
-    "restored",
-    "snapshot",
-    "own-snapshot",
-    "catch-up",
-    "membership",
-    "standalone",
-    "vote",
-    "mixed-lead",
-    "mixed-vote",
-    "mixed-sync",
-    "own-log",
-];
+use super::checks::CheckKind;
 
 /// The optional checks that a run includes. The other checks always run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CheckSelection {
-    /// Whether the entry of [`OPTIONAL_CHECKS`] at the same index is included.
-    is_included: [bool; OPTIONAL_CHECKS.len()],
+    /// Whether the entry of [`CheckKind::ALL`] at the same index is left out.
+    is_omitted: [bool; CheckKind::ALL.len()],
 }
 
 /// A name in `--checks` is not an optional check.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected all, none, or a list of {}; found {found:?}", OPTIONAL_CHECKS.join(", "))]
+#[error(
+    "expected all, none, or a list of {}; found {found:?}",
+    CheckSelection::names().join(", ")
+)]
 pub(crate) struct ParseCheckError {
     found: String,
 }
 
 impl CheckSelection {
     pub(crate) const ALL: CheckSelection = CheckSelection {
-        is_included: [true; OPTIONAL_CHECKS.len()],
+        is_omitted: [false; CheckKind::ALL.len()],
     };
 
-    /// Returns whether the check with this name in the reference runs.
-    pub(super) fn includes(self, name: &str) -> bool {
-        optional_check_index(name).is_none_or(|index| self.is_included[index])
+    /// Returns the names that `--checks` accepts, in the order in which an upgrade runs the checks.
+    pub(crate) fn names() -> Vec<&'static str> {
+        let mut names = Vec::new();
+        for kind in CheckKind::ALL {
+            if kind.is_optional() && !names.contains(&kind.entry_name()) {
+                names.push(kind.entry_name());
+            }
+        }
+        names
+    }
+
+    pub(super) fn includes(self, kind: CheckKind) -> bool {
+        !self.is_omitted[kind as usize]
     }
 }
 
@@ -58,22 +47,22 @@ impl FromStr for CheckSelection {
 
     /// Parses `all`, `none`, or names that are separated by commas.
     fn from_str(text: &str) -> Result<CheckSelection, ParseCheckError> {
-        if text == "all" {
-            return Ok(CheckSelection::ALL);
+        let known_names = CheckSelection::names();
+        let names = match text {
+            "all" => return Ok(CheckSelection::ALL),
+            "none" => Vec::new(),
+            _ => Vec::from_iter(text.split(',')),
+        };
+        if let Some(name) = names.iter().find(|name| !known_names.contains(name)) {
+            return Err(ParseCheckError {
+                found: (*name).to_owned(),
+            });
         }
-        let mut is_included = [false; OPTIONAL_CHECKS.len()];
-        if text != "none" {
-            for name in text.split(',') {
-                let index = optional_check_index(name).ok_or_else(|| ParseCheckError {
-                    found: name.to_owned(),
-                })?;
-                is_included[index] = true;
-            }
-        }
-        Ok(CheckSelection { is_included })
-    }
-}
 
-fn optional_check_index(name: &str) -> Option<usize> {
-    OPTIONAL_CHECKS.iter().position(|known| *known == name)
+        let mut selection = CheckSelection::ALL;
+        for (kind, is_omitted) in CheckKind::ALL.iter().zip(&mut selection.is_omitted) {
+            *is_omitted = kind.is_optional() && !names.contains(&kind.entry_name());
+        }
+        Ok(selection)
+    }
 }

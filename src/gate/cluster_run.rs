@@ -10,7 +10,7 @@ use std::pin::pin;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::Instant;
 
-use super::checks::{CheckContext, CheckError, CheckKind, CheckResult, excuse_host_fault};
+use super::checks::{CheckContext, CheckError, CheckResult, PlannedCheck, excuse_host_fault};
 use super::daemon_monitor::DaemonMonitor;
 use super::image::Image;
 
@@ -40,7 +40,7 @@ impl FinishedCheck {
 
 /// The results of one cluster.
 pub(super) struct ClusterResults {
-    checks: Vec<CheckKind>,
+    checks: Vec<PlannedCheck>,
     receiver: UnboundedReceiver<FinishedCheck>,
 }
 
@@ -48,7 +48,7 @@ pub(super) struct ClusterResults {
 /// must be the one with which the cluster was started.
 pub(super) fn run_checks(
     context: &mut CheckContext<'_>,
-    checks: Vec<CheckKind>,
+    checks: Vec<PlannedCheck>,
     image: &Image,
     monitor: &DaemonMonitor,
 ) -> (impl Future<Output = ()>, ClusterResults) {
@@ -77,7 +77,7 @@ pub(super) fn run_checks(
 /// that of the first cluster. The caller must ask for the checks in their order.
 pub(super) async fn receive_result(
     clusters: &mut [ClusterResults],
-    check: CheckKind,
+    check: PlannedCheck,
 ) -> Option<FinishedCheck> {
     let mut first = None;
     for cluster in clusters
@@ -110,12 +110,13 @@ pub(super) fn seconds_since(start: Instant) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::gate::CheckKind;
 
     fn cluster(results: Vec<(CheckKind, CheckResult)>) -> ClusterResults {
         let (sender, receiver) = unbounded_channel();
         let mut checks = Vec::new();
         for (check, result) in results {
-            checks.push(check);
+            checks.push(check.into());
             assert!(
                 sender
                     .send(FinishedCheck::new(result, Instant::now()))
@@ -146,7 +147,7 @@ mod tests {
             (CheckKind::Proxy, r#"Ok("second")"#),
             (CheckKind::StateLeft, r#"Err(Failed("second"))"#),
         ] {
-            let finished = receive_result(&mut clusters, check).await.unwrap();
+            let finished = receive_result(&mut clusters, check.into()).await.unwrap();
             assert_eq!(format!("{:?}", finished.result), expected);
         }
     }

@@ -9,7 +9,7 @@ use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
 use super::boot_or_upgrade::{Job, Upgrade};
-use super::checks::{CheckKind, Direction, UntestedCheck};
+use super::checks::{CheckKind, PlannedCheck, UntestedCheck};
 use super::conductor_help::FlagChanges;
 use super::host_backups::BackupUse;
 use super::image::Image;
@@ -69,13 +69,18 @@ pub struct Check {
 }
 
 impl Check {
-    pub(super) fn new(kind: CheckKind, outcome: Status, detail: String, seconds: f64) -> Check {
+    pub(super) fn new(
+        planned: PlannedCheck,
+        outcome: Status,
+        detail: String,
+        seconds: f64,
+    ) -> Check {
         Check {
-            name: kind.to_string().into(),
+            name: planned.to_string().into(),
             outcome,
             detail,
             seconds,
-            kind,
+            kind: planned.kind,
             is_warning: false,
         }
     }
@@ -341,7 +346,7 @@ impl TargetReport {
         let rollback_start = self
             .checks
             .iter()
-            .position(|check| matches!(check.kind, CheckKind::Replace(Direction::Rollback, _)));
+            .position(|check| check.kind == CheckKind::Rollback);
         let forward = &self.checks[..rollback_start.unwrap_or(self.checks.len())];
         let has_problem = forward
             .iter()

@@ -8,8 +8,8 @@ use tokio::time::Instant;
 
 use super::boot_or_upgrade::Job;
 use super::checks::{
-    CheckContext, CheckError, CheckKind, Plan, UntestedCheck, assign_to_clusters, check_state,
-    has_large_state,
+    CheckContext, CheckError, CheckKind, Plan, PlannedCheck, UntestedCheck, assign_to_clusters,
+    check_state, has_large_state,
 };
 use super::cluster_run::{
     ClusterResults, FinishedCheck, receive_result, run_beside, run_checks, seconds_since,
@@ -160,7 +160,7 @@ struct Runner<'a> {
     observer: Observer<'a>,
     report: TargetReport,
     /// The checks whose results are not yet in the report.
-    pending: VecDeque<CheckKind>,
+    pending: VecDeque<PlannedCheck>,
     /// The observations of the releases, which the checks collect.
     observations: &'a Mutex<Observations>,
     start: Instant,
@@ -402,12 +402,12 @@ impl Runner<'_> {
     }
 
     /// Returns the checks of each cluster that runs on stubs.
-    fn assign_stub_checks(&self) -> Vec<Vec<CheckKind>> {
+    fn assign_stub_checks(&self) -> Vec<Vec<PlannedCheck>> {
         let checks = self
             .pending
             .iter()
             .copied()
-            .take_while(|check| *check != CheckKind::Chain);
+            .take_while(|check| check.kind != CheckKind::Chain);
         let checks = Vec::from_iter(checks);
         // The real stack brings its own second cluster, and a user who keeps the containers wants to
         // inspect the one cluster on which everything has happened.
@@ -423,7 +423,7 @@ impl Runner<'_> {
         state: &StateCopy,
         programs: &[ConductorImage],
         clusters: Vec<ConductorCluster>,
-        assignments: Vec<Vec<CheckKind>>,
+        assignments: Vec<Vec<PlannedCheck>>,
         monitor: &DaemonMonitor,
     ) -> Result<(), Error> {
         // A job has one target, or two for an upgrade.
@@ -446,7 +446,7 @@ impl Runner<'_> {
         let mut standalone_workers = Vec::new();
         let mut results = Vec::new();
         for (context, checks) in contexts.iter_mut().zip(assignments) {
-            if checks.contains(&CheckKind::Standalone) {
+            if checks.contains(&CheckKind::Standalone.into()) {
                 standalone_workers.push(context.prepare_standalone(monitor));
             }
             let (worker, cluster_results) =
@@ -548,14 +548,14 @@ impl Runner<'_> {
             }
             Err(CheckError::Inconclusive(error)) => return Err(error),
         };
-        if let Some(kind) = self.pending.pop_front() {
+        if let Some(planned) = self.pending.pop_front() {
             let check = Check {
                 is_warning,
-                ..Check::new(kind, outcome, detail, seconds)
+                ..Check::new(planned, outcome, detail, seconds)
             };
             if outcome == Status::Skipped {
                 self.report.not_tested.push(UntestedCheck {
-                    name: kind.to_string(),
+                    name: planned.to_string(),
                     reason: check.detail.clone(),
                 });
             }
@@ -587,7 +587,7 @@ impl Runner<'_> {
 
 /// Sets the outcome, and adds the warnings about changes. It also adds the checks that did not run,
 /// so that every report of a job lists the same checks.
-fn conclude(mut report: TargetReport, mut pending: VecDeque<CheckKind>) -> TargetReport {
+fn conclude(mut report: TargetReport, mut pending: VecDeque<PlannedCheck>) -> TargetReport {
     let change_warnings = report.explain_changes(&[ChangeStatus::Warning]);
     report.warnings.extend(change_warnings);
     if report.fault.is_some() {
@@ -595,16 +595,16 @@ fn conclude(mut report: TargetReport, mut pending: VecDeque<CheckKind>) -> Targe
     } else if let Some(reason) = report.reason.clone() {
         report.outcome = Status::Unknown;
         // If no check is pending, the error occurred while the containers were removed.
-        let kind = pending.pop_front().unwrap_or(CheckKind::CleanUp);
+        let planned = pending.pop_front().unwrap_or(CheckKind::CleanUp.into());
         report
             .checks
-            .push(Check::new(kind, Status::Unknown, reason, 0.0));
+            .push(Check::new(planned, Status::Unknown, reason, 0.0));
     } else {
         report.outcome = Status::Passed;
     }
-    for kind in pending {
+    for planned in pending {
         report.checks.push(Check::new(
-            kind,
+            planned,
             Status::Skipped,
             "an earlier check did not pass".to_owned(),
             0.0,

@@ -80,8 +80,16 @@ impl Watermarks {
 }
 
 impl CheckContext<'_> {
+    pub(super) async fn check_own_log(&mut self) -> CheckResult {
+        self.load_replaced_states(Direction::Upgrade).await
+    }
+
+    pub(super) async fn check_rollback_log(&mut self) -> CheckResult {
+        self.load_replaced_states(Direction::Rollback).await
+    }
+
     /// Checks every server that the last round replaced.
-    pub(super) async fn check_own_log(&mut self, direction: Direction) -> CheckResult {
+    async fn load_replaced_states(&mut self, direction: Direction) -> CheckResult {
         let servers = std::mem::take(&mut self.replaced);
         self.check_isolated_load(direction, &servers).await?;
         Ok("every server loaded its own log without peers".to_owned())

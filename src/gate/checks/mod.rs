@@ -25,6 +25,7 @@ mod standalone;
 mod start;
 mod state;
 mod status_api;
+mod table;
 mod unhealthy;
 mod upgrade;
 
@@ -35,17 +36,19 @@ use std::time::Duration;
 
 pub(super) use compaction::has_large_state;
 pub(super) use launch::{PAUSED_FLAG, SNAPSHOT_FLAGS};
-pub(crate) use plan::{CheckKind, Direction, UntestedCheck};
-pub(super) use plan::{Plan, assign_to_clusters};
+pub(crate) use plan::UntestedCheck;
+pub(super) use plan::{Plan, PlannedCheck, assign_to_clusters};
 pub(super) use proxy::PROXY_FLAG;
 use serde_json::{Value, json};
 pub(super) use state::check_state;
+pub(crate) use table::CheckKind;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use self::launch::Profile;
 use self::refusal::refusal_message;
 use self::standalone::StandaloneOutcome;
+use self::table::{Servers, Stacks, Stage, WithoutHead};
 use super::boot_or_upgrade::Job;
 use super::conductor_cluster::ConductorCluster;
 use super::conductor_image::ConductorImage;
@@ -126,6 +129,13 @@ fn skip<T>(reason: impl Into<String>) -> CheckResult<T> {
 /// Returns a [`CheckError::Disturbed`].
 fn repeat<T>(reason: String) -> CheckResult<T> {
     Err(CheckError::Disturbed(reason))
+}
+
+/// The direction in which servers are replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Direction {
+    Upgrade,
+    Rollback,
 }
 
 /// A copy of the state that a stopped server left.
@@ -217,11 +227,11 @@ impl<'a> CheckContext<'a> {
     }
 
     /// Runs one check of the [`Plan`]. No earlier check may have failed.
-    pub(super) async fn run(&mut self, check: CheckKind) -> CheckResult {
+    pub(super) async fn run(&mut self, check: PlannedCheck) -> CheckResult {
         self.prepare_cluster(check).await?;
         let mut attempt = 1;
         let detail = loop {
-            match self.run_once(check).await {
+            match self.run_once(check.kind).await {
                 Err(CheckError::Disturbed(_)) if attempt < MAX_ATTEMPTS => attempt += 1,
                 result => break result?,
             }
@@ -229,75 +239,32 @@ impl<'a> CheckContext<'a> {
 
         // The check can still fail without a sequencer, but its success proves only a part.
         let is_paused = self.job.initial_target().has_conductor() && !self.expects_sequencer();
-        if is_paused && check.observes_sequencer() {
+        if is_paused && check.kind.properties().without_head == WithoutHead::Partial {
             return skip("the state has no unsafe head, so only Raft was tested");
         }
         Ok(detail)
     }
 
-    async fn run_once(&mut self, check: CheckKind) -> CheckResult {
-        match check {
-            CheckKind::State => check_state(self.state, self.job),
-            CheckKind::Boot => self.check_boot().await,
-            CheckKind::FirstLeader => self.check_first_leader().await,
-            CheckKind::Members => self.check_members().await,
-            CheckKind::Health | CheckKind::NewHealth => self.check_health().await,
-            CheckKind::Sequencing => self.check_sequencing().await,
-            CheckKind::NextBlock => self.check_next_block().await,
-            CheckKind::Chain => self.check_chain().await,
-            CheckKind::Soak => self.check_soak().await,
-            CheckKind::Follower => self.check_follower().await,
-            CheckKind::Proxy => self.check_proxy().await,
-            CheckKind::LargeBlock => self.check_large_block().await,
-            CheckKind::Transfer => self.check_transfer().await,
-            CheckKind::Behind => self.check_behind().await,
-            CheckKind::Pause => self.check_pause().await,
-            CheckKind::Unhealthy => self.check_unhealthy().await,
-            CheckKind::Failover => self.check_failover().await,
-            CheckKind::Quorum => self.check_quorum().await,
-            CheckKind::Restart => self.check_restart().await,
-            CheckKind::Crash => self.check_crash().await,
-            CheckKind::Vote => self.check_vote().await,
-            CheckKind::Restored => self.check_restored().await,
-            CheckKind::Snapshot | CheckKind::NewSnapshot => self.check_snapshot().await,
-            CheckKind::CatchUp => self.check_catch_up().await,
-            CheckKind::OwnSnapshot => self.check_own_snapshot().await,
-            CheckKind::Membership => self.check_membership().await,
-            CheckKind::Standalone => self.check_standalone().await,
-            CheckKind::Replace(direction, _) => self.replace_next_server(direction).await,
-            CheckKind::MixedLead(_) => self.check_mixed_lead().await,
-            CheckKind::MixedVote(_) => self.check_mixed_vote().await,
-            CheckKind::MixedSync(_) => self.check_mixed_sync().await,
-            CheckKind::OwnLog(direction) => self.check_own_log(direction).await,
-            CheckKind::StateLeft => self.check_final_state().await,
-            CheckKind::CleanUp => skip("the cluster is still in use"),
-        }
-    }
-
     /// Gives the servers the state, the releases and the settings that `check` is meant to test.
-    async fn prepare_cluster(&mut self, check: CheckKind) -> CheckResult<()> {
-        if check.observes_boot() {
-            return Ok(());
-        }
-        let is_only_reading = matches!(check, CheckKind::OwnLog(_) | CheckKind::StateLeft);
-        if !is_only_reading {
-            self.compact_large_state().await?;
-        }
-        // These checks begin by restarting all servers with the profile that they need.
-        let chooses_profile = check.overrides_snapshot_settings()
-            || (self.profile == Profile::StartsPaused
-                && matches!(check, CheckKind::Crash | CheckKind::Vote));
-        if !chooses_profile && !is_only_reading {
-            self.use_profile(Profile::Checks).await?;
+    async fn prepare_cluster(&mut self, check: PlannedCheck) -> CheckResult<()> {
+        let properties = check.kind.properties();
+        match properties.servers {
+            Servers::AsBooted | Servers::AsLeft => return Ok(()),
+            Servers::Snapshotting => self.compact_large_state().await?,
+            Servers::Restarting if self.profile == Profile::StartsPaused => {
+                self.compact_large_state().await?;
+            }
+            Servers::Running | Servers::Restarting => {
+                self.compact_large_state().await?;
+                self.use_profile(Profile::Checks).await?;
+            }
         }
 
         // With `--stack real`, the `upgrade-N` checks run on the second cluster, so the first one
         // is upgraded here.
-        let upgraded_count = match check {
-            CheckKind::MixedLead(count)
-            | CheckKind::MixedVote(count)
-            | CheckKind::MixedSync(count) => count,
-            _ if check.tests_new_release_on_stub() && matches!(self.job, Job::Upgrade(_)) => {
+        let upgraded_count = match properties.stage {
+            Stage::Mixed => check.step.unwrap_or_default(),
+            Stage::Release if properties.stacks == Stacks::Stub && self.is_upgrade() => {
                 self.state.nodes.len()
             }
             _ => 0,
@@ -318,6 +285,14 @@ impl<'a> CheckContext<'a> {
             "on a test chain, {}",
             self.check_next_block().await?
         ))
+    }
+
+    async fn check_state(&self) -> CheckResult {
+        check_state(self.state, self.job)
+    }
+
+    async fn check_clean_up(&self) -> CheckResult {
+        skip("the cluster is still in use")
     }
 
     /// Returns the last block that a check committed.

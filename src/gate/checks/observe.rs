@@ -10,7 +10,7 @@ use super::follower::UNKNOWN_ID;
 use super::membership::STALE_VERSION;
 use super::proxied_requests::THROTTLE_METHOD;
 use super::refusal::{is_dial_failure, is_unknown_method, refusal_message};
-use super::{CheckContext, CheckResult, Direction, Job, ensure_running};
+use super::{CheckContext, CheckKind, CheckResult, Direction, Job, ensure_running};
 use crate::gate::interface::{MetricEvent, ObservedRelease};
 use crate::gate::stub_control::{CallFailure, StubFault};
 use crate::gate::{POLL_INTERVAL, lock, poll_until};
@@ -99,7 +99,7 @@ impl CheckContext<'_> {
         if self.old_program.release.is_none() {
             self.probe_capabilities(&leader).await?;
         }
-        if self.options.checks.includes("unhealthy")
+        if self.options.checks.includes(CheckKind::Unhealthy)
             && self.observe(&leader, |old| old.metrics.awaits(MetricEvent::Handover))
             && self.expects_sequencer()
             && self.state.present_voter_count() > 1

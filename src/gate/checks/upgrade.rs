@@ -6,6 +6,14 @@ use crate::durable::temp_dir;
 use crate::gate::settings::Phase;
 
 impl CheckContext<'_> {
+    pub(super) async fn check_upgrade(&mut self) -> CheckResult {
+        self.replace_next_server(Direction::Upgrade).await
+    }
+
+    pub(super) async fn check_rollback(&mut self) -> CheckResult {
+        self.replace_next_server(Direction::Rollback).await
+    }
+
     /// Replaces the next server with the other release, and checks that the cluster still commits
     /// blocks.
     pub(super) async fn replace_next_server(&mut self, direction: Direction) -> CheckResult {
