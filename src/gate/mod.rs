@@ -68,7 +68,7 @@ pub use error::{Cause, Error};
 pub(crate) use host_backups::{BackupUse, RestoredBackup};
 pub use image::Image;
 pub(crate) use image::{Deployment, TargetMeaning, find_meaning};
-pub(crate) use interface::ChangeName;
+pub(crate) use interface::{AcceptedNames, ChangeName, record_unmatched_names};
 pub use options::{GateOptions, Stack};
 pub(crate) use overall_status::overall_status;
 pub(crate) use report::Fault;

@@ -10,8 +10,7 @@ pub enum Stack {
     /// One stub acts as both, starting from the state's unsafe head.
     #[default]
     Stub,
-    /// After the stub, a real op-node and op-geth on a test chain. Needs about 750 MiB and 40 s
-    /// more.
+    /// After the stub, a real op-node and op-geth on a test chain.
     Real,
 }
 

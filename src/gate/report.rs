@@ -13,7 +13,7 @@ use super::checks::{CheckKind, PlannedCheck, UntestedCheck};
 use super::conductor_help::FlagChanges;
 use super::host_backups::BackupUse;
 use super::image::Image;
-use super::interface::Change;
+use super::interface::{AcceptedNames, Change, ChangeName};
 use super::sample_block::SampleBlock;
 use super::settings::IgnoredSetting;
 use super::state_copy::{StateCopy, describe_finding};
@@ -232,6 +232,12 @@ pub struct TargetReport {
     /// The changes of the interface. Those that are warnings are also in `warnings`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) changes: Vec<Change>,
+    /// The names that the user has accepted.
+    #[serde(skip)]
+    pub(super) accepted: AcceptedNames,
+    /// The accepted names that match no change of any target of the run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) unmatched_names: Vec<ChangeName>,
     /// The parts of op-conductor's interface that the tested release lacks, and need not have.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) absent_capabilities: BTreeSet<&'static str>,
@@ -310,6 +316,8 @@ impl TargetReport {
             warnings: Vec::new(),
             flag_changes: None,
             changes: Vec::new(),
+            accepted: AcceptedNames::default(),
+            unmatched_names: Vec::new(),
             absent_capabilities: BTreeSet::new(),
             hidden_flags: BTreeSet::new(),
             applied_settings: Vec::new(),

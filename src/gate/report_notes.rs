@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::checks::SNAPSHOT_FLAGS;
 use super::conductor_help::FlagChanges;
 use super::host_backups::BackupUse;
-use super::interface::{Change, ChangeStatus};
+use super::interface::ChangeStatus;
 use super::report::{Status, TargetReport};
 use super::settings::IgnoreReason;
 use crate::payload::Head;
@@ -37,6 +37,13 @@ impl TargetReport {
             ChangeStatus::Upstream,
             ChangeStatus::Unaffected,
         ]));
+        if !self.unmatched_names.is_empty() {
+            let names = Vec::from_iter(self.unmatched_names.iter().map(ToString::to_string));
+            notes.push(format!(
+                "these accepted names matched nothing in this run: {}",
+                names.join(", ")
+            ));
+        }
         if !self.absent_capabilities.is_empty() {
             let names = Vec::from_iter(self.absent_capabilities.iter().copied());
             notes.push(format!(
@@ -98,7 +105,7 @@ impl TargetReport {
         self.changes
             .iter()
             .filter(|change| statuses.contains(&change.status))
-            .map(Change::explain)
+            .map(|change| change.explain(&self.accepted))
             .collect()
     }
 

@@ -118,6 +118,7 @@ pub(crate) async fn run_with_settings(
         start,
     };
     runner.report.not_tested = plan.omitted;
+    runner.report.accepted = settings.accepted.clone();
     runner.record_settings(&settings.select(&[]));
     if let Err(error) = runner.run().await {
         runner.report.reason = Some(with_sources(&error));
@@ -361,6 +362,8 @@ impl Runner<'_> {
         let selection = self.settings.select(&interfaces);
         self.record_settings(&selection);
         self.report.warnings.extend(selection.warnings);
+        let differences = review(selection.differences, &self.settings.accepted);
+        self.report.changes.extend(differences);
 
         let has_bootstrap_flag = selection
             .releases

@@ -220,6 +220,30 @@ fn a_change_is_only_a_note_if_it_is_accepted_or_the_settings_avoid_it() {
 }
 
 #[test]
+fn advice_for_servers_that_differ_keeps_the_accepted_names_of_the_configuration() {
+    let workspace = Workspace::new(&["a"]);
+    let script = "op-conductor --raft.lease-timeout=2s &\nop-conductor --raft.lease-timeout=400ms";
+    fs::write(workspace.path("settings"), script).unwrap();
+    fs::write(
+        workspace.path("gate.toml"),
+        "[gate]\naccept = ['flag:stale']",
+    )
+    .unwrap();
+    let mut args = vec![
+        "--conductor-settings=settings",
+        "--checks=none",
+        "--fail-on=warning",
+    ];
+    let report = workspace.run_gate_json(&args, 1);
+    let warning = report["targets"][0]["warnings"][0].as_str().unwrap();
+    args.extend(warning.split(' ').next_back());
+
+    let target = &workspace.run_gate_json(&args, 0)["targets"][0];
+    assert_eq!(target["changes"][0]["name"], "setting:raft.lease-timeout");
+    assert_eq!(target["unmatched_names"], json!(["flag:stale"]));
+}
+
+#[test]
 fn a_target_that_never_exits_on_sigterm_is_a_warning_that_can_be_accepted() {
     let release = BrokenRelease::build("ignores-sigterm");
     let workspace = Workspace::new(&["a"]);

@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
 
+use super::accepted::AcceptedNames;
+
 /// The changes between upstream's own releases. They are listed by name and not by version, because
 /// a fork can report any version.
 const UPSTREAM_CHANGES: [(ChangeKind, &str); 2] = [
@@ -14,7 +16,7 @@ const UPSTREAM_CHANGES: [(ChangeKind, &str); 2] = [
     (ChangeKind::Flag, "override.interop"),
 ];
 
-/// The part of the interface that has changed.
+/// The subject of a warning that the user can accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::gate) enum ChangeKind {
     Flag,
@@ -23,17 +25,20 @@ pub(in crate::gate) enum ChangeKind {
     Metric,
     Label,
     Key,
+    /// A setting differs between the user's servers.
+    Setting,
     Shutdown,
 }
 
 impl ChangeKind {
-    const ALL: [ChangeKind; 7] = [
+    const ALL: [ChangeKind; 8] = [
         ChangeKind::Flag,
         ChangeKind::Default,
         ChangeKind::Variable,
         ChangeKind::Metric,
         ChangeKind::Label,
         ChangeKind::Key,
+        ChangeKind::Setting,
         ChangeKind::Shutdown,
     ];
 
@@ -46,6 +51,7 @@ impl ChangeKind {
             ChangeKind::Metric => "metric",
             ChangeKind::Label => "label",
             ChangeKind::Key => "key",
+            ChangeKind::Setting => "setting",
             ChangeKind::Shutdown => "shutdown",
         }
     }
@@ -63,12 +69,12 @@ pub(crate) struct ChangeName {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "expected a name that a warning of gate has printed: flag:NAME, default:NAME, env:NAME, \
-     metric:NAME, label:METRIC.NAME, key:METHOD.NAME or shutdown"
+     metric:NAME, label:METRIC.NAME, key:METHOD.NAME, setting:NAME or shutdown"
 )]
 pub(crate) struct ParseChangeNameError;
 
 impl ChangeName {
-    fn new(kind: ChangeKind, subject: &str) -> ChangeName {
+    pub(in crate::gate) fn new(kind: ChangeKind, subject: &str) -> ChangeName {
         ChangeName {
             kind,
             subject: subject.trim_start_matches('-').to_owned(),
@@ -78,6 +84,11 @@ impl ChangeName {
     /// Returns whether this is the name of a change, in any letter case.
     fn is(&self, kind: ChangeKind, subject: &str) -> bool {
         self.kind == kind && self.subject.eq_ignore_ascii_case(subject)
+    }
+
+    /// Returns whether both names are the same, in any letter case.
+    pub(super) fn matches(&self, other: &ChangeName) -> bool {
+        self.is(other.kind, &other.subject)
     }
 }
 
@@ -123,7 +134,7 @@ pub(in crate::gate) enum ChangeStatus {
     Accepted,
     /// Upstream has made the same change.
     Upstream,
-    /// The user's settings show that the change does not affect the deployment.
+    /// A default has changed, but the user's settings set the flag for every server.
     Unaffected,
     /// A labelled metric did not appear, but its event may not have occurred.
     Unconfirmed,
@@ -131,7 +142,8 @@ pub(in crate::gate) enum ChangeStatus {
     Added,
 }
 
-/// A difference between the old and the new release of an upgrade.
+/// A difference that the user can accept by its name. Most are between the old and the new release
+/// of an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Change {
     pub(in crate::gate) name: ChangeName,
@@ -141,7 +153,7 @@ pub(crate) struct Change {
 
 impl Change {
     /// Creates a change that is a warning.
-    pub(super) fn new(kind: ChangeKind, subject: &str, description: String) -> Change {
+    pub(in crate::gate) fn new(kind: ChangeKind, subject: &str, description: String) -> Change {
         Change {
             name: ChangeName::new(kind, subject),
             status: ChangeStatus::Warning,
@@ -160,13 +172,14 @@ impl Change {
     }
 
     /// Describes the change, together with the flag that accepts it or the reason why it is a note.
-    pub(in crate::gate) fn explain(&self) -> String {
+    pub(in crate::gate) fn explain(&self, accepted: &AcceptedNames) -> String {
         let Change {
             name, description, ..
         } = self;
         match self.status {
             ChangeStatus::Warning => {
-                format!("{description}. If that is intended, pass --accept={name}")
+                let flag = accepted.flag_with(name);
+                format!("{description}. If that is intended, pass {flag}")
             }
             ChangeStatus::Accepted => format!("{description} (accepted)"),
             ChangeStatus::Upstream => format!("{description} (a change of upstream)"),
@@ -177,13 +190,13 @@ impl Change {
 }
 
 /// Turns the warnings that the user has `accepted`, and those about upstream's changes, into notes.
-pub(in crate::gate) fn review(mut changes: Vec<Change>, accepted: &[ChangeName]) -> Vec<Change> {
+pub(in crate::gate) fn review(mut changes: Vec<Change>, accepted: &AcceptedNames) -> Vec<Change> {
     for change in &mut changes {
         if change.status != ChangeStatus::Warning {
             continue;
         }
         let name = &change.name;
-        if accepted.iter().any(|own| name.is(own.kind, &own.subject)) {
+        if accepted.contains(name) {
             change.status = ChangeStatus::Accepted;
         } else if UPSTREAM_CHANGES
             .iter()
@@ -219,9 +232,9 @@ mod tests {
             Change::new(kind, subject, String::new())
         });
         for (index, change) in changes.iter().enumerate() {
-            let warning = change.explain();
+            let warning = change.explain(&AcceptedNames::default());
             let (_, name) = warning.split_once("--accept=").unwrap();
-            let reviewed = review(changes.to_vec(), &[name.parse().unwrap()]);
+            let reviewed = review(changes.to_vec(), &AcceptedNames::parse(name));
             for (position, other) in reviewed.iter().enumerate() {
                 assert_eq!(other.status == ChangeStatus::Accepted, position == index);
             }
@@ -231,7 +244,7 @@ mod tests {
     #[test]
     fn name_may_have_dashes_spaces_and_another_letter_case() {
         let change = Change::new(ChangeKind::Flag, "--rpc.port", String::new());
-        let reviewed = review(vec![change], &[" Flag: --RPC.port".parse().unwrap()]);
+        let reviewed = review(vec![change], &AcceptedNames::parse(" Flag: --RPC.port"));
         assert_eq!(reviewed[0].status, ChangeStatus::Accepted);
         for text in ["", "rpc.port", "flag", "flag:--", "shutdown:a", "all"] {
             assert!(text.parse::<ChangeName>().is_err(), "{text}");
@@ -242,7 +255,7 @@ mod tests {
     fn only_the_same_change_counts_as_upstreams() {
         let changes = [ChangeKind::Flag, ChangeKind::Default]
             .map(|kind| Change::new(kind, "--supervisor.rpc", String::new()));
-        insta::assert_snapshot!(summarize(&review(changes.to_vec(), &[])), @r"
+        insta::assert_snapshot!(summarize(&review(changes.to_vec(), &AcceptedNames::default())), @r"
         flag:supervisor.rpc Upstream
         default:supervisor.rpc Warning
         ");

@@ -5,7 +5,10 @@ use crate::gate::conductor_help::{ChangedDefault, FlagChanges, FlagVariables};
 use crate::gate::settings::Settings;
 
 /// Returns the changes that can break a deployment. `old` and `new` are the variables of the two
-/// releases. Without a settings file, the deployment may set anything.
+/// releases.
+///
+/// A settings file can include other files, so the deployment may use a flag or a variable that the
+/// file does not mention.
 pub(in crate::gate) fn compare_flags(
     help: &FlagChanges,
     old: &FlagVariables,
@@ -14,13 +17,8 @@ pub(in crate::gate) fn compare_flags(
 ) -> Vec<Change> {
     let mut changes = Vec::new();
     for flag in &help.removed {
-        // A renamed flag can keep its variable, which then still works.
-        let is_set = settings.contains(flag)
-            || variables_of(flag, old)
-                .any(|name| !new.contains_key(name) && settings.contains(name));
         let description = format!("the new release has no flag {flag}, and exits if it is passed");
-        let change = Change::new(ChangeKind::Flag, flag, description);
-        changes.push(change.with_status(status(is_set || !settings.has_file)));
+        changes.push(Change::new(ChangeKind::Flag, flag, description));
     }
 
     for (name, old_flag) in old {
@@ -34,20 +32,24 @@ pub(in crate::gate) fn compare_flags(
             }
             Some(flag) => format!("{name} now sets --{flag} instead of --{old_flag}"),
         };
-        let change = Change::new(ChangeKind::Variable, name, description);
-        changes.push(change.with_status(status(settings.contains(name) || !settings.has_file)));
+        changes.push(Change::new(ChangeKind::Variable, name, description));
     }
 
     for ChangedDefault { flag, from, to } in &help.changed_defaults {
-        let is_set =
-            settings.contains(flag) || variables_of(flag, new).any(|name| settings.contains(name));
+        let mut names = vec![flag.as_str()];
+        names.extend(variables_of(flag, new).map(String::as_str));
+        let status = if settings.sets_for_every_server(&names) {
+            ChangeStatus::Unaffected
+        } else {
+            ChangeStatus::Warning
+        };
         let description = format!(
             "the default of {flag} has changed from {} to {}",
             from.as_deref().unwrap_or("none"),
             to.as_deref().unwrap_or("none")
         );
         let change = Change::new(ChangeKind::Default, flag, description);
-        changes.push(change.with_status(status(!is_set)));
+        changes.push(change.with_status(status));
     }
     changes
 }
@@ -61,14 +63,6 @@ fn variables_of<'a>(
         .iter()
         .filter(move |(_, target)| flag.strip_prefix("--") == Some(target))
         .map(|(name, _)| name)
-}
-
-fn status(affects_deployment: bool) -> ChangeStatus {
-    if affects_deployment {
-        ChangeStatus::Warning
-    } else {
-        ChangeStatus::Unaffected
-    }
 }
 
 #[cfg(test)]
@@ -118,22 +112,39 @@ mod tests {
     }
 
     #[test]
-    fn settings_decide_which_changes_are_warnings() {
-        assert_snapshot!(compare("--raft.renamed=1 --raft.first=1"), @r"
-        flag:raft.gone Unaffected
-        flag:raft.renamed Warning
-        env:OP_CONDUCTOR_FIRST Unaffected
-        env:OP_CONDUCTOR_SECOND Unaffected
-        default:raft.port Warning
-        ");
-        let variables =
-            ["GONE", "RENAMED", "SECOND", "PORT"].map(|name| format!("OP_CONDUCTOR_{name}=1\n"));
-        assert_snapshot!(compare(&variables.concat()), @r"
-        flag:raft.gone Warning
-        flag:raft.renamed Unaffected
-        env:OP_CONDUCTOR_FIRST Unaffected
-        env:OP_CONDUCTOR_SECOND Warning
-        default:raft.port Unaffected
-        ");
+    fn file_that_does_not_mention_a_change_does_not_excuse_it() {
+        let file = "env_file: [ha.env]\nenvironment:\n  OP_CONDUCTOR_RAFT_SERVER_ID: a";
+        assert_eq!(compare(file), compare(""));
+    }
+
+    #[test]
+    fn changed_default_is_excused_only_if_every_server_sets_the_flag() {
+        const FLAG: &str = "  a:\n    command: [op-conductor, --raft.port=1]\n";
+        const VARIABLE: &str = "  b:\n    environment:\n      OP_CONDUCTOR_PORT: 2\n";
+        const SILENT: &str = "  c:\n    image: op-conductor\n    env_file: c.env\n";
+        const NODE: &str = "  d:\n    image: op-node\n";
+        const SHARED: &str = "x-shared: &shared\n  OP_CONDUCTOR_PORT: 2\n";
+        for (file, status) in [
+            ("OP_CONDUCTOR_PORT=1".to_owned(), "Unaffected"),
+            ("OP_CONDUCTOR_PORT=".to_owned(), "Warning"),
+            (format!("services:\n{FLAG}{VARIABLE}{NODE}"), "Unaffected"),
+            (format!("services:\n{FLAG}{VARIABLE}{SILENT}"), "Warning"),
+            (format!("{SHARED}services:\n{FLAG}{SILENT}"), "Warning"),
+            (
+                "op-conductor --raft.port=1 &\nop-conductor --raft.port=2".to_owned(),
+                "Unaffected",
+            ),
+            (
+                "op-conductor --raft.port=1 &\nop-conductor --paused".to_owned(),
+                "Warning",
+            ),
+            (
+                "--raft.server.id=a --raft.port=1\n--raft.server.id=b".to_owned(),
+                "Warning",
+            ),
+        ] {
+            let expected = format!("default:raft.port {status}\n");
+            assert!(compare(&file).ends_with(&expected), "{file}");
+        }
     }
 }

@@ -4,6 +4,7 @@
 //! The checks collect the observations from the clusters that they already run. A separate script of
 //! requests would be spoiled by any unplanned election.
 
+mod accepted;
 mod change;
 mod flags;
 mod metrics;
@@ -11,6 +12,7 @@ mod results;
 
 use std::collections::BTreeSet;
 
+pub(crate) use self::accepted::{AcceptedNames, record_unmatched_names};
 pub(crate) use self::change::{Change, ChangeName};
 pub(super) use self::change::{ChangeKind, ChangeStatus, review};
 pub(super) use self::flags::compare_flags;

@@ -1,6 +1,8 @@
 //! The user's own op-conductor settings, and which of them the gate passes to a release.
 
+mod layout;
 mod parse;
+mod precedence;
 mod release_settings;
 
 use std::collections::BTreeSet;
@@ -11,10 +13,12 @@ use serde::Serialize;
 
 pub(crate) use self::parse::SettingsError;
 use self::parse::{Setting, VARIABLE_PREFIX, Value};
-use self::release_settings::{DEFAULTS, parse_number};
+use self::precedence::{Role, assign_roles, count_servers};
+use self::release_settings::{BOOTSTRAP, DEFAULTS, parse_number};
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
 use super::RPC_PORT;
 use super::conductor_help::FlagVariables;
+use super::interface::{AcceptedNames, Change, ChangeKind};
 use crate::host::SWITCHES;
 
 /// Flags that the gate sets itself, because they describe the test network or the log that it reads.
@@ -27,12 +31,14 @@ const RESERVED_FLAGS: [&str; 13] = [
     "log.format",
     "log.level",
     "node.rpc",
-    "raft.server.id",
+    SERVER_ID_FLAG,
     "raft.storage.dir",
     ROLLUP_CONFIG_FLAG,
     "rpc.addr",
     "rpc.port",
 ];
+
+const SERVER_ID_FLAG: &str = "raft.server.id";
 
 /// The setting whose value is a word, and yet no name of a host, a file or a chain.
 const ENUMERATED_SETTING: &str = "HEALTHCHECK_EXECUTION_P2P_CHECK_API";
@@ -45,6 +51,10 @@ const OWN_FLAG_PREFIXES: [&str; 3] = ["--raft.", "--healthcheck.", "--consensus.
 const CHAIN_FLAGS: [&str; 2] = [NETWORK_FLAG, ROLLUP_CONFIG_FLAG];
 const NETWORK_FLAG: &str = "network";
 const ROLLUP_CONFIG_FLAG: &str = "rollup.config";
+
+/// The flags that urfave/cli adds to every program. They have no variables, so a variable such as
+/// `OP_CONDUCTOR_VERSION` is the user's own.
+const BUILT_IN_FLAGS: [&str; 2] = ["help", "version"];
 
 /// Endings of the Raft settings that take a duration or a number. (op-conductor/flags/flags.go)
 const NUMERIC_SUFFIXES: [&str; 4] = ["_TIMEOUT", "_INTERVAL", "_THRESHOLD", "_LOGS"];
@@ -66,10 +76,14 @@ pub(crate) struct Settings {
     pub rollup: Option<Vec<u8>>,
     pub deployment: super::Deployment,
     /// The changes that the user intends, and that therefore cause no warning.
-    pub accepted: Vec<super::ChangeName>,
+    pub accepted: AcceptedNames,
     /// Whether the user gave a settings file.
-    pub(super) has_file: bool,
+    has_file: bool,
     from_file: Vec<Setting>,
+    /// The role of each setting in `from_file`.
+    roles: Vec<Role>,
+    /// The number of servers that the file describes.
+    server_count: usize,
     other_lines: Vec<usize>,
     verbatim: Vec<VerbatimFlag>,
 }
@@ -122,13 +136,17 @@ pub(crate) enum IgnoreReason {
     PossibleAddress,
     NoValue,
     Overridden,
+    OtherServer,
     Unsupported,
 }
 
 impl IgnoreReason {
     /// Returns whether another value is tested in place of the setting.
     pub(super) fn is_routine(self) -> bool {
-        matches!(self, IgnoreReason::SetByGate | IgnoreReason::Overridden)
+        matches!(
+            self,
+            IgnoreReason::SetByGate | IgnoreReason::Overridden | IgnoreReason::OtherServer
+        )
     }
 }
 
@@ -139,6 +157,7 @@ impl fmt::Display for IgnoreReason {
             IgnoreReason::PossibleAddress => "may be an address, a path or an identity",
             IgnoreReason::NoValue => "the file does not contain the value",
             IgnoreReason::Overridden => "another setting takes precedence",
+            IgnoreReason::OtherServer => "the value of another server is tested",
             IgnoreReason::Unsupported => "a tested release does not read it",
         })
     }
@@ -181,6 +200,8 @@ pub(super) struct Selection {
     pub applied: Vec<String>,
     pub ignored: Vec<IgnoredSetting>,
     pub warnings: Vec<String>,
+    /// The settings that differ between the servers. The user can accept these warnings.
+    pub differences: Vec<Change>,
 }
 
 impl Settings {
@@ -201,11 +222,14 @@ impl Settings {
                 name: setting.name.clone(),
             });
         }
+        let server_count = count_servers(&file);
         Ok(Settings {
             rollup,
             deployment: super::Deployment::default(),
-            accepted: Vec::new(),
+            accepted: AcceptedNames::default(),
             has_file: !text.is_empty(),
+            roles: assign_roles(&file.settings, server_count),
+            server_count,
             from_file: file.settings,
             other_lines: file.other_lines,
             verbatim,
@@ -240,6 +264,7 @@ impl Settings {
         self.select_from_file(&mut selection, releases);
         self.select_verbatim(&mut selection, releases);
         self.select_chain(&mut selection, releases);
+        selection.differences = self.find_differences(releases);
         if self.has_file && self.from_file.is_empty() {
             let warning = "the settings file contains no flag and no variable of op-conductor";
             selection.warnings.push(warning.to_owned());
@@ -321,7 +346,7 @@ impl Settings {
     fn select_chain(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
         let network = self.from_file.iter().enumerate().find(|(index, setting)| {
             canonical_name(&setting.name) == canonical_name(NETWORK_FLAG)
-                && !self.is_overridden(*index)
+                && self.roles[*index] == Role::Chosen
         });
         for (index, release) in releases.iter().enumerate() {
             if self.rollup.is_some() && !release.flags.contains(ROLLUP_CONFIG_FLAG) {
@@ -341,6 +366,41 @@ impl Settings {
                 }
             }
         }
+    }
+
+    /// Describes each tested setting for which some server has another value.
+    fn find_differences(&self, releases: &[Interface<'_>]) -> Vec<Change> {
+        let mut differences = Vec::new();
+        for (index, setting) in self.from_file.iter().enumerate() {
+            let flag = releases
+                .iter()
+                .rev()
+                .find_map(|release| release.flag_of(setting));
+            let (Some(flag), Ok(tested)) = (flag, self.value_to_apply(index)) else {
+                continue;
+            };
+            if differs_by_nature(flag) {
+                continue;
+            }
+            let mut untested = Vec::new();
+            for (other, role) in self.from_file.iter().zip(&self.roles) {
+                if *role == (Role::Different { chosen: index })
+                    && let Ok(value) = testable_value(other)
+                {
+                    untested.push(format!("{value} (line {})", other.line));
+                }
+            }
+            if !untested.is_empty() {
+                let description = format!(
+                    "the servers in the settings differ in --{flag}, and gate tests {tested} \
+                     (line {}) but not {}",
+                    setting.line,
+                    untested.join(" or ")
+                );
+                differences.push(Change::new(ChangeKind::Setting, flag, description));
+            }
+        }
+        differences
     }
 
     /// Returns whether a flag of the file is certainly meant for op-conductor.
@@ -405,6 +465,7 @@ impl Settings {
         let has_flag = newest
             .flags
             .iter()
+            .filter(|flag| !BUILT_IN_FLAGS.contains(&flag.as_str()))
             .any(|flag| canonical_name(flag) == canonical_name(name));
         (was_read || has_flag).then(|| {
             format!(
@@ -421,18 +482,13 @@ impl Settings {
         if self.conflicts_with_gate(setting) {
             return Err(IgnoreReason::SetByGate);
         }
-        if self.is_verbatim(&setting.name) || self.is_overridden(index) {
+        if self.is_verbatim(&setting.name) {
             return Err(IgnoreReason::Overridden);
         }
-        let name = canonical_name(&setting.name);
-        let is_enumerated = name == ENUMERATED_SETTING;
-        match &setting.value {
-            Value::Literal(value) if value.is_empty() => Err(IgnoreReason::NoValue),
-            Value::Literal(value) if is_plain_value(value) || is_enumerated => Ok(value),
-            // Any other value could be the address of a production host.
-            Value::Literal(_) => Err(IgnoreReason::PossibleAddress),
-            Value::External if REQUIRED_COUNTS.contains(&name.as_str()) => Ok("1"),
-            Value::External => Err(IgnoreReason::NoValue),
+        match self.roles[index] {
+            Role::Chosen => testable_value(setting),
+            Role::Redundant => Err(IgnoreReason::Overridden),
+            Role::Different { .. } => testable_value(setting).and(Err(IgnoreReason::OtherServer)),
         }
     }
 
@@ -449,32 +505,26 @@ impl Settings {
         is_reserved || takes_rpc_port || needs_rollup_config
     }
 
-    /// Returns whether another setting of the file wins: a flag over a variable, and otherwise the
-    /// later one. (urfave/cli v2)
-    fn is_overridden(&self, index: usize) -> bool {
-        let setting = &self.from_file[index];
-        let name = canonical_name(&setting.name);
-        self.from_file
+    /// Returns whether the user gives every server one of the `names`, which are a flag with its
+    /// dashes and the flag's variables.
+    ///
+    /// Among several servers, a setting outside of them proves nothing, because some of them may not
+    /// refer to it.
+    pub(super) fn sets_for_every_server(&self, names: &[&str]) -> bool {
+        let is_verbatim = self
+            .verbatim
             .iter()
-            .enumerate()
-            .any(|(other_index, other)| {
-                let has_precedence = if is_flag(other) == is_flag(setting) {
-                    other_index > index
-                } else {
-                    is_flag(other)
-                };
-                has_precedence && canonical_name(&other.name) == name
-            })
-    }
-
-    /// Returns whether the user sets exactly this flag, given with its dashes, or this variable.
-    pub(super) fn contains(&self, name: &str) -> bool {
-        let flag = name.strip_prefix("--");
-        self.from_file.iter().any(|setting| setting.name == name)
-            || self
-                .verbatim
-                .iter()
-                .any(|own| Some(own.name.as_str()) == flag)
+            .any(|flag| names.contains(&format!("--{}", flag.name).as_str()));
+        let mut servers = BTreeSet::new();
+        for setting in &self.from_file {
+            if names.contains(&setting.name.as_str()) && !is_empty_variable(setting) {
+                servers.insert(setting.server);
+            }
+        }
+        if self.server_count > 1 {
+            servers.remove(&None);
+        }
+        is_verbatim || servers.len() >= self.server_count.max(1)
     }
 
     /// Returns whether the user sets the same option as `name` in any way.
@@ -518,6 +568,32 @@ fn is_flag(setting: &Setting) -> bool {
     setting.name.starts_with('-')
 }
 
+/// Returns whether `setting` is a variable without a value, which counts as unset.
+fn is_empty_variable(setting: &Setting) -> bool {
+    !is_flag(setting) && setting.value == Value::Literal(String::new())
+}
+
+/// Returns the value with which a release can be given `setting`, or the reason why there is none.
+fn testable_value(setting: &Setting) -> Result<&str, IgnoreReason> {
+    let name = canonical_name(&setting.name);
+    let is_enumerated = name == ENUMERATED_SETTING;
+    match &setting.value {
+        Value::Literal(value) if value.is_empty() => Err(IgnoreReason::NoValue),
+        Value::Literal(value) if is_plain_value(value) || is_enumerated => Ok(value),
+        // Any other value could be the address of a production host.
+        Value::Literal(_) => Err(IgnoreReason::PossibleAddress),
+        Value::External if REQUIRED_COUNTS.contains(&name.as_str()) => Ok("1"),
+        Value::External => Err(IgnoreReason::NoValue),
+    }
+}
+
+/// Returns whether the servers of a cluster are expected to differ in a flag. Only one of them
+/// bootstraps, and each may have its own id and ports.
+fn differs_by_nature(flag: &str) -> bool {
+    let name = canonical_name(flag);
+    flag == BOOTSTRAP || name.ends_with("_ID") || name.ends_with("_PORT")
+}
+
 /// Returns whether a flag selects the chain, or overrides the time of one of its forks.
 fn is_chain_flag(name: &str) -> bool {
     let name = name.trim_start_matches('-');
@@ -558,8 +634,7 @@ fn has_invalid_value(setting: &Setting) -> bool {
     let Value::Literal(value) = &setting.value else {
         return false;
     };
-    // An empty variable counts as unset.
-    if value.is_empty() && !is_flag(setting) {
+    if is_empty_variable(setting) {
         false
     } else if has_type("RAFT_", &NUMERIC_SUFFIXES) {
         !is_plain_value(value)
@@ -582,12 +657,17 @@ fn is_plain_value(value: &str) -> bool {
     is_go_boolean(value) || parse_number(value).is_some() || is_go_duration(value)
 }
 
-/// (Go strconv.ParseBool)
 fn is_go_boolean(value: &str) -> bool {
-    matches!(
-        value,
-        "1" | "t" | "T" | "true" | "True" | "TRUE" | "0" | "f" | "F" | "false" | "False" | "FALSE"
-    )
+    parse_go_boolean(value).is_some()
+}
+
+/// (Go strconv.ParseBool)
+fn parse_go_boolean(value: &str) -> Option<bool> {
+    match value {
+        "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
+        "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),
+        _ => None,
+    }
 }
 
 /// Returns whether `text` is a sequence of decimal numbers with units, such as `1.5s` or `1m30s`.

@@ -5,35 +5,16 @@
 //! contain spaces or quotes.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
+use super::layout::Layout;
 use super::{is_go_boolean, is_switch};
 
 /// Prefix of op-conductor's environment variables.
 pub(super) const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_";
 /// The programs whose names start with `op-conductor-`. Their variables start like op-conductor's.
-const RELATED_PROGRAMS: [&str; 3] = ["init", "mon", "ops"];
-/// The keys that show that a YAML or JSON map describes a container.
-const CONTAINER_KEYS: [&str; 4] = ["image", "build", "extends", "<<"];
+pub(super) const RELATED_PROGRAMS: [&str; 3] = ["init", "mon", "ops"];
 /// The flags of op-conductor whose names contain no dot. (op-conductor/flags/flags.go)
 const UNDOTTED_FLAGS: [&str; 2] = ["paused", "network"];
-/// Keys of a systemd unit whose commands are not op-conductor.
-const OTHER_COMMANDS: [&str; 5] = [
-    "ExecCondition",
-    "ExecStartPre",
-    "ExecStartPost",
-    "ExecReload",
-    "ExecStop",
-];
-/// The programs that run beside op-conductor, and have flags of the same names.
-const OTHER_PROGRAMS: [&str; 6] = [
-    "op-node",
-    "op-geth",
-    "geth",
-    "op-reth",
-    "op-batcher",
-    "op-proposer",
-];
 /// The token for the start of a YAML list item or of an inline map.
 const ITEM_START: &str = "-";
 
@@ -45,13 +26,16 @@ pub(super) struct Setting {
     pub value: Value,
     /// The number of the line that contains the name, counted from 1.
     pub line: usize,
+    /// Identifies the container or the command that has the setting. A setting outside of them, as
+    /// in a ConfigMap, may apply to any server.
+    pub server: Option<usize>,
 }
 
 /// The value of a [`Setting`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Value {
     Literal(String),
-    /// The value comes from outside the file: `$NAME`, a template or `valueFrom`.
+    /// The value comes from elsewhere: `$NAME`, a template, a YAML alias or `valueFrom`.
     External,
 }
 
@@ -59,6 +43,8 @@ pub(super) enum Value {
 #[derive(Debug, Default)]
 pub(super) struct ParsedFile {
     pub settings: Vec<Setting>,
+    /// The number of containers and commands that may run op-conductor.
+    pub server_count: usize,
     /// Numbers of the lines that are not blank, not comments and not part of a setting.
     pub other_lines: Vec<usize>,
 }
@@ -89,10 +75,10 @@ struct Token {
 pub(super) fn parse(text: &str) -> Result<ParsedFile, SettingsError> {
     let text = text.trim_start_matches('\u{feff}');
     let lines: Vec<&str> = text.lines().map(strip_comment).collect();
-    let skipped = lines_of_other_programs(&lines);
+    let layout = Layout::new(&lines);
     let mut tokens = Vec::new();
     for (index, line) in lines.iter().enumerate() {
-        if !skipped.contains(&index) {
+        if !layout.is_skipped(index) {
             tokens.extend(split_words(line).into_iter().map(|text| Token {
                 text,
                 line: index + 1,
@@ -105,6 +91,9 @@ pub(super) fn parse(text: &str) -> Result<ParsedFile, SettingsError> {
         ..Parser::default()
     };
     parser.run()?;
+    for setting in &mut parser.settings {
+        setting.server = layout.server_of(setting.line - 1);
+    }
 
     let is_script = text.starts_with("#!");
     let mut other_lines = Vec::new();
@@ -119,6 +108,7 @@ pub(super) fn parse(text: &str) -> Result<ParsedFile, SettingsError> {
     }
     Ok(ParsedFile {
         settings: parser.settings,
+        server_count: layout.server_count(),
         other_lines,
     })
 }
@@ -277,14 +267,19 @@ impl<'a> Parser<'a> {
 
     fn add(&mut self, name: String, value: Value, line: usize) {
         self.used_lines.insert(line);
-        self.settings.push(Setting { name, value, line });
+        self.settings.push(Setting {
+            name,
+            value,
+            line,
+            server: None,
+        });
     }
 }
 
 /// Classifies a value. One that contains `$` refers to a variable or a template outside of the
-/// file.
+/// file, and one that starts with `*` is a YAML alias.
 fn parse_value(text: &str) -> Value {
-    if text.contains('$') {
+    if text.contains('$') || text.starts_with('*') {
         Value::External
     } else {
         Value::Literal(text.to_owned())
@@ -292,7 +287,7 @@ fn parse_value(text: &str) -> Value {
 }
 
 /// Returns whether `word` starts with the name of an environment variable of op-conductor.
-fn is_variable(word: &str) -> bool {
+pub(super) fn is_variable(word: &str) -> bool {
     word.strip_prefix(VARIABLE_PREFIX).is_some_and(|rest| {
         let first_part = rest.split('_').next().unwrap_or(rest);
         !RELATED_PROGRAMS.contains(&first_part.to_lowercase().as_str())
@@ -353,8 +348,9 @@ fn strip_comment(line: &str) -> &str {
     &line[..comment_start.unwrap_or(line.len())]
 }
 
-/// Splits a line into words, without quotes, brackets and commas. A template becomes `$`.
-fn split_words(line: &str) -> Vec<String> {
+/// Splits a line into words, without quotes, brackets, commas and YAML anchors. A template becomes
+/// `$`.
+pub(super) fn split_words(line: &str) -> Vec<String> {
     let line = line
         .replace("${", "$")
         .replace("{{", "$")
@@ -370,104 +366,17 @@ fn split_words(line: &str) -> Vec<String> {
             matches!(character, '[' | ']' | '}' | '\\') || (character == ',' && !is_between_digits);
         spaced.push(if is_separator { ' ' } else { character });
     }
-    spaced.split_whitespace().map(str::to_owned).collect()
-}
-
-/// Returns the indexes of the lines that configure other programs: their commands,
-/// and containers that have no variable and no Raft flag of op-conductor.
-fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
-    let mut skipped = BTreeSet::new();
-    let mut container_end = 0;
-    for (index, line) in lines.iter().enumerate() {
-        let is_continuation =
-            index > 0 && skipped.contains(&(index - 1)) && lines[index - 1].ends_with('\\');
-        if is_continuation || runs_other_program(line) {
-            skipped.insert(index);
-        } else if index >= container_end && CONTAINER_KEYS.contains(&key(line)) {
-            let container = enclosing_map(lines, index);
-            container_end = container.end;
-            if !lines[container.clone()]
-                .iter()
-                .any(|line| configures_conductor(line))
-            {
-                skipped.extend(container);
-            }
-        }
-    }
-    skipped
-}
-
-/// Returns whether a line of a script or a systemd unit runs another program than op-conductor.
-fn runs_other_program(line: &str) -> bool {
-    let command = line
+    spaced
         .split_whitespace()
-        .find(|word| *word != "exec")
-        .unwrap_or_default();
-    let program = command.rsplit('/').next().unwrap_or(command);
-    OTHER_PROGRAMS.contains(&program) || OTHER_COMMANDS.iter().any(|key| command.starts_with(key))
+        .filter(|word| !is_anchor(word))
+        .map(str::to_owned)
+        .collect()
 }
 
-/// Returns whether a line names op-conductor's image or program, or sets one of its environment
-/// variables or Raft flags.
-fn configures_conductor(line: &str) -> bool {
-    let words = split_words(line);
-    let names_program = ["image", "command", "entrypoint"].contains(&key(line))
-        && words.iter().any(|word| is_conductor_program(word));
-    names_program || line.contains("-raft.") || words.iter().any(|word| is_variable(word))
-}
-
-/// Returns whether `word` is the name of an image or a file that contains op-conductor.
-fn is_conductor_program(word: &str) -> bool {
-    let last_segment = word.rsplit('/').next().unwrap_or(word);
-    let name = last_segment
-        .split([':', '@'])
-        .next()
-        .unwrap_or(last_segment);
-    let is_related = name
-        .rsplit_once('-')
-        .is_some_and(|(_, suffix)| RELATED_PROGRAMS.contains(&suffix));
-    name.contains("conductor") && !is_related && !word.starts_with('-') && !word.contains("://")
-}
-
-/// Returns the key of a line of YAML or JSON, or an empty string if it has none.
-fn key(line: &str) -> &str {
-    line[key_column(line)..]
-        .split_once(':')
-        .map_or("", |(key, _)| key.trim_matches('"'))
-}
-
-/// Returns the lines of the YAML map that contains the key in line `index`.
-fn enclosing_map(lines: &[&str], index: usize) -> Range<usize> {
-    let column = key_column(lines[index]);
-    let mut start = index;
-    // The first key of a list item follows the dash, so that line is indented less than the others.
-    while start > 0 && is_indented_to(lines[start], column) {
-        let previous = lines[start - 1];
-        if !is_indented_to(previous, column) && key_column(previous) != column {
-            break;
-        }
-        start -= 1;
-    }
-    let following_count = lines[index + 1..]
-        .iter()
-        .take_while(|line| is_indented_to(line, column))
-        .count();
-    start..index + 1 + following_count
-}
-
-fn is_indented_to(line: &str, column: usize) -> bool {
-    line.trim().is_empty() || line.len() - line.trim_start().len() >= column
-}
-
-/// Returns the offset of a YAML line's key, after the indentation and a list item's dash.
-fn key_column(line: &str) -> usize {
-    let content = line.trim_start();
-    line.len()
-        - content
-            .strip_prefix("- ")
-            .unwrap_or(content)
-            .trim_start()
-            .len()
+/// Returns whether `word` is a YAML anchor, such as `&timeout`.
+fn is_anchor(word: &str) -> bool {
+    word.strip_prefix('&')
+        .is_some_and(|name| name.starts_with(char::is_alphanumeric))
 }
 
 #[cfg(test)]
@@ -494,6 +403,7 @@ mod tests {
             "NAME=5s",
             "\u{feff}export NAME=\"5s\" # comment\r\n",
             "NAME: '5s'",
+            "NAME: &timeout 5s",
             "NAME = \"5s\"",
             "{\"NAME\":\"5s\"}",
             "environment:\n  - NAME=5s",
@@ -539,6 +449,7 @@ mod tests {
         for form in [
             "NAME=${TIMEOUT}",
             "NAME: {{ .Values.timeout }}",
+            "NAME: *timeout",
             "- NAME",
             "- name: NAME\n  valueFrom:\n    configMapKeyRef: { name: settings, key: NAME, \
              optional: true }",
@@ -553,7 +464,11 @@ mod tests {
 
     #[test]
     fn the_shipped_manifests_yield_only_settings_of_op_conductor() {
-        let found = settings(include_str!("../../../deploy/kubernetes/statefulset.yaml"));
+        let compose = parse(include_str!("../../../docker/compose.yaml")).unwrap();
+        assert_eq!(compose.server_count, 3);
+        let stateful_set = include_str!("../../../deploy/kubernetes/statefulset.yaml");
+        assert_eq!(parse(stateful_set).unwrap().server_count, 1);
+        let found = settings(stateful_set);
         assert!(
             found.contains(&"OP_CONDUCTOR_RAFT_BOOTSTRAP=false".to_owned()),
             "{found:?}"
@@ -582,14 +497,18 @@ mod tests {
             "  conductor:\n    build: .\n    command: [op-conductor, --paused]\n";
         let mut files = Vec::new();
         for key in [
-            "build: .",
-            "extends: {service: node}",
+            "build: ./op-node",
+            "entrypoint:\n    - /bin/op-node",
             "<<: *node",
             "image: op-conductor-mon:v1",
+            "image: ${OP_NODE_IMAGE}",
+            "image: prom/prometheus",
+            "image: op-node:v1\n    environment: [OP_CONDUCTOR_PAUSED=false]",
         ] {
             let flags = "[--sequencer.stopped, --conductor.rpc, http://conductor:8547]";
             files.push(format!(
-                "services:\n  other:\n    {key}\n    command: {flags}\n{CONDUCTOR}"
+                "x-node: &node\n  image: op-node\n\
+                 services:\n  other:\n    {key}\n    command: {flags}\n{CONDUCTOR}"
             ));
         }
         let pod = serde_json::json!({"containers": [
@@ -598,6 +517,10 @@ mod tests {
         ]});
         files.extend([
             format!("{pod:#}"),
+            format!("services:\n  node:\n    command: [op-node, --metrics.port=1]\n{CONDUCTOR}"),
+            "ExecStart=/bin/op-conductor \\\n --rpc.port=1\nExecStart=\n\
+             ExecStart=/bin/op-conductor --paused"
+                .to_owned(),
             "/bin/op-node --rpc.enable-admin \\\n --metrics.enabled &\nop-conductor --paused &"
                 .to_owned(),
             format!("{CONDUCTOR}    healthcheck:\n      test: [CMD, wget, --spider, localhost]"),
@@ -607,6 +530,45 @@ mod tests {
         ]);
         for file in files {
             assert_eq!(settings(&file), ["--paused=true"], "{file}");
+        }
+    }
+
+    #[test]
+    fn service_that_names_no_other_program_is_read() {
+        for key in [
+            "build: .",
+            "extends: {service: base}",
+            "<<: *base",
+            "image: ${IMAGE}",
+            "image: op-node:v1\n    entrypoint: op-conductor",
+        ] {
+            let file = format!("services:\n  ha:\n    {key}\n    command: [--paused]");
+            assert_eq!(settings(&file), ["--paused=true"], "{file}");
+        }
+    }
+
+    #[test]
+    fn copies_that_kubernetes_adds_to_a_pod_are_skipped() {
+        let spec = serde_json::json!({"containers": [
+            {"image": "op-node:v1", "args": ["--sequencer.stopped"]},
+            {"image": "op-conductor:v1", "env": [{"name": "OP_CONDUCTOR_PAUSED", "value": "true"}]},
+        ]});
+        let annotation = "kubectl.kubernetes.io/last-applied-configuration";
+        let json = serde_json::json!({
+            "metadata": {"annotations": {annotation: spec.to_string()}},
+            "spec": spec,
+            "status": {"containerStatuses": [{"image": "op-conductor:v1"}]},
+        });
+        let yaml = format!(
+            "metadata:\n  annotations:\n    {annotation}: |\n      {spec}\n\
+             \x20 labels:\n    environment: production\n\
+             spec:\n  containers:\n  - env:\n    - name: OP_CONDUCTOR_PAUSED\n      value: 'true'\n\
+             \x20   image: op-conductor:v1\n\
+             status:\n  containerStatuses:\n  - image: op-conductor:v1"
+        );
+        for file in [format!("{json:#}"), yaml] {
+            assert_eq!(settings(&file), ["OP_CONDUCTOR_PAUSED=true"], "{file}");
+            assert_eq!(parse(&file).unwrap().server_count, 1, "{file}");
         }
     }
 
@@ -625,7 +587,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_input_causes_a_panic(text in "(OP_CONDUCTOR_|image:|name:|value:|- |\n|[ -~]|\u{a0}|\u{b5}){0,40}") {
+        fn no_input_causes_a_panic(text in "(OP_CONDUCTOR_|image:|<<:|x-|ExecStart=|name:|value:|- |\n|[ -~]|\u{a0}|\u{b5}){0,40}") {
             let _ = parse(&text);
         }
     }

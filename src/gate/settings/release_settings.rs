@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-const BOOTSTRAP: &str = "raft.bootstrap";
+pub(super) const BOOTSTRAP: &str = "raft.bootstrap";
 const UNSAFE_INTERVAL: &str = "healthcheck.unsafe-interval";
 const METRICS_ADDRESS: &str = "metrics.addr";
 const ANY_ADDRESS: &str = "0.0.0.0";

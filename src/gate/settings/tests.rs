@@ -283,3 +283,96 @@ fn every_switch_is_read_as_op_conductor_reads_it() {
         assert_eq!(settings.from_file.len(), 2, "{switch}");
     }
 }
+
+#[test]
+fn variable_for_the_tag_of_the_image_is_not_a_renamed_one() {
+    let mut release = Help::new(&["paused"]);
+    release.flags.insert("version".to_owned());
+    let selection = parse_settings("OP_CONDUCTOR_VERSION=v0.9.4").select(&[release.interface()]);
+    assert_eq!(selection.warnings, [""; 0]);
+}
+
+/// Returns a Compose file with one service for each of the `commands`, in lines 3, 5 and so on.
+fn compose_file(commands: &[&str]) -> String {
+    let mut file = "services:\n".to_owned();
+    for (index, command) in commands.iter().enumerate() {
+        file += &format!("  s{index}:\n    command: op-conductor {command}\n");
+    }
+    file
+}
+
+fn select_for_cluster(text: &str) -> Selection {
+    let release = Help::new(&[
+        "metrics.port",
+        "paused",
+        "raft.bootstrap",
+        "raft.lease-timeout",
+        "raft.server.id",
+        "rollupboost.ws-url",
+    ]);
+    parse_settings(text).select(&[release.interface()])
+}
+
+#[test]
+fn value_of_another_server_is_a_warning_with_both_lines() {
+    let selection = select_for_cluster(&compose_file(&[
+        "--raft.lease-timeout=2s",
+        "--raft.lease-timeout=500ms",
+        "--raft.lease-timeout=$TIMEOUT",
+    ]));
+    assert_eq!(selection.applied, ["--raft.lease-timeout=500ms"]);
+    assert_eq!(
+        ignored(&selection),
+        [
+            ("--raft.lease-timeout", IgnoreReason::OtherServer),
+            ("--raft.lease-timeout", IgnoreReason::NoValue)
+        ]
+    );
+    let [difference] = &selection.differences[..] else {
+        panic!("{selection:?}");
+    };
+    insta::assert_snapshot!(difference.explain(&AcceptedNames::default()), @"the servers in the settings differ in --raft.lease-timeout, and gate tests 500ms (line 5) but not 2s (line 3). If that is intended, pass --accept=setting:raft.lease-timeout");
+}
+
+#[test]
+fn servers_that_differ_are_found_in_every_form() {
+    for form in [
+        "op-conductor --raft.lease-timeout=2s &\nop-conductor --raft.lease-timeout=1s",
+        "OP_CONDUCTOR_RAFT_SERVER_ID=a\nNAME=2s\nOP_CONDUCTOR_RAFT_SERVER_ID=b\nNAME=1s",
+        "a:\n  environment: [NAME=2s]\nb:\n  command: [--raft.lease-timeout=1s]",
+        "x-all: &all\n  NAME: 2s\na:\n  environment: *all\nb:\n  environment:\n    NAME: 1s",
+        "data:\n  NAME: 2s\n---\ndata:\n  NAME: 1s\n---\n- image: op-conductor\n- image: op-conductor",
+    ] {
+        let selection =
+            select_for_cluster(&form.replace("NAME", "OP_CONDUCTOR_RAFT_LEASE_TIMEOUT"));
+        assert_eq!(selection.applied, ["--raft.lease-timeout=1s"], "{form}");
+        assert_eq!(selection.differences.len(), 1, "{form}");
+    }
+}
+
+#[test]
+fn value_that_no_server_uses_is_no_difference() {
+    let repeated = "--raft.lease-timeout=2s --raft.lease-timeout=1s";
+    for form in [
+        repeated,
+        &compose_file(&[repeated, "--raft.lease-timeout=1s"]),
+        "a:\n  environment: [NAME=1s]\nb:\n  environment: [NAME=1s]\nx-all:\n  NAME: 2s",
+        "- image: op-conductor\n  env: [{name: NAME, value: 1s}]\n---\ndata:\n  NAME: 2s",
+    ] {
+        let selection =
+            select_for_cluster(&form.replace("NAME", "OP_CONDUCTOR_RAFT_LEASE_TIMEOUT"));
+        assert_eq!(selection.applied, ["--raft.lease-timeout=1s"], "{form}");
+        assert_eq!(selection.differences, [], "{form}");
+    }
+}
+
+#[test]
+fn usual_differences_cause_no_warning_and_the_bootstrap_is_tested() {
+    let selection = select_for_cluster(&compose_file(&[
+        "--raft.bootstrap --raft.server.id=1 --metrics.port=1 --rollupboost.ws-url=ws://a --paused",
+        "--raft.bootstrap=false --raft.server.id=2 --metrics.port=2 --rollupboost.ws-url=ws://b \
+         --paused=1",
+    ]));
+    assert_eq!(selection.differences, []);
+    assert!(selection.releases[0].bootstraps());
+}

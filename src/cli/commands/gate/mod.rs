@@ -39,8 +39,8 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output_file::check_distinct_reports;
 use crate::cli::render::text::pluralize;
 use crate::gate::{
-    self, ChangeName, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer,
-    SampleBlock, Settings, Stack, StateCopy, Target, TargetReport, Upgrade, VerbatimFlag,
+    self, AcceptedNames, ChangeName, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS,
+    Observer, SampleBlock, Settings, Stack, StateCopy, Target, TargetReport, Upgrade, VerbatimFlag,
 };
 use crate::payload::Release;
 
@@ -100,7 +100,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
 
-    /// Test a sample cluster of three servers instead of your state
+    /// Test a sample of three servers instead of your state
     #[arg(long, conflicts_with_all = ["state_dir", "nodes"])]
     sample: bool,
 
@@ -182,8 +182,10 @@ pub(crate) struct Options {
     #[arg(long, value_name = "SEVERITY", value_enum, default_value = "error")]
     fail_on: FailOn,
 
-    /// Accept an intended change of the new release, by the name that its warning prints, as in
-    /// --accept=flag:rpc.port. Repeatable
+    /// Accept an intended change, by the name that gate prints, as in --accept=flag:rpc.port.
+    /// Repeatable
+    ///
+    /// The flag replaces the list of the configuration file.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     accept: Vec<ChangeName>,
 
@@ -401,7 +403,7 @@ impl Options {
             self.conductor_flag.clone(),
         )
         .map_err(|error| Failure::new(error).context("--conductor-settings"))?;
-        settings.accepted.clone_from(&self.accept);
+        settings.accepted = AcceptedNames::new(&self.accept);
         settings.deployment = Deployment {
             user: self.user.clone(),
             is_read_only: self.read_only,

@@ -11,7 +11,7 @@ use crate::cli::render::output::{error_if_quiet, print, print_json, print_workfl
 use crate::cli::render::output_file::{try_write_report, warn_not_written};
 use crate::cli::render::text::shell_quote_path;
 use crate::cli::render::verbosity::Verbosity;
-use crate::gate::{Job, Stack, Status, Target, TargetReport};
+use crate::gate::{Job, Stack, Status, Target, TargetReport, record_unmatched_names};
 use crate::payload::Release;
 use crate::report::junit;
 
@@ -28,6 +28,7 @@ impl Options {
                 report.record_requested_name(name, target);
             }
         }
+        record_unmatched_names(&mut reports);
         let suggested_commands = self.suggest_commands(&run.tested_state, &reports);
         let outcome = GateOutcome {
             tested_state: &run.tested_state,

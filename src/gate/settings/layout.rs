@@ -1,0 +1,373 @@
+//! Finds the lines of a settings file that belong to each server, and those of other programs.
+//!
+//! The file need not be valid YAML, because it may be a template. Its structure is therefore taken
+//! from the indentation, which shows nothing in JSON on a single line.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::OWN_FLAG_PREFIXES;
+use super::parse::{RELATED_PROGRAMS, is_variable, split_words};
+
+/// The name of op-conductor's binary.
+const CONDUCTOR: &str = "op-conductor";
+/// The programs that run beside op-conductor, and have flags of the same names.
+const OTHER_PROGRAMS: [&str; 6] = [
+    "op-node",
+    "op-geth",
+    "geth",
+    "op-reth",
+    "op-batcher",
+    "op-proposer",
+];
+/// The keys that show that a YAML or JSON map describes a container.
+const CONTAINER_KEYS: [&str; 8] = [
+    "image",
+    "build",
+    "extends",
+    "<<",
+    "command",
+    "entrypoint",
+    "environment",
+    "env_file",
+];
+/// The keys under which Kubernetes repeats parts of an object.
+const COPY_KEYS: [&str; 4] = [
+    "kubectl.kubernetes.io/last-applied-configuration",
+    "managedFields",
+    "containerStatuses",
+    "initContainerStatuses",
+];
+/// Keys of a systemd unit whose commands are not op-conductor.
+const OTHER_COMMANDS: [&str; 5] = [
+    "ExecCondition",
+    "ExecStartPre",
+    "ExecStartPost",
+    "ExecReload",
+    "ExecStop",
+];
+/// The key of a systemd unit's main command.
+const MAIN_COMMAND: &str = "ExecStart=";
+
+/// The owners of a file's lines. A line is identified by its index.
+#[derive(Debug, Default)]
+pub(super) struct Layout {
+    /// The lines that do not configure op-conductor.
+    skipped: BTreeSet<usize>,
+    /// The end of each server's lines, by their start.
+    servers: BTreeMap<usize, usize>,
+}
+
+/// The program that a container runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Program {
+    Conductor,
+    Other,
+    /// The file does not name the program, so it may be op-conductor.
+    Unnamed,
+}
+
+impl Layout {
+    /// Analyzes the `lines` of a file, from which the comments have been removed.
+    pub(super) fn new(lines: &[&str]) -> Layout {
+        let mut layout = Layout::default();
+        layout.skip_copies(lines);
+        layout.add_containers(lines);
+        layout.add_commands(lines);
+        layout
+    }
+
+    pub(super) fn is_skipped(&self, index: usize) -> bool {
+        self.skipped.contains(&index)
+    }
+
+    /// Returns the first line of the server to which a line belongs.
+    pub(super) fn server_of(&self, index: usize) -> Option<usize> {
+        let (&start, &end) = self.servers.range(..=index).next_back()?;
+        (index < end).then_some(start)
+    }
+
+    pub(super) fn server_count(&self) -> usize {
+        self.servers.len()
+    }
+
+    /// Skips the values of [`COPY_KEYS`].
+    fn skip_copies(&mut self, lines: &[&str]) {
+        for (index, line) in lines.iter().enumerate() {
+            if !self.is_skipped(index) && COPY_KEYS.contains(&key(line)) {
+                self.skipped.extend(entry_lines(lines, index));
+            }
+        }
+    }
+
+    /// Skips each container of another program, and adds every other container as a server.
+    fn add_containers(&mut self, lines: &[&str]) {
+        let templates = template_lines(lines);
+        let mut programs_by_anchor = BTreeMap::new();
+        for range in self.find_containers(lines) {
+            let container = &lines[range.clone()];
+            let mut program = identify_program(container);
+            if program == Program::Unnamed {
+                program = words_of_keys(container, &["image", "<<"])
+                    .iter()
+                    .find_map(|alias| programs_by_anchor.get(alias.strip_prefix('*')?).copied())
+                    .unwrap_or(program);
+            }
+            // An anchor of the container, or of its image, stands for the same program.
+            let image_line = container.iter().find(|line| key(line) == "image");
+            for line in lines[..range.start].last().into_iter().chain(image_line) {
+                let anchor = line.split(' ').find_map(|word| word.strip_prefix('&'));
+                programs_by_anchor.extend(anchor.map(|anchor| (anchor, program)));
+            }
+
+            if program == Program::Other {
+                self.skipped.extend(range);
+            } else if !templates.contains(&range.start) {
+                self.servers.insert(range.start, range.end);
+            }
+        }
+    }
+
+    /// Returns the lines of each container. A map within a container, such as a probe, is part of it.
+    fn find_containers(&self, lines: &[&str]) -> Vec<Range<usize>> {
+        let mut containers: Vec<Range<usize>> = Vec::new();
+        for (index, line) in lines.iter().enumerate() {
+            let is_known = containers.last().is_some_and(|last| last.contains(&index));
+            if is_known || self.is_skipped(index) || !is_container_key(line) {
+                continue;
+            }
+            let container = enclosing_map(lines, index);
+            let earlier_count = containers.partition_point(|other| other.start < container.start);
+            containers.truncate(earlier_count);
+            containers.push(container);
+        }
+        containers
+    }
+
+    /// Skips each command of a script or a systemd unit that runs another program, and adds each
+    /// command that runs op-conductor as a server.
+    fn add_commands(&mut self, lines: &[&str]) {
+        let mut main_command: Option<Range<usize>> = None;
+        let mut start = 0;
+        for command in lines.split_inclusive(|line| !line.ends_with('\\')) {
+            let range = start..start + command.len();
+            start = range.end;
+            let first_line = command[0].trim();
+            // With an empty value, a drop-in file removes the unit's command. (systemd.service(5))
+            if first_line == MAIN_COMMAND {
+                if let Some(removed) = main_command.take() {
+                    self.servers.remove(&removed.start);
+                    self.skipped.extend(removed);
+                }
+                continue;
+            }
+            if first_line.starts_with(MAIN_COMMAND) {
+                main_command = Some(range.clone());
+            }
+
+            let program = program_of_command(first_line);
+            if OTHER_PROGRAMS.contains(&program)
+                || OTHER_COMMANDS.iter().any(|key| first_line.starts_with(key))
+            {
+                self.skipped.extend(range);
+            } else if program == CONDUCTOR
+                && !self.is_skipped(range.start)
+                && self.server_of(range.start).is_none()
+            {
+                self.servers.insert(range.start, range.end);
+            }
+        }
+    }
+}
+
+/// Returns the program that the container with these lines runs.
+///
+/// An image with an unknown name counts as another program, unless the container has a setting
+/// that only op-conductor has. A server with such an image is therefore missed if all of its
+/// settings are in other files.
+fn identify_program(container: &[&str]) -> Program {
+    let words: Vec<String> = container
+        .iter()
+        .flat_map(|line| split_words(line))
+        .collect();
+    let command = words_of_keys(container, &["entrypoint", "command", "args"]);
+    let programs: Vec<&str> = command.iter().map(|word| file_name(word)).collect();
+    // A flag may also be the value of a variable, as in `FLAGS=--raft.bootstrap`.
+    let has_own_flag = words
+        .iter()
+        .flat_map(|word| word.split('='))
+        .any(is_own_flag);
+    if programs.first() == Some(&CONDUCTOR) || has_own_flag {
+        return Program::Conductor;
+    }
+
+    let has_variable = words.iter().any(|word| is_variable(word));
+    // The top level of Helm values has the chart's image, and also the values of other charts.
+    if has_variable && map_column(container) == 0 {
+        return Program::Conductor;
+    }
+    // An environment file that several services share gives op-conductor's variables to all of them.
+    let sources = words_of_keys(container, &["image", "build"]);
+    let images: Vec<Program> = sources.iter().map(|word| program_of_image(word)).collect();
+    if images.contains(&Program::Other) && !images.contains(&Program::Conductor) {
+        return Program::Other;
+    }
+    if programs.contains(&CONDUCTOR) {
+        return Program::Conductor;
+    }
+    if programs.iter().any(|name| OTHER_PROGRAMS.contains(name)) {
+        return Program::Other;
+    }
+    if has_variable || images.contains(&Program::Conductor) {
+        return Program::Conductor;
+    }
+    match words_of_keys(container, &["image"]).first() {
+        Some(image) if !image.starts_with('*') && !file_name(image).starts_with('$') => {
+            Program::Other
+        }
+        _ => Program::Unnamed,
+    }
+}
+
+/// Returns the known program that the name of an image contains. The name may be a variable, such
+/// as `$OP_NODE_IMAGE`.
+fn program_of_image(image: &str) -> Program {
+    let name = file_name(image)
+        .to_ascii_lowercase()
+        .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    let name = format!("-{name}-");
+    let is_related = RELATED_PROGRAMS
+        .iter()
+        .any(|suffix| name.contains(&format!("conductor-{suffix}-")));
+    let is_other = OTHER_PROGRAMS
+        .iter()
+        .any(|program| name.contains(&format!("-{program}-")));
+    if name.contains("conductor") && !is_related {
+        Program::Conductor
+    } else if is_related || is_other {
+        Program::Other
+    } else {
+        Program::Unnamed
+    }
+}
+
+/// Returns the name of the program that a line of a script or a systemd unit runs. It is empty for
+/// an assignment.
+fn program_of_command(line: &str) -> &str {
+    let command = line.strip_prefix(MAIN_COMMAND).unwrap_or(line);
+    match command.split_whitespace().find(|word| *word != "exec") {
+        Some(path) if !path.contains('=') => file_name(path),
+        _ => "",
+    }
+}
+
+/// Returns whether `word` is a flag that no other program of a sequencer has.
+fn is_own_flag(word: &str) -> bool {
+    // Go accepts a flag with one dash too.
+    let flag = format!("--{}", word.trim_start_matches('-'));
+    word.starts_with('-') && OWN_FLAG_PREFIXES.iter().any(|own| flag.starts_with(own))
+}
+
+/// Returns the last component of a path or of an image's name.
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+/// Returns whether a line has a key of a container. `environment: production` is only a label.
+fn is_container_key(line: &str) -> bool {
+    let value = line.split_once(':').map_or("", |(_, value)| value);
+    let is_text = value
+        .trim_start_matches([' ', '"', '\''])
+        .starts_with(char::is_alphanumeric);
+    CONTAINER_KEYS.contains(&key(line)) && !(key(line) == "environment" && is_text)
+}
+
+/// Returns the lines of Compose's extensions, such as `x-common`, which only services refer to.
+fn template_lines(lines: &[&str]) -> BTreeSet<usize> {
+    let mut templates = BTreeSet::new();
+    for (index, line) in lines.iter().enumerate() {
+        if line.starts_with("x-") {
+            templates.extend(entry_lines(lines, index));
+        }
+    }
+    templates
+}
+
+/// Returns the words in the values of the `keys` of a map, in the order of the `keys`.
+fn words_of_keys(map: &[&str], keys: &[&str]) -> Vec<String> {
+    let column = map_column(map);
+    let mut words = Vec::new();
+    for wanted in keys {
+        let position = map
+            .iter()
+            .position(|line| key_column(line) == column && key(line) == *wanted);
+        let Some(index) = position else {
+            continue;
+        };
+        let entry = map[entry_lines(map, index)].join(" ");
+        let value = entry.split_once(':').map_or("", |(_, value)| value);
+        words.extend(split_words(value).into_iter().filter(|word| word != "-"));
+    }
+    words
+}
+
+/// Returns the offset of the keys of a map.
+fn map_column(map: &[&str]) -> usize {
+    let first_line = map.iter().find(|line| !line.trim().is_empty());
+    first_line.map_or(0, |line| key_column(line))
+}
+
+/// Returns the key of a line of YAML or JSON, or an empty string if it has none.
+fn key(line: &str) -> &str {
+    line[key_column(line)..]
+        .split_once(':')
+        .map_or("", |(key, _)| key.trim_matches('"'))
+}
+
+/// Returns the lines of the key in line `index` and of its value.
+fn entry_lines(lines: &[&str], index: usize) -> Range<usize> {
+    let column = key_column(lines[index]);
+    // The items of a list may be indented like its key.
+    let value_count = lines[index + 1..]
+        .iter()
+        .take_while(|line| {
+            is_indented_to(line, column + 1)
+                || (is_indented_to(line, column) && key_column(line) > column)
+        })
+        .count();
+    index..index + 1 + value_count
+}
+
+/// Returns the lines of the YAML map that contains the key in line `index`.
+fn enclosing_map(lines: &[&str], index: usize) -> Range<usize> {
+    let column = key_column(lines[index]);
+    let mut start = index;
+    // The first key of a list item follows the dash, so that line is indented less than the others.
+    while start > 0 && is_indented_to(lines[start], column) {
+        let previous = lines[start - 1];
+        if !is_indented_to(previous, column) && key_column(previous) != column {
+            break;
+        }
+        start -= 1;
+    }
+    let following_count = lines[index + 1..]
+        .iter()
+        .take_while(|line| is_indented_to(line, column))
+        .count();
+    start..index + 1 + following_count
+}
+
+fn is_indented_to(line: &str, column: usize) -> bool {
+    line.trim().is_empty() || line.len() - line.trim_start().len() >= column
+}
+
+/// Returns the offset of a YAML line's key, after the indentation and a list item's dash.
+fn key_column(line: &str) -> usize {
+    let content = line.trim_start();
+    line.len()
+        - content
+            .strip_prefix("- ")
+            .unwrap_or(content)
+            .trim_start()
+            .len()
+}
