@@ -16,6 +16,8 @@ pub(crate) fn report(mut failure: Failure, argv: &Argv<'_>) -> ExitCode {
         failure = failure.hint(hint);
     } else if let Some(hint) = suggestions::host_name_hint(argv) {
         failure = failure.hint(hint);
+    } else if let Some(hint) = suggestions::release_name_hint(argv) {
+        failure = failure.hint(hint);
     }
     let failure = failure.map_text(|text| redact_arguments(text, argv));
     write_requested_formats(&failure, argv);

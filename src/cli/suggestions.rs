@@ -7,10 +7,12 @@ use clap::Command;
 use super::args::aliases::is_alias;
 use super::args::argv::Argv;
 use super::args::rpc_targets::is_http_url;
+use crate::payload::Release;
 
 /// The subcommands, each with other words for its job. clap would suggest a name that is merely
 /// spelled similarly.
-const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 15] = [
+const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 16] = [
+    ("gate", &["test", "upgrade"]),
     ("generate", &["create", "init", "new"]),
     ("info", &["inspect", "show"]),
     ("member", &["members", "membership", "replace"]),
@@ -134,4 +136,28 @@ pub(super) fn host_name_hint(argv: &Argv<'_>) -> Option<&'static str> {
 pub(super) fn url_tip(argument: &str, argv: &Argv<'_>) -> Option<String> {
     argv.flag("--conductor-rpc")?;
     is_http_url(argument).then(|| "give the URL of an op-conductor in --conductor-rpc".to_owned())
+}
+
+/// The forms in which `gate` takes releases.
+const GATE_FORMS: &str =
+    "to test an upgrade, pass --upgrade OLD..NEW. To test one release, pass --target RELEASE";
+
+/// Returns a tip if the `argument` of `gate` that clap has rejected may be meant to name a release,
+/// as in `gate OLD NEW` or `gate --from OLD --to NEW`.
+pub(super) fn gate_tip(argument: &str, argv: &Argv<'_>) -> Option<String> {
+    let may_name_release =
+        !argument.starts_with('-') || ["--from", "--to", "--old", "--new"].contains(&argument);
+    (argv.subcommand_name() == Some("gate") && may_name_release).then(|| GATE_FORMS.to_owned())
+}
+
+/// Returns a hint if `gate` has failed for a missing directory that is named like a release or
+/// an upgrade.
+pub(super) fn release_name_hint(argv: &Argv<'_>) -> Option<&'static str> {
+    let typed = argv.first_typed_directory()?.to_str()?;
+    let first_name = typed.split("..").next()?;
+    let is_release = first_name.parse::<Release>().is_ok();
+    let is_misplaced = argv.subcommand_name() == Some("gate")
+        && is_release
+        && Path::new(typed).symlink_metadata().is_err();
+    is_misplaced.then_some(GATE_FORMS)
 }

@@ -79,6 +79,7 @@ const COMMAND_FLAGS: [(&str, &[&str]); 5] = [
     (
         "gate",
         &[
+            "sample",
             "target",
             "upgrade",
             "conductor-settings",

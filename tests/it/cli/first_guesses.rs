@@ -15,6 +15,7 @@ fn version_works_as_a_command() {
 #[test]
 fn wrong_guess_leads_to_the_right_form() {
     for (line, suggestion) in [
+        ("test", "'gate'"),
         ("pause", "member pause"),
         ("resume a", "member resume"),
         ("backup list", "backups list"),
@@ -30,6 +31,27 @@ fn wrong_guess_leads_to_the_right_form() {
         run_line(temp_dir().path(), line)
             .expect_exit(2)
             .expect_in_stderr(suggestion);
+    }
+}
+
+#[cfg(feature = "gate")]
+#[test]
+fn releases_without_their_flag_lead_to_upgrade_and_target() {
+    for line in [
+        "gate v0.9.3 v0.9.4",
+        "gate --from v0.9.3 --to v0.9.4 --junit out.xml",
+        "gate --from=v0.9.3 --to=v0.9.4",
+        "gate v0.9.3..v0.9.4",
+        "gate v0.9.4",
+    ] {
+        run_line(temp_dir().path(), line)
+            .expect_exit(2)
+            .expect_in_stderr("--upgrade OLD..NEW")
+            .expect_in_stderr("--target RELEASE");
+    }
+    for line in ["gate missing", "gate --formt json"] {
+        let output = run_line(temp_dir().path(), line).expect_exit(2);
+        assert!(!output.stderr.contains("--upgrade"), "{output}");
     }
 }
 
