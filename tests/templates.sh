@@ -118,8 +118,26 @@ BUILT_PROGRAM=$scratch/fake-program run_github_job "$scratch/fork" "$scratch/for
 for text in "gate --sample --upgrade v0.9.4..$fork_image --fail-on warning " 'accept = ["shutdown"]' "the fork runs"; do
     grep -qF "$text" "$log" || fail "the job of a fork did not print: $text"
 done
+
+# A fork of a recent version embeds a file, which a script generates from a submodule.
+git init --quiet "$scratch/registry"
+echo "a chain" >"$scratch/registry/config"
+git -C "$scratch/registry" add config
+git -C "$scratch/registry" -c user.name=test -c user.email=test@example.org commit --quiet --message test
+git init --quiet "$scratch/fork"
+GIT_ALLOW_PROTOCOL="file" git -C "$scratch/fork" submodule --quiet add "file://$scratch/registry" superchain-registry
+git -C "$scratch/fork" submodule --quiet deinit --force superchain-registry
+mkdir -p "$scratch/fork/op-core/superchain"
+echo 'cp superchain-registry/config op-core/superchain/superchain-configs.zip' >"$scratch/fork/op-core/superchain/sync-superchain.sh"
+printf 'package superchain\nimport _ "embed"\n//go:embed superchain-configs.zip\nvar Configs string\n' >"$scratch/fork/op-core/superchain/chain.go"
+printf 'module example.org/fork\ngo 1.21\n' >"$scratch/fork/go.mod"
+echo 'package main; import "example.org/fork/op-core/superchain"; func main() { println("the fork has", superchain.Configs) }' \
+    >"$scratch/fork/op-conductor/cmd/main.go"
+GIT_ALLOW_PROTOCOL="file" run_github_job "$scratch/fork" "$scratch/fork.yml" upgrade || fail "the job of a recent fork failed"
+grep -qF "the fork has a chain" "$log" || fail "the job of a recent fork did not generate the file"
 # The guide must have the commands that the workflow has just run.
-diff <(grep -E '(go|docker) build -' "$guide" | tr -s ' ') <(grep -E '(go|docker) build -' "$root/docs/ci/github-fork.yml" | tr -s ' ')
+commands="((go|docker) build -|git submodule |bash op-core)[^\`]*"
+diff <(grep -oE "$commands" "$guide" | sort) <(grep -oE "$commands" "$root/docs/ci/github-fork.yml" | sort)
 echo "workflow of a fork: fine"
 
 mkdir ci

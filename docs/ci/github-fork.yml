@@ -15,7 +15,13 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
-      # If Go reports that superchain-configs.zip is missing, install just and run `just build-superchain-go` before this step.
+      # Recent versions of op-conductor embed a generated file. Upstream's script needs yq, jq and zip, which the runner has.
+      - name: Generate superchain-configs.zip if it is missing
+        run: |
+          if [[ $(go list -deps ./op-conductor/cmd 2>&1) == *superchain-configs.zip* ]]; then
+            git submodule update --init --depth 1 superchain-registry
+            bash op-core/superchain/sync-superchain.sh
+          fi
       - name: Build the image
         run: |
           CGO_ENABLED=0 GOOS=linux go build -o op-conductor/bin/op-conductor ./op-conductor/cmd
