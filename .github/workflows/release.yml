@@ -23,6 +23,8 @@ jobs:
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - name: Install the targets and tools
         run: |
+          # From rustup 1.30 on, `rustup target` does not install the toolchain of rust-toolchain.toml.
+          rustup toolchain install
           # shellcheck disable=SC2086 # a list of words
           rustup target add $TARGETS
           cargo install --locked cargo-deb cargo-cyclonedx

@@ -121,6 +121,22 @@ fn action_downloads_its_own_release_or_builds_from_source() {
 }
 
 #[test]
+fn release_workflow_installs_its_toolchain_before_it_adds_targets() {
+    let workflow = fs::read_to_string(format!("{ROOT}/.github/workflows/release.yml")).unwrap();
+    let (_, step) = workflow
+        .split_once("- name: Install the targets and tools\n        run: |\n")
+        .unwrap();
+    let (script, _) = step.split_once("- name:").unwrap();
+    // From 1.30 on, rustup does not install a missing toolchain for its own commands.
+    let rustup = "[ \"$*\" != 'toolchain install' ] || touch installed; test -f installed";
+    let dir = temp_dir();
+    shell_with_stubs(dir.path(), &[("rustup", rustup), ("cargo", "true")])
+        .args(["-e", "-c", script])
+        .capture()
+        .expect_exit(0);
+}
+
+#[test]
 fn newest_release_is_booted_from_the_registry_that_has_it() {
     let job = job_dir();
     let tags = "echo 0 refs/tags/op-conductor/v0.9.10; echo 0 refs/tags/op-conductor/v0.9.9; echo \
