@@ -56,7 +56,7 @@ inputs:
     description: Lowest severity that fails the job, either error or warning. It applies to verify and to gate.
     default: ""
   version:
-    description: Release of op-conductor-init to use. Defaults to the version of this action, which is built from source and cached if it has no published release.
+    description: Release of op-conductor-init to use. Defaults to the version of this action, which is built from source and cached if it has no published release. Only a public repository can provide a release, so leave this empty for a private or local copy.
     default: ""
   reports:
     description: Directory for the JUnit and HTML reports.
