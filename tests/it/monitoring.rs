@@ -5,6 +5,8 @@
 use std::fs;
 use std::path::Path;
 
+use serde_json::json;
+
 use crate::backup::back_up;
 use crate::common::command::run;
 use crate::common::promtool::{assert_metrics_serve_alert_group, assert_promtool_succeeds};
@@ -44,6 +46,41 @@ fn every_alert_names_a_runbook_that_exists() {
 #[ignore = "extended: needs promtool"]
 fn alert_rules_pass_their_tests() {
     assert_promtool_succeeds(&["test", "rules", "deploy/prometheus/alerts.test.yml"], "");
+}
+
+/// Writes average about 90 ms shortly before a commit exceeds op-node's limit of one second.
+#[test]
+#[ignore = "extended: needs promtool"]
+fn example_alert_fires_before_a_disk_is_too_slow_for_a_commit() {
+    let guide = fs::read_to_string("docs/guides/monitoring.md").unwrap();
+    let (_, rule) = guide
+        .split_once("- alert: RaftDiskSlow\n  expr: |")
+        .unwrap();
+    let (expression, _) = rule.split_once("  for:").unwrap();
+
+    let mut tests = Vec::new();
+    for (write_ms, alert_count) in [(20, 0), (60, 1), (90, 1)] {
+        tests.push(json!({
+            "interval": "1m",
+            "input_series": [
+                {
+                    "series": "node_disk_writes_completed_total{device='nvme1n1'}",
+                    "values": "0+1000x5",
+                },
+                {
+                    "series": "node_disk_write_time_seconds_total{device='nvme1n1'}",
+                    "values": format!("0+{write_ms}x5"),
+                },
+            ],
+            "promql_expr_test": [{
+                "expr": format!("count({expression}) or vector(0)"),
+                "eval_time": "5m",
+                "exp_samples": [{"labels": "{}", "value": alert_count}],
+            }],
+        }));
+    }
+    let file = json!({"tests": tests});
+    assert_promtool_succeeds(&["test", "rules", "/dev/stdin"], &file.to_string());
 }
 
 #[test]
