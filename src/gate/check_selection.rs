@@ -28,18 +28,28 @@ impl CheckSelection {
 
     /// Returns the names that `--checks` accepts, in the order in which an upgrade runs the checks.
     pub(crate) fn names() -> Vec<&'static str> {
-        let mut names = Vec::new();
-        for kind in CheckKind::ALL {
-            if kind.is_optional() && !names.contains(&kind.entry_name()) {
-                names.push(kind.entry_name());
-            }
-        }
-        names
+        entry_names(CheckKind::is_optional)
+    }
+
+    /// Returns the names of the checks on which `--checks` has no effect.
+    pub(crate) fn other_names() -> Vec<&'static str> {
+        entry_names(|kind| !kind.is_optional())
     }
 
     pub(super) fn includes(self, kind: CheckKind) -> bool {
         !self.is_omitted[kind as usize]
     }
+}
+
+/// Returns the name of each selected check once.
+fn entry_names(is_selected: fn(CheckKind) -> bool) -> Vec<&'static str> {
+    let mut names = Vec::new();
+    for &kind in CheckKind::ALL {
+        if is_selected(kind) && !names.contains(&kind.entry_name()) {
+            names.push(kind.entry_name());
+        }
+    }
+    names
 }
 
 impl FromStr for CheckSelection {

@@ -151,6 +151,8 @@ fn short_help_has_what_the_runbooks_need() {
     let dir = temp_dir();
     for (line, parts) in [
         ("-h", &["explain manual"][..]),
+        #[cfg(feature = "gate")]
+        ("gate -h", &["--sample", "--upgrade <", "--format <"]),
         ("recover -h", &["Recover from a lost quorum"]),
         (
             "recover plan -h",

@@ -76,6 +76,15 @@ Known releases are built on first use, with Go or Docker. --clean removes them.
 Each target gets a copy of the state, its own network, and a stub in place of
 op-node and the execution client. `explain gate CHECK` describes each check:";
 
+/// Returns the end of `--help`, with the names of the checks.
+fn help_with_checks() -> String {
+    format!(
+        "Optional checks: {}\nOther checks: {}\n\n{HELP}",
+        CheckSelection::names().join(", "),
+        CheckSelection::other_names().join(", ")
+    )
+}
+
 /// Returns the end of the man page, with the titles of the checks from their reference.
 fn detailed_help() -> String {
     let checks: String = include_str!("../../../../docs/reference/gate-checks.md")
@@ -92,7 +101,7 @@ fn detailed_help() -> String {
 /// over, and survives restarts and crashes. The original state is never modified. Without DIR or
 /// --nodes, gate uses ./raft-state if it exists, and otherwise a sample cluster. Requires Docker.
 #[derive(Debug, Args)]
-#[command(after_help = HELP, after_long_help = detailed_help())]
+#[command(after_help = help_with_checks(), after_long_help = detailed_help())]
 pub(crate) struct Options {
     /// Directory with one subdirectory per server, a backup of all servers or of one, a directory
     /// of backups (the latest is used), or a directory with a backup from each host [default:
@@ -152,8 +161,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DURATION", value_parser = values::parse_duration)]
     soak: Option<Duration>,
 
-    /// Optional checks to run: all, none, or a list such as failover,crash. Run
-    /// `explain reference/gate-checks` for their names
+    /// Optional checks to run: all, none, or a list such as failover,crash
     ///
     /// The checks up to next-block, the steps of an upgrade and state-left always run.
     #[arg(long, value_name = "CHECKS", default_value = "all")]
