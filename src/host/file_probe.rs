@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::directory_id::DirectoryId;
 use super::subprocess::{SubprocessError, allow_running_self, run_self_with_timeout};
-use crate::durable::free_space;
+use crate::durable::{free_space, is_volume_failure};
 
 /// The name of the hidden subcommand. Its arguments are the name of a [`Probe`] and a path.
 const SUBCOMMAND: &str = "__probe-file";
@@ -32,6 +32,8 @@ pub(crate) enum FileError {
     PermissionDenied,
     /// The volume did not respond within the timeout.
     TimedOut,
+    /// The volume returned an error such as EIO.
+    VolumeFailed,
     Other,
 }
 
@@ -40,6 +42,7 @@ impl From<io::Error> for FileError {
         match error.kind() {
             ErrorKind::NotFound => FileError::NotFound,
             ErrorKind::PermissionDenied => FileError::PermissionDenied,
+            _ if is_volume_failure(&error) => FileError::VolumeFailed,
             _ => FileError::Other,
         }
     }
@@ -126,8 +129,16 @@ impl Probe {
         }
     }
 
-    /// Runs the operation on the calling thread, which may block forever.
+    /// Runs the operation on the calling thread, which may block forever. A volume counts as failed
+    /// only after a second attempt, because NFS returns ESTALE for a file that was just replaced.
     fn run(self, path: &Path) -> Result<String, FileError> {
+        match self.run_once(path) {
+            Err(FileError::VolumeFailed) => self.run_once(path),
+            result => result,
+        }
+    }
+
+    fn run_once(self, path: &Path) -> Result<String, FileError> {
         match self {
             Probe::ReadFile => read_text(path),
             Probe::ListDirectory => list_names(path),

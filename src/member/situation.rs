@@ -283,7 +283,7 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Returns whether `voter` has a full or unresponsive volume, or a log that is behind and does
+    /// Returns whether `voter` has a full, failed or hung volume, or a log that is behind and does
     /// not grow while the chain advances. Such a voter still answers heartbeats, but does not help
     /// to commit a block.
     fn cannot_write(&self, voter: &ServerObservation) -> bool {

@@ -73,6 +73,12 @@ pub(crate) struct Reason {
 }
 
 impl Reason {
+    /// Returns the reason for a log that cannot be read because its volume has failed.
+    pub(crate) fn volume_failed(message: impl Into<String>) -> Reason {
+        let hint = "read the kernel's log for errors of that volume, and repair the storage";
+        Reason::new("log_unreadable", message, hint)
+    }
+
     pub(crate) fn new(id: &str, message: impl Into<String>, hint: impl Into<String>) -> Reason {
         Reason {
             id: id.to_owned(),

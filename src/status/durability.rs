@@ -25,6 +25,7 @@ pub(crate) const ASSUMPTIONS: &[&str] = &[
     "log_has_unwritten_blocks",
 ];
 
+const RECORD_UNREADABLE_ID: &str = "record_unreadable";
 const NO_RECORD_HINT: &str = "start the watcher, or read its log to see whether it can write to \
     that directory. A watcher of release 0.7.0 writes no record, so restart it after an upgrade";
 const NAME_DIRECTORY_HINT: &str = "name the watcher's directory with `status --saved-blocks DIR`";
@@ -259,6 +260,18 @@ impl WatcherStatus {
         }
     }
 
+    /// Records that the server's volume has failed or hangs. The watcher's record may be from before
+    /// that, or be on the same volume.
+    pub(crate) fn record_volume_failure(&mut self) {
+        let reason_id = self.reason.as_ref().map(Reason::id);
+        if self.state.saves_blocks() || reason_id == Some(RECORD_UNREADABLE_ID) {
+            self.state = WatcherState::CannotSave;
+            self.reason = Some(Reason::volume_failed(
+                "the volume of the Raft log has failed or does not respond",
+            ));
+        }
+    }
+
     fn without_record(observation: &WatcherObservation, cause: &NoRecord) -> WatcherStatus {
         let dir = observation.dir.display();
         let reason = match cause {
@@ -282,7 +295,7 @@ impl WatcherStatus {
                 "run this command as the watcher's user or as root",
             ),
             NoRecord::Unreadable(_) => Reason::new(
-                "record_unreadable",
+                RECORD_UNREADABLE_ID,
                 format!("the record in {dir} cannot be read"),
                 "check that directory and its volume",
             ),

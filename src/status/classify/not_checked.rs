@@ -4,7 +4,7 @@ use super::log_problems::current_log;
 use crate::status::cluster_status::{NotChecked, OptionalCheck, Quorum};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
-    Backend, Branches, ClientSync, Identity, ProxyState, ServerObservation,
+    Backend, Branches, ClientSync, Identity, ProxyState, ServerObservation, StateCondition,
 };
 use crate::status::problem::{FailoverImpact, Problem};
 
@@ -71,7 +71,7 @@ fn is_omitted_for_voter(
             .is_some_and(|op_node| op_node.l1_head.is_none()),
         // A follower that cannot write still answers heartbeats. A leader could not commit.
         OptionalCheck::OtherRaftLogs => {
-            has_current_log(view) && server.local.is_none() && !view.is_leader(server)
+            has_current_log(view) && is_log_hidden(server) && !view.is_leader(server)
         }
         OptionalCheck::Branch
         | OptionalCheck::RaftLog
@@ -101,6 +101,14 @@ fn is_omitted_for_cluster(
         OptionalCheck::DiskSpeed => true,
         _ => false,
     }
+}
+
+/// Returns whether the log of `server` is on another host, or could not be read for a reason that
+/// is not reported as a problem, such as missing permission.
+fn is_log_hidden(server: &ServerObservation) -> bool {
+    server.local.as_ref().is_none_or(|local| {
+        local.pid.is_some() && local.log.is_none() && local.state != StateCondition::Unresponsive
+    })
 }
 
 fn has_current_log(view: &ClusterView<'_>) -> bool {

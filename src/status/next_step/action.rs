@@ -160,7 +160,7 @@ pub(crate) enum Action {
     VerifyStateFiles { server: ServerKey },
     /// Free space on the volume of a local server.
     FreeSpace { server: ServerKey },
-    /// Read the kernel's log, because the volume of a local server does not respond.
+    /// Read the kernel's log, because the volume of a local server has failed or hangs.
     CheckVolume { server: ServerKey },
     /// Find out whether a local follower can write its Raft log, which does not grow.
     CheckLogWrites { server: ServerKey },

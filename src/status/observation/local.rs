@@ -89,7 +89,7 @@ pub(crate) enum StateCondition {
     Missing,
     /// `verify` found an error that prevents a start. `message` describes the first one.
     Corrupt { message: String },
-    /// Reading the directory timed out.
+    /// The volume has failed or hangs: a read returned an error such as EIO twice, or timed out.
     Unresponsive,
 }
 

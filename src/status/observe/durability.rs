@@ -83,11 +83,17 @@ pub(crate) fn observe_durability(
     });
 
     let mut durability = Durability::default();
-    for (log, watcher) in results.into_iter().flatten() {
+    for (server, result) in servers.iter().zip(results) {
+        let Ok((log, watcher)) = result else {
+            continue;
+        };
         if let Some(search) = log.unwrap_or_default() {
             durability.add_search(&watcher.server, search, Timestamp::now());
         }
-        let status = WatcherStatus::new(watcher, paused_voter, Timestamp::now());
+        let mut status = WatcherStatus::new(watcher, paused_voter, Timestamp::now());
+        if matches!(&server.local, Some(local) if local.state == StateCondition::Unresponsive) {
+            status.record_volume_failure();
+        }
         durability.watchers.push(status);
     }
     for server in observations.all_servers() {

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use super::network::NetworkView;
 use super::raft_log::LogExtent;
-use super::state_probe::{ProbeRequest, ProbeResponse, TimedOut};
+use super::state_probe::{ProbeError, ProbeRequest, ProbeResponse};
 use super::target::{LocalAccess, RpcTarget};
 use super::{NotObserved, StatusTimeouts};
-use crate::durable::temp_dir;
+use crate::durable::{Presence, TempDir, presence, temp_dir};
 use crate::host::threads::join;
 use crate::host::{
     ConductorProcess, FileError, StartupStage, Supervisor, UnitActivity, free_space_with_timeout,
@@ -100,7 +100,9 @@ impl LocalConductor {
         };
         match free_space.unwrap_or_default() {
             Some(Ok(free_bytes)) => local.facts.is_disk_full = free_bytes < MIN_FREE_BYTES,
-            Some(Err(FileError::TimedOut)) => local.facts.state = StateCondition::Unresponsive,
+            Some(Err(FileError::TimedOut | FileError::VolumeFailed)) => {
+                local.facts.state = StateCondition::Unresponsive;
+            }
             Some(Err(_)) | None => {}
         }
         if local.members.is_empty() {
@@ -116,7 +118,9 @@ impl LocalConductor {
     /// joined, or from before a bootstrapped server was joined by others.
     fn read_members(&mut self, timeout: Duration) -> Vec<Server> {
         let earlier = self.probe(&ProbeRequest::EarlierMembers, timeout).members;
-        if let Some(latest) = self.probe_entire_log(&ProbeRequest::Members, timeout) {
+        if let Some(latest) = self.probe_entire_log(&ProbeRequest::Members, timeout)
+            && self.facts.state != StateCondition::Unresponsive
+        {
             return latest.members;
         }
         let is_member = earlier.iter().any(|member| member.id == self.process.id);
@@ -242,27 +246,34 @@ impl LocalConductor {
     }
 
     /// Runs a `request` whose work grows with the log. Returns `None` after a timeout, which a
-    /// working volume can cause too.
-    fn probe_entire_log(&self, request: &ProbeRequest, timeout: Duration) -> Option<ProbeResponse> {
-        request
-            .run_with_timeout(self.responsive_dir()?, timeout)
-            .ok()
-    }
-
-    /// Runs a `request` that reads little. After a timeout, the volume counts as unresponsive, and
-    /// is not accessed again.
-    fn probe(&mut self, request: &ProbeRequest, timeout: Duration) -> ProbeResponse {
+    /// working volume can cause too. The response is empty if the state cannot be read.
+    fn probe_entire_log(
+        &mut self,
+        request: &ProbeRequest,
+        timeout: Duration,
+    ) -> Option<ProbeResponse> {
         let Some(dir) = self.responsive_dir() else {
-            return ProbeResponse::default();
+            return Some(ProbeResponse::default());
         };
-        request
-            .run_with_timeout(dir, timeout)
-            .unwrap_or_else(|TimedOut| {
-                self.facts.state = StateCondition::Unresponsive;
-                ProbeResponse::default()
-            })
+        match request.run_with_timeout(dir, timeout) {
+            Ok(response) => return Some(response),
+            Err(ProbeError::TimedOut) => return None,
+            Err(ProbeError::VolumeFailed) => self.facts.state = StateCondition::Unresponsive,
+            Err(ProbeError::Unreadable) => {}
+        }
+        Some(ProbeResponse::default())
     }
 
+    /// Runs a `request` that reads little, so that a timeout is a fault of the volume too.
+    fn probe(&mut self, request: &ProbeRequest, timeout: Duration) -> ProbeResponse {
+        let response = self.probe_entire_log(request, timeout);
+        if response.is_none() {
+            self.facts.state = StateCondition::Unresponsive;
+        }
+        response.unwrap_or_default()
+    }
+
+    /// Returns the state directory, unless its volume has failed or timed out before.
     fn responsive_dir(&self) -> Option<&Path> {
         if self.facts.state == StateCondition::Unresponsive {
             return None;
@@ -279,7 +290,7 @@ impl LocalConductor {
         let moved_fds = self
             .probe(&ProbeRequest::MovedDatabases { pid }, timeout)
             .moved_fds;
-        let dir = self.responsive_dir()?;
+        let dir = self.responsive_dir()?.to_owned();
         let mut files = Vec::new();
         for store in &self.process.stores {
             let path = if store.is_deleted {
@@ -296,20 +307,39 @@ impl LocalConductor {
             .metadata()
             .ok()
             .map(|metadata| (metadata.uid(), metadata.gid()));
-        let state = match self.has_complete_history(pid, dir, timeout) {
-            Some(true) => DeletedState::CanStart,
-            Some(false) => DeletedState::SnapshotLost,
-            None => DeletedState::Unreadable,
+        let state = match self.has_complete_history(pid, &dir, timeout) {
+            Ok(true) => DeletedState::CanStart,
+            Ok(false) => DeletedState::SnapshotLost,
+            // /proc also marks a file as deleted whose NFS handle is stale.
+            Err(ProbeError::VolumeFailed) => {
+                self.facts.state = StateCondition::Unresponsive;
+                return None;
+            }
+            Err(ProbeError::TimedOut | ProbeError::Unreadable) => DeletedState::Unreadable,
         };
+        let is_dir_missing = matches!(presence(&dir), Ok(Presence::Absent));
         Some(DeletedDatabases {
             files,
-            missing_dir_owner: if dir.is_dir() { None } else { owner },
+            missing_dir_owner: if is_dir_missing { owner } else { None },
             state,
         })
     }
 
-    /// Checks the open databases of the process, through a temporary directory of links to them.
-    fn has_complete_history(&self, pid: u32, dir: &Path, timeout: Duration) -> Option<bool> {
+    /// Checks the databases that the process has open.
+    fn has_complete_history(
+        &self,
+        pid: u32,
+        dir: &Path,
+        timeout: Duration,
+    ) -> Result<bool, ProbeError> {
+        let links = self.link_open_state(pid, dir);
+        let links = links.ok_or(ProbeError::Unreadable)?;
+        let response = ProbeRequest::History.run_with_timeout(links.path(), timeout)?;
+        response.has_complete_history.ok_or(ProbeError::Unreadable)
+    }
+
+    /// Returns a temporary directory with links to the open databases and to the snapshots in `dir`.
+    fn link_open_state(&self, pid: u32, dir: &Path) -> Option<TempDir> {
         let links = temp_dir("status").ok()?;
         symlink(dir.join(SNAPSHOTS_DIR), links.path().join(SNAPSHOTS_DIR)).ok()?;
         for store in &self.process.stores {
@@ -319,10 +349,7 @@ impl LocalConductor {
             )
             .ok()?;
         }
-        ProbeRequest::History
-            .run_with_timeout(links.path(), timeout)
-            .ok()?
-            .has_complete_history
+        Some(links)
     }
 }
 

@@ -3,6 +3,7 @@
 //! A thread that is blocked on a failed disk can keep its process from exiting, so the executable
 //! runs itself with a hidden subcommand, as `host` does for single files.
 
+use std::error::Error;
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -12,23 +13,41 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::raft_log::{LogExtent, observe_log};
-use crate::durable::parent;
+use crate::durable::{is_volume_failure, parent};
 use crate::host::{Processes, SubprocessError, UserAccount, run_self_with_timeout};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, Index, LogType, Server};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::entries::Entries;
 use crate::state::log_tail::{ReplacementSearch, find_replaced_blocks};
-use crate::state::{CheckLevel, Node, StateDir, has_state, read_stable_state, snapshots};
+use crate::state::snapshots::{self, Ignored, Snapshots};
+use crate::state::{CheckLevel, Node, StateDir, has_state, raft_chain, read_stable_state};
 use crate::status::observation::{BlockRef, LogObservation, StateCondition};
 use crate::verify::{User, verify};
 
 /// The name of the hidden subcommand. Its arguments are a [`ProbeRequest`] in JSON and a directory.
 const SUBCOMMAND: &str = "__probe-state";
 
-/// The volume did not respond within the timeout.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct TimedOut;
+/// The reason why a [`ProbeRequest`] has no response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum ProbeError {
+    /// The volume did not respond within the timeout.
+    TimedOut,
+    /// The volume returned an error such as EIO.
+    VolumeFailed,
+    /// The state cannot be read for another reason, such as missing permission.
+    Unreadable,
+}
+
+impl<E: Error + 'static> From<E> for ProbeError {
+    fn from(error: E) -> ProbeError {
+        if is_volume_failure(&error) {
+            ProbeError::VolumeFailed
+        } else {
+            ProbeError::Unreadable
+        }
+    }
+}
 
 /// A read-only operation on a server directory.
 #[derive(Debug, Serialize, Deserialize)]
@@ -59,8 +78,7 @@ pub(super) enum ProbeRequest {
     MovedDatabases { pid: u32 },
 }
 
-/// The result of a [`ProbeRequest`]. Only the fields for that request are set, unless reading
-/// failed.
+/// The result of a [`ProbeRequest`]. Only the fields for that request are set.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct ProbeResponse {
     pub(super) members: Vec<Server>,
@@ -78,7 +96,7 @@ impl ProbeRequest {
         &self,
         dir: &Path,
         timeout: Duration,
-    ) -> Result<ProbeResponse, TimedOut> {
+    ) -> Result<ProbeResponse, ProbeError> {
         let request = serde_json::to_string(self).unwrap_or_default();
         match run_self_with_timeout(
             &[
@@ -88,46 +106,55 @@ impl ProbeRequest {
             ],
             timeout,
         ) {
-            Ok(response) => Ok(serde_json::from_str(&response).unwrap_or_default()),
-            Err(SubprocessError::TimedOut) => Err(TimedOut),
-            Err(SubprocessError::Failed) => Ok(self.run(dir)),
+            Ok(response) => serde_json::from_str(&response)?,
+            Err(SubprocessError::TimedOut) => Err(ProbeError::TimedOut),
+            Err(SubprocessError::Failed) => self.run(dir),
         }
     }
 
-    fn run(&self, dir: &Path) -> ProbeResponse {
+    /// Runs the request on the calling thread. A volume counts as failed only after a second
+    /// attempt, because NFS returns ESTALE for a snapshot that the server has just removed.
+    fn run(&self, dir: &Path) -> Result<ProbeResponse, ProbeError> {
+        match self.run_once(dir) {
+            Err(ProbeError::VolumeFailed) => self.run_once(dir),
+            result => result,
+        }
+    }
+
+    fn run_once(&self, dir: &Path) -> Result<ProbeResponse, ProbeError> {
         let mut response = ProbeResponse::default();
         match self {
-            ProbeRequest::EarlierMembers => {
-                response.members = read_earlier_members(dir).unwrap_or_default();
-            }
-            ProbeRequest::Members => response.members = read_members(dir).unwrap_or_default(),
+            ProbeRequest::EarlierMembers => response.members = read_earlier_members(dir)?,
+            ProbeRequest::Members => response.members = read_members(dir)?,
             ProbeRequest::FirstElection => {
-                response.initial_leader = read_initial_leader(dir);
+                response.initial_leader = read_initial_leader(dir)?;
                 if response.initial_leader.is_some() {
-                    response.members = read_members(dir).unwrap_or_default();
+                    response.members = read_members(dir)?;
                 }
             }
             ProbeRequest::Log {
                 head,
                 extent,
                 saved_dir,
-            } => {
-                response.log = observe_log(dir, *head, *extent, saved_dir.as_deref()).ok();
-            }
+            } => response.log = Some(read_log(dir, *head, *extent, saved_dir.as_deref())?),
             ProbeRequest::ReplacedBlocks { since } => {
-                response.replacement_search = find_replaced_blocks(dir, *since).ok();
+                response.replacement_search = Some(find_replaced_blocks(dir, *since)?);
             }
-            ProbeRequest::Verify { user } => response.condition = check_state(dir, user.as_deref()),
+            ProbeRequest::Verify { user } => {
+                response.condition = Some(check_state(dir, user.as_deref())?);
+            }
             ProbeRequest::Presence => {
-                response.condition = is_state_present(dir).then_some(StateCondition::Present);
+                response.condition = is_state_present(dir)?.then_some(StateCondition::Present);
             }
-            ProbeRequest::History => response.has_complete_history = has_complete_history(dir),
+            ProbeRequest::History => {
+                response.has_complete_history = Some(has_complete_history(dir)?);
+            }
             ProbeRequest::MovedDatabases { pid } => {
                 let moved = Processes::local().moved_stores(*pid);
                 response.moved_fds = moved.iter().map(|store| store.fd).collect();
             }
         }
-        response
+        Ok(response)
     }
 }
 
@@ -150,23 +177,53 @@ pub(crate) fn run_state_probe(args: &[OsString]) -> Option<ExitCode> {
     })
 }
 
-fn read_members(dir: &Path) -> Option<Vec<Server>> {
-    let node = Node::read(StateDir::new(dir), CheckLevel::Content, &mut |_| {}).ok()?;
-    Some(to_servers(&node.members()?.configuration))
+fn read_log(
+    dir: &Path,
+    head: Option<BlockRef>,
+    extent: LogExtent,
+    saved_dir: Option<&Path>,
+) -> Result<LogObservation, ProbeError> {
+    let log = match observe_log(dir, head, extent, saved_dir) {
+        // The saved blocks may be on another volume, which op-conductor does not need.
+        Err(raft_chain::Error::Io(error)) if !error.path.starts_with(dir) => {
+            return Err(ProbeError::Unreadable);
+        }
+        result => result?,
+    };
+    list_snapshots(dir)?;
+    Ok(log)
 }
 
-fn read_earlier_members(dir: &Path) -> Option<Vec<Server>> {
-    // The log is read even if there is a snapshot, because it may be on a volume of its own.
-    let mut entries = Entries::open(dir, Index(0))
-        .ok()?
-        .with_single_entry_first_chunk();
-    let first_entry = entries.next_log().ok()?;
-    let snapshots = snapshots::list(&StateDir::new(dir).snapshots_path()).ok()?;
-    if let Some(newest) = snapshots.listed.first() {
-        return Some(to_servers(&newest.configuration));
+/// Lists the snapshots of the server in `dir`. Unlike Raft, this does not ignore a snapshot that the
+/// volume fails to return.
+fn list_snapshots(dir: &Path) -> Result<Snapshots, ProbeError> {
+    let snapshots = snapshots::list(&StateDir::new(dir).snapshots_path())?;
+    for (_, reason) in &snapshots.ignored {
+        if matches!(reason, Ignored::Unreadable(error) if is_volume_failure(&error.source)) {
+            return Err(ProbeError::VolumeFailed);
+        }
     }
-    let entry = first_entry.filter(|entry| entry.kind == LogType::Configuration)?;
-    Some(to_servers(&decode_configuration(&entry.data?).ok()?))
+    Ok(snapshots)
+}
+
+fn read_members(dir: &Path) -> Result<Vec<Server>, ProbeError> {
+    let node = Node::read(StateDir::new(dir), CheckLevel::Content, &mut |_| {})?;
+    let members = node.members();
+    Ok(members.map_or_else(Vec::new, |members| to_servers(&members.configuration)))
+}
+
+fn read_earlier_members(dir: &Path) -> Result<Vec<Server>, ProbeError> {
+    // The log is read even if there is a snapshot, because it may be on a volume of its own.
+    let mut entries = Entries::open(dir, Index(0))?.with_single_entry_first_chunk();
+    let first_entry = entries.next_log()?;
+    if let Some(newest) = list_snapshots(dir)?.listed.first() {
+        return Ok(to_servers(&newest.configuration));
+    }
+    let entry = first_entry.filter(|entry| entry.kind == LogType::Configuration);
+    match entry.and_then(|entry| entry.data) {
+        Some(data) => Ok(to_servers(&decode_configuration(&data)?)),
+        None => Ok(Vec::new()),
+    }
 }
 
 fn to_servers(configuration: &Configuration) -> Vec<Server> {
@@ -174,31 +231,34 @@ fn to_servers(configuration: &Configuration) -> Vec<Server> {
     servers.map(|server| Server::clone(server)).collect()
 }
 
-fn read_initial_leader(dir: &Path) -> Option<String> {
-    let report = verify(dir, None, &()).ok()?;
-    report.forecast().required_first_leader().map(str::to_owned)
+fn read_initial_leader(dir: &Path) -> Result<Option<String>, ProbeError> {
+    let report = verify(dir, None, &())?;
+    Ok(report.forecast().required_first_leader().map(str::to_owned))
 }
 
-/// Returns the condition of the state in `dir`, or `None` if it cannot be checked.
-fn check_state(dir: &Path, user: Option<&str>) -> Option<StateCondition> {
-    if !has_state(dir).ok()? {
-        return Some(match find_misplaced_state(dir) {
+/// Returns the condition of the state in `dir`.
+fn check_state(dir: &Path, user: Option<&str>) -> Result<StateCondition, ProbeError> {
+    if !has_state(dir)? {
+        return Ok(match find_misplaced_state(dir)? {
             Some(message) => StateCondition::Corrupt { message },
             None => StateCondition::Missing,
         });
     }
-    if has_empty_databases(dir) {
-        return Some(StateCondition::Missing);
+    match has_empty_databases(dir) {
+        Ok(true) => return Ok(StateCondition::Missing),
+        // `verify` describes a corrupt database.
+        Ok(false) | Err(ProbeError::Unreadable) => {}
+        Err(error) => return Err(error),
     }
 
-    let mut report = verify(dir, None, &()).ok()?;
+    let mut report = verify(dir, None, &())?;
     report.check_start(user.and_then(find_user), |_| true);
     let id = StateDir::new(dir).id().to_owned();
     let error = report
         .findings
         .iter()
         .find(|finding| prevents_start(finding, &id));
-    Some(match error {
+    Ok(match error {
         Some(finding) => StateCondition::Corrupt {
             message: finding.message.clone(),
         },
@@ -214,47 +274,47 @@ fn prevents_start(finding: &Finding, id: &str) -> bool {
 
 /// Describes state that lies one level above or below the empty directory `dir`. Such a server
 /// needs its files moved, and must not be treated as if it had lost them.
-fn find_misplaced_state(dir: &Path) -> Option<String> {
-    if has_state(parent(dir)).unwrap_or(false) {
-        return Some(
+fn find_misplaced_state(dir: &Path) -> Result<Option<String>, ProbeError> {
+    if has_state(parent(dir))? {
+        return Ok(Some(
             "the databases are in the storage directory, not in the subdirectory that is named \
              after the server id"
                 .to_owned(),
-        );
+        ));
     }
-    if has_state(&dir.join(dir.file_name()?)).unwrap_or(false) {
-        return Some("the databases are nested one directory too deep".to_owned());
+    if let Some(name) = dir.file_name()
+        && has_state(&dir.join(name))?
+    {
+        return Ok(Some(
+            "the databases are nested one directory too deep".to_owned(),
+        ));
     }
-    None
+    Ok(None)
 }
 
 /// Returns whether `dir` has neither entries nor snapshots, as after a start on an empty directory.
-fn has_empty_databases(dir: &Path) -> bool {
-    let bounds = Entries::open(dir, Index(0)).and_then(|entries| entries.bounds());
-    let snapshots = snapshots::list(&StateDir::new(dir).snapshots_path());
-    matches!(bounds, Ok(None))
-        && snapshots
-            .is_ok_and(|snapshots| snapshots.listed.is_empty() && snapshots.ignored.is_empty())
+fn has_empty_databases(dir: &Path) -> Result<bool, ProbeError> {
+    let bounds = Entries::open(dir, Index(0))?.bounds()?;
+    let snapshots = list_snapshots(dir)?;
+    Ok(bounds.is_none() && snapshots.listed.is_empty() && snapshots.ignored.is_empty())
 }
 
-fn is_state_present(dir: &Path) -> bool {
-    let has_term = read_stable_state(dir).is_ok_and(|stable| stable.current_term.is_some());
-    has_term && has_complete_history(dir) == Some(true)
+fn is_state_present(dir: &Path) -> Result<bool, ProbeError> {
+    let has_term = read_stable_state(dir)?.current_term.is_some();
+    Ok(has_term && has_complete_history(dir)?)
 }
 
-fn has_complete_history(dir: &Path) -> Option<bool> {
-    let bounds = Entries::open(dir, Index(0)).ok()?.bounds().ok()?;
+fn has_complete_history(dir: &Path) -> Result<bool, ProbeError> {
+    let bounds = Entries::open(dir, Index(0))?.bounds()?;
     let first_index = bounds.map(|(first, _)| first);
+    if first_index == Some(Index(1)) {
+        return Ok(true);
+    }
     // If an older copy has replaced the directory, its snapshots can end long before the log starts.
     let required_index = first_index.map_or(0, |first| first.0.saturating_sub(1));
-    let has_snapshot =
-        snapshots::list(&StateDir::new(dir).snapshots_path()).is_ok_and(|snapshots| {
-            snapshots
-                .listed
-                .first()
-                .is_some_and(|newest| newest.index.0 >= required_index)
-        });
-    Some(has_snapshot || first_index == Some(Index(1)))
+    let snapshots = list_snapshots(dir)?;
+    let newest = snapshots.listed.first();
+    Ok(newest.is_some_and(|newest| newest.index.0 >= required_index))
 }
 
 /// Looks up the `User=` of a systemd service.
@@ -277,23 +337,26 @@ mod tests {
     fn missing_state_differs_from_misplaced_and_corrupt_state() {
         let storage = tempfile::tempdir().unwrap();
         let dir = storage.path().join("n1");
-        assert_eq!(check_state(&dir, None), Some(StateCondition::Missing));
+        assert_eq!(check_state(&dir, None), Ok(StateCondition::Missing));
         fs::create_dir(&dir).unwrap();
-        assert_eq!(check_state(&dir, None), Some(StateCondition::Missing));
+        assert_eq!(check_state(&dir, None), Ok(StateCondition::Missing));
 
         let misplaced = storage.path().join(LOG_FILE);
         fs::write(&misplaced, [7; 1 << 15]).unwrap();
         assert!(matches!(
             check_state(&dir, None),
-            Some(StateCondition::Corrupt { .. })
+            Ok(StateCondition::Corrupt { .. })
         ));
 
         fs::rename(misplaced, dir.join(LOG_FILE)).unwrap();
         assert!(matches!(
             check_state(&dir, None),
-            Some(StateCondition::Corrupt { .. })
+            Ok(StateCondition::Corrupt { .. })
         ));
-        assert!(!is_state_present(&dir));
-        assert!(observe_log(&dir, None, LogExtent::Tail, None).is_err());
+        assert_ne!(is_state_present(&dir), Ok(true));
+        assert_eq!(
+            read_log(&dir, None, LogExtent::Tail, None),
+            Err(ProbeError::Unreadable)
+        );
     }
 }

@@ -81,7 +81,9 @@ impl fmt::Display for Problem {
                 "the --node.rpc of {ids} leads to an active sequencer on the host of the leader, {}",
                 one_line(leader)
             ),
-            ProblemCause::VolumeUnresponsive => write!(f, "the volume of {ids} does not respond"),
+            ProblemCause::VolumeUnresponsive => {
+                write!(f, "the volume of {ids} has failed or does not respond")
+            }
             ProblemCause::DiskFull => write!(f, "the disk of {ids} is full"),
             ProblemCause::CorruptState { detail } => write!(
                 f,

@@ -163,7 +163,9 @@ fn check_access(conductor: &ConductorProcess, clusters: &[ClusterReport]) -> Res
         .iter()
         .find_map(|cluster| cluster.local_server(dir));
     if observed.is_some_and(|server| server.state == StateCondition::Unresponsive) {
-        return Err(NotRead::Failed("the volume does not respond".to_owned()));
+        return Err(NotRead::Failed(
+            "the volume has failed or does not respond".to_owned(),
+        ));
     }
     if state_paths(dir).iter().any(|path| is_forbidden(path)) {
         return Err(NotRead::PermissionDenied);
