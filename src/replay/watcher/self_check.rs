@@ -103,6 +103,9 @@ impl<'a> SelfCheck<'a> {
     /// Checks that the latest blocks can be read and would fit.
     fn check_saving(&mut self, client_number: u64) -> Result<LogEnd, Reason> {
         let end = self.read_log_end().map_err(|error| {
+            if durable::is_volume_failure(&error) {
+                return Reason::volume_failed(error_chain(&error));
+            }
             let hint = "run the watcher as op-conductor's user, on <raft.storage.dir>/<server id>. \
                         If the log is corrupt, run `verify`";
             Reason::new("log_unreadable", error_chain(&error), hint)

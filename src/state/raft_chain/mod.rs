@@ -21,7 +21,7 @@ use super::entries::{self, Entries, block_head};
 use super::log_segments::LogSegments;
 use super::saved_blocks::{Amount, BlockFile, SavedBlocks};
 use super::snapshots;
-use crate::durable::{IoError, ReadError, list_replaced_dirs, parent};
+use crate::durable::{IoError, ReadError, is_volume_failure, list_replaced_dirs, parent};
 use crate::payload::{BlockRef, Hash, Head};
 use crate::raft::{Index, STATE_FILE};
 
@@ -214,8 +214,8 @@ impl RaftChain {
             .as_deref()
             .map(SavedBlocks::read)
             .transpose()?;
-        let (mut files, unreadable) = saved
-            .map(|saved| (saved.files, saved.unreadable))
+        let (mut files, mut unreadable) = saved
+            .map(|saved| (saved.files, saved.unreadable.map(Error::from)))
             .unwrap_or_default();
         // The snapshot comes last, because the server may soon replace it.
         let (_, snapshot_block) = read_snapshot(&self.dir)?;
@@ -225,13 +225,18 @@ impl RaftChain {
             let found_before = walk.trace.amount;
             walk.follow_files(&files);
             for dir in &self.replaced_dirs {
-                // Such a log may have been replaced because it is corrupt.
-                _ = walk.follow_log(dir, Index(0));
+                // Such a log may have been replaced because it is corrupt. But a volume that fails
+                // to return a log does not prove that the log lacks the block.
+                if let Err(error) = walk.follow_log(dir, Index(0))
+                    && is_volume_failure(&error)
+                {
+                    unreadable = Some(error);
+                }
             }
             if walk.trace.amount == found_before {
                 // The missing block may be in the file that could not be read.
                 return match unreadable {
-                    Some(error) if !walk.is_complete() => Err(error.into()),
+                    Some(error) if !walk.is_complete() => Err(error),
                     _ => Ok(walk.trace),
                 };
             }
