@@ -40,6 +40,7 @@ mod execution_client;
 mod explain;
 mod explain_logs;
 mod explain_search;
+mod failed_volume;
 mod fixtures;
 mod fuzz_corpus;
 mod generate;
