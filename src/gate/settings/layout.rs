@@ -12,11 +12,14 @@ use super::parse::{RELATED_PROGRAMS, is_variable, split_words};
 /// The name of op-conductor's binary.
 const CONDUCTOR: &str = "op-conductor";
 /// The programs that run beside op-conductor, and have flags of the same names.
-const OTHER_PROGRAMS: [&str; 6] = [
+const OTHER_PROGRAMS: [&str; 9] = [
     "op-node",
+    "kona-node",
     "op-geth",
     "geth",
     "op-reth",
+    "op-rbuilder",
+    "rollup-boost",
     "op-batcher",
     "op-proposer",
 ];
@@ -191,7 +194,11 @@ fn identify_program(container: &[&str]) -> Program {
         .flat_map(|line| split_words(line))
         .collect();
     let command = words_of_keys(container, &["entrypoint", "command", "args"]);
-    let programs: Vec<&str> = command.iter().map(|word| file_name(word)).collect();
+    let programs: Vec<&str> = command
+        .iter()
+        .filter(|word| !word.contains('=') && !word.contains("://"))
+        .map(|word| file_name(word))
+        .collect();
     // A flag may also be the value of a variable, as in `FLAGS=--raft.bootstrap`.
     let has_own_flag = words
         .iter()
@@ -207,19 +214,24 @@ fn identify_program(container: &[&str]) -> Program {
         return Program::Conductor;
     }
     // An environment file that several services share gives op-conductor's variables to all of them.
-    let sources = words_of_keys(container, &["image", "build"]);
-    let images: Vec<Program> = sources.iter().map(|word| program_of_image(word)).collect();
-    if images.contains(&Program::Other) && !images.contains(&Program::Conductor) {
+    let image = program_of_source(container, "image");
+    let starts_other = programs
+        .first()
+        .is_some_and(|name| OTHER_PROGRAMS.contains(name));
+    if image == Program::Other || starts_other {
         return Program::Other;
     }
-    if programs.contains(&CONDUCTOR) {
+    if image == Program::Conductor || programs.contains(&CONDUCTOR) || has_variable {
         return Program::Conductor;
     }
+
+    // A shell script or the arguments of a build may only mention a program, so they count last.
     if programs.iter().any(|name| OTHER_PROGRAMS.contains(name)) {
         return Program::Other;
     }
-    if has_variable || images.contains(&Program::Conductor) {
-        return Program::Conductor;
+    let built = program_of_source(container, "build");
+    if built != Program::Unnamed {
+        return built;
     }
     match words_of_keys(container, &["image"]).first() {
         Some(image) if !image.starts_with('*') && !file_name(image).starts_with('$') => {
@@ -227,6 +239,16 @@ fn identify_program(container: &[&str]) -> Program {
         }
         _ => Program::Unnamed,
     }
+}
+
+/// Returns the known program that the value of a container's `key` names, preferring op-conductor.
+fn program_of_source(container: &[&str], key: &str) -> Program {
+    let words = words_of_keys(container, &[key]);
+    let named: Vec<Program> = words.iter().map(|word| program_of_image(word)).collect();
+    [Program::Conductor, Program::Other]
+        .into_iter()
+        .find(|program| named.contains(program))
+        .unwrap_or(Program::Unnamed)
 }
 
 /// Returns the known program that the name of an image contains. The name may be a variable, such

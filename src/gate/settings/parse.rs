@@ -503,6 +503,7 @@ mod tests {
             "image: op-conductor-mon:v1",
             "image: ${OP_NODE_IMAGE}",
             "image: prom/prometheus",
+            "entrypoint: [sh, -c, exec kona-node]",
             "image: op-node:v1\n    environment: [OP_CONDUCTOR_PAUSED=false]",
         ] {
             let flags = "[--sequencer.stopped, --conductor.rpc, http://conductor:8547]";
@@ -544,6 +545,26 @@ mod tests {
         ] {
             let file = format!("services:\n  ha:\n    {key}\n    command: [--paused]");
             assert_eq!(settings(&file), ["--paused=true"], "{file}");
+        }
+    }
+
+    #[test]
+    fn server_that_only_mentions_another_program_is_read() {
+        for (keys, name) in [
+            ("command: [--node.rpc=http://op-node]", "--node.rpc"),
+            ("command: [--node.rpc, http://op-node]", "--node.rpc"),
+            (
+                "image: op-conductor\n    command: sh -c 'wait-for op-node && /ha --paused'",
+                "--paused",
+            ),
+            (
+                "build: {args: [OP_NODE_TAG=1]}\n    environment: [OP_CONDUCTOR_PAUSED]",
+                "OP_CONDUCTOR_PAUSED",
+            ),
+        ] {
+            let file = parse(&format!("services:\n  ha:\n    {keys}")).unwrap();
+            let names = Vec::from_iter(file.settings.iter().map(|setting| &setting.name));
+            assert_eq!(names, [name], "{keys}");
         }
     }
 
