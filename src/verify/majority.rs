@@ -342,21 +342,28 @@ fn configuration_proof(log: ServerLog<'_>) -> Option<MajorityProof> {
 
 fn parent_proof(log: ServerLog<'_>) -> Option<MajorityProof> {
     let (entry, child) = log.history.last_child()?;
-    let mut configurations = Vec::from_iter(log.members_at(entry.1).cloned());
-    configurations.extend(later_configurations(log, entry.1));
     Some(MajorityProof {
         claim: Claim::Parent { entry, child },
-        configurations,
+        configurations: configurations_since(log, entry.1),
     })
 }
 
-/// Returns what the last entries prove about the server's present members.
+/// Returns what the last entries of a member prove about the other members.
 fn log_end_proofs(log: ServerLog<'_>) -> Vec<MajorityProof> {
     let members = log.node.members().map(|latest| latest.configuration);
     let Some(members) = members.filter(|members| members.server(log.id()).is_some()) else {
         return Vec::new();
     };
-    let mut claims = Vec::from_iter(log.history.last_entry_before_lease().map(Claim::Lease));
+    // The last change of the members need not be committed, so an earlier quorum may have renewed the
+    // lease.
+    let lease_proof = log
+        .history
+        .last_entry_before_lease()
+        .map(|entry| MajorityProof {
+            claim: Claim::Lease(entry),
+            configurations: configurations_since(log, entry.1),
+        });
+    let mut proofs = Vec::from_iter(lease_proof);
     // A former voter may have been the leader, and may have appended more than it replicated.
     // The entries of a recovery come from the plan, and not from a voter.
     let mut earlier = log.history.configurations().iter();
@@ -364,13 +371,19 @@ fn log_end_proofs(log: ServerLog<'_>) -> Vec<MajorityProof> {
         && !earlier.any(|entry| is_voter(&entry.configuration, log.id()))
         && !log.node.is_recovered()
     {
-        claims.push(Claim::Replicated(last_log_id(log.node)));
+        proofs.push(MajorityProof {
+            claim: Claim::Replicated(last_log_id(log.node)),
+            configurations: vec![Configuration::clone(&members)],
+        });
     }
-    let proofs = claims.into_iter().map(|claim| MajorityProof {
-        claim,
-        configurations: vec![Configuration::clone(&members)],
-    });
-    proofs.collect()
+    proofs
+}
+
+/// Returns the members that were in effect at `index`, and all later ones.
+fn configurations_since(log: ServerLog<'_>, index: Index) -> Vec<Configuration> {
+    let mut configurations = Vec::from_iter(log.members_at(index).cloned());
+    configurations.extend(later_configurations(log, index));
+    configurations
 }
 
 fn later_configurations(log: ServerLog<'_>, index: Index) -> impl Iterator<Item = Configuration> {

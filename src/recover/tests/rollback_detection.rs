@@ -326,3 +326,20 @@ fn long_lag_of_a_minority_beside_a_lost_server_is_no_rollback() {
     }
     assert_eq!(default_plan(cluster.compared_inputs()).refused_by, NO_IDS);
 }
+
+/// Server c has been down for a minute, so the leader a cannot commit the removal of b.
+#[test]
+fn unfinished_removal_is_no_rollback() {
+    let cluster = TestCluster::empty();
+    let mut log = [
+        bootstrap(ABC),
+        block(2, 5, BLOCK_100),
+        block(3, 5, BLOCK_101),
+        configuration_entry(4, 5, &voters(&["a", "c"])),
+    ];
+    log[3].appended_at = AppendedAt::from_unix(1_700_000_060, 0);
+    for (id, len) in [("a", 4), ("b", 3), ("c", 2)] {
+        cluster.write_server(id, &log[..len], 5, None);
+    }
+    assert_eq!(default_plan(cluster.compared_inputs()).refused_by, NO_IDS);
+}
