@@ -7,6 +7,7 @@ use const_hex as hex;
 use serde::{Deserialize, Serialize};
 
 use super::backup_checksums::BackupChecksums;
+use super::block_evidence::BlockEvidence;
 use super::error::{Error, FormatError};
 use super::facts::{History, Position, ServerFacts};
 use super::input::{BlockLocation, Input, LoggedBlock, Origin, WhichHead};
@@ -54,6 +55,9 @@ pub struct CollectedServer {
     /// See [`Input::hidden_tip`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     hidden_tip: Option<BlockRef>,
+    /// See [`Input::block_evidence`]. Releases up to 0.12.0 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    block_evidence: Option<BlockEvidence>,
     /// See [`Input::outline`]. Releases up to 0.6.0 did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     outline: Option<LogOutline>,
@@ -97,6 +101,7 @@ impl CollectedServer {
             hidden_tip: input.hidden_tip,
             recent_blocks: input.recent_blocks[first..].to_vec(),
             origin: Some(input.origin),
+            block_evidence: Some(input.block_evidence),
             outline: Some(input.outline),
             unchecked_replaced_state: input
                 .unchecked
@@ -111,6 +116,9 @@ impl CollectedServer {
 
     /// Converts the facts to an input of a plan. `path` is the file that held them.
     fn into_input(self, path: &Path) -> Result<Input, FormatError> {
+        let block_evidence = self
+            .block_evidence
+            .unwrap_or_else(|| self.derive_block_evidence());
         let highest = self.head_ssz.map(decode_block).transpose()?;
         let last = self.last_head_ssz.map(decode_block).transpose()?;
         let origin = match self.origin {
@@ -138,6 +146,7 @@ impl CollectedServer {
             path: path.to_owned(),
             facts: self.facts,
             blocks: BlockLocation::Collected { highest, last },
+            block_evidence,
             outline: LogOutline::default(),
             unchecked,
             is_origin_unknown,
@@ -151,6 +160,40 @@ impl CollectedServer {
         }
         input.outline = self.outline.unwrap_or_else(|| derive_outline(&input));
         Ok(input)
+    }
+
+    /// Derives the evidence from a file of releases up to 0.12.0, which does not record a copy mark.
+    ///
+    /// The state may have been restored before any election. Only a block from the last leader
+    /// therefore shows that the chain has run on it.
+    fn derive_block_evidence(&self) -> BlockEvidence {
+        let facts = &self.facts;
+        let log = self
+            .outline
+            .as_ref()
+            .and_then(|outline| outline.log.as_ref());
+        let has_empty_log = log.is_some_and(|log| log.terms.as_ref().is_some_and(Vec::is_empty));
+        if has_empty_log && facts.snapshot.is_some() {
+            return BlockEvidence::EmptyLog;
+        }
+        let (Some(last), History::USED) = (facts.last, facts.history) else {
+            return BlockEvidence::NoBlock;
+        };
+        // Releases up to 0.5.0 recorded only the index of the head.
+        let ends_in_block = facts.snapshot != Some(last)
+            && facts
+                .head
+                .as_ref()
+                .is_some_and(|head| head.index == last.index);
+        let has_block_in_last_term = self
+            .recent_blocks
+            .iter()
+            .any(|block| !block.in_snapshot && block.term == last.term);
+        if ends_in_block || has_block_in_last_term {
+            BlockEvidence::OwnBlock
+        } else {
+            BlockEvidence::NoBlock
+        }
     }
 }
 

@@ -4,9 +4,10 @@
 //! directories do.
 
 use super::Error;
+use super::classification::{Classification, ClassifiedInput};
 use super::facts::History;
 use super::input::Input;
-use super::source_server::SourceServer;
+use super::lineage::Lineage;
 use crate::cluster::have_common_member;
 use crate::raft::{ConfigurationAt, Index};
 
@@ -18,16 +19,17 @@ use crate::raft::{ConfigurationAt, Index};
 /// Fails if an input certainly belongs to another cluster, because its log began with other
 /// members.
 pub(super) fn find_foreign_inputs<'a>(
-    inputs: &'a [Input],
-    source: &SourceServer<'_>,
+    classification: &Classification<'a>,
 ) -> Result<Vec<&'a Input>, Error> {
+    let source = &classification.source;
     let Some(expected) = comparable_configuration(source.input) else {
         return Ok(Vec::new());
     };
 
     let mut foreign = Vec::new();
-    for input in inputs {
-        if input.has_started_anew(inputs) {
+    for &ClassifiedInput { input, lineage, .. } in &classification.inputs {
+        // A backup of another cluster can pass for a copy of a past history, so it is compared too.
+        if lineage == Lineage::StartedAnew {
             continue;
         }
         let Some(actual) = comparable_configuration(input) else {

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::cmp::Reverse;
 
 use super::Error;
+use super::classification::{Classification, Quorum};
 use super::clients::ObservedClient;
 use super::facts::ServerFacts;
-use super::input::{Input, LoggedBlock, StoredTip, WhichHead};
-use super::quorum_coverage::Coverage;
+use super::input::{Input, LoggedBlock, WhichHead};
 use super::source_server::SourceServer;
 use crate::payload::{Ancestry, BlockRef, Envelope, EnvelopeError, Fate, Head};
 use crate::state::TERM_DISTANCE;
@@ -267,23 +267,24 @@ pub(super) enum Commitment {
 /// All blocks of the inputs and the clients.
 pub(super) struct SeenBlocks<'a> {
     pub(super) source: SourceServer<'a>,
+    pub(super) inputs: &'a [Input],
     pub(super) other_tips: Vec<OtherTip<'a>>,
     /// The blocks that were found in corrupt logs, and cannot be read from them.
     pub(super) hidden_tips: Vec<(&'a Input, BlockRef)>,
-    /// See [`Input::skipped_tip`].
-    pub(super) skipped_tip: Option<&'a StoredTip>,
-    pub(super) has_quorum: bool,
+    pub(super) has_proven_quorum: bool,
     pub(super) clients: &'a [ObservedClient],
     pub(super) ancestry: Ancestry,
 }
 
 impl<'a> SeenBlocks<'a> {
     pub(super) fn new(
-        source: SourceServer<'a>,
         inputs: &'a [Input],
+        classification: &Classification<'a>,
         clients: &'a [ObservedClient],
-        coverage: &Coverage,
     ) -> SeenBlocks<'a> {
+        let source = classification.source;
+        let has_proven_quorum = classification.quorum() == Quorum::Proven;
+
         // Later links replace earlier ones, so a corrupt input cannot change the source's chain.
         let mut ancestry = Ancestry::default();
         for input in inputs.iter().chain([source.input]) {
@@ -296,7 +297,6 @@ impl<'a> SeenBlocks<'a> {
         }
 
         let mut other_tips = Vec::new();
-        let source_blocks = &source.input.recent_blocks;
         let tips = inputs.iter().flat_map(|input| {
             input
                 .tip()
@@ -306,45 +306,31 @@ impl<'a> SeenBlocks<'a> {
         });
         for (input, block) in tips {
             // If the source's log has replaced this block, the cluster has abandoned it already.
-            if source_blocks
-                .iter()
-                .rev()
-                .any(|own| own.is_same_block(&block))
-            {
+            if source.input.has_entry_of(input, block) {
                 continue;
             }
-            let payload = input.read_valid_head(block);
-            // An entry with the same index and term is the same entry. If this version of it fails
-            // its hash, it is corruption and not a branch.
-            let is_corrupt_duplicate =
-                payload.is_none() && source_blocks.iter().any(|own| own.may_be_copy_of(&block));
-            if !is_corrupt_duplicate {
-                other_tips.push(OtherTip {
-                    input,
-                    block,
-                    payload,
-                    commitment: if coverage.has_quorum()
-                        && count_holders(&block, inputs) < coverage.quorum
-                    {
-                        judge_commitment(input, block, &source, &ancestry)
-                    } else {
-                        Commitment::Possible
-                    },
-                });
-            }
+            let is_on_minority = count_holders(&block, inputs) < classification.required_votes();
+            let commitment = if has_proven_quorum && is_on_minority {
+                judge_commitment(input, block, &source, &ancestry)
+            } else {
+                Commitment::Possible
+            };
+            other_tips.push(OtherTip {
+                input,
+                block,
+                payload: input.read_valid_head(block),
+                commitment,
+            });
         }
         SeenBlocks {
             source,
+            inputs,
             other_tips,
             hidden_tips: inputs
                 .iter()
                 .filter_map(|input| Some((input, input.hidden_tip?)))
                 .collect(),
-            skipped_tip: inputs
-                .iter()
-                .filter_map(|input| input.skipped_tip.as_ref())
-                .max_by_key(|tip| tip.number),
-            has_quorum: coverage.has_quorum(),
+            has_proven_quorum,
             clients,
             ancestry,
         }
@@ -374,7 +360,7 @@ fn count_holders(block: &LoggedBlock, inputs: &[Input]) -> usize {
 }
 
 /// Decides whether `block`, which the source's log does not have, can have been committed. The
-/// inputs must cover a quorum.
+/// inputs must cover a proven quorum.
 ///
 /// A leader that is cut off keeps its last proposal, which the next leader overwrites. Here, block
 /// 8' was never committed:

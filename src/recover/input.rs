@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::Error;
+use super::block_evidence::{BlockEvidence, appended_block};
 use super::content_hash::ContentHash;
 use super::facts::{Damage, History, Position, ServerFacts, StoredBlock, last_entry};
 use super::replacement_traces::{ReplacementTraces, rollback_evidence};
@@ -18,8 +19,8 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::block_scan::{may_hide_blocks, scan_blocks};
 use crate::state::entries::{Entries, block_head};
 use crate::state::{
-    CheckLevel, LogSegments, Node, ReplacedState, ServerDirs, StateDir, StateOrigin, lock_shared,
-    snapshots,
+    AppendedEntry, CheckLevel, LogSegments, Node, ReplacedState, ServerDirs, StateDir, StateOrigin,
+    lock_shared, snapshots,
 };
 use crate::verify::{LogHistory, LogOutline};
 
@@ -58,6 +59,8 @@ pub struct Input {
     /// The highest block of the backups that were passed beside this input, but were skipped, for
     /// example as corrupt. On a rebuilt site, only they may show that this state is not current.
     pub(super) skipped_tip: Option<StoredTip>,
+    /// Whether the chain has run on this state.
+    pub(super) block_evidence: BlockEvidence,
     /// What the log proves about the other servers, and what their proofs are tested against.
     pub(super) outline: LogOutline,
     /// Notes about replaced state that could not be compared with this state.
@@ -239,7 +242,7 @@ impl Input {
             None => builder = FactsBuilder::new(snapshot_index),
         })?;
         builder.history.discard_superseded_configurations(&node);
-        let last_block_time = builder.last_block_time;
+        let last_block_time = builder.last_block.and_then(|block| block.appended_at);
         let undecodable = builder.take_undecodable_tip();
         let undecodable_index = builder.heads.undecodable_end;
         let mut input = Input {
@@ -248,6 +251,7 @@ impl Input {
             hidden_tip: find_hidden_tip(dir, &node).or(undecodable.map(BlockRef::from)),
             skipped_tip: None,
             recent_blocks: builder.recent_blocks(&node),
+            block_evidence: BlockEvidence::of(&node, &builder.history, builder.last_block),
             outline: LogOutline::new(&node, &builder.history),
             facts: builder.finish(&node),
             blocks: BlockLocation::Directory(dir.path().to_owned()),
@@ -266,50 +270,15 @@ impl Input {
         Ok((input, node, last_block_time))
     }
 
-    /// Returns whether this state has no block, and is of another history than one of `inputs` that
-    /// has some. That is what a server leaves that has lost its disk and then bootstrapped itself.
-    /// Each restart raises its term, so it can outrank the cluster's logs.
+    /// Returns whether this input has the entry in which `other` stores `block`.
     ///
-    /// Within one history, a log without a block is merely old, or has overwritten a first block
-    /// that was never committed.
-    pub(super) fn has_started_anew(&self, inputs: &[Input]) -> bool {
-        let facts = &self.facts;
-        if self.tip().is_some() || !facts.is_intact() || facts.history == History::Empty {
-            return false;
-        }
-        let is_alone = facts.configuration.as_ref().is_some_and(|latest| {
-            latest.index == Index(1) && latest.configuration.servers.len() == 1
-        });
-        let mut with_blocks = inputs.iter().filter(|other| other.tip().is_some());
-        with_blocks.any(|other| {
-            let is_in_other_cluster = is_alone
-                && other.facts.members().is_some_and(|members| {
-                    members.servers.len() > 1 && members.server(&facts.id).is_some()
-                });
-            is_in_other_cluster
-                || (facts.last_log_id() > other.facts.last_log_id()
-                    && self.outline.lacks_committed_entry_of(&other.outline))
-        })
-    }
-
-    /// Returns whether this is a copy from before the cluster was generated again. Its terms can be
-    /// higher than the present ones, although it lacks what a live server proves to be committed.
-    pub(super) fn is_copy_of_past_history(&self, inputs: &[Input]) -> bool {
-        if !self.is_copy() || !self.facts.is_intact() {
-            return false;
-        }
-        let own_number = self.tip().map_or(0, |tip| tip.number);
-        inputs.iter().any(|live| {
-            // Only the last block of a log can be uncommitted.
-            let has_later_blocks = live
-                .tip()
-                .is_some_and(|tip| tip.number.saturating_sub(1) > own_number);
-            !live.is_copy()
-                && live.facts.has_been_used()
-                && live.facts.is_intact()
-                && self.facts.last_log_id() > live.facts.last_log_id()
-                && has_later_blocks
-        })
+    /// An entry with the same index and term is the same entry. If the version in `other` fails its
+    /// hash, it is corruption and not a branch.
+    pub(super) fn has_entry_of(&self, other: &Input, block: LoggedBlock) -> bool {
+        let mut newest_first = self.recent_blocks.iter().rev();
+        newest_first.clone().any(|own| own.is_same_block(&block))
+            || (newest_first.any(|own| own.may_be_copy_of(&block))
+                && other.read_valid_head(block).is_none())
     }
 
     /// Returns whether the input is a copy of any kind, so that the server may have newer state.
@@ -370,7 +339,8 @@ struct FactsBuilder {
     heads: HeadTracker,
     log_blocks: VecDeque<LoggedBlock>,
     segments: LogSegments,
-    last_block_time: Option<Timestamp>,
+    /// The last block that a leader appended.
+    last_block: Option<AppendedEntry>,
     history: LogHistory,
 }
 
@@ -382,7 +352,7 @@ impl FactsBuilder {
             heads: HeadTracker::new(snapshot_index),
             log_blocks: VecDeque::new(),
             segments: LogSegments::default(),
-            last_block_time: None,
+            last_block: None,
             history: LogHistory::default(),
         }
     }
@@ -399,8 +369,8 @@ impl FactsBuilder {
                 entry.data.as_deref().unwrap_or_default(),
             );
         }
+        self.last_block = appended_block(entry).or(self.last_block);
         if let Some(head) = block_head(entry) {
-            self.last_block_time = entry.appended_at.timestamp();
             if self.log_blocks.len() == MAX_RECENT_BLOCKS {
                 self.log_blocks.pop_front();
             }

@@ -2,12 +2,12 @@
 //!
 //! The check does not know how the head was chosen. It compares the head with the newest block of
 //! every input, including copies and corrupt state. [`super::client_checks`] does the same for the
-//! clients. It also tests the quorum against those blocks, because state that was generated again
-//! can pass for a quorum.
+//! clients. It also tests the source server against those blocks, whether or not the inputs were
+//! classified as a quorum.
 
+use super::block_lead::find_block_beyond;
 use super::clients::ObservedClient;
 use super::head_choice::{Commitment, OtherTip, SeenBlocks};
-use super::input::StoredTip;
 use crate::payload::{BlockRef, Fate, Relation};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};
@@ -35,33 +35,10 @@ pub(super) fn check_blocks_kept(seen: &SeenBlocks<'_>, head: BlockRef) -> Vec<Fi
     findings
 }
 
-/// Returns the highest block of any input or skipped backup, if that block proves that the source
-/// server lacks a committed block.
-///
-/// op-node builds a block only after its parent is committed, so no log is more than one block
-/// ahead of the most up-to-date log of a quorum. State that was generated again can still outrank
-/// such a log, because elections raise its term. Neither a lead of one block nor a source without
-/// any block proves anything. `Input::has_started_anew` recognizes the latter.
-pub(super) fn find_block_beyond_source(seen: &SeenBlocks<'_>) -> Option<StoredTip> {
-    let source_number = seen.source.input.tip()?.number;
-    seen.other_tips
-        .iter()
-        .map(|tip| (tip.input, BlockRef::from(tip.block)))
-        .chain(seen.hidden_tips.iter().copied())
-        .filter(|(input, _)| !seen.source.is_same_input(input))
-        .map(|(input, block)| StoredTip {
-            path: input.path.clone(),
-            number: block.number,
-        })
-        .chain(seen.skipped_tip.cloned())
-        .filter(|tip| tip.number.saturating_sub(1) > source_number)
-        .max_by_key(|tip| tip.number)
-}
-
 /// Refuses a plan whose source server is older than another input (RECOVER-001), whichever head is
 /// planned. The cluster may have committed further blocks after that input's highest block.
 fn check_source_is_current(seen: &SeenBlocks<'_>) -> Option<Finding> {
-    let tip = find_block_beyond_source(seen)?;
+    let tip = find_block_beyond(seen.source.input, seen.inputs)?;
     let message = format!(
         "the source server {} ends at block {}, but {} has block {}. The source server lacks \
          committed blocks, as after a rebuild or a rollback, so even later blocks may have been \
@@ -175,7 +152,7 @@ fn hidden_tip_finding(seen: &SeenBlocks<'_>, block: BlockRef, head: BlockRef) ->
             .count()
             == 1
     });
-    if seen.has_quorum && is_single_proposal {
+    if seen.has_proven_quorum && is_single_proposal {
         return Finding::note(FindingId::RecoveryDiscardsUncommittedBlock, message);
     }
     Finding::error(FindingId::RecoveryChangesHead, message).hint(

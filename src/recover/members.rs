@@ -34,17 +34,18 @@ pub struct MemberChanges {
 }
 
 impl Members {
-    /// Returns the configuration of the recovered cluster.
+    /// Returns the configuration of the recovered cluster. `old_members` is `None` if they are unknown.
     pub(super) fn resolve(
         &self,
-        source: &SourceServer<'_>,
-        inputs: &[Input],
+        old_members: Option<&Configuration>,
     ) -> Result<Configuration, Error> {
         match self {
             Members::List(members) => Ok(members.clone()),
             Members::Changed(changes) => {
-                let old_members = source.known_members(inputs).ok_or(Error::NoConfiguration)?;
-                changes.with_resolved_ids(&old_members).apply(old_members)
+                let old_members = old_members.ok_or(Error::NoConfiguration)?;
+                changes
+                    .with_resolved_ids(old_members)
+                    .apply(old_members.clone())
             }
         }
     }
@@ -157,6 +158,7 @@ pub(super) fn build_cluster_spec(
     let leader = choose_leader(members, requested_leader, ready_voters, source, inputs)?;
     let spec = ClusterSpec::from_members(members, leader, term).map_err(Error::Members)?;
 
+    // Even an outdated configuration shows that the cluster has run with an id or an address.
     let old_members = source.facts().members().unwrap_or_default();
     let errors = validate_new_ids_and_addresses(members, &spec, &old_members);
     if !errors.is_empty() {

@@ -37,6 +37,9 @@
 mod applied_state;
 mod apply;
 mod backup_checksums;
+mod block_evidence;
+mod block_lead;
+mod classification;
 mod client_checks;
 mod clients;
 mod collect;
@@ -48,6 +51,7 @@ mod foreign_inputs;
 mod head_choice;
 mod input;
 mod input_paths;
+mod lineage;
 mod lost_blocks;
 mod members;
 mod pending_servers;
@@ -59,8 +63,10 @@ mod rollback_check;
 mod safety_checks;
 mod snapshot_position;
 mod source_server;
+mod split_brain;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod verify_expect;
 
 #[doc(hidden)]

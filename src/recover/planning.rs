@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use super::Error;
+use super::classification::{Classification, ClassifiedInput};
 use super::client_checks::{ClientComparison, ClientFit};
 use super::clients::{ClientAddress, ClientKind, ObservedClient, observe_clients};
 use super::foreign_inputs::find_foreign_inputs;
@@ -14,10 +15,9 @@ use super::members::{Members, build_cluster_spec, require_member};
 use super::plan_file::{
     Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, describe_servers,
 };
-use super::quorum_coverage::{Coverage, exclusion_reason};
+use super::quorum_coverage::Coverage;
 use super::safety_checks::{DraftPlan, PlanRemedy, choose_plan_remedy};
 use super::snapshot_position::choose_snapshot_position;
-use super::source_server::SourceServer;
 use crate::live_checks::find_other_leader;
 use crate::payload::Release;
 use crate::plan::Plan;
@@ -219,15 +219,13 @@ fn draft_plan<'a>(
         inputs.is_sorted_by_key(|input| Reverse(input.facts.last_log_id())),
         "ties are broken by the order of the inputs"
     );
-    let source = SourceServer::choose(inputs, |candidate| {
-        Coverage::new(candidate, inputs).has_quorum()
-    })?;
-    let coverage = Coverage::new(&source, inputs);
-    let foreign_inputs = find_foreign_inputs(inputs, &source)?;
-    let snapshot = choose_snapshot_position(inputs, &source)?;
-    let members = options.members.resolve(&source, inputs)?;
+    let classification = Classification::new(inputs)?;
+    let source = classification.source;
+    let foreign_inputs = find_foreign_inputs(&classification)?;
+    let snapshot = choose_snapshot_position(&classification)?;
+    let members = options.members.resolve(classification.members.as_ref())?;
 
-    // The client of a removed member still counts, but any other id is probably misspelled.
+    // The client of any former member still counts, but any other id is probably misspelled.
     let old_members = source.facts().members().unwrap_or_default();
     for client in clients {
         if let (Some(id), ClientKind::ExecutionClient) = (&client.server, client.kind)
@@ -237,7 +235,7 @@ fn draft_plan<'a>(
         }
     }
 
-    let seen = SeenBlocks::new(source, inputs, clients, &coverage);
+    let seen = SeenBlocks::new(inputs, &classification, clients);
     let chosen_head = choose_head(&seen, options.head);
     let ready_voters = match &chosen_head {
         Ok(chosen) => ClientComparison::new(&seen, &chosen.head).ready_voters(&members),
@@ -255,8 +253,8 @@ fn draft_plan<'a>(
     Ok(DraftPlan {
         inputs,
         foreign_inputs,
-        source,
-        coverage,
+        coverage: Coverage::new(&classification),
+        classification,
         snapshot,
         spec,
         chosen_head: chosen_head?,
@@ -271,23 +269,20 @@ fn build_plan_file(
     overrides: Vec<Override>,
 ) -> Result<PlanFile, Error> {
     let DraftPlan {
-        inputs,
-        source,
+        classification,
         coverage,
         snapshot,
         spec,
         chosen_head,
         ..
     } = draft;
+    let source = classification.source;
     let servers = describe_servers(&Plan::recovered(&spec, snapshot.index, &chosen_head.bytes)?)?;
     Ok(PlanFile {
         format: PlanFile::FORMAT.to_owned(),
         format_version: PlanFile::VERSION,
         tool_version: env!("CARGO_PKG_VERSION").to_owned(),
-        inputs: inputs
-            .iter()
-            .map(|input| describe_input(input, &source, inputs))
-            .collect(),
+        inputs: classification.inputs.iter().map(describe_input).collect(),
         base: PlannedBase {
             id: source.id().to_owned(),
             path: source.input.path.display().to_string(),
@@ -295,7 +290,7 @@ fn build_plan_file(
             index: source.index,
         },
         coverage,
-        members_before: source.facts().members().unwrap_or_default().servers,
+        members_before: classification.members.unwrap_or_default().servers,
         members: spec.configuration().servers.clone(),
         leader: spec.leader().id.clone(),
         head: PlannedHead::new(
@@ -321,6 +316,7 @@ fn sort_and_deduplicate(inputs: &mut Vec<Input>) {
             input.facts.id.clone(),
             input.origin as u8,
             input.is_origin_unknown,
+            input.block_evidence,
             input.path.clone(),
         )
     });
@@ -341,11 +337,12 @@ fn recorded_overrides(findings: &[Finding], allow: &[String]) -> Vec<Override> {
         .collect()
 }
 
-fn describe_input(input: &Input, source: &SourceServer<'_>, inputs: &[Input]) -> PlannedInput {
+fn describe_input(classified: &ClassifiedInput<'_>) -> PlannedInput {
+    let ClassifiedInput { input, trust, .. } = classified;
     PlannedInput {
         origin: input.origin,
         path: input.path.display().to_string(),
-        uncounted: exclusion_reason(input, source, inputs).map(|reason| reason.to_string()),
+        uncounted: trust.exclusion().map(ToString::to_string),
         facts: input.facts.clone(),
     }
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Error;
 use super::facts::{Damage, History};
 use super::input::{Input, Origin};
+use super::lineage::present_inputs;
 use crate::payload::Hash;
 use crate::raft::{Index, Term};
 use crate::report::FindingId;
@@ -21,10 +22,8 @@ use crate::verify::{self, Claim, Suspect, UsedServer, Witness, find_violations};
 pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
     mark_corrupt_heads(inputs);
     // A server that has lost its state says nothing about what it had, or about the other servers.
-    let comparable: Vec<&Input> = inputs
-        .iter()
-        .filter(|input| input.facts.history != History::Empty && !input.has_started_anew(inputs))
-        .collect();
+    let mut comparable = present_inputs(inputs);
+    comparable.retain(|input| input.facts.history != History::Empty);
 
     // Only the directories have the bytes of all entries.
     let directories = comparable
@@ -113,7 +112,7 @@ fn find_forked_input(inputs: &[&Input]) -> Option<Suspect> {
         .map(|input| UsedServer {
             id: &input.facts.id,
             outline: &input.outline,
-            members: input.facts.members(),
+            members: input.facts.members().filter(|_| input.facts.is_intact()),
         })
         .collect();
     verify::find_forked_server(&servers)
@@ -123,12 +122,13 @@ fn find_forked_input(inputs: &[&Input]) -> Option<Suspect> {
 fn voters_contradicting_proofs(inputs: &[&Input]) -> Vec<Suspect> {
     let mut proofs = Vec::new();
     let mut witnesses = Vec::new();
-    for input in inputs {
+    // In a corrupt log, an entry that is unreadable is not missing, a term may be any number, and the
+    // members may be outdated.
+    for input in inputs.iter().filter(|input| input.facts.is_intact()) {
         let id = input.facts.id.as_str();
         let outline = &input.outline;
-        // An entry that is corrupt is not missing, and its term may be any number. A copy may be of
-        // an earlier history. Their blocks count nevertheless, because hashes link them.
-        let is_reliable = is_restart_state(input) && input.facts.is_intact();
+        // A copy may be of an earlier history. Its blocks count nevertheless, because hashes link them.
+        let is_reliable = is_restart_state(input);
         let own_proofs = outline
             .proofs
             .iter()

@@ -6,14 +6,18 @@
 
 use std::collections::BTreeSet;
 
+use super::block_lead::find_block_beyond;
+use super::classification::{Classification, ClassifiedInput, Quorum};
 use super::client_checks::ClientComparison;
 use super::clients::ObservedClient;
 use super::facts::{History, Position};
 use super::head_choice::{ChosenHead, ExecutionClient, SeenBlocks};
 use super::input::Input;
-use super::lost_blocks::{check_blocks_kept, find_block_beyond_source};
-use super::quorum_coverage::{Coverage, Exclusion, exclusion_reason};
+use super::lost_blocks::check_blocks_kept;
+use super::quorum_coverage::Coverage;
 use super::source_server::SourceServer;
+use super::split_brain::check_split_brain;
+use super::trust::Exclusion;
 use crate::cluster::{ClusterSpec, unreachable_members};
 use crate::live_checks::{OtherLeader, explain_head_mismatch};
 use crate::payload::{EnvelopeError, Head, Release};
@@ -44,7 +48,7 @@ pub(super) struct DraftPlan<'a> {
     pub(super) inputs: &'a [Input],
     /// The inputs that may belong to another cluster.
     pub(super) foreign_inputs: Vec<&'a Input>,
-    pub(super) source: SourceServer<'a>,
+    pub(super) classification: Classification<'a>,
     pub(super) coverage: Coverage,
     pub(super) snapshot: Position,
     pub(super) spec: ClusterSpec,
@@ -61,17 +65,17 @@ impl DraftPlan<'_> {
     ) -> Vec<Finding> {
         let DraftPlan {
             inputs,
-            source,
-            coverage,
+            classification,
             spec,
             ..
         } = self;
+        let source = &classification.source;
         let head = &self.chosen_head.head;
         let mut findings = Vec::new();
 
         // The inputs must hold every committed entry, and the lost servers must not return.
-        findings.extend(check_quorum(coverage, source, head, self.seen.clients));
-        findings.extend(check_split_brain(coverage, source, inputs, spec));
+        findings.extend(check_quorum(classification, head, self.seen.clients));
+        findings.extend(check_split_brain(classification, spec.configuration()));
         findings.extend(check_any_client_answered(&self.seen));
         // A client that responds shows that the leader's host has survived.
         let clients = ClientComparison::new(&self.seen, head);
@@ -92,14 +96,14 @@ impl DraftPlan<'_> {
         findings.extend(check_not_rolled_back(self));
         findings.extend(check_inputs_intact(source, inputs));
         findings.extend(check_servers_stopped(inputs));
-        findings.extend(check_origins_known(coverage, source, inputs));
+        findings.extend(check_origins_known(classification));
         if let Some(error) = &self.chosen_head.hash_error {
             findings.push(corrupt_head_finding(source, error));
         }
         for input in &self.foreign_inputs {
             findings.push(foreign_input_finding(source, input));
         }
-        findings.extend(check_inputs_are_members(source, inputs, spec));
+        findings.extend(check_inputs_are_members(classification, spec));
         findings.extend(inputs.iter().flat_map(|input| input.unchecked.clone()));
 
         // Whatever was decided above, no block that was seen is discarded silently.
@@ -112,20 +116,22 @@ impl DraftPlan<'_> {
 /// Refuses a plan whose usable inputs are not a quorum (RECOVER-001).
 ///
 /// Every committed entry is on a majority of the voters, so only a majority is certain to include a
-/// server that has all of them.
+/// server that has all of them. A quorum whose logs show no committed block gets a warning
+/// (RECOVER-018), because a failed first start and a long halt leave such state.
 fn check_quorum(
-    coverage: &Coverage,
-    source: &SourceServer<'_>,
+    classification: &Classification<'_>,
     head: &Head,
     clients: &[ObservedClient],
 ) -> Option<Finding> {
-    if coverage.has_quorum() {
-        return None;
+    match classification.quorum() {
+        Quorum::Proven => return None,
+        Quorum::Unproven => return Some(unproven_quorum_finding()),
+        Quorum::Missing => {}
     }
-    let uncounted: Vec<&str> = coverage
-        .uncounted
-        .iter()
-        .map(|voter| voter.id.as_str())
+    let source = &classification.source;
+    let uncounted: Vec<&str> = classification
+        .voter_ids()
+        .filter(|id| classification.trust_in(id).exclusion().is_some())
         .collect();
     let voters = if uncounted.is_empty() {
         "other servers".to_owned()
@@ -154,13 +160,22 @@ fn check_quorum(
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
 
+fn unproven_quorum_finding() -> Finding {
+    let message = "cannot check that these servers were the last to run the chain, because their \
+                   logs show no committed block";
+    let hint = "add the state or the backups of any earlier cluster, and compare the plan with the \
+                execution clients (--execution-rpc ID=URL,...)";
+    Finding::warning(FindingId::RecoveryNotChecked, message).hint(hint)
+}
+
 /// Refuses a plan that may lack committed blocks if clients were given and none has answered
 /// (RECOVER-020).
 ///
-/// The operator has accepted RECOVER-001 in the belief that the clients have the later blocks.
+/// Without a proven quorum, the operator relies on the clients for the later blocks.
 fn check_any_client_answered(seen: &SeenBlocks<'_>) -> Option<Finding> {
     let clients = seen.clients;
-    let has_committed_blocks = seen.has_quorum && find_block_beyond_source(seen).is_none();
+    let has_committed_blocks =
+        seen.has_proven_quorum && find_block_beyond(seen.source.input, seen.inputs).is_none();
     let has_answer = clients
         .iter()
         .any(|client| client.is_requested && client.latest.is_ok());
@@ -174,17 +189,17 @@ fn check_any_client_answered(seen: &SeenBlocks<'_>) -> Option<Finding> {
     Some(Finding::error(FindingId::RecoveryNoClientAnswered, message).hint(hint))
 }
 
-/// Warns about inputs that are members neither of the source's configuration nor of the plan
+/// Warns about inputs that are neither old members nor members of the plan
 /// (RECOVER-019). The output lists no change for them, and they keep their state.
 fn check_inputs_are_members(
-    source: &SourceServer<'_>,
-    inputs: &[Input],
+    classification: &Classification<'_>,
     spec: &ClusterSpec,
 ) -> Option<Finding> {
-    let old_members = source.facts().members().unwrap_or_default();
-    let left_out: BTreeSet<&str> = inputs
+    let old_members = classification.members.clone().unwrap_or_default();
+    let left_out: BTreeSet<&str> = classification
+        .inputs
         .iter()
-        .map(|input| input.facts.id.as_str())
+        .map(|classified| classified.input.facts.id.as_str())
         .filter(|id| old_members.server(id).is_none() && spec.configuration().server(id).is_none())
         .collect();
     if left_out.is_empty() {
@@ -193,59 +208,11 @@ fn check_inputs_are_members(
     let message = format!(
         "the plan leaves out {}, which the source server {} does not list as members",
         Vec::from_iter(left_out).join(", "),
-        source.id()
+        classification.source.id()
     );
     let hint = "if those servers were removed, never start them again. To keep one, pass --add \
                 ID=HOST:PORT";
     Some(Finding::warning(FindingId::RecoveryLeavesOutInput, message).hint(hint))
-}
-
-/// Refuses a plan without a quorum that keeps an address which lost servers know (RECOVER-002).
-///
-/// The lost servers may return and elect their own leader. Raft does not authenticate the sender of
-/// entries, so that leader could overwrite the recovered log.
-fn check_split_brain(
-    coverage: &Coverage,
-    source: &SourceServer<'_>,
-    inputs: &[Input],
-    spec: &ClusterSpec,
-) -> Option<Finding> {
-    if coverage.has_quorum() {
-        return None;
-    }
-    let mut lost = Vec::new();
-    let mut kept_addresses = Vec::new();
-    let old_members = source.facts().members().unwrap_or_default();
-    for server in &old_members.servers {
-        let has_survived = inputs
-            .iter()
-            .any(|input| input.facts.id == server.id && !input.is_copy());
-        if !has_survived {
-            lost.push(server.id.as_str());
-        }
-        let is_address_kept = spec
-            .configuration()
-            .servers
-            .iter()
-            .any(|member| member.address == server.address);
-        if is_address_kept {
-            kept_addresses.push(server.address.as_str());
-        }
-    }
-    if lost.is_empty() || kept_addresses.is_empty() {
-        return None;
-    }
-    let mut message = format!(
-        "a lost server ({}) that returns with its old state can form a second cluster, or \
-         overwrite the recovered log",
-        lost.join(", ")
-    );
-    if kept_addresses.len() < old_members.servers.len() {
-        message += &format!(" at {}", kept_addresses.join(", "));
-    }
-    let hint = "confirm that this state is gone or cannot start, and allow this check. Otherwise, \
-                give every member a new address";
-    Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 
 /// Warns if the initial leader has no input while another voter has one.
@@ -297,17 +264,13 @@ fn check_members_reachable(spec: &ClusterSpec) -> Vec<Finding> {
 ///
 /// A backup does not count toward the quorum, because the server may have acknowledged entries
 /// since.
-fn check_origins_known(
-    coverage: &Coverage,
-    source: &SourceServer<'_>,
-    inputs: &[Input],
-) -> Vec<Finding> {
+fn check_origins_known(classification: &Classification<'_>) -> Vec<Finding> {
     let message = "this server's `recover collect` file was written by a release that did not \
                    record whether the state came from a backup";
     let hint = "run `recover collect` again with this release, on the server's own directory";
     let finding = Finding::warning(FindingId::RecoveryFactsOriginUnknown, message).hint(hint);
-    coverage
-        .unconfirmed_voters(source, inputs)
+    classification
+        .unconfirmed_voters()
         .into_iter()
         .map(|id| finding.clone().in_node(id))
         .collect()
@@ -351,18 +314,12 @@ fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) -> Finding {
 ///
 /// The check is skipped for a cluster that has never been used, because nothing was acknowledged.
 fn check_not_rolled_back(draft: &DraftPlan<'_>) -> Vec<Finding> {
-    let DraftPlan { inputs, source, .. } = draft;
     let mut findings = Vec::new();
-    let is_cluster_used = inputs
-        .iter()
-        .any(|input| input.facts.is_from_used_cluster());
-    if !is_cluster_used {
+    if !draft.classification.is_cluster_used() {
         return findings;
     }
-    for input in *inputs {
-        let Some(exclusion) =
-            exclusion_reason(input, source, inputs).filter(Exclusion::is_rollback)
-        else {
+    for ClassifiedInput { input, trust, .. } in &draft.classification.inputs {
+        let Some(exclusion) = trust.exclusion().filter(|reason| reason.is_rollback()) else {
             continue;
         };
         let has_unused_plan = matches!(exclusion, Exclusion::RecoveredButUnused { .. });
@@ -391,7 +348,7 @@ fn check_not_rolled_back(draft: &DraftPlan<'_>) -> Vec<Finding> {
 /// state. A plan that was applied on some hosts only leaves such state.
 fn can_replace_unused_plan(draft: &DraftPlan<'_>, recovered: &Input) -> bool {
     let planned = recovered.facts.members().unwrap_or_default();
-    let old_members = draft.source.facts().members().unwrap_or_default();
+    let old_members = draft.classification.members.clone().unwrap_or_default();
     let keeps_member_changes = planned.has_same_members(&old_members)
         || planned.has_same_members(draft.spec.configuration());
 
@@ -404,7 +361,7 @@ fn can_replace_unused_plan(draft: &DraftPlan<'_>, recovered: &Input) -> bool {
     });
     let may_have_run = unseen_voters.count() >= planned.quorum();
 
-    draft.coverage.has_quorum() && keeps_member_changes && !may_have_run
+    draft.classification.has_quorum() && keeps_member_changes && !may_have_run
 }
 
 /// Returns whether `input` is the state of `server`, and neither a copy nor a disk that the server

@@ -1,10 +1,8 @@
 //! Chooses the index and the term of the snapshot that a recovered cluster starts from.
 
 use super::Error;
+use super::classification::Classification;
 use super::facts::Position;
-use super::input::Input;
-use super::quorum_coverage::exclusion_reason;
-use super::source_server::SourceServer;
 use crate::raft::{Index, MAX_INDEX_OR_TERM, Term};
 use crate::state::{EPOCH_LEN, TERM_DISTANCE};
 
@@ -31,12 +29,12 @@ const OVERFLOW_THRESHOLD: u64 = MAX_INDEX_OR_TERM - 2 * TERM_DISTANCE;
 ///
 /// The position must not depend on the head. README.md gives the reason.
 pub(super) fn choose_snapshot_position(
-    inputs: &[Input],
-    source: &SourceServer<'_>,
+    classification: &Classification<'_>,
 ) -> Result<Position, Error> {
     let mut highest_index = 0;
     let mut highest_term = 0;
-    for Input { facts, .. } in inputs {
+    for classified in &classification.inputs {
+        let facts = &classified.input.facts;
         let is_near_overflow = facts.highest_index.0 >= OVERFLOW_THRESHOLD
             || facts.highest_term.0 >= OVERFLOW_THRESHOLD;
         if is_near_overflow {
@@ -50,13 +48,7 @@ pub(super) fn choose_snapshot_position(
         highest_term = highest_term.max(facts.highest_term.0);
     }
 
-    let has_all_members = source.known_members(inputs).is_some_and(|members| {
-        members
-            .servers
-            .iter()
-            .all(|member| has_current_state(&member.id, source, inputs))
-    });
-    let index_distance = if has_all_members {
+    let index_distance = if classification.has_every_log() {
         1
     } else if highest_index < MAX_SHIFTED_INDEX {
         MISSING_MEMBER_INDEX_DISTANCE + EPOCH_LEN
@@ -66,14 +58,5 @@ pub(super) fn choose_snapshot_position(
     Ok(Position {
         term: Term(highest_term + TERM_DISTANCE),
         index: Index(highest_index + index_distance),
-    })
-}
-
-/// Returns whether an input shows every entry that server `id` has stored.
-fn has_current_state(id: &str, source: &SourceServer<'_>, inputs: &[Input]) -> bool {
-    inputs.iter().any(|input| {
-        input.facts.id == id
-            && !exclusion_reason(input, source, inputs)
-                .is_some_and(|reason| reason.may_hide_entries())
     })
 }

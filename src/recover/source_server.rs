@@ -5,7 +5,9 @@ use std::cmp::Reverse;
 use super::Error;
 use super::facts::{History, ServerFacts};
 use super::input::Input;
-use crate::raft::{Configuration, ConfigurationAt, Index, Suffrage, Term};
+use super::lineage::present_inputs;
+use super::trust::find_staleness;
+use crate::raft::{ConfigurationAt, Index, Suffrage, Term};
 use crate::state::is_ahead_of_recovery;
 
 /// The input with the most up-to-date log. As in Raft, the last entries are compared by term and
@@ -29,8 +31,8 @@ struct Preference<'a> {
     last_term: Term,
     last_index: Index,
     is_intact: bool,
-    /// Corruption can destroy the configuration in one log, and spare it in an equal one.
-    has_configuration: bool,
+    /// Corruption can destroy the latest configuration in one log, and spare it in an equal one.
+    configuration_index: Option<Index>,
     /// Whether the input is the server's own state, and not a copy.
     is_original: bool,
     is_voter: bool,
@@ -38,27 +40,28 @@ struct Preference<'a> {
 }
 
 impl<'a> SourceServer<'a> {
-    /// Chooses the input with the most up-to-date log.
+    /// Chooses the most up-to-date log among the `present` inputs, which are of the present history.
     ///
-    /// If that input is corrupt, rolled back, or recovered but unused, the best healthy input
+    /// If that input is corrupt, rolled back, stale, or recovered but unused, the best healthy input
     /// replaces it in two cases:
     ///
     /// - The healthy voters are a quorum. The head can still come from the other input.
     /// - The healthy input has advanced since the other was recovered. That recovery then did not
     ///   reach all servers, and the cluster continued without it.
     pub(super) fn choose(
-        inputs: &'a [Input],
-        has_quorum: impl Fn(&SourceServer<'_>) -> bool,
+        present: &[&'a Input],
+        has_quorum: impl Fn(SourceServer<'a>) -> bool,
     ) -> Result<SourceServer<'a>, Error> {
-        let most_up_to_date = SourceServer::find(inputs)?;
-        if is_healthy(most_up_to_date.facts()) {
+        let most_up_to_date = SourceServer::find_among(present)?;
+        if is_healthy(most_up_to_date.input, present) {
             return Ok(most_up_to_date);
         }
-        let healthy_inputs = inputs
+        let healthy_inputs = present
             .iter()
-            .filter(|input| is_healthy(&input.facts) && is_of_present_history(input, inputs));
+            .copied()
+            .filter(|input| is_healthy(input, present));
         if let Some(healthy) = SourceServer::most_up_to_date(healthy_inputs)
-            && (has_quorum(&healthy) || most_up_to_date.was_overtaken_by(&healthy))
+            && (has_quorum(healthy) || most_up_to_date.was_overtaken_by(&healthy))
         {
             return Ok(healthy);
         }
@@ -71,37 +74,23 @@ impl<'a> SourceServer<'a> {
     /// # Errors
     /// Fails if no input has a log entry or a snapshot.
     pub fn find(inputs: &'a [Input]) -> Result<SourceServer<'a>, Error> {
-        let kept = inputs
+        SourceServer::find_among(&present_inputs(inputs))
+    }
+
+    fn find_among(present: &[&'a Input]) -> Result<SourceServer<'a>, Error> {
+        let is_cluster_used = present
             .iter()
-            .filter(|input| is_of_present_history(input, inputs));
-        let is_cluster_used = kept.clone().any(|input| input.facts.is_from_used_cluster());
-        let candidates =
-            kept.filter(|input| !is_cluster_used || input.facts.is_from_used_cluster());
+            .any(|input| input.facts.is_from_used_cluster());
+        let candidates = present
+            .iter()
+            .copied()
+            .filter(|input| !is_cluster_used || input.facts.is_from_used_cluster());
         SourceServer::most_up_to_date(candidates).ok_or(Error::NoEntries)
     }
 
     /// Returns the server's latest configuration.
     pub fn configuration(&self) -> Option<&'a ConfigurationAt> {
         self.facts().configuration.as_ref()
-    }
-
-    /// Returns the members of the cluster, or `None` if the server lacks its latest configuration.
-    ///
-    /// Corruption can destroy that configuration and spare an earlier one, whose quorum proves
-    /// nothing. If the lost configuration was committed, every quorum of the earlier configuration
-    /// includes a server that has stored a later one, so the other inputs reveal the loss.
-    pub(super) fn known_members(&self, inputs: &[Input]) -> Option<Configuration> {
-        let own = self.configuration()?;
-        let is_outdated = !self.facts().is_intact()
-            && inputs
-                .iter()
-                .filter(|input| input.facts.has_been_used() && is_of_present_history(input, inputs))
-                .filter_map(|input| input.facts.configuration.as_ref())
-                .any(|other| other.index > own.index && other.configuration != own.configuration);
-        if is_outdated {
-            return None;
-        }
-        self.facts().members()
     }
 
     pub(super) fn facts(&self) -> &'a ServerFacts {
@@ -156,7 +145,7 @@ impl<'a> SourceServer<'a> {
             last_term: self.term,
             last_index: self.index,
             is_intact: self.facts().is_intact(),
-            has_configuration: self.configuration().is_some(),
+            configuration_index: self.configuration().map(|latest| latest.index),
             is_original: !self.input.is_copy(),
             is_voter: member.is_some_and(|member| member.suffrage == Suffrage::Voter),
             lowest_id: Reverse(self.id()),
@@ -164,11 +153,11 @@ impl<'a> SourceServer<'a> {
     }
 }
 
-/// Returns whether the state has been used, and is neither corrupt nor rolled back.
-fn is_healthy(facts: &ServerFacts) -> bool {
-    facts.is_intact() && !facts.is_rolled_back() && facts.has_been_used()
-}
-
-fn is_of_present_history(input: &Input, inputs: &[Input]) -> bool {
-    !input.has_started_anew(inputs) && !input.is_copy_of_past_history(inputs)
+/// Returns whether the state has been used, and is neither corrupt, rolled back nor stale.
+fn is_healthy(input: &Input, present: &[&Input]) -> bool {
+    let facts = &input.facts;
+    facts.is_intact()
+        && !facts.is_rolled_back()
+        && facts.has_been_used()
+        && find_staleness(input, present).is_none()
 }

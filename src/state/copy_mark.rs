@@ -7,16 +7,24 @@
 //! what was committed. op-conductor ignores the mark and never removes it. The mark therefore
 //! records where the copied log ended, and expires when a leader appends an entry. Starting the
 //! server, voting, compacting the databases and cutting the log do not make it expire.
+//!
+//! An election appends an entry too, so `recover plan` also reads an expired mark, to tell whether a
+//! block has followed the copy.
 
 use std::path::Path;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::appended_entry::AppendedEntry;
+use super::dir::StateDir;
 use super::node::Node;
+use super::origin::real_locations;
 use super::path_kind::COPY_MARK_FILE;
 use super::replacement::Stage;
 use crate::durable::{self, Presence, presence, read_file, utc_now};
+use crate::payload::{Hash, Head};
+use crate::raft::{Index, Term};
 use crate::text::check_version;
 
 const FORMAT_VERSION: u32 = 1;
@@ -26,15 +34,25 @@ const MARK_MODE: u32 = 0o644;
 
 /// The end of a log at the time when it was copied.
 #[derive(Debug, Serialize, Deserialize)]
-struct CopyMark {
+pub(crate) struct CopyMark {
     format_version: u32,
     /// `None` if the log could not be read.
     last_entry: Option<EntryPosition>,
     /// No copied entry was appended after this time. `None` if no entry has a time.
     appended_until: Option<Timestamp>,
+    /// The unsafe head of the copy, if it had one. Releases up to 0.12.0 did not record it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    head: Option<CopiedHead>,
     /// `None` unless the state was restored from a backup during which a server was running.
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<SourceBackup>,
+}
+
+/// The unsafe head of state at the time when it was copied.
+#[derive(Debug, Serialize, Deserialize)]
+struct CopiedHead {
+    number: u64,
+    hash: Hash,
 }
 
 /// The backup from which a server was restored.
@@ -64,6 +82,10 @@ impl CopyMark {
                 index: index.0,
             }),
             appended_until: node.log.times.map(|(_, last)| last),
+            head: node.head.map(|stored| CopiedHead {
+                number: stored.head.number,
+                hash: stored.head.hash,
+            }),
             backup: None,
         })
     }
@@ -75,15 +97,47 @@ impl CopyMark {
         serde_json::from_slice(&bytes).ok()
     }
 
-    /// Returns whether the log of `node` is known to have grown since it was marked.
-    fn has_expired(&self, node: &Node) -> bool {
-        let Some(current) = CopyMark::from_node(node) else {
-            return false;
-        };
+    /// Returns the mark of `node`, whether or not it has expired. State with an invalid mark is an
+    /// unused copy, which the caller must check.
+    pub(crate) fn find(node: &Node) -> Option<CopyMark> {
+        real_locations(&StateDir::new(&node.path))
+            .iter()
+            .find_map(|location| CopyMark::read(location))
+    }
+
+    /// Returns the term and the index of the last copied entry, if they are known.
+    pub(crate) fn last_entry(&self) -> Option<(Term, Index)> {
+        self.last_entry
+            .map(|last| (Term(last.term), Index(last.index)))
+    }
+
+    /// Returns whether `entry` is known to have been stored after the copy was made.
+    pub(crate) fn precedes(&self, entry: AppendedEntry) -> bool {
         // The position is independent of clocks. The time is needed if the databases were deleted and
         // the directory now serves a new cluster, whose terms are lower.
-        let has_later_position = self.last_entry.is_some() && current.last_entry > self.last_entry;
-        has_later_position || current.appended_until > self.appended_until
+        let has_later_position = self
+            .last_entry()
+            .is_some_and(|last| (entry.term, entry.index) > last);
+        has_later_position || entry.appended_at > self.appended_until
+    }
+
+    /// Returns whether `head` is the head of the copy, or a lower block. A new leader can overwrite
+    /// the last block of a copy.
+    pub(crate) fn covers(&self, head: &Head) -> bool {
+        self.head
+            .as_ref()
+            .is_some_and(|copied| head.hash == copied.hash || head.number < copied.number)
+    }
+
+    /// Returns whether the log of `node` is known to have grown since it was marked.
+    fn has_expired(&self, node: &Node) -> bool {
+        node.known_last().is_some_and(|(index, term)| {
+            self.precedes(AppendedEntry {
+                term,
+                index,
+                appended_at: node.log.times.map(|(_, last)| last),
+            })
+        })
     }
 }
 
@@ -98,6 +152,7 @@ pub(crate) fn mark_as_copy(
         format_version: FORMAT_VERSION,
         last_entry: None,
         appended_until: Some(utc_now()),
+        head: None,
         backup: None,
     });
     let mark = CopyMark { backup, ..mark };

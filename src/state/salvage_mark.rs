@@ -7,7 +7,11 @@ use jiff::Timestamp;
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 
+use super::appended_entry::AppendedEntry;
 use super::corruption::REJOIN_HINT;
+use super::dir::StateDir;
+use super::node::Node;
+use super::origin::real_locations;
 use super::path_kind::SALVAGE_FILE;
 use crate::durable::{IoError, ReadError, read_file};
 use crate::raft::{Index, LogSummary, Term};
@@ -107,22 +111,41 @@ impl StoredMark {
 /// Returns whether `directory` marks its state as salvaged, unless nothing was lost and a leader has
 /// appended an entry to `log` since. A mark that cannot be read counts.
 pub(super) fn is_unused_salvage(directory: &Path, log: Option<&LogSummary>) -> bool {
+    let last = log.and_then(|log| {
+        let (index, term) = log.last?;
+        Some(AppendedEntry {
+            term,
+            index,
+            appended_at: log.times.map(|(_, last)| last),
+        })
+    });
+    is_unexpired(directory, last)
+}
+
+/// Returns whether `node` is salvaged state, and `entry` is not known to be from after the salvage.
+pub(crate) fn precedes_salvage(node: &Node, entry: AppendedEntry) -> bool {
+    real_locations(&StateDir::new(&node.path))
+        .iter()
+        .any(|location| is_unexpired(location, Some(entry)))
+}
+
+/// Returns whether `directory` has a mark that would still count if `last` were the last entry.
+fn is_unexpired(directory: &Path, last: Option<AppendedEntry>) -> bool {
     let stored = match StoredMark::read(directory) {
         Ok(None) => return false,
         Ok(Some(stored)) if stored.mark.nothing_lost => stored,
         Ok(Some(_)) | Err(_) => return true,
     };
     if let Some(salvaged) = stored.last_entry {
-        let last = log.and_then(|log| log.last);
-        return last.is_none_or(|(index, term)| (term, index) <= salvaged);
+        return last.is_none_or(|last| (last.term, last.index) <= salvaged);
     }
     // A copy that loses the time of the file only delays the expiry.
     let metadata = directory.join(SALVAGE_FILE).metadata();
     let written = metadata.and_then(|metadata| metadata.modified()).ok();
     let written = written.and_then(|time| Timestamp::try_from(time).ok());
     written
-        .zip(log.and_then(|log| log.times))
-        .is_none_or(|(written, (_, last_appended))| last_appended <= written)
+        .zip(last.and_then(|last| last.appended_at))
+        .is_none_or(|(written, last_appended)| last_appended <= written)
 }
 
 /// Reports salvaged state in the server directory `directory`. The finding is an error unless the

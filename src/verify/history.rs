@@ -169,7 +169,7 @@ impl LogHistory {
 
     /// Returns the lowest index from which the log reaches `index` without a gap, if it has that
     /// entry.
-    pub(super) fn contiguous_since(&self, index: Index) -> Option<Index> {
+    pub(crate) fn contiguous_since(&self, index: Index) -> Option<Index> {
         let mut start = self.span_at(index)?;
         let earlier_count = self.spans.partition_point(|span| span.last < index.0);
         for earlier in self.spans[..earlier_count].iter().rev() {

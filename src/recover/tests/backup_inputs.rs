@@ -138,8 +138,7 @@ fn backup_of_a_past_history_is_not_the_source_despite_its_higher_term() {
     }
     inputs.extend(live.inputs(&["b", "c"]));
 
-    let source = SourceServer::find(&inputs).unwrap();
-    let coverage = Coverage::new(&source, &inputs);
+    let coverage = Coverage::new(&Classification::new(&inputs).unwrap());
     assert_eq!((coverage.counted.len(), coverage.voter_count), (2, 5));
     assert!(!coverage.covered);
 }

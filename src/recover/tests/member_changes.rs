@@ -101,7 +101,7 @@ fn best_voter_is_the_leader_if_the_source_is_a_nonvoter() {
         file.leader, "c",
         "c has a longer log than b, and d has no input"
     );
-    assert!(file.coverage.covered);
+    assert_eq!(file.coverage.counted, ["b", "c"]);
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod collected_inputs;
 mod head_choice;
 mod member_changes;
 mod plan_file;
+mod promise;
 mod quorum;
 mod reading_inputs;
 mod rollback_detection;
@@ -18,7 +19,8 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use super::quorum_coverage::{Exclusion, exclusion_reason};
+use super::classification::Classification;
+use super::trust::Exclusion;
 use super::*;
 use crate::bolt::Db;
 use crate::payload::{Envelope, Head};
@@ -327,11 +329,8 @@ fn mark_corrupt(input: &mut Input) {
 
 /// Returns why the input at `position` does not count toward the quorum.
 fn exclusion_at(inputs: &[Input], position: usize) -> Option<Exclusion> {
-    exclusion_reason(
-        &inputs[position],
-        &SourceServer::find(inputs).unwrap(),
-        inputs,
-    )
+    let classification = Classification::new(inputs).unwrap();
+    classification.inputs[position].trust.exclusion().cloned()
 }
 
 fn uncounted_ids(coverage: &Coverage) -> Vec<&str> {

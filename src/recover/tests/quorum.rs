@@ -14,10 +14,10 @@ fn assert_counts(coverage: &Coverage, counted: &[&str], uncounted: &[&str], quor
 
 #[test]
 fn majority_of_the_source_configuration_is_a_quorum() {
-    let outcome = TestCluster::with_three_voters().plan(&["a", "c"]);
+    let outcome = TestCluster::with_three_voters().plan(&["a", "b"]);
     assert!(outcome.file.coverage.covered);
     assert_eq!(outcome.refused_by, NO_IDS);
-    assert_counts(&outcome.file.coverage, &["a", "c"], &["b"], 2);
+    assert_counts(&outcome.file.coverage, &["a", "b"], &["c"], 2);
 }
 
 #[test]
@@ -39,17 +39,68 @@ fn two_of_four_voters_are_not_a_quorum() {
     assert_counts(&coverage, &["a", "b"], &["c", "d"], 3);
 }
 
-/// The cluster has grown from one voter to three, and c has lost the entry that added b and c.
-#[test]
-fn outdated_configuration_of_a_corrupt_source_gives_no_members_and_no_quorum() {
-    let cluster = TestCluster::empty();
-    let log = [
+/// Returns the log of a cluster that has grown from one voter to three, by the entry at index 3.
+fn grown_log() -> [Log<'static>; 5] {
+    [
         bootstrap(&["a"]),
         noop(2, 2),
         configuration_entry(3, 2, &voters(ABC)),
         block(4, 2, BLOCK_100),
         block(5, 2, BLOCK_101),
-    ];
+    ]
+}
+
+#[test]
+fn planned_members_may_be_lost_servers_if_the_source_is_corrupt() {
+    let cluster = TestCluster::empty();
+    cluster.write_server("a", &grown_log(), 2, None);
+    cluster.corrupt_entry("a", 3);
+
+    let members = Members::List(voters(ABC));
+    let outcome = plan(
+        cluster.inputs(&["a"]),
+        &PlanOptions::new(&members, &SOURCE_HEAD),
+    )
+    .unwrap();
+    assert_eq!(
+        outcome.refused_by,
+        ["RECOVER-001", "RECOVER-002", "RECOVER-005"]
+    );
+}
+
+#[test]
+fn members_of_a_salvaged_log_replace_those_of_the_corrupt_one() {
+    let cluster = TestCluster::empty();
+    cluster.write_server("a", &grown_log(), 2, None);
+    let mut salvaged = cluster.input("a");
+    salvaged.origin = Origin::Backup;
+    mark_corrupt(&mut salvaged);
+    cluster.corrupt_entry("a", 3);
+
+    let file = default_plan(vec![cluster.input("a"), salvaged]).file;
+    assert_eq!(file.members, voters(ABC).servers);
+}
+
+/// Server c has lost the entry that added b and c. By its members, a alone committed block 100.
+#[test]
+fn outdated_members_of_a_corrupt_input_accuse_nobody() {
+    let cluster = TestCluster::empty();
+    let log = grown_log();
+    cluster.write_server("a", &log[..3], 2, None);
+    cluster.write_server("b", &log, 2, None);
+    cluster.write_server("c", &log, 2, None);
+    cluster.corrupt_entry("c", 3);
+
+    let outcome = default_plan(cluster.compared_inputs());
+    assert_eq!(outcome.refused_by, NO_IDS);
+    assert_eq!(outcome.file.coverage.counted, ["a", "b"]);
+}
+
+/// Server c has lost the entry that added b and c.
+#[test]
+fn outdated_configuration_of_a_corrupt_source_gives_no_members_and_no_quorum() {
+    let cluster = TestCluster::empty();
+    let log = grown_log();
     cluster.write_server("a", &log[..4], 2, None);
     cluster.write_server("c", &log, 2, None);
     cluster.corrupt_entry("c", 3);
@@ -64,7 +115,11 @@ fn outdated_configuration_of_a_corrupt_source_gives_no_members_and_no_quorum() {
     };
     let outcome = plan(cluster.inputs(&["a", "c"]), &options).unwrap();
     assert!(!outcome.file.coverage.covered);
-    assert_eq!(outcome.refused_by, ["RECOVER-001", "RECOVER-005"]);
+    assert_eq!(
+        outcome.refused_by,
+        ["RECOVER-001", "RECOVER-002", "RECOVER-005"]
+    );
+    assert!(outcome.file.members_before.is_empty());
     // The log of b can be longer than that of every input.
     assert!(outcome.file.index > Index(1 << 32));
 }
@@ -226,15 +281,16 @@ fn plan_beside_backup(lead: u64) -> PlanOutcome {
 #[test]
 fn quorum_promises_nothing_if_a_backup_is_two_blocks_ahead() {
     let outcome = plan_beside_backup(2);
-    assert_eq!(outcome.refused_by, ["RECOVER-001"]);
+    assert_eq!(outcome.refused_by, ["RECOVER-001", "RECOVER-002"]);
     assert!(!outcome.file.coverage.covered);
     assert_eq!(outcome.file.base.term, Term(9));
-    assert_counts(&outcome.file.coverage, ABC, &[], 2);
+    assert_counts(&outcome.file.coverage, &[], ABC, 2);
 
-    let message = &outcome.findings[0].message;
+    let mut messages = outcome.findings.iter().map(|finding| &finding.message);
     assert!(
-        message.contains("block 100") && message.contains("block 102"),
-        "{message}"
+        messages.any(|message| message.contains("block 100") && message.contains("block 102")),
+        "{:?}",
+        outcome.findings
     );
 }
 

@@ -59,8 +59,7 @@ fn snapshot_index_stays_exact_in_json() {
     let mut inputs = TestCluster::with_three_voters().inputs(&["a"]);
     let highest = (1 << 53) - EPOCH_LEN;
     inputs[0].facts.highest_index = Index(highest);
-    let source = SourceServer::find(&inputs).unwrap();
-    let position = choose_snapshot_position(&inputs, &source).unwrap();
+    let position = choose_snapshot_position(&Classification::new(&inputs).unwrap()).unwrap();
     assert!((highest + 1..1 << 53).contains(&position.index.0));
 }
 

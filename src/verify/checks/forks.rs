@@ -24,7 +24,8 @@ const LAST_BLOCK_SEARCH_LEN: u64 = 1000;
 pub(crate) struct UsedServer<'a> {
     pub id: &'a str,
     pub outline: &'a LogOutline,
-    /// The members of the server's latest configuration, or `None` if it has lost that.
+    /// The members of the server's latest configuration, or `None` if it has none. Corrupt state
+    /// has `None` too, because it may have lost the latest configuration and kept an earlier one.
     pub members: Option<Configuration>,
 }
 
@@ -40,7 +41,11 @@ pub(crate) fn check_forked_logs(logs: ServerLogs<'_>) -> Vec<Finding> {
         .map(|(log, outline)| UsedServer {
             id: log.id(),
             outline,
-            members: log.node.members().map(|at| (*at.configuration).clone()),
+            members: log
+                .node
+                .members()
+                .filter(|_| log.node.is_intact())
+                .map(|at| (*at.configuration).clone()),
         })
         .collect();
     check_forked_outlines(&servers)

@@ -182,7 +182,7 @@ fn corrupt_state_that_the_plan_has_not_seen_leads_to_a_new_plan() {
     // The new plan names the blocks, and replaces the state once their loss is accepted.
     stopped.recover("plan state").expect_exit(1);
     stopped
-        .recover("plan state --output new.json --allow RECOVER-001,RECOVER-003")
+        .recover("plan state --output new.json --allow RECOVER-001,RECOVER-002,RECOVER-003")
         .expect_exit(0);
     stopped.recover("apply new.json state").expect_exit(0);
 }

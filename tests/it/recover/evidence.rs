@@ -218,7 +218,10 @@ fn skipped_backup_with_later_blocks_disproves_the_quorum() {
     let output = workspace.run("recover plan state backups").json();
     assert_eq!(output["skipped"][0]["cause"], "corrupt", "{output}");
     assert_eq!(output["plan"]["coverage"]["covered"], false, "{output}");
-    assert_eq!(output["refused_by"], json!([ENTRIES_MAY_BE_LOST]));
+    assert_eq!(
+        output["refused_by"],
+        json!([ENTRIES_MAY_BE_LOST, LOST_SERVERS_MAY_RETURN])
+    );
 }
 
 #[test]

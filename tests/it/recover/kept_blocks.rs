@@ -135,6 +135,7 @@ fn blocks_of_a_corrupt_input_are_kept_and_can_disprove_the_quorum() {
     for (last, is_covered) in [(102, true), (103, false), (120, false)] {
         let cluster = StoppedCluster::new();
         cluster.store_blocks("a", &main_branch(last));
+        cluster.store_blocks("c", &main_branch(101));
         fs::remove_file(cluster.state.join("a").join(STABLE_FILE)).unwrap();
 
         let plan = &cluster.plan_both_ways()["plan"];
@@ -403,6 +404,20 @@ fn op_node_of_the_members_does_not_answer_for_a_requested_client() {
     assert_eq!(output.json()["refused_by"], json!(["RECOVER-020"]));
 }
 
+/// Server `c` has not received any block, so a quorum that depends on it proves nothing.
+#[test]
+fn unproven_quorum_needs_an_answer_from_a_client() {
+    let cluster = StoppedCluster::new();
+    let clients = format!("--execution-rpc a={}", start_dead_client());
+    for (inputs, refused_by) in [
+        ("state/a state/b", json!([])),
+        ("state/a state/c", json!(["RECOVER-020"])),
+    ] {
+        let output = cluster.recover(&format!("plan {inputs} {clients}"));
+        assert_eq!(output.json()["refused_by"], refused_by, "{output}");
+    }
+}
+
 #[test]
 fn op_nodes_of_the_members_get_no_header_and_need_not_answer() {
     let cluster = StoppedCluster::new();
@@ -522,10 +537,11 @@ fn corrupt_block_number_on_one_server_does_not_discredit_the_others() {
 fn blocks_in_an_unreadable_log_are_not_discarded_silently() {
     for (last, refused_by) in [
         (102, json!([])),
-        (110, json!(["RECOVER-001", HEAD_REPLACED])),
+        (110, json!(["RECOVER-001", "RECOVER-002", HEAD_REPLACED])),
     ] {
         let cluster = StoppedCluster::new();
         cluster.store_blocks("a", &main_branch(last));
+        cluster.store_blocks("c", &main_branch(101));
         let log = cluster.state.join("a").join(LOG_FILE);
         let mut bytes = fs::read(&log).unwrap();
         bytes[..2 * 4096].fill(0);

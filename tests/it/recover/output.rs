@@ -24,7 +24,7 @@ fn cluster_is_recovered_from_two_of_three_servers() {
     let info = ["info", "--entries", "2", "--state-dir", &server_a];
     insta::assert_snapshot!(stopped.stdout(&info));
 
-    // Plan from `a` and `c`.
+    // Plan from `a` and `c`. Server `c` has not received any block, so the plan promises nothing.
     let plan = stopped.path("plan.json");
     let args = [
         "recover",

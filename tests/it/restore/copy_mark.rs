@@ -1,4 +1,5 @@
-//! State that this tool has copied does not count toward the quorum of a recovery until it is used.
+//! State that this tool has copied does not count toward the quorum of a recovery until it has
+//! received a block.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -35,7 +36,7 @@ fn receive_entry(server: &Path) {
 }
 
 #[test]
-fn restored_server_counts_only_after_it_has_received_an_entry() {
+fn restored_server_counts_only_after_it_has_received_a_block() {
     let temp = backed_up_cluster();
     let dir = temp.path();
     run_line(dir, "restore backups new --force").expect_exit(0);
@@ -53,10 +54,37 @@ fn restored_server_counts_only_after_it_has_received_an_entry() {
     );
     receive_entry(&dir.join("new/b"));
     receive_entry(&dir.join("new/c"));
+    assert_eq!(counted(dir, "new"), json!([]), "an election adds no block");
+
+    let (_, (_, block)) = block_chain(3).pop().unwrap();
+    for id in ["b", "c"] {
+        let log = dir.join("new").join(id).join("raft-log.db");
+        append_log_entry(&log, 6, 2, LogType::Command, Some(&block));
+    }
     assert_eq!(counted(dir, "new"), json!(["b", "c"]));
 
     fs::write(dir.join("new/c").join(COPY_MARK), "{").unwrap();
     assert_eq!(counted(dir, "new"), json!(["b"]));
+}
+
+#[test]
+fn mark_records_the_head_and_does_not_outlive_a_recovery() {
+    let temp = backed_up_cluster();
+    let dir = temp.path();
+    run_line(dir, "restore backups new --force").expect_exit(0);
+    let mark = fs::read(dir.join("new/a").join(COPY_MARK)).unwrap();
+    let mark: Value = serde_json::from_slice(&mark).unwrap();
+
+    let line = "recover plan new --allow RECOVER-001,RECOVER-002 --output plan.json --json";
+    let head = &run_line(dir, line).expect_exit(0).json()["plan"]["head"];
+    assert_eq!(mark["format_version"], 1);
+    assert_eq!(
+        mark["head"],
+        json!({"number": head["number"], "hash": head["hash"]})
+    );
+
+    run_line(dir, "recover apply plan.json new").expect_exit(0);
+    assert_eq!(counted(dir, "new"), json!(ABC));
 }
 
 #[test]

@@ -144,10 +144,13 @@ impl DryRun<'_> {
 
     /// Ends the dry run with a successful plan, and records the clients that the plan needs.
     fn finish_with_plan(&mut self, planned: &PlanOutcome) -> Attempt {
-        let has_every_log = planned.file.members_before.iter().all(|member| {
-            let node = self.context.node(&member.id);
-            node.is_some_and(|node| node.known_log().is_some())
-        });
+        // The list is empty if the members are unknown.
+        let members = &planned.file.members_before;
+        let has_every_log = !members.is_empty()
+            && members.iter().all(|member| {
+                let node = self.context.node(&member.id);
+                node.is_some_and(|node| node.known_log().is_some())
+            });
         let may_lack_blocks = !planned.file.coverage.covered && !has_every_log;
         if self.head_source != RecoveryHead::Stored {
             self.flags.clients = PlanClients::SourceOfHead(planned.file.ids());

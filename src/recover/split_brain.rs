@@ -1,0 +1,80 @@
+//! Checks whether lost servers could return and reach the recovered cluster.
+
+use super::classification::Classification;
+use crate::raft::{Configuration, Server};
+use crate::report::{Finding, FindingId};
+
+/// Refuses a plan without a quorum that keeps an address which lost servers know (RECOVER-002).
+///
+/// The lost servers may return and elect their own leader. Raft does not authenticate the sender of
+/// entries, so that leader could overwrite the recovered log.
+pub(super) fn check_split_brain(
+    classification: &Classification<'_>,
+    planned: &Configuration,
+) -> Option<Finding> {
+    if classification.has_quorum() {
+        return None;
+    }
+    let listed = classification.source.facts().members().unwrap_or_default();
+    let unlisted = possible_old_members(classification, planned);
+    let mut lost = Vec::new();
+    let mut kept_addresses = Vec::new();
+    let mut is_any_address_dropped = false;
+    for server in listed
+        .servers
+        .iter()
+        .map(AsRef::as_ref)
+        .chain(unlisted.iter().copied())
+    {
+        let id = server.id.as_str();
+        if !classification.has_survived(id) && !lost.contains(&id) {
+            lost.push(id);
+        }
+        let address = server.address.as_str();
+        if !planned
+            .servers
+            .iter()
+            .any(|member| member.address == address)
+        {
+            is_any_address_dropped = true;
+        } else if !kept_addresses.contains(&address) {
+            kept_addresses.push(address);
+        }
+    }
+    if lost.is_empty() || kept_addresses.is_empty() {
+        return None;
+    }
+
+    let mut message = format!(
+        "a lost server ({}) that returns with its old state can form a second cluster, or \
+         overwrite the recovered log",
+        lost.join(", ")
+    );
+    if is_any_address_dropped {
+        message += &format!(" at {}", kept_addresses.join(", "));
+    }
+    let hint = if unlisted.is_empty() {
+        "confirm that this state is gone or cannot start, and allow this check. Otherwise, give \
+         every member a new address"
+    } else {
+        "the source server may not list all old members. Allow this check if their state is gone \
+         or cannot start, or if every member has an address that they do not know"
+    };
+    Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
+}
+
+/// Returns the planned members that may have been members before, although the source server does
+/// not show that. Corruption can destroy the entries that added them.
+fn possible_old_members<'a>(
+    classification: &Classification<'_>,
+    planned: &'a Configuration,
+) -> Vec<&'a Server> {
+    let members = planned.servers.iter().map(AsRef::as_ref);
+    match &classification.members {
+        None => members.collect(),
+        Some(_) if classification.source.facts().is_intact() => Vec::new(),
+        Some(old) => members
+            .filter(|member: &&Server| old.server(&member.id).is_none())
+            .collect(),
+    }
+}

@@ -1,0 +1,400 @@
+//! Tests of the rule that only a block, and never an election, shows that state is current.
+
+use serde_json::json;
+
+use super::*;
+use crate::raft::{META_FILE, STATE_FILE, SnapshotMeta, checksum, encode_meta};
+use crate::recover::rollback_check::mark_rolled_back;
+use crate::state::{COPY_MARK_FILE, EPOCH_LEN};
+
+/// Where the state of all three voters comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Start {
+    Own,
+    Generated,
+    Bootstrapped,
+    Restored,
+    EmptiedLog,
+}
+
+/// What the servers have done on that state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Activity {
+    Nothing,
+    Election,
+    Block,
+}
+
+/// The backup that is passed beside the servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Backup {
+    None,
+    Equal,
+    AheadInLowerTerm,
+    AheadInHigherTerm,
+}
+
+/// What a plan concludes from its inputs.
+#[derive(Debug, PartialEq, Eq)]
+struct Verdict {
+    promises: bool,
+    may_lose_entries: bool,
+    risks_split_brain: bool,
+    skips_epoch: bool,
+}
+
+const PROVEN: Verdict = Verdict {
+    promises: true,
+    may_lose_entries: false,
+    risks_split_brain: false,
+    skips_epoch: false,
+};
+const UNPROVEN: Verdict = Verdict {
+    promises: false,
+    skips_epoch: true,
+    ..PROVEN
+};
+const NEVER_STARTED: Verdict = Verdict {
+    may_lose_entries: true,
+    ..UNPROVEN
+};
+const STALE: Verdict = Verdict {
+    risks_split_brain: true,
+    ..NEVER_STARTED
+};
+
+impl Verdict {
+    fn of(outcome: &PlanOutcome) -> Verdict {
+        Verdict {
+            promises: outcome.file.coverage.covered,
+            may_lose_entries: outcome.refused_by.contains(&"RECOVER-001"),
+            risks_split_brain: outcome.refused_by.contains(&"RECOVER-002"),
+            skips_epoch: outcome.file.index > Index(EPOCH_LEN),
+        }
+    }
+}
+
+/// Returns a block of the chain that begins with block 100.
+fn block_number(number: u64) -> Vec<u8> {
+    (100..number).fold(BLOCK_100.to_vec(), |parent, _| child_of(&parent))
+}
+
+/// Removes the time from an entry, which only a leader sets.
+fn undated(entry: Log<'static>) -> Log<'static> {
+    Log {
+        appended_at: AppendedAt::ZERO,
+        ..entry
+    }
+}
+
+/// Returns a log in which a leader of `term` has appended the blocks from 100 to `last`. Block 100 is
+/// at index 3.
+fn log_with_blocks(term: u64, last: u64) -> Vec<Log<'static>> {
+    let mut log = vec![undated(bootstrap(ABC)), noop(2, term)];
+    log.extend((100..=last).map(|number| block(number - 97, term, &block_number(number))));
+    log
+}
+
+/// Writes the mark of a server that was restored from `log_with_blocks(5, last)`, as release 0.12.0
+/// wrote it. Returns the mark.
+fn write_older_mark(cluster: &TestCluster, id: &str, last: u64) -> serde_json::Value {
+    let mark = json!({
+        "format_version": 1,
+        "last_entry": {"term": 5, "index": last - 97},
+        "appended_until": "2023-11-14T22:13:20Z",
+    });
+    fs::write(cluster.dir(id).join(COPY_MARK_FILE), mark.to_string()).unwrap();
+    mark
+}
+
+/// Like [`write_older_mark`], but also records the head.
+fn write_mark(cluster: &TestCluster, id: &str, last: u64) {
+    let mut mark = write_older_mark(cluster, id, last);
+    mark["head"] = json!({"number": last, "hash": block_hash(&block_number(last))});
+    fs::write(cluster.dir(id).join(COPY_MARK_FILE), mark.to_string()).unwrap();
+}
+
+fn write_snapshot(cluster: &TestCluster, id: &str, index: u64, term: u64, head: &[u8]) {
+    // Servers whose snapshots have the same time look like copies of each other.
+    let millis = 1_700_000_000_000 + u64::from(id.as_bytes()[0]);
+    let name = format!("{term}-{index}-{millis}");
+    let mut peers = Vec::new();
+    codec::encode_peers(&voters(ABC), &mut peers);
+    let meta = SnapshotMeta {
+        directory: name.clone(),
+        id: name.clone(),
+        index: Index(index),
+        term: Term(term),
+        configuration: voters(ABC),
+        configuration_index: Index(1),
+        size: head.len() as u64,
+        crc: checksum(head).to_vec(),
+        peers,
+        version: 1,
+    };
+    let directory = cluster.dir(id).join("snapshots").join(name);
+    fs::create_dir_all(&directory).unwrap();
+    fs::write(directory.join(META_FILE), encode_meta(&meta)).unwrap();
+    fs::write(directory.join(STATE_FILE), head).unwrap();
+}
+
+/// Creates three voters whose head is block 100, or block 101 after [`Activity::Block`]. Bootstrapped
+/// servers begin without a block.
+fn create_cluster(start: Start, activity: Activity) -> TestCluster {
+    let mut log = match start {
+        Start::Own | Start::Restored => log_with_blocks(5, 100),
+        Start::Generated => vec![undated(bootstrap(ABC)), undated(block(2, 1, BLOCK_100))],
+        Start::Bootstrapped => vec![undated(bootstrap(ABC))],
+        Start::EmptiedLog => Vec::new(),
+    };
+    let next_index = log.last().map_or(4, |last| last.index.0 + 1);
+    if activity != Activity::Nothing {
+        log.push(noop(next_index, 7));
+    }
+    if activity == Activity::Block {
+        log.push(block(next_index + 1, 7, &block_number(101)));
+    }
+
+    let cluster = TestCluster::empty();
+    for id in ABC {
+        cluster.write_server(id, &log, 7, None);
+        match start {
+            Start::Restored => write_mark(&cluster, id, 100),
+            Start::EmptiedLog => write_snapshot(&cluster, id, 3, 5, BLOCK_100),
+            Start::Own | Start::Generated | Start::Bootstrapped => {}
+        }
+        assert_eq!(cluster.input(id).facts.damage, []);
+    }
+    cluster
+}
+
+fn backup_of_a(cluster: &TestCluster) -> Input {
+    Input::read_in_backup(&StateDir::new(cluster.dir("a")), Path::new("backup")).unwrap()
+}
+
+/// Plans from the three voters and the backup, with a head that keeps all their blocks.
+fn plan_beside(cluster: &TestCluster, backup: Backup) -> PlanOutcome {
+    let mut inputs = cluster.inputs(ABC);
+    let lost = TestCluster::empty();
+    match backup {
+        Backup::None => {}
+        Backup::Equal => inputs.push(backup_of_a(cluster)),
+        Backup::AheadInLowerTerm | Backup::AheadInHigherTerm => {
+            let is_lower = backup == Backup::AheadInLowerTerm;
+            let term = if is_lower { 3 } else { 9 };
+            lost.write_server("a", &log_with_blocks(term, 104), term, None);
+            inputs.push(backup_of_a(&lost));
+        }
+    }
+    mark_rolled_back(&mut inputs).unwrap();
+    let highest = inputs.iter().filter_map(|input| input.facts.head_number());
+    let head = given_head(&block_number(highest.max().unwrap_or(100)));
+    plan(inputs, &options_with_head(&head)).unwrap()
+}
+
+fn expected_verdict(start: Start, activity: Activity, backup: Backup) -> Verdict {
+    if matches!(backup, Backup::AheadInLowerTerm | Backup::AheadInHigherTerm) {
+        return STALE;
+    }
+    match (start, activity) {
+        (Start::Own, _) | (_, Activity::Block) => PROVEN,
+        (Start::Generated | Start::Bootstrapped, Activity::Nothing) => NEVER_STARTED,
+        (Start::Restored, _) | (Start::EmptiedLog, Activity::Nothing) => STALE,
+        // After an election, an emptied log looks like a compacted one.
+        (Start::Generated | Start::Bootstrapped | Start::EmptiedLog, Activity::Election) => {
+            UNPROVEN
+        }
+    }
+}
+
+#[test]
+fn plan_promises_only_for_own_state_or_after_a_block() {
+    let mut wrong_rows = Vec::new();
+    for start in [
+        Start::Own,
+        Start::Generated,
+        Start::Bootstrapped,
+        Start::Restored,
+        Start::EmptiedLog,
+    ] {
+        for activity in [Activity::Nothing, Activity::Election, Activity::Block] {
+            let cluster = create_cluster(start, activity);
+            for backup in [
+                Backup::None,
+                Backup::Equal,
+                Backup::AheadInLowerTerm,
+                Backup::AheadInHigherTerm,
+            ] {
+                let verdict = Verdict::of(&plan_beside(&cluster, backup));
+                if verdict != expected_verdict(start, activity, backup) {
+                    wrong_rows.push(format!("{start:?}, {activity:?}, {backup:?}: {verdict:?}"));
+                }
+            }
+        }
+    }
+    assert!(wrong_rows.is_empty(), "{}", wrong_rows.join("\n"));
+}
+
+/// Plans from the `recover collect` file of all three voters, without the keys in `removed`.
+fn plan_from_collected(cluster: &TestCluster, removed: &[&str]) -> PlanOutcome {
+    let mut file = serde_json::to_value(collect(cluster.path()).unwrap()).unwrap();
+    for server in file["servers"].as_array_mut().unwrap() {
+        let keys = server.as_object_mut().unwrap();
+        keys.retain(|key, _| !removed.contains(&key.as_str()));
+    }
+    let path = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&path, file.to_string()).unwrap();
+    default_plan(read_inputs(&[path.path()]).unwrap().list)
+}
+
+#[test]
+fn collected_file_gives_the_verdict_of_its_directories() {
+    for start in [
+        Start::Own,
+        Start::Generated,
+        Start::Restored,
+        Start::EmptiedLog,
+    ] {
+        for activity in [Activity::Nothing, Activity::Election, Activity::Block] {
+            assert_eq!(
+                Verdict::of(&plan_from_collected(&create_cluster(start, activity), &[])),
+                expected_verdict(start, activity, Backup::None),
+                "{start:?}, {activity:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn older_collected_file_proves_only_a_block_of_the_last_leader() {
+    let keys_since_0_5_0 = ["block_evidence", "outline", "recent_blocks"];
+    for removed in [&keys_since_0_5_0[..1], &keys_since_0_5_0] {
+        for (start, activity, expected) in [
+            (Start::Own, Activity::Nothing, PROVEN),
+            (Start::Restored, Activity::Block, PROVEN),
+            (Start::Restored, Activity::Election, UNPROVEN),
+            (Start::Generated, Activity::Election, UNPROVEN),
+        ] {
+            let outcome = plan_from_collected(&create_cluster(start, activity), removed);
+            assert_eq!(Verdict::of(&outcome), expected, "{start:?}, {activity:?}");
+        }
+    }
+    let emptied = create_cluster(Start::EmptiedLog, Activity::Nothing);
+    let outcome = plan_from_collected(&emptied, &["block_evidence"]);
+    assert_eq!(Verdict::of(&outcome), STALE);
+}
+
+/// Creates three voters whose elections have compacted all blocks, up to block `last`.
+fn halted_cluster(last: u64) -> TestCluster {
+    let cluster = TestCluster::empty();
+    for id in ABC {
+        cluster.write_server(id, &[noop(50, 30), noop(51, 31)], 31, None);
+        write_snapshot(&cluster, id, 50, 30, &block_number(last));
+    }
+    cluster
+}
+
+fn verdict_of(cluster: &TestCluster, ids: &[&str]) -> Verdict {
+    Verdict::of(&cluster.plan(ids))
+}
+
+#[test]
+fn long_halt_is_repaired_without_a_promise_and_without_an_override() {
+    let outcome = halted_cluster(100).plan(ABC);
+    assert_eq!(Verdict::of(&outcome), UNPROVEN);
+    assert_eq!(outcome.refused_by, NO_IDS);
+    let finding = first_finding(&outcome.findings, "RECOVER-018").unwrap();
+    assert_eq!(finding.severity, Severity::Warning);
+}
+
+#[test]
+fn recorded_head_shows_that_a_compacted_copy_has_no_new_block() {
+    for (last, expected) in [(100, STALE), (101, UNPROVEN)] {
+        let cluster = halted_cluster(last);
+        for id in ABC {
+            write_mark(&cluster, id, 100);
+        }
+        assert_eq!(verdict_of(&cluster, ABC), expected, "block {last}");
+    }
+}
+
+#[test]
+fn older_mark_is_compared_with_the_log_if_that_reaches_it() {
+    for (cluster, expected) in [
+        (create_cluster(Start::Own, Activity::Election), STALE),
+        (create_cluster(Start::Own, Activity::Block), PROVEN),
+        (halted_cluster(100), UNPROVEN),
+    ] {
+        for id in ABC {
+            write_older_mark(&cluster, id, 100);
+        }
+        assert_eq!(verdict_of(&cluster, ABC), expected);
+    }
+}
+
+/// Each host was restored from its own backup. That of `a` had block 103, and the others block 100.
+#[test]
+fn blocks_from_the_backup_of_a_peer_are_not_new() {
+    let cluster = TestCluster::empty();
+    for (id, copied) in [("a", 103), ("b", 100), ("c", 100)] {
+        let log = [log_with_blocks(5, 103), vec![noop(7, 7)]].concat();
+        cluster.write_server(id, &log, 7, None);
+        write_mark(&cluster, id, copied);
+    }
+    assert_eq!(verdict_of(&cluster, ABC), STALE);
+    assert_eq!(verdict_of(&cluster, &["b", "c"]), UNPROVEN);
+}
+
+#[test]
+fn unproven_voter_beside_a_proven_quorum_changes_nothing() {
+    let cluster = create_cluster(Start::Own, Activity::Nothing);
+    cluster.write_server("c", &log_with_blocks(5, 100)[..2], 7, None);
+    assert_eq!(verdict_of(&cluster, ABC), PROVEN);
+    assert_eq!(verdict_of(&cluster, &["a", "c"]), UNPROVEN);
+}
+
+#[test]
+fn empty_directory_has_not_survived_beside_used_state() {
+    let cluster = create_cluster(Start::Own, Activity::Nothing);
+    for id in ["b", "c"] {
+        cluster.write_server(id, &[], 0, None);
+    }
+    assert_eq!(verdict_of(&cluster, ABC), STALE);
+}
+
+/// A trial of a backup of `a` has held elections. Block 101 was committed by `b` and the lost `a`.
+#[test]
+fn stale_state_is_not_the_source_beside_a_proven_quorum() {
+    let cluster = create_cluster(Start::Restored, Activity::Election);
+    for (id, last) in [("b", 101), ("c", 100)] {
+        fs::remove_file(cluster.dir(id).join(COPY_MARK_FILE)).unwrap();
+        cluster.write_server(id, &log_with_blocks(5, last), 5, None);
+    }
+    let file = cluster.plan(ABC).file;
+    assert_eq!((file.base.id.as_str(), file.head.number), ("b", 101));
+}
+
+/// On a rebuilt site, the only further block of a backup may well have been committed.
+#[test]
+fn unproven_quorum_does_not_show_that_a_block_was_never_committed() {
+    let cluster = create_cluster(Start::Generated, Activity::Election);
+    let lost = TestCluster::empty();
+    lost.write_server("a", &log_with_blocks(5, 101), 5, None);
+
+    let outcome = default_plan([cluster.inputs(ABC), vec![backup_of_a(&lost)]].concat());
+    assert_eq!(outcome.file.head.number, 101);
+    assert!(first_finding(&outcome.findings, "RECOVER-017").is_none());
+}
+
+/// The backup is the source, because it has a higher term. Its single block proves no majority.
+#[test]
+fn quorum_is_contradicted_by_its_own_source() {
+    let cluster = create_cluster(Start::Own, Activity::Nothing);
+    let lost = TestCluster::empty();
+    let log = [undated(bootstrap(ABC)), block(2, 9, &block_number(111))];
+    lost.write_server("a", &log, 9, None);
+
+    let outcome = default_plan([cluster.inputs(&["b", "c"]), vec![backup_of_a(&lost)]].concat());
+    assert_eq!(outcome.file.base.path, "backup");
+    assert_eq!(Verdict::of(&outcome), STALE);
+}
