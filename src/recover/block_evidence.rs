@@ -22,10 +22,10 @@ pub(super) enum BlockEvidence {
     /// The state has a snapshot and no log entry, as after the log was deleted. A server that has
     /// just received its first snapshot, or that keeps no trailing entries, looks the same.
     EmptyLog,
-    /// The state was copied, and has since received blocks only from the leader of that time. That
-    /// leader may still have been running, or the blocks may come from a later copy of a peer.
+    /// The state was copied, and has since received only blocks that may be older than the copy, as
+    /// from a peer that was restored from a later backup.
     CaughtUp,
-    /// The state was copied, and has since received a block from another leader.
+    /// The state was copied, and has a block that a leader appended afterwards.
     BlockAfterCopy,
     /// The state is no copy, and its log has a block that a leader appended.
     OwnBlock,
@@ -53,10 +53,8 @@ impl BlockEvidence {
             (None, _) => BlockEvidence::NoBlock,
             (Some(block), _) if precedes_salvage(node, block) => BlockEvidence::NoBlock,
             (Some(_), None) => BlockEvidence::OwnBlock,
-            (Some(block), Some(mark)) => match mark.last_entry() {
-                Some((term, _)) if term == block.term => BlockEvidence::CaughtUp,
-                _ => BlockEvidence::BlockAfterCopy,
-            },
+            (Some(block), Some(mark)) if mark.is_older_than(block) => BlockEvidence::BlockAfterCopy,
+            (Some(_), Some(_)) => BlockEvidence::CaughtUp,
         }
     }
 }

@@ -43,6 +43,9 @@ pub(crate) struct CopyMark {
     /// The unsafe head of the copy, if it had one. Releases up to 0.12.0 did not record it.
     #[serde(skip_serializing_if = "Option::is_none")]
     head: Option<CopiedHead>,
+    /// The time on the clock of the host that made the copy. Releases up to 0.12.0 did not record it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    copied_at: Option<Timestamp>,
     /// `None` unless the state was restored from a backup during which a server was running.
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<SourceBackup>,
@@ -64,30 +67,32 @@ pub(crate) struct SourceBackup {
     pub was_running: bool,
 }
 
-/// The position of an entry. The fields are in the order in which Raft compares logs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// The position of an entry.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct EntryPosition {
     term: u64,
     index: u64,
 }
 
 impl CopyMark {
-    /// Describes the log of `node`, or returns `None` if it was not read completely.
-    fn from_node(node: &Node) -> Option<CopyMark> {
-        let (index, term) = node.known_last()?;
-        Some(CopyMark {
+    /// Describes a copy that is made now. `node` is its state, if that could be read.
+    fn new(node: Option<&Node>, backup: Option<SourceBackup>) -> CopyMark {
+        let now = utc_now();
+        let node = node.filter(|node| node.known_log().is_some());
+        CopyMark {
             format_version: FORMAT_VERSION,
-            last_entry: Some(EntryPosition {
+            last_entry: node.map(Node::last).map(|(index, term)| EntryPosition {
                 term: term.0,
                 index: index.0,
             }),
-            appended_until: node.log.times.map(|(_, last)| last),
-            head: node.head.map(|stored| CopiedHead {
+            appended_until: node.map_or(Some(now), |node| node.log.times.map(|(_, last)| last)),
+            head: node.and_then(|node| node.head).map(|stored| CopiedHead {
                 number: stored.head.number,
                 hash: stored.head.hash,
             }),
-            backup: None,
-        })
+            copied_at: Some(now),
+            backup,
+        }
     }
 
     /// Reads the mark in `directory`, or returns `None` if it is missing or invalid.
@@ -121,6 +126,18 @@ impl CopyMark {
         has_later_position || entry.appended_at > self.appended_until
     }
 
+    /// Returns whether `entry`, which the copy lacked, was also created after the copy was made. A
+    /// server can receive an earlier entry from a peer.
+    ///
+    /// The two times come from the clocks of different hosts. A mark without a time shows only
+    /// whether the leader has changed, which can also have happened before the copy was made.
+    pub(crate) fn is_older_than(&self, entry: AppendedEntry) -> bool {
+        match self.copied_at {
+            Some(copied_at) => entry.appended_at > Some(copied_at),
+            None => self.last_entry().is_none_or(|(term, _)| term != entry.term),
+        }
+    }
+
     /// Returns whether `head` is the head of the copy, or a lower block. A new leader can overwrite
     /// the last block of a copy.
     pub(crate) fn covers(&self, head: &Head) -> bool {
@@ -148,14 +165,7 @@ pub(crate) fn mark_as_copy(
     node: Option<&Node>,
     backup: Option<SourceBackup>,
 ) -> Result<(), durable::Error> {
-    let mark = node.and_then(CopyMark::from_node).unwrap_or(CopyMark {
-        format_version: FORMAT_VERSION,
-        last_entry: None,
-        appended_until: Some(utc_now()),
-        head: None,
-        backup: None,
-    });
-    let mark = CopyMark { backup, ..mark };
+    let mark = CopyMark::new(node, backup);
     let bytes = serde_json::to_vec_pretty(&mark).expect("a mark has only plain values");
     let path = stage.path(name, COPY_MARK_FILE);
     stage.files.write_file(path, &bytes, MARK_MODE)
@@ -191,7 +201,8 @@ pub(crate) fn restored_from_running(nodes: &[Node]) -> Vec<&str> {
 /// Returns the backup that the mark of `node` names, unless the log has grown or shrunk since.
 fn source_backup(node: &Node) -> Option<SourceBackup> {
     let mark = CopyMark::read(&node.path)?;
-    if mark.last_entry != CopyMark::from_node(node)?.last_entry {
+    let (index, term) = node.known_last()?;
+    if mark.last_entry() != Some((term, index)) {
         return None;
     }
     mark.backup

@@ -95,22 +95,29 @@ fn log_with_blocks(term: u64, last: u64) -> Vec<Log<'static>> {
     log
 }
 
-/// Writes the mark of a server that was restored from `log_with_blocks(5, last)`, as release 0.12.0
-/// wrote it. Returns the mark.
-fn write_older_mark(cluster: &TestCluster, id: &str, last: u64) -> serde_json::Value {
-    let mark = json!({
+/// Returns the mark of a server that was restored from `log_with_blocks(5, last)`, as release 0.12.0
+/// wrote it.
+fn older_mark(last: u64) -> serde_json::Value {
+    json!({
         "format_version": 1,
         "last_entry": {"term": 5, "index": last - 97},
         "appended_until": "2023-11-14T22:13:20Z",
-    });
-    fs::write(cluster.dir(id).join(COPY_MARK_FILE), mark.to_string()).unwrap();
-    mark
+    })
 }
 
-/// Like [`write_older_mark`], but also records the head.
+fn write_older_mark(cluster: &TestCluster, id: &str, last: u64) {
+    fs::write(
+        cluster.dir(id).join(COPY_MARK_FILE),
+        older_mark(last).to_string(),
+    )
+    .unwrap();
+}
+
+/// Like [`write_older_mark`], but also records the head, and a time just before that of [`entry`].
 fn write_mark(cluster: &TestCluster, id: &str, last: u64) {
-    let mut mark = write_older_mark(cluster, id, last);
+    let mut mark = older_mark(last);
     mark["head"] = json!({"number": last, "hash": block_hash(&block_number(last))});
+    mark["copied_at"] = json!("2023-11-14T22:13:19Z");
     fs::write(cluster.dir(id).join(COPY_MARK_FILE), mark.to_string()).unwrap();
 }
 
@@ -332,17 +339,43 @@ fn older_mark_is_compared_with_the_log_if_that_reaches_it() {
     }
 }
 
-/// Each host was restored from its own backup. That of `a` had block 103, and the others block 100.
+/// Each host was restored from its own backup. That of `a` had block 101, and the others block 100.
 #[test]
-fn blocks_from_the_backup_of_a_peer_are_not_new() {
-    let cluster = TestCluster::empty();
-    for (id, copied) in [("a", 103), ("b", 100), ("c", 100)] {
-        let log = [log_with_blocks(5, 103), vec![noop(7, 7)]].concat();
-        cluster.write_server(id, &log, 7, None);
-        write_mark(&cluster, id, copied);
+fn block_from_the_backup_of_a_peer_is_not_new() {
+    for term in [5, 6] {
+        let old_block = Log {
+            appended_at: AppendedAt::from_unix(1_600_000_000, 0),
+            ..block(4, term, &block_number(101))
+        };
+        let log = [log_with_blocks(5, 100), vec![old_block, noop(5, 7)]].concat();
+        let cluster = TestCluster::empty();
+        for id in ABC {
+            cluster.write_server(id, &log, 7, None);
+            write_mark(&cluster, id, 100);
+        }
+        let mut mark = older_mark(101);
+        mark["last_entry"]["term"] = json!(term);
+        fs::write(cluster.dir("a").join(COPY_MARK_FILE), mark.to_string()).unwrap();
+
+        assert_eq!(verdict_of(&cluster, ABC), STALE, "term {term}");
+        assert_eq!(verdict_of(&cluster, &["b", "c"]), UNPROVEN, "term {term}");
     }
-    assert_eq!(verdict_of(&cluster, ABC), STALE);
+}
+
+/// The servers were restored while their leader kept running.
+#[test]
+fn new_block_of_the_same_leader_proves_restored_state_only_by_its_time() {
+    let cluster = TestCluster::empty();
+    for id in ["b", "c"] {
+        cluster.write_server(id, &log_with_blocks(5, 101), 5, None);
+        write_older_mark(&cluster, id, 100);
+    }
     assert_eq!(verdict_of(&cluster, &["b", "c"]), UNPROVEN);
+
+    for id in ["b", "c"] {
+        write_mark(&cluster, id, 100);
+    }
+    assert!(cluster.plan(&["b", "c"]).file.coverage.covered);
 }
 
 #[test]
