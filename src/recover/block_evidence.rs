@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::raft::{Index, Log, LogType};
 use crate::state::copy_mark::CopyMark;
+use crate::state::snapshots::parse_snapshot_name;
 use crate::state::{AppendedEntry, Node, precedes_salvage};
 use crate::verify::LogHistory;
 
@@ -25,9 +26,7 @@ pub(super) enum BlockEvidence {
     /// The state was copied, and has since received only blocks that may be older than the copy, as
     /// from a peer that was restored from a later backup.
     CaughtUp,
-    /// The state was copied, and has a block that a leader appended afterwards.
-    BlockAfterCopy,
-    /// The state is no copy, and its log has a block that a leader appended.
+    /// The log has a block that a leader appended, and that is later than any copy of the state.
     OwnBlock,
     /// The log has no such block. The chain has never run on it, or its blocks are compacted.
     NoBlock,
@@ -43,7 +42,7 @@ impl BlockEvidence {
         if node.log.count == 0 && !node.snapshots.listed.is_empty() {
             return BlockEvidence::EmptyLog;
         }
-        let mark = CopyMark::find(node);
+        let mark = CopyMark::find(node).filter(|mark| !was_recovered_since(node, mark));
         let new_block =
             last_block.filter(|&block| mark.as_ref().is_none_or(|mark| mark.precedes(block)));
         match (new_block, mark) {
@@ -52,9 +51,8 @@ impl BlockEvidence {
             }
             (None, _) => BlockEvidence::NoBlock,
             (Some(block), _) if precedes_salvage(node, block) => BlockEvidence::NoBlock,
-            (Some(_), None) => BlockEvidence::OwnBlock,
-            (Some(block), Some(mark)) if mark.is_older_than(block) => BlockEvidence::BlockAfterCopy,
-            (Some(_), Some(_)) => BlockEvidence::CaughtUp,
+            (Some(block), Some(mark)) if !mark.is_older_than(block) => BlockEvidence::CaughtUp,
+            (Some(_), _) => BlockEvidence::OwnBlock,
         }
     }
 }
@@ -71,6 +69,15 @@ pub(super) fn appended_block(entry: &Log<'_>) -> Option<AppendedEntry> {
         term: entry.term,
         index: entry.index,
         appended_at: Some(entry.appended_at.timestamp()?),
+    })
+}
+
+/// Returns whether a recovery has replaced the copied state. A recovery inside the server's own
+/// directory leaves the mark in place, and writes a snapshot that has the time 0 in its name.
+fn was_recovered_since(node: &Node, mark: &CopyMark) -> bool {
+    node.snapshots.listed.iter().any(|snapshot| {
+        matches!(parse_snapshot_name(&snapshot.id), Some([_, _, 0]))
+            && Some((snapshot.term, snapshot.index)) > mark.last_entry()
     })
 }
 

@@ -14,11 +14,11 @@ pub(super) fn find_block_beyond(input: &Input, inputs: &[Input]) -> Option<Store
         if std::ptr::eq(input, other) {
             continue;
         }
-        // Beside a log without any block, only a second block shows that one was committed.
+        // Beside a log without any block, only a snapshot or a second block shows a committed one.
         let has_lead = input.tip().is_some() || other.recent_blocks.len() > 1;
         let readable = other
             .tip()
-            .filter(|&tip| has_lead && !input.has_entry_of(other, tip))
+            .filter(|&tip| (has_lead || tip.in_snapshot) && !input.has_entry_of(other, tip))
             .map(|tip| tip.number);
         let hidden = other.hidden_tip.map(|tip| tip.number);
         tips.extend(readable.max(hidden).map(|number| StoredTip {

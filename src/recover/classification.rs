@@ -122,6 +122,13 @@ impl<'a> Classification<'a> {
             .filter(move |classified| classified.input.facts.id == id)
     }
 
+    /// Returns whether this very input counts toward the quorum.
+    pub(super) fn counts(&self, input: &Input) -> bool {
+        self.inputs
+            .iter()
+            .any(|own| std::ptr::eq(own.input, input) && own.trust.exclusion().is_none())
+    }
+
     /// Returns the trust in the best input of the server `id`. If none of them counts, the reason is
     /// that of the last one.
     pub(super) fn trust_in(&self, id: &str) -> Trust {

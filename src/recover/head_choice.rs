@@ -310,7 +310,10 @@ impl<'a> SeenBlocks<'a> {
                 continue;
             }
             let is_on_minority = count_holders(&block, inputs) < classification.required_votes();
-            let commitment = if has_proven_quorum && is_on_minority {
+            // An unproven quorum may be a rebuilt cluster, which says nothing about other inputs.
+            let is_outvoted =
+                has_proven_quorum || (classification.has_quorum() && classification.counts(input));
+            let commitment = if is_outvoted && is_on_minority {
                 judge_commitment(input, block, &source, &ancestry)
             } else {
                 Commitment::Possible
@@ -360,7 +363,7 @@ fn count_holders(block: &LoggedBlock, inputs: &[Input]) -> usize {
 }
 
 /// Decides whether `block`, which the source's log does not have, can have been committed. The
-/// inputs must cover a proven quorum.
+/// inputs must cover a quorum.
 ///
 /// A leader that is cut off keeps its last proposal, which the next leader overwrites. Here, block
 /// 8' was never committed:

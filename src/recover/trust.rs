@@ -127,10 +127,8 @@ impl Trust {
         if let Some(exclusion) = find_exclusion(input, lineage, source, present) {
             return Trust::Excluded(exclusion);
         }
-        let has_run_chain = matches!(
-            input.block_evidence,
-            BlockEvidence::OwnBlock | BlockEvidence::BlockAfterCopy
-        );
+        let has_run_chain = input.block_evidence == BlockEvidence::OwnBlock
+            && !has_head_of_restored_peer(input, present);
         if has_run_chain || input.facts.history == History::Recovered {
             Trust::Proven
         } else {
@@ -204,24 +202,31 @@ fn find_exclusion(
 }
 
 /// Detects state that has been started, but has no block that a copy or a snapshot did not supply.
-///
-/// The backups of several hosts end at different blocks. After a restore, the servers with the
-/// earlier backups receive the blocks of the latest one, which look new to them. A server that was
-/// restored long ago looks the same, if a peer is restored from a backup of its present head.
 pub(super) fn find_staleness(input: &Input, present: &[&Input]) -> Option<Exclusion> {
     match input.block_evidence {
         BlockEvidence::UnchangedCopy => Some(Exclusion::UnchangedCopy),
         BlockEvidence::EmptyLog => Some(Exclusion::EmptyLog),
-        BlockEvidence::CaughtUp | BlockEvidence::BlockAfterCopy => {
-            let head = input.tip()?.hash;
-            let has_head_of_copy = present.iter().any(|other| {
-                other.block_evidence == BlockEvidence::UnchangedCopy
-                    && other.tip().is_some_and(|tip| tip.hash == head)
-            });
-            has_head_of_copy.then_some(Exclusion::UnchangedCopy)
+        BlockEvidence::CaughtUp if has_head_of_restored_peer(input, present) => {
+            Some(Exclusion::UnchangedCopy)
         }
-        BlockEvidence::OwnBlock | BlockEvidence::NoBlock => None,
+        BlockEvidence::CaughtUp | BlockEvidence::OwnBlock | BlockEvidence::NoBlock => None,
     }
+}
+
+/// Returns whether `input` may have its blocks from a server that was restored and then started.
+///
+/// Such a server sends the blocks of its backup to peers that are empty, freshly generated, or
+/// restored from an earlier backup. A peer without a copy mark may also have had those blocks all
+/// along, if the chain has halted at the backup's head.
+fn has_head_of_restored_peer(input: &Input, present: &[&Input]) -> bool {
+    let Some(head) = input.tip() else {
+        return false;
+    };
+    present.iter().any(|peer| {
+        !peer.is_copy()
+            && peer.block_evidence == BlockEvidence::UnchangedCopy
+            && peer.tip().is_some_and(|tip| tip.hash == head.hash)
+    })
 }
 
 /// Returns whether another input, even a corrupt one or a backup, shows the same server at a later

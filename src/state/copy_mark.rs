@@ -22,6 +22,7 @@ use super::node::Node;
 use super::origin::real_locations;
 use super::path_kind::COPY_MARK_FILE;
 use super::replacement::Stage;
+use super::salvage_mark::modified_at;
 use crate::durable::{self, Presence, presence, read_file, utc_now};
 use crate::payload::{Hash, Head};
 use crate::raft::{Index, Term};
@@ -105,9 +106,16 @@ impl CopyMark {
     /// Returns the mark of `node`, whether or not it has expired. State with an invalid mark is an
     /// unused copy, which the caller must check.
     pub(crate) fn find(node: &Node) -> Option<CopyMark> {
-        real_locations(&StateDir::new(&node.path))
-            .iter()
-            .find_map(|location| CopyMark::read(location))
+        for location in real_locations(&StateDir::new(&node.path)) {
+            if let Some(mut mark) = CopyMark::read(&location) {
+                // A copy that loses the time of the file only makes an older mark look more recent.
+                mark.copied_at = mark
+                    .copied_at
+                    .or_else(|| modified_at(&location.join(COPY_MARK_FILE)));
+                return Some(mark);
+            }
+        }
+        None
     }
 
     /// Returns the term and the index of the last copied entry, if they are known.
@@ -129,13 +137,10 @@ impl CopyMark {
     /// Returns whether `entry`, which the copy lacked, was also created after the copy was made. A
     /// server can receive an earlier entry from a peer.
     ///
-    /// The two times come from the clocks of different hosts. A mark without a time shows only
-    /// whether the leader has changed, which can also have happened before the copy was made.
+    /// The two times come from the clocks of different hosts. A missing time proves nothing.
     pub(crate) fn is_older_than(&self, entry: AppendedEntry) -> bool {
-        match self.copied_at {
-            Some(copied_at) => entry.appended_at > Some(copied_at),
-            None => self.last_entry().is_none_or(|(term, _)| term != entry.term),
-        }
+        self.copied_at
+            .is_some_and(|copied_at| entry.appended_at > Some(copied_at))
     }
 
     /// Returns whether `head` is the head of the copy, or a lower block. A new leader can overwrite

@@ -140,12 +140,15 @@ fn is_unexpired(directory: &Path, last: Option<AppendedEntry>) -> bool {
         return last.is_none_or(|last| (last.term, last.index) <= salvaged);
     }
     // A copy that loses the time of the file only delays the expiry.
-    let metadata = directory.join(SALVAGE_FILE).metadata();
-    let written = metadata.and_then(|metadata| metadata.modified()).ok();
-    let written = written.and_then(|time| Timestamp::try_from(time).ok());
-    written
+    modified_at(&directory.join(SALVAGE_FILE))
         .zip(last.and_then(|last| last.appended_at))
         .is_none_or(|(written, last_appended)| last_appended <= written)
+}
+
+/// Returns the time at which the mark at `path` was written, if that is known.
+pub(super) fn modified_at(path: &Path) -> Option<Timestamp> {
+    let modified = path.metadata().and_then(|metadata| metadata.modified());
+    Timestamp::try_from(modified.ok()?).ok()
 }
 
 /// Reports salvaged state in the server directory `directory`. The finding is an error unless the

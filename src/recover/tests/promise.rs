@@ -1,5 +1,7 @@
 //! Tests of the rule that only a block, and never an election, shows that state is current.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use serde_json::json;
 
 use super::*;
@@ -106,11 +108,13 @@ fn older_mark(last: u64) -> serde_json::Value {
 }
 
 fn write_older_mark(cluster: &TestCluster, id: &str, last: u64) {
-    fs::write(
-        cluster.dir(id).join(COPY_MARK_FILE),
-        older_mark(last).to_string(),
-    )
-    .unwrap();
+    let path = cluster.dir(id).join(COPY_MARK_FILE);
+    fs::write(&path, older_mark(last).to_string()).unwrap();
+    let before_entries = UNIX_EPOCH + Duration::from_secs(1_699_999_999);
+    fs::File::open(path)
+        .unwrap()
+        .set_modified(before_entries)
+        .unwrap();
 }
 
 /// Like [`write_older_mark`], but also records the head, and a time just before that of [`entry`].
@@ -362,20 +366,66 @@ fn block_from_the_backup_of_a_peer_is_not_new() {
     }
 }
 
-/// The servers were restored while their leader kept running.
 #[test]
-fn new_block_of_the_same_leader_proves_restored_state_only_by_its_time() {
-    let cluster = TestCluster::empty();
-    for id in ["b", "c"] {
-        cluster.write_server(id, &log_with_blocks(5, 101), 5, None);
-        write_older_mark(&cluster, id, 100);
+fn older_mark_that_has_lost_its_file_time_proves_nothing() {
+    let cluster = create_cluster(Start::Own, Activity::Block);
+    for id in ABC {
+        let path = cluster.dir(id).join(COPY_MARK_FILE);
+        fs::write(path, older_mark(100).to_string()).unwrap();
     }
-    assert_eq!(verdict_of(&cluster, &["b", "c"]), UNPROVEN);
+    assert_eq!(verdict_of(&cluster, ABC), UNPROVEN);
+}
 
-    for id in ["b", "c"] {
+/// Only `a` was restored. The others started empty, and have received its log.
+#[test]
+fn blocks_from_a_restored_peer_prove_nothing() {
+    let cluster = create_cluster(Start::Own, Activity::Election);
+    write_mark(&cluster, "a", 100);
+    assert_eq!(verdict_of(&cluster, ABC), UNPROVEN);
+}
+
+#[test]
+fn copy_that_was_never_started_does_not_discredit_its_peers() {
+    let cluster = create_cluster(Start::Restored, Activity::Block);
+    cluster.write_server("c", &log_with_blocks(5, 101), 7, None);
+    write_mark(&cluster, "c", 101);
+    let outcome = cluster.plan(ABC);
+    assert_eq!(outcome.refused_by, NO_IDS);
+    assert!(outcome.file.coverage.covered);
+}
+
+#[test]
+fn recovery_ends_the_effect_of_a_mark() {
+    let cluster = create_cluster(Start::Own, Activity::Nothing);
+    let file = cluster.plan(ABC).file;
+    cluster.apply(&file).unwrap();
+    for id in ABC {
         write_mark(&cluster, id, 100);
     }
-    assert!(cluster.plan(&["b", "c"]).file.coverage.covered);
+    assert_eq!(verdict_of(&cluster, ABC), PROVEN);
+
+    for id in ABC {
+        cluster.simulate_first_election(id, &file);
+    }
+    assert_eq!(verdict_of(&cluster, ABC), UNPROVEN);
+}
+
+#[test]
+fn last_proposal_of_an_old_leader_does_not_refuse_the_repair_of_a_long_halt() {
+    let cluster = halted_cluster(100);
+    fs::remove_dir_all(cluster.dir("a")).unwrap();
+    cluster.write_server("a", &log_with_blocks(5, 101), 5, None);
+    let outcome = cluster.plan(ABC);
+    assert_eq!(outcome.refused_by, NO_IDS);
+    assert_eq!(outcome.file.head.number, 100);
+}
+
+#[test]
+fn block_in_a_snapshot_contradicts_a_quorum_without_blocks() {
+    let cluster = create_cluster(Start::Bootstrapped, Activity::Election);
+    let lost = halted_cluster(112);
+    let inputs = [cluster.inputs(&["b", "c"]), vec![backup_of_a(&lost)]].concat();
+    assert_eq!(Verdict::of(&default_plan(inputs)), STALE);
 }
 
 #[test]
