@@ -210,6 +210,34 @@ fn check_that_is_named_like_an_incident_is_found_with_a_prefix() {
 }
 
 #[test]
+fn unknown_code_document_or_section_is_an_error() {
+    for query in [
+        "NODE-999",
+        "guard-099",
+        "[BOLT-17]",
+        "restore fails with GUARD-099",
+        "guides/restore-a-backup",
+        "docs/runbooks/chain-halted-again.md",
+        "runbooks/chain-halted#restore-a-backup",
+        "reference/cli#recover-backup",
+        "architecture#backups",
+    ] {
+        for format in ["--format=text", "--format=json"] {
+            run(&["explain", query, format]).expect_exit(2);
+        }
+    }
+    run(&["explain", "guides/restore-a-backup"])
+        .expect_in_stderr("guides/backup-restore#restore-a-backup");
+}
+
+#[test]
+fn words_that_only_resemble_a_code_or_a_document_are_searched_for() {
+    for query in ["SHA-256", "replace node-1", "backup/restore"] {
+        run(&["explain", query]).expect_exit(0);
+    }
+}
+
+#[test]
 fn unrelated_text_finds_nothing() {
     for query in [
         "xyzzy",

@@ -1,6 +1,7 @@
 //! Finds the catalog entries and the sections of the manual that match a query, and the entries
 //! that occur in a log.
 
+use super::unknown_name::{find_code_like_word, is_manual_reference};
 use crate::report::explain::{Explanation, all, find, find_check, titled};
 use crate::report::log_scan::{self, LogScan};
 use crate::report::manual::{self, Section};
@@ -147,9 +148,15 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
         [finding] => return Some(Lookup::Finding(finding)),
         _ => return Some(Lookup::Findings { findings }),
     }
+    if is_manual_reference(query) {
+        return None;
+    }
     let symptoms = symptoms::with_phrase_in(query);
     if !symptoms.is_empty() {
         return Some(Lookup::Symptoms { symptoms });
+    }
+    if find_code_like_word(query).is_some() {
+        return None;
     }
     if let Some(procedure) = symptoms::find_procedure(query) {
         return Some(document_result(procedure, query));

@@ -5,18 +5,20 @@ mod command_reference;
 mod lookup;
 mod markdown_to_text;
 mod text;
+mod unknown_name;
 
 use anyhow::anyhow;
 
 use self::command_reference::CommandReference;
 use self::lookup::{Lookup, find_error_code, look_up, look_up_log};
+use self::unknown_name::{find_code_like_word, is_manual_reference};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::Format;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::{print_json, print_paged};
 use crate::durable::read_input;
 use crate::report::explain::Explanation;
-use crate::report::symptoms;
+use crate::report::{manual, manual_search, symptoms};
 
 /// The largest log that is read from standard input, in bytes.
 const MAX_LOG_LEN: u64 = 256 << 20;
@@ -45,7 +47,7 @@ only counted.
 
 Exit status:
   0  an entry or a section was found
-  2  nothing matches")]
+  2  nothing matches, or the error code, document or section does not exist")]
 pub(crate) struct Options {
     /// Error code, log message, keywords or document. Examples are BOLT-017, disk full,
     /// runbooks/chain-halted, a state or an id in the output (degraded, quorum_lost), an alert
@@ -81,7 +83,7 @@ impl Options {
                 Failure::new(anyhow!("the log has no known message")).hint(DIAGNOSE_HINT)
             })?
         } else {
-            look_up(query.trim()).ok_or_else(|| not_found(&query))?
+            look_up(query.trim()).ok_or_else(|| not_found(query.trim()))?
         };
         match self.format.get() {
             Format::Text => print_paged(&text::render(&lookup))?,
@@ -98,9 +100,17 @@ pub(crate) fn parse_error_code(code: &str) -> Result<&'static Explanation, Strin
     })
 }
 
-/// Returns the failure for a query without results. The hint suggests the most similar known
-/// message.
+/// Returns the failure for a query without results.
 fn not_found(query: &str) -> Failure {
+    if is_manual_reference(query) {
+        return unknown_reference(query);
+    }
+    if let Some(code) = find_code_like_word(query) {
+        return Failure::new(anyhow!("this release has no error code {code}")).hint(
+            "run `op-conductor-init explain` to list all codes. If a later release has printed the \
+             code, run `explain` with that release",
+        );
+    }
     let hint = match symptoms::nearest(query) {
         Some(phrase) => format!(
             "for the most similar known message, run `op-conductor-init explain {phrase:?}`"
@@ -108,4 +118,31 @@ fn not_found(query: &str) -> Failure {
         None => DIAGNOSE_HINT.to_owned(),
     };
     Failure::new(anyhow!("no explanation found for {query:?}")).hint(hint)
+}
+
+/// Returns the failure for the name of a document or a section that the manual does not have.
+fn unknown_reference(reference: &str) -> Failure {
+    let path = reference
+        .split_once('#')
+        .map_or(reference, |(path, _)| path);
+    let (kind, mut hint) = match manual::find(path) {
+        Some(section) => (
+            "section",
+            format!(
+                "run `op-conductor-init explain {}` to read the whole document",
+                section.document
+            ),
+        ),
+        None => (
+            "document",
+            "run `op-conductor-init explain manual` to list the documents".to_owned(),
+        ),
+    };
+    let last_name = reference.rsplit(['/', '#']).next().unwrap_or(reference);
+    let matches = manual_search::search(&last_name.trim_end_matches(".md").replace('-', " "));
+    if !matches.is_empty() {
+        let references: Vec<&str> = matches.iter().map(|found| &*found.reference).collect();
+        hint += &format!(". Related sections: {}", references.join(", "));
+    }
+    Failure::new(anyhow!("the manual has no {kind} {reference:?}")).hint(hint)
 }
