@@ -105,12 +105,39 @@ const FORMER_NAMES: [(&str, &str); 3] = [
 /// Pairs of a document and the one to which some of its released sections have moved.
 const MOVED_SECTIONS: [(&str, &str); 1] = [("runbooks/chain-halted", "reference/problems")];
 
-/// The released anchors of sections that were merged into another section of their document. Each
-/// row has the document, the released anchor and the current one.
-const FORMER_ANCHORS: [(&str, &str, &str); 3] = [
-    ("guides/backup-restore", "pruning", "delete-old-backups"),
-    ("guides/backup-restore", "restoring", "restore-a-backup"),
-    ("guides/backup-restore", "verification", "verify-a-backup"),
+/// Pairs of a released reference and the section that now has its content. A reference to a merged
+/// document is listed under the current name of that document.
+const MERGED_SECTIONS: [(&str, &str); 9] = [
+    ("guides/backup-restore#backups", "guides/backup-restore"),
+    (
+        "guides/backup-restore#pruning",
+        "guides/backup-restore#delete-old-backups",
+    ),
+    (
+        "guides/backup-restore#restoring",
+        "guides/backup-restore#restore-a-backup",
+    ),
+    (
+        "guides/backup-restore#verification",
+        "guides/backup-restore#verify-a-backup",
+    ),
+    (
+        "guides/inspecting-state#corrupt-logs-are-not-rewritten",
+        "guides/inspecting-state#compact-a-database",
+    ),
+    (
+        "guides/inspecting-state#the-results-of-verify",
+        "guides/inspecting-state#verify-the-state",
+    ),
+    ("guides/new-cluster#generated-state", "guides/new-cluster"),
+    (
+        "guides/new-cluster#mixed-raft-versions",
+        "reference/compatibility#known-issues",
+    ),
+    (
+        "reference/status#exit-statuses",
+        "runbooks/chain-halted#1-check-the-status-of-the-cluster",
+    ),
 ];
 
 /// A whole document, or one of its sections with its subsections.
@@ -165,10 +192,11 @@ impl Document {
 
     /// Returns the section with this anchor, even if it was merged or has moved to another document.
     fn find_section(&self, anchor: &str) -> Option<Section> {
-        let anchor = FORMER_ANCHORS
-            .iter()
-            .find(|(name, former_anchor, _)| *name == self.name && *former_anchor == anchor)
-            .map_or(anchor, |(_, _, current_anchor)| current_anchor);
+        for (released, current) in MERGED_SECTIONS {
+            if released.split_once('#') == Some((self.name, anchor)) {
+                return find(current);
+            }
+        }
         for section in self.sections() {
             if anchor_for(section.title) == anchor {
                 return Some(section);

@@ -149,6 +149,25 @@ fn merged_documents_are_found_under_their_released_names() {
 }
 
 #[test]
+fn merged_sections_are_found_under_their_released_anchors() {
+    for (released, content) in [
+        ("reference/backups#backups", "backups prune"),
+        ("reference/generate#generated-state", "--if-absent"),
+        ("reference/generate#mixed-raft-versions", "pre-vote"),
+        ("reference/verify#the-results-of-verify", "forecast"),
+        ("reference/status#exit-statuses", "Exit status"),
+        (
+            "guides/inspecting-state#corrupt-logs-are-not-rewritten",
+            "refuse a corrupt log",
+        ),
+    ] {
+        let json = run(&["explain", released, "--json"]).expect_exit(0).json();
+        let markdown = json["document"]["markdown"].as_str().unwrap();
+        assert!(markdown.contains(content), "{released}: {markdown}");
+    }
+}
+
+#[test]
 fn released_anchors_of_the_backup_guide_print_a_section() {
     for anchor in [
         "back-up-and-restore",
