@@ -210,6 +210,26 @@ fn check_that_is_named_like_an_incident_is_found_with_a_prefix() {
 }
 
 #[test]
+fn fix_for_the_peers_of_the_execution_client_names_their_flag() {
+    let text = explain_text("el p2p peer count is below minimum");
+    assert!(
+        text.contains("--healthcheck.execution-p2p-min-peer-count"),
+        "{text}"
+    );
+}
+
+#[test]
+fn flapping_leader_is_explained_by_transfers() {
+    for query in ["leader flapping", "leader keeps flapping"] {
+        let text = explain_text(query);
+        assert!(
+            text.starts_with("transferring leadership\n"),
+            "{query}: {text}"
+        );
+    }
+}
+
+#[test]
 fn unknown_code_document_or_section_is_an_error() {
     for query in [
         "NODE-999",
