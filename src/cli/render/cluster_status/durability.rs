@@ -15,8 +15,8 @@ use crate::status::durability::{WatcherState, WatcherStatus};
 use crate::status::problem::Age;
 
 const DISPLACED_LOG_WARNING: &str = "changes of leader can push blocks that the execution clients \
-    have lost out of the Raft logs within minutes, and no watcher is seen to save them. Act now, or \
-    pause every op-conductor, run `replay`, and resume them.";
+    have lost out of the Raft logs in as little as two and a half minutes, and no watcher is seen \
+    to save them. Act now, or pause every op-conductor, run `replay`, and resume them.";
 
 fn needs_operator(report: &ClusterReport, watcher: &WatcherStatus) -> Option<bool> {
     let outlook = report.durability.halt_outlook(watcher, report.status()?)?;
