@@ -1,10 +1,10 @@
-//! The owner, the mode and the access control lists of a file or directory.
+//! The owner, the mode and the access control lists (ACLs) of a file or directory.
 //!
-//! If a file has a list, the group bits of its mode are a mask that limits the list's entries, and
+//! If a file has an ACL, the group bits of its mode are a mask that limits the ACL's entries, and
 //! are not the permissions of its group (acl(5)). [`FileAccess`] holds the effective permissions.
 //!
-//! Linux stores a list in an extended attribute. After a version, each entry has a tag, the
-//! permissions and an id, all little-endian (linux/posix_acl_xattr.h). The lists of NFSv4 and macOS
+//! Linux stores an ACL in an extended attribute. After a version, each entry has a tag, the
+//! permissions and an id, all little-endian (linux/posix_acl_xattr.h). The ACLs of NFSv4 and macOS
 //! are not read.
 
 use std::collections::BTreeMap;
@@ -16,8 +16,8 @@ use std::path::Path;
 use super::disk::Owner;
 use super::error::IoError;
 
-const ACCESS_LIST: &str = "system.posix_acl_access";
-const DEFAULT_LIST: &str = "system.posix_acl_default";
+const ACCESS_ACL: &str = "system.posix_acl_access";
+const DEFAULT_ACL: &str = "system.posix_acl_default";
 const HEADER: [u8; 4] = 2_u32.to_le_bytes();
 const ENTRY_LEN: usize = 8;
 const NO_ID: u32 = u32::MAX;
@@ -36,23 +36,23 @@ pub(crate) struct FileAccess {
     pub(crate) is_dir: bool,
     /// The mode without the file type. Its group bits are the permissions of the file's group.
     pub(crate) mode: u32,
-    /// The three permission bits of each user that the list names, by id.
+    /// The three permission bits of each user that the ACL names, by id.
     pub(crate) users: BTreeMap<u32, u32>,
-    /// The three permission bits of each group that the list names, by id.
+    /// The three permission bits of each group that the ACL names, by id.
     pub(crate) groups: BTreeMap<u32, u32>,
-    /// The encoded list that new entries of a directory inherit, or nothing.
-    default_list: Vec<u8>,
+    /// The encoded ACL that new entries of a directory inherit, or nothing.
+    default_acl: Vec<u8>,
 }
 
 impl FileAccess {
-    /// Reads the lists of `path`, which has this `metadata`.
+    /// Reads the ACLs of `path`, which has this `metadata`.
     pub(crate) fn read(path: &Path, metadata: &Metadata) -> Result<FileAccess, IoError> {
         let mut access = FileAccess::from_mode(metadata);
         if access.is_dir {
-            access.default_list = read_attribute(path, DEFAULT_LIST)?;
+            access.default_acl = read_attribute(path, DEFAULT_ACL)?;
         }
-        let list = read_attribute(path, ACCESS_LIST)?;
-        let (entries, _) = list
+        let acl = read_attribute(path, ACCESS_ACL)?;
+        let (entries, _) = acl
             .strip_prefix(&HEADER)
             .unwrap_or_default()
             .as_chunks::<ENTRY_LEN>();
@@ -69,7 +69,7 @@ impl FileAccess {
         Ok(access)
     }
 
-    /// Returns the access that `metadata` gives if the file has no list.
+    /// Returns the access that `metadata` gives if the file has no ACL.
     pub(crate) fn from_mode(metadata: &Metadata) -> FileAccess {
         FileAccess {
             owner: Owner::from_metadata(metadata),
@@ -77,13 +77,13 @@ impl FileAccess {
             mode: metadata.mode() & 0o7777,
             users: BTreeMap::new(),
             groups: BTreeMap::new(),
-            default_list: Vec::new(),
+            default_acl: Vec::new(),
         }
     }
 
     /// Returns whether the mode alone does not describe this access.
-    pub(crate) fn has_list(&self) -> bool {
-        self.has_named_entries() || !self.default_list.is_empty()
+    pub(crate) fn has_acl(&self) -> bool {
+        self.has_named_entries() || !self.default_acl.is_empty()
     }
 
     fn has_named_entries(&self) -> bool {
@@ -128,17 +128,17 @@ impl FileAccess {
         access
     }
 
-    /// Gives `file` these lists. Without named entries, an inherited list is removed.
-    pub(super) fn write_lists(&self, file: &File) -> io::Result<()> {
-        write_attribute(file, ACCESS_LIST, &self.encode_list())?;
-        if !self.default_list.is_empty() {
-            write_attribute(file, DEFAULT_LIST, &self.default_list)?;
+    /// Gives `file` these ACLs. Without named entries, an inherited ACL is removed.
+    pub(super) fn write_acls(&self, file: &File) -> io::Result<()> {
+        write_attribute(file, ACCESS_ACL, &self.encode_acl())?;
+        if !self.default_acl.is_empty() {
+            write_attribute(file, DEFAULT_ACL, &self.default_acl)?;
         }
         Ok(())
     }
 
     /// Encodes the entries in the order that the kernel requires.
-    fn encode_list(&self) -> Vec<u8> {
+    fn encode_acl(&self) -> Vec<u8> {
         let group_bits = self.mode >> 3;
         let mut entries = vec![(OWNER_TAG, self.mode >> 6, NO_ID)];
         entries.extend(

@@ -149,13 +149,11 @@ impl Staging {
     }
 
     /// Sets the access control lists of a staged path, which also sets its permission bits.
-    pub(crate) fn set_lists(&mut self, path: &Path, access: &FileAccess) -> Result<(), Error> {
+    pub(crate) fn set_acls(&mut self, path: &Path, access: &FileAccess) -> Result<(), Error> {
         let (parent, name) = self.new_tree.top().open_parent(path)?;
         self.root
             .disk
-            .change_permissions(EntryRef::new(&parent, name), |file| {
-                access.write_lists(file)
-            })
+            .change_permissions(EntryRef::new(&parent, name), |file| access.write_acls(file))
     }
 
     /// Keeps the subdirectory `name` in place. From now on, a path that starts with `name` replaces

@@ -2,22 +2,22 @@
 //!
 //! The `owner` module chooses the owner, which only root can set. This module then applies one rule,
 //! which tests/it/permission_matrix.rs holds against the kernel: new files keep the access that the
-//! old ones gave, through their mode, their group and their access control list. A server without
-//! databases takes that access from another server in the state directory.
+//! old ones gave, through their mode, their group and their access control list (ACL). A server
+//! without databases takes that access from another server in the state directory.
 //!
 //! New files give more access only where the former owner needs it, or the group of a shared volume,
-//! as with Kubernetes' `fsGroup`. A group or a list that cannot be set is left out, unless the former
+//! as with Kubernetes' `fsGroup`. A group or an ACL that cannot be set is left out, unless the former
 //! owner depends on it. The command is then refused. Finally, the result is compared with the old
 //! access. If other users lose any, a warning is logged, because op-conductor may be one of them.
 //!
 //! The rule has these limits:
 //!
-//! - Only replaced files pass on their lists. A backup, a copy in another directory and the undo
-//!   record of an empty directory have just the mode, whose group bits were the list's mask.
+//! - Only replaced files pass on their ACLs. A backup, a copy in another directory and the undo
+//!   record of an empty directory have just the mode, whose group bits were the ACL's mask.
 //! - Such a copy keeps its mode even if it cannot get the group of its original.
-//! - If a list cannot be set, the inherited list applies, and may admit other users than the old one.
-//! - If no server has databases, mode 0600 masks the entries of an inherited list.
-//! - On a file system without lists, a former owner without an account is assumed to be in the
+//! - If an ACL cannot be set, the inherited ACL applies, and may admit other users than the old one.
+//! - If no server has databases, mode 0600 masks the entries of an inherited ACL.
+//! - On a file system without ACLs, a former owner without an account is assumed to be in the
 //!   files' group.
 //! - A missing server is assumed to have had the same users as the other servers.
 
@@ -142,11 +142,11 @@ impl ServerAccess {
         Some(self.database.as_ref()?.owner.uid)
     }
 
-    fn has_list(&self) -> bool {
+    fn has_acl(&self) -> bool {
         self.directory
             .iter()
             .chain(&self.database)
-            .any(FileAccess::has_list)
+            .any(FileAccess::has_acl)
     }
 
     /// Takes the access of the missing parts from `sibling`, unless this server's directory belongs
@@ -243,7 +243,7 @@ impl AccessPlan {
             if database.mode & GROUP_WRITE != 0 {
                 plan.sharing = Sharing::Group(gid);
             }
-        } else if !plan.old.has_list() {
+        } else if !plan.old.has_acl() {
             if is_own_group(gid) && !is_outside_group(uid, gid) {
                 plan.sharing = Sharing::Group(gid);
             } else if own.has_database() && own.directory_uid() != Some(creator_uid) {
@@ -267,10 +267,10 @@ impl AccessPlan {
     /// Returns whether the owners of the old files keep their access if another user owns the new ones.
     pub(super) fn is_shared(&self) -> bool {
         self.sharing != Sharing::OwnerOnly
-            || (self.old.has_database() && (self.former_owner.is_some() || self.old.has_list()))
+            || (self.old.has_database() && (self.former_owner.is_some() || self.old.has_acl()))
     }
 
-    /// Sets the group, the mode and the lists of the staged `path`. `old` is the access to keep.
+    /// Sets the group, the mode and the ACLs of the staged `path`. `old` is the access to keep.
     /// Returns the attribute through which other users lose access to the server's databases, if any.
     pub(super) fn apply(
         &self,
@@ -286,7 +286,7 @@ impl AccessPlan {
 
         let is_group_denied = was_denied(staging.set_group(path, new.owner.gid))?;
         if is_group_denied {
-            if new.has_list() {
+            if new.has_acl() {
                 *new.groups.entry(new.owner.gid).or_default() |= (new.mode & GROUP_BITS) >> 3;
             }
             // The members of the group that the entry has instead had only the access of others.
@@ -296,11 +296,10 @@ impl AccessPlan {
             staging.set_mode_only(path, new.mode)?;
         }
 
-        // A list that the entry has inherited from its directory must give way to the old access.
-        let needs_lists =
-            new.has_list() || (old.is_some() && read_staged(staging, path)?.has_list());
-        if needs_lists && was_denied(staging.set_lists(path, &new))? {
-            // Without an entry in the list, the former owner depends on the sharing.
+        // An ACL that the entry has inherited from its directory must give way to the old access.
+        let needs_acls = new.has_acl() || (old.is_some() && read_staged(staging, path)?.has_acl());
+        if needs_acls && was_denied(staging.set_acls(path, &new))? {
+            // Without an entry in the ACL, the former owner depends on the sharing.
             match self.sharing {
                 Sharing::OwnerOnly => {
                     self.refuse_lockout(staging, path, "their access control list cannot be set")?;
@@ -311,10 +310,10 @@ impl AccessPlan {
                 }
                 Sharing::Group(_) | Sharing::AllUsers => {}
             }
-            // The inherited list is the best substitute, and takes effect only within the mask.
-            if read_staged(staging, path)?.has_list() {
+            // The inherited ACL is the best substitute, and takes effect only within the mask.
+            if read_staged(staging, path)?.has_acl() {
                 staging.set_mode_only(path, new.mode | (new.mask() << 3))?;
-                return Ok(Some(LostAttribute::List));
+                return Ok(Some(LostAttribute::Acl));
             }
         }
 
@@ -336,11 +335,11 @@ impl AccessPlan {
         if is_server_directory(path, staged) {
             return self.old.directory.clone();
         }
-        let listed = self.old.database.clone().filter(FileAccess::has_list)?;
+        let with_acl = self.old.database.clone().filter(FileAccess::has_acl)?;
         Some(if staged.is_dir {
-            listed.for_directory()
+            with_acl.for_directory()
         } else {
-            listed
+            with_acl
         })
     }
 
@@ -420,7 +419,7 @@ impl AccessPlan {
         let keeps_groups =
             (old.groups.iter()).all(|(&gid, &bits)| includes(new.group_bits(gid), bits));
         if !keeps_users || !keeps_groups {
-            Some(LostAttribute::List)
+            Some(LostAttribute::Acl)
         } else if !includes(new.mode, old.mode & OTHERS_BITS) {
             Some(LostAttribute::Mode)
         } else if !includes(new.group_bits(old.owner.gid), (old.mode & GROUP_BITS) >> 3) {
@@ -437,7 +436,7 @@ pub(super) enum LostAttribute {
     Owner,
     Group,
     Mode,
-    List,
+    Acl,
 }
 
 impl LostAttribute {
@@ -447,7 +446,7 @@ impl LostAttribute {
             LostAttribute::Owner => "owner",
             LostAttribute::Group => "group",
             LostAttribute::Mode => "mode",
-            LostAttribute::List => "access control list",
+            LostAttribute::Acl => "access control list",
         };
         log::warn!(
             "the new state in {} does not keep its {attribute}, so some users may lose access. \
@@ -501,7 +500,7 @@ fn inherit_access(staging: &Staging, staged: &FileAccess, old: &FileAccess) -> F
         }
     } else if changes_owner && !old.owner.is_superuser() {
         share_with_user(&mut new, old.owner.uid);
-    } else if !old.has_list()
+    } else if !old.has_acl()
         && old.owner.is_superuser()
         && old.owner == staged.owner
         && staged.mode & GROUP_WRITE != 0
@@ -525,7 +524,7 @@ fn read_staged(staging: &Staging, path: &Path) -> Result<FileAccess, IoError> {
     FileAccess::read(&staging.staged_path(path), &inspect_staged(staging, path)?)
 }
 
-/// Returns whether a change of a group or a list was denied. Any other error is passed on.
+/// Returns whether a change of a group or an ACL was denied. Any other error is passed on.
 fn was_denied(result: Result<(), durable::Error>) -> Result<bool, durable::Error> {
     match result {
         Err(durable::Error::Io(error)) if error.is_denied() => Ok(true),

@@ -251,7 +251,7 @@ impl StagePlan {
             return Ok(());
         }
         let access = FileAccess::read(source, &metadata)?;
-        if access.has_list() || geteuid().is_root() {
+        if access.has_acl() || geteuid().is_root() {
             self.accesses.push((path.clone(), access));
         }
         if metadata.is_file() {
