@@ -15,7 +15,8 @@ use super::create::{NewBackup, backup_all};
 use super::destination::Destination;
 use super::error::Error;
 use super::open::BackupFormat;
-use crate::durable::{IoError, is_local_file_system, open_file, temp_dir};
+use crate::bolt::is_local_file_system;
+use crate::durable::{IoError, open_file, temp_dir};
 use crate::report::{Finding, Progress};
 use crate::state::Validity;
 

@@ -23,7 +23,7 @@ use rustix::system::uname;
 
 use super::directory::Directory;
 use super::names::utc_now;
-use super::volume::is_local_file_system;
+use crate::bolt::is_local_file_system;
 
 /// The idle time after which an uncommitted stage counts as abandoned. It is shorter than a day, so
 /// that a daily backup removes what the previous one left.
