@@ -1,6 +1,6 @@
 //! The earlier state of a server that commands have kept in `.replaced-<time>` directories.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -44,14 +44,10 @@ pub(crate) struct ReplacedStates {
 impl ReplacedStates {
     /// Returns whether the undo point `point` is known to be that of the latest replacement.
     pub(crate) fn is_latest(&self, point: &Path) -> bool {
-        // Points of the same second have the suffixes -2, -3 and so on, so a shorter name is older.
-        let latest = self.readable.iter().max_by_key(|state| {
-            (
-                state.replaced_at(),
-                state.point.as_os_str().len(),
-                &state.point,
-            )
-        });
+        let latest = self
+            .readable
+            .iter()
+            .max_by_key(|state| state.replacement_order());
         self.unchecked.is_empty() && latest.is_some_and(|state| state.point == point)
     }
 }
@@ -105,6 +101,13 @@ impl ReplacedState {
     pub(crate) fn replaced_at(&self) -> Option<Timestamp> {
         let name = self.point.file_name()?.to_str()?;
         parse_time_prefix(name.strip_prefix(REPLACED_PREFIX)?)
+    }
+
+    /// Returns a key that sorts states by the time of their replacement.
+    pub(crate) fn replacement_order(&self) -> (Option<Timestamp>, usize, OsString) {
+        // Points of the same second have the suffixes -2, -3 and so on, so a shorter name is older.
+        let name = self.point.file_name().unwrap_or_default();
+        (self.replaced_at(), name.len(), name.to_owned())
     }
 
     /// Returns whether `generate` wrote this state, and `undo` replaced it before any server ran on it.

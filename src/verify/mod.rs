@@ -54,7 +54,7 @@ pub(crate) use checks::interruptions::has_staging_directory;
 pub(crate) use checks::layout::check_unmounted_volumes;
 pub use checks::permissions::User;
 pub(crate) use checks::permissions::owner_of;
-pub(crate) use checks::replaced_state::newer_replaced_states;
+pub(crate) use checks::replaced_state::{has_lost_log, newer_replaced_states};
 pub(crate) use checks::rollbacks::explain_restored_log_ends;
 #[doc(hidden)]
 #[allow(deprecated)]

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
 use super::Report;
+use super::checks::replaced_state::ClusterPosition;
 use super::checks::{
     bootstrap, cluster_file, database_files, forks, go_tool, heads, identity, interruptions,
     layout, leftover_copies, membership, peers_file, replaced_state, votes,
@@ -88,10 +89,12 @@ fn build_report(
         findings.extend(database_files::check(node));
         findings.extend(peers_file::check(node));
     }
+    let position = ClusterPosition::find(&cluster_nodes);
     for input in inputs {
         findings.extend(check_surroundings(
             input,
             nodes,
+            position,
             winners_by_state.as_deref(),
         )?);
     }
@@ -238,12 +241,13 @@ fn check_electable(nodes: &[Node], outcome: &Lead) -> Option<Finding> {
 fn check_surroundings(
     input: &InputPath,
     nodes: &[Node],
+    position: ClusterPosition,
     winners: Option<&[String]>,
 ) -> Result<Vec<Finding>, Error> {
     let InputPath { path, servers, .. } = input;
     let mut findings = interruptions::check(path, servers);
     findings.extend(layout::check_misplaced_state(path, servers, nodes));
-    findings.extend(replaced_state::check(servers, nodes));
+    findings.extend(replaced_state::check(servers, nodes, position));
     findings.extend(cluster_file::check(path, servers, nodes, winners)?);
     Ok(findings)
 }

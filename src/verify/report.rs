@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::advice::{self, Advice, Continuation, Recommendation, RecoveryHead};
 use super::benign_causes::{self, Cause};
 use super::checks::permissions::User;
+use super::checks::replaced_state::ClusterPosition;
 use super::execution_clients;
 use super::forecast::{ClientHead, StartupForecast};
 use super::history::ServerLogs;
@@ -103,6 +104,12 @@ impl Report {
         }
         self.compare_clients(&facts.clients);
         self
+    }
+
+    /// Finds the latest block that the servers of the main cluster show. This may read their replaced
+    /// state.
+    pub(crate) fn find_cluster_position(&self) -> ClusterPosition {
+        ClusterPosition::find(&without_foreign(&self.nodes, &self.findings))
     }
 
     /// Adds findings about the problems that the servers would have when they start on `host`.

@@ -133,12 +133,13 @@ impl<'a> RepairContext<'a> {
     /// each with the servers to which that applies.
     pub(super) fn newer_replaced_state(&self) -> BTreeMap<PathBuf, Vec<ServerDir>> {
         let mut found: BTreeMap<PathBuf, Vec<ServerDir>> = BTreeMap::new();
+        let position = self.report.find_cluster_position();
         for node in self.nodes {
             if !self.has_finding(&node.id, FindingId::NewerStateReplaced) {
                 continue;
             }
             let states = ReplacedState::find(&node.path, &node.id).readable;
-            for (_, state) in newer_replaced_states(node, states) {
+            for (_, state) in newer_replaced_states(node, states, position) {
                 found
                     .entry(state.point)
                     .or_default()

@@ -5,10 +5,12 @@ use std::os::unix::fs::symlink;
 
 use serde_json::Value;
 
-use crate::fixtures::cluster::{ABC, Cluster, block_chain, identical_servers, zero_log_metas};
+use crate::fixtures::cluster::{
+    ABC, Cluster, block_chain, identical_servers, noops, zero_log_metas,
+};
 use crate::fixtures::command_line::run_line;
 use crate::fixtures::verify_report::{
-    actions, commands, finding_labels, findings_with_id, steps_text, verify_json,
+    actions, all_steps, commands, finding_labels, findings_with_id, steps_text, verify_json,
 };
 use crate::verify::finding_ids::NEWER_STATE_REPLACED;
 use crate::verify::fixture::json_report;
@@ -133,6 +135,101 @@ fn corruption_alone_is_no_reason_for_an_undo() {
     let steps = steps_text(&json_report(cluster.path(), ".", &[]));
     assert!(steps.contains("Remove member c"), "{steps}");
     assert!(!steps.contains("undo"), "{steps}");
+}
+
+/// The ways in which a server loses its log without a command of this tool.
+const LOSSES: [fn(&Cluster, &str); 3] = [start_empty, bootstrap_alone, zero_log_metas];
+
+fn start_empty(cluster: &Cluster, id: &str) {
+    fs::remove_dir_all(cluster.path().join(id)).unwrap();
+    cluster.empty_server(id, 0);
+}
+
+fn bootstrap_alone(cluster: &Cluster, id: &str) {
+    fs::remove_dir_all(cluster.path().join(id)).unwrap();
+    cluster.server(id, 2, &[id], &noops(2, 1));
+}
+
+/// Returns the action and the condition of each step.
+fn conditional_actions(report: &Value) -> Vec<(Value, Value)> {
+    all_steps(report)
+        .iter()
+        .map(|step| {
+            (
+                step["action"].clone(),
+                step["only_if"]["condition_id"].clone(),
+            )
+        })
+        .collect()
+}
+
+/// Returns the undo points that `text` names.
+fn points_in(text: &str) -> Vec<&'static str> {
+    let mut points = vec![POINT, LATER_POINT];
+    points.retain(|point| text.contains(point));
+    points
+}
+
+#[test]
+fn old_undo_point_does_not_change_the_repair_of_a_lost_log() {
+    for (number, lose_log) in LOSSES.into_iter().enumerate() {
+        for (lost, state) in [(&["c"][..], "c"), (&["c"], "."), (&["b", "c"], ".")] {
+            let cluster = identical_servers(&block_chain(5));
+            for id in lost {
+                lose_log(&cluster, id);
+            }
+            let ordinary = conditional_actions(&json_report(cluster.path(), state, &[]));
+
+            add_undo_point(&cluster, POINT, 2);
+            let report = json_report(cluster.path(), state, &[]);
+            let case = format!("loss {number} of {lost:?}, verify {state}");
+            assert_eq!(conditional_actions(&report), ordinary, "{case}: {report:#}");
+        }
+    }
+}
+
+#[test]
+fn recovery_takes_only_replaced_blocks_that_the_cluster_has_not_passed() {
+    // The chain was rolled back at the first undo point, and compacted at the second.
+    for (lost, block_counts, expected) in [
+        (&["b", "c"][..], [3, 4], &[][..]),
+        (&["b", "c"], [7, 4], &[POINT]),
+        (ABC, [3, 4], &[LATER_POINT]),
+        (ABC, [7, 4], &[POINT, LATER_POINT]),
+    ] {
+        let cluster = identical_servers(&block_chain(5));
+        add_undo_point(&cluster, POINT, block_counts[0]);
+        add_undo_point(&cluster, LATER_POINT, block_counts[1]);
+        for id in lost {
+            start_empty(&cluster, id);
+        }
+
+        let report = json_report(cluster.path(), ".", &[]);
+        let case = format!("{lost:?}, {block_counts:?}");
+        assert_eq!(points_in(&warnings(&report).concat()), expected, "{case}");
+        // Without any list of members, `verify` prints no recovery.
+        if lost != ABC {
+            let commands = commands(&report);
+            let plan = commands.iter().find(|line| line.contains("recover plan"));
+            assert_eq!(points_in(plan.unwrap()), expected, "{case}");
+        }
+    }
+}
+
+#[test]
+fn mistaken_replacement_is_found_beside_a_lost_log_and_without_a_head() {
+    let beside_lost_log = identical_servers(&block_chain(0));
+    start_empty(&beside_lost_log, "c");
+    let without_head = identical_servers(&noops(2, 1));
+
+    for cluster in [beside_lost_log, without_head] {
+        add_undo_point(&cluster, POINT, 3);
+        let report = json_report(cluster.path(), ".", &[]);
+        assert_eq!(
+            commands(&report)[0],
+            "op-conductor-init undo . 20260131-235959"
+        );
+    }
 }
 
 #[test]

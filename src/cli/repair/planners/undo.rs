@@ -8,6 +8,7 @@ use crate::cli::repair::{RepairContext, RepairPlan, condition};
 use crate::durable::parent;
 use crate::report::Severity;
 use crate::state::ReplacedState;
+use crate::verify::has_lost_log;
 
 /// An undo point with newer blocks, and the servers that lack them.
 type UndoPoint = (PathBuf, Vec<ServerDir>);
@@ -34,7 +35,8 @@ pub(super) fn offer_undo(plan: RepairPlan, context: &RepairContext<'_>) -> Repai
 fn undo_steps(context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut points_by_dir: BTreeMap<PathBuf, Vec<UndoPoint>> = BTreeMap::new();
     for (point, servers) in context.newer_replaced_state() {
-        // Corruption can hide a server's blocks, so that even an old undo point seems to be newer.
+        // Corruption or a lost log hides a server's blocks, so that even an old undo point seems to be
+        // newer.
         if servers.iter().any(|server| is_intact(&server.id, context)) {
             let dir = parent(&point).to_owned();
             points_by_dir.entry(dir).or_default().push((point, servers));
@@ -50,7 +52,7 @@ fn undo_steps(context: &RepairContext<'_>) -> Vec<RepairStep> {
 fn is_intact(id: &str, context: &RepairContext<'_>) -> bool {
     context.node(id).is_some_and(|node| {
         let mut findings = node.findings.iter();
-        findings.all(|finding| finding.severity != Severity::Error)
+        !has_lost_log(node) && findings.all(|finding| finding.severity != Severity::Error)
     })
 }
 
