@@ -1,6 +1,7 @@
 //! Loads an unsafe head from a file, from standard input, or from an execution client.
 
 mod block_identity;
+mod block_interval;
 mod block_json;
 mod compat;
 mod file_format;
@@ -11,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use block_identity::check_is_requested_block;
 pub(crate) use block_identity::fetch_head;
+pub(crate) use block_interval::time_until_next_block;
 #[doc(hidden)]
 #[deprecated(since = "0.5.0")]
 #[allow(deprecated)]

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::anyhow;
 
@@ -13,18 +12,13 @@ use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::head::{
     BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, fetch_head, load,
+    time_until_next_block,
 };
 use crate::payload::{EnvelopeError, HashMatch, Head, UPGRADE_HINT};
 use crate::recover::{ClientAddress, ClientKind};
 
 const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
 const HEADER_FLAG: &str = "--rpc-header";
-/// A chain counts as halted if its latest block is at least this old.
-const HALTED_AFTER_SECONDS: i64 = 60;
-/// The block time of most chains.
-const DEFAULT_BLOCK_SECONDS: u64 = 2;
-/// The longest block time of any chain.
-const MAX_BLOCK_SECONDS: u64 = 12;
 
 /// The flags that select the unsafe head to store.
 #[derive(Debug, Clone, clap::Args)]
@@ -160,18 +154,17 @@ impl HeadOptions {
     /// sequencing from an outdated unsafe head. This waits for one and a half block times.
     pub(crate) fn check_chain_is_halted(&self, unsafe_head: &UnsafeHead) -> Result<(), Failure> {
         let head = &unsafe_head.head;
-        let age_seconds = jiff::Timestamp::now()
-            .as_second()
-            .saturating_sub_unsigned(head.timestamp);
         let Some(endpoint) = self.endpoint()? else {
             return Ok(());
         };
-        if !self.selects_latest_block() || age_seconds >= HALTED_AFTER_SECONDS {
+        if !self.selects_latest_block() {
             return Ok(());
         }
+        let Some(wait) = time_until_next_block(&endpoint, head.into()) else {
+            return Ok(());
+        };
 
-        let block_seconds = estimate_block_seconds(&endpoint, head);
-        std::thread::sleep(Duration::from_millis(block_seconds * 1_500));
+        std::thread::sleep(wait);
         let latest = fetch_latest_head(&endpoint)?;
         if latest.hash == head.hash {
             return Ok(());
@@ -395,19 +388,6 @@ fn file_source(path: &Path) -> Result<Source, Failure> {
             .hint("to read from a pipe, pass --unsafe-head - and use standard input"));
     }
     Ok(Source::File(path.to_owned()))
-}
-
-/// Estimates the block time from the timestamps of `head` and its parent.
-fn estimate_block_seconds(endpoint: &Endpoint, head: &Head) -> u64 {
-    // The genesis block has no parent.
-    let Ok(parent) = fetch_head(endpoint, BlockId::Hash(head.parent_hash)) else {
-        return DEFAULT_BLOCK_SECONDS;
-    };
-    match head.timestamp.saturating_sub(parent.timestamp) {
-        seconds @ 1..=MAX_BLOCK_SECONDS => seconds,
-        // A longer gap means that the chain was halted between the two blocks.
-        _ => DEFAULT_BLOCK_SECONDS,
-    }
 }
 
 fn hint_for_load_error(error: &Error) -> Option<&'static str> {
