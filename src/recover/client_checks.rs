@@ -16,6 +16,9 @@ pub(crate) enum ClientFit {
     Ready,
     Behind,
     Ahead,
+    /// The client has passed the head while the plan was made.
+    #[serde(rename = "ahead")]
+    Advancing,
     OtherBranch,
     NotChecked,
 }
@@ -41,11 +44,35 @@ impl<'a> ClientComparison<'a> {
             return ClientFit::NotChecked;
         };
         match self.ancestry.fate(latest, self.head) {
+            Fate::Kept if self.has_advanced_past_head(client) => ClientFit::Advancing,
             Fate::Kept if self.head.number - latest.number <= 1 => ClientFit::Ready,
             Fate::Kept | Fate::Unknown => ClientFit::Behind,
             Fate::Above => ClientFit::Ahead,
             Fate::OtherBranch | Fate::OtherChain => ClientFit::OtherBranch,
         }
+    }
+
+    /// Returns whether the client has received a block above the head while the plan was made. A client
+    /// that only catches up with the head does not show that the chain is running.
+    fn has_advanced_past_head(&self, client: &ObservedClient) -> bool {
+        client
+            .advanced_to
+            .is_some_and(|block| block.number > self.head.number)
+    }
+
+    /// Refuses a plan while the chain is advancing, because its head is outdated (RECOVER-008).
+    pub(super) fn check_chain_is_halted(&self) -> Option<Finding> {
+        let mut clients = self.clients.iter();
+        let client = clients.find(|client| self.has_advanced_past_head(client))?;
+        let message = format!(
+            "the chain is still producing blocks: {client} advanced from block {} to block {} while \
+             the plan was made",
+            client.latest.as_ref().ok()?.number,
+            client.advanced_to?.number
+        );
+        let hint = "if the cluster has a leader, it needs no recovery. Otherwise, stop the active \
+                    sequencer, or wait until the client has synced";
+        Some(Finding::error(FindingId::RecoveryServerRunning, message).hint(hint))
     }
 
     /// Returns the voters that are known to be able to start sequencing on the head.
@@ -83,7 +110,7 @@ impl<'a> ClientComparison<'a> {
         };
         let can_start = !self.ready_voters(members).is_empty()
             || (is_bare_client_ready && members.voters().any(|voter| may_be_ready(&voter.id)));
-        let mut findings = Vec::new();
+        let mut findings = Vec::from_iter(self.check_chain_is_halted());
         for client in self.clients {
             let Some(id) = &client.server else { continue };
             findings.extend(check_not_sequencing(client));
@@ -129,7 +156,7 @@ impl<'a> ClientComparison<'a> {
             }
         };
         match self.fit(client) {
-            ClientFit::Ready | ClientFit::NotChecked => None,
+            ClientFit::Ready | ClientFit::Advancing | ClientFit::NotChecked => None,
             ClientFit::Behind => {
                 let mut message = format!(
                     "{client} is at block {}, so it cannot start sequencing on block {}",

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::input::Input;
-use crate::head::{self, Source, fetch_head};
+use crate::head::{self, Source, fetch_head, time_until_next_block};
 use crate::host::Processes;
 use crate::host::threads::map_concurrently;
 use crate::payload::{BlockRef, Hash, Head};
@@ -50,6 +50,8 @@ pub(crate) struct ObservedClient {
     pub(super) is_requested: bool,
     /// The latest block, or the reason why the client was not checked.
     pub(crate) latest: Result<BlockRef, String>,
+    /// The block that had replaced `latest` when the client was asked again, if it is higher.
+    pub(super) advanced_to: Option<BlockRef>,
     /// The client's blocks at the heights that the recovery compares.
     pub(super) ancestors: Vec<BlockRef>,
     /// The encoded latest block, if a plan may need it and the client could provide it.
@@ -107,11 +109,65 @@ pub(super) fn find_local_clients(dirs: &[&Path]) -> Vec<ClientAddress> {
     addresses
 }
 
-/// Queries all clients. A client that does not respond is no error.
+/// Queries all clients for a new plan, and notes those whose chain advances meanwhile. A client that
+/// does not respond is no error.
+pub(super) fn observe_clients(
+    addresses: &[ClientAddress],
+    inputs: &[Input],
+    given_head: Option<&Head>,
+) -> Vec<ObservedClient> {
+    let mut clients = query_clients(addresses, inputs, given_head);
+    record_advances(&mut clients, addresses);
+    sorted_by_server(clients)
+}
+
+/// Queries all clients for the comparison with the `head` of an existing plan.
+pub(super) fn observe_clients_for_apply(
+    addresses: &[ClientAddress],
+    head: &Head,
+) -> Vec<ObservedClient> {
+    sorted_by_server(query_clients(addresses, &[], Some(head)))
+}
+
+fn sorted_by_server(mut clients: Vec<ObservedClient>) -> Vec<ObservedClient> {
+    clients.sort_by_key(|client| (client.server.clone(), client.kind));
+    clients
+}
+
+/// Asks each of `clients` that has answered for its latest block again. If an execution client has a
+/// recent block, this first waits until a running chain would have produced the next one.
+fn record_advances(clients: &mut [ObservedClient], addresses: &[ClientAddress]) {
+    let newest = clients
+        .iter()
+        .zip(addresses)
+        .filter_map(|(client, address)| {
+            Some((
+                *client.latest.as_ref().ok()?,
+                address.endpoint.as_ref().ok()?,
+            ))
+        })
+        .max_by_key(|(block, _)| block.timestamp);
+    if let Some((block, endpoint)) = newest
+        && let Some(wait) = time_until_next_block(endpoint, block)
+    {
+        std::thread::sleep(wait);
+    }
+
+    for (client, address) in clients.iter_mut().zip(addresses) {
+        if let Ok(first) = client.latest {
+            client.advanced_to = address
+                .latest_block()
+                .ok()
+                .filter(|block| block.number > first.number);
+        }
+    }
+}
+
+/// Returns the answers of the clients, in the order of `addresses`.
 ///
 /// Each client is also asked for its blocks at the heights of the inputs' heads, of `given_head`
 /// and of the other clients. That relates these blocks however far apart they are.
-pub(super) fn observe_clients(
+fn query_clients(
     addresses: &[ClientAddress],
     inputs: &[Input],
     given_head: Option<&Head>,
@@ -158,7 +214,6 @@ pub(super) fn observe_clients(
         }
     }
     exclude_other_chains(&mut clients, &stored_hashes);
-    clients.sort_by_key(|client| (client.server.clone(), client.kind));
     clients
 }
 
@@ -210,6 +265,7 @@ impl ClientAddress {
             kind: self.kind,
             is_requested: self.is_requested,
             latest,
+            advanced_to: None,
             ancestors: Vec::new(),
             payload: None,
             is_sequencing: None,
@@ -224,26 +280,39 @@ impl ClientAddress {
             Err(reason) => return self.unchecked(reason),
         };
         if self.kind == ClientKind::ExecutionClient {
-            return match fetch_head(endpoint, BlockId::Latest) {
-                Ok(head) => self.with_latest(Ok(from_header(&head))),
-                Err(error) => self.unchecked(&with_sources(&error)),
-            };
+            return self.with_latest(self.latest_block());
         }
 
         let op_node = OpNodeClient::new(endpoint.clone(), OP_NODE_TIMEOUT);
         // This question comes first, so that the head of a stopped sequencer is its final one.
         let is_sequencing = op_node.is_sequencer_active().ok();
-        let mut client = match op_node.unsafe_head() {
-            // op-node reports zeros until it has read the head of its execution client.
-            Ok(head) if head.hash == Hash::default() => self.unchecked(&"it has no head yet"),
-            Ok(head) => self.with_latest(Ok(from_op_node(head))),
-            Err(error) => self.unchecked(&with_sources(&error)),
-        };
+        let mut client = self.with_latest(self.latest_block());
         client.is_sequencing = is_sequencing;
         if client.latest.is_ok() {
             client.genesis = op_node.chain().ok().map(|chain| chain.genesis);
         }
         client
+    }
+
+    /// Returns the client's latest block, or the reason why it is unknown.
+    fn latest_block(&self) -> Result<BlockRef, String> {
+        let endpoint = self.endpoint.as_ref()?;
+        match self.kind {
+            ClientKind::ExecutionClient => match fetch_head(endpoint, BlockId::Latest) {
+                Ok(head) => Ok(from_header(&head)),
+                Err(error) => Err(with_sources(&error)),
+            },
+            ClientKind::OpNode => {
+                match OpNodeClient::new(endpoint.clone(), OP_NODE_TIMEOUT).unsafe_head() {
+                    // op-node reports zeros until it has read the head of its execution client.
+                    Ok(head) if head.hash == Hash::default() => {
+                        Err("it has no head yet".to_owned())
+                    }
+                    Ok(head) => Ok(from_op_node(head)),
+                    Err(error) => Err(with_sources(&error)),
+                }
+            }
+        }
     }
 
     /// Returns the client's block with this number. Without it, a relation stays unknown.

@@ -175,12 +175,13 @@ pub(crate) fn assess(
     if !keeps_all_blocks(&draft.seen, head) {
         draft.coverage.withdraw_promise();
     }
+    let comparison = ClientComparison::new(&draft.seen, &draft.chosen_head.head);
     let remedy = choose_plan_remedy(
         &refused_by,
         other_leader.as_ref(),
         first_replayable_index(&draft.seen, head),
+        &comparison,
     );
-    let comparison = ClientComparison::new(&draft.seen, &draft.chosen_head.head);
     let client_fits = clients
         .iter()
         .map(|client| (client.clone(), comparison.fit(client)))

@@ -487,6 +487,8 @@ fn check_servers_stopped(inputs: &[Input]) -> Vec<Finding> {
 pub(crate) enum PlanRemedy {
     /// Repair the server from the leader that its cluster still has.
     RepairFromLeader,
+    /// Find out who is producing blocks, because the cluster may need no recovery.
+    CheckRunningChain,
     /// Replay the blocks from this log index to the execution clients.
     ReplayBlocks { from: Index },
     /// Stop every op-conductor and sequencer. No override is suggested.
@@ -501,12 +503,18 @@ pub(super) fn choose_plan_remedy(
     refused_by: &[&'static str],
     other_leader: Option<&OtherLeader>,
     replay_from: Option<Index>,
+    clients: &ClientComparison<'_>,
 ) -> Option<PlanRemedy> {
     if refused_by.is_empty() {
         return None;
     }
     if other_leader.is_some() {
         return Some(PlanRemedy::RepairFromLeader);
+    }
+    if refused_by.contains(&FindingId::RecoveryServerRunning.code())
+        && clients.check_chain_is_halted().is_some()
+    {
+        return Some(PlanRemedy::CheckRunningChain);
     }
     if let Some(from) = replay_from
         && refused_by.contains(&FindingId::RecoveryChangesHead.code())

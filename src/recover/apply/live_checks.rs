@@ -10,7 +10,7 @@ use crate::payload::Head;
 use crate::recover::Error;
 use crate::recover::applied_state::{AppliedState, applied_state};
 use crate::recover::client_checks::check_clients_for_apply;
-use crate::recover::clients::{ObservedClient, find_local_clients, observe_clients};
+use crate::recover::clients::{ObservedClient, find_local_clients, observe_clients_for_apply};
 use crate::recover::plan_file::PlanFile;
 use crate::report::{Finding, FindingId, apply_allow_list};
 use crate::state::{CheckLevel, Node, StateDir, is_server};
@@ -88,7 +88,7 @@ fn query_clients(
     });
     addresses.extend_from_slice(options.clients);
 
-    let clients = observe_clients(&addresses, &[], Some(head));
+    let clients = observe_clients_for_apply(&addresses, head);
     // The client of a server may be lost with its host, but a client without a server must respond.
     for client in &clients {
         if let (None, Err(reason)) = (&client.server, &client.latest) {

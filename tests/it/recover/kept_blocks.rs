@@ -1,6 +1,7 @@
 //! Tests that a recovery keeps the blocks of all inputs and clients, or names those it discards.
 
 use std::net::TcpListener;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 
 use serde_json::json;
@@ -16,6 +17,7 @@ use crate::fixtures::execution_client::start_rpc_server;
 const CLIENT_BEHIND: &str = "RECOVER-007";
 pub(super) const CLIENT_BLOCKS_DISCARDED: &str = "RECOVER-016";
 const UNCOMMITTED_BLOCK_DISCARDED: &str = "RECOVER-017";
+const STILL_RUNNING: &str = "RECOVER-008";
 const NOT_CHECKED: &str = "RECOVER-018";
 
 /// Returns the blocks from 100 to `last`, which include those of a [`StoppedCluster`].
@@ -44,7 +46,24 @@ fn find_block<'a>(blocks: &'a [Envelope], selector: &Value) -> Option<&'a Envelo
 }
 
 pub(super) fn start_client(blocks: Vec<Envelope>) -> String {
-    start_rpc_server(move |call| match find_block(&blocks, &call["params"][0]) {
+    start_rpc_server(move |call| answer_for_block(&blocks, call))
+}
+
+/// Starts a client that is at block `first`, and at block `second` once it has reported its latest block.
+fn start_advancing_client(first: u64, second: u64) -> String {
+    let has_reported = AtomicBool::new(false);
+    start_rpc_server(move |call| {
+        let has_advanced =
+            call["params"][0] == "latest" && has_reported.swap(true, Ordering::SeqCst);
+        answer_for_block(
+            &main_branch(if has_advanced { second } else { first }),
+            call,
+        )
+    })
+}
+
+fn answer_for_block(blocks: &[Envelope], call: &Value) -> Value {
+    match find_block(blocks, &call["params"][0]) {
         Some(block) if call["params"][1] == true => block.to_json().unwrap(),
         Some(block) => {
             let head = block.head();
@@ -52,7 +71,7 @@ pub(super) fn start_client(blocks: Vec<Envelope>) -> String {
             json!({"number": number, "hash": head.hash, "parentHash": head.parent_hash})
         }
         None => Value::Null,
-    })
+    }
 }
 
 /// Starts an op-node. `sequencer_active` is its result of `admin_sequencerActive`.
@@ -142,6 +161,29 @@ fn blocks_of_a_corrupt_input_are_kept_and_can_disprove_the_quorum() {
         assert_eq!(plan["head"]["number"], last);
         assert_eq!(plan["coverage"]["covered"], is_covered, "{last}");
     }
+}
+
+#[test]
+fn plan_is_refused_while_the_chain_advances_and_no_override_is_offered() {
+    let cluster = StoppedCluster::new();
+    let client = start_advancing_client(103, 104);
+    let line = format!("recover plan state/a --execution-rpc b={client}");
+
+    let output = run_line(cluster.dir.path(), &line)
+        .expect_exit(1)
+        .expect_in_stdout(STILL_RUNNING)
+        .expect_in_stderr("explain runbooks/replace-server");
+    assert!(!output.text().contains("--allow"), "{output}");
+}
+
+#[test]
+fn client_that_catches_up_with_the_head_is_no_running_chain() {
+    let cluster = StoppedCluster::new();
+    let ahead = start_client(main_branch(104));
+    let syncing = start_advancing_client(101, 104);
+
+    let output = cluster.recover(&format!("plan state --execution-rpc a={ahead},b={syncing}"));
+    assert_eq!(severity(&output.expect_exit(0).json(), STILL_RUNNING), None);
 }
 
 #[test]

@@ -303,6 +303,13 @@ impl Options {
 fn remedy_hint(remedy: &PlanRemedy) -> Message {
     let text = match remedy {
         PlanRemedy::RepairFromLeader => return other_leader_hint(),
+        PlanRemedy::CheckRunningChain => {
+            return Message::with_command(
+                "the chain is running, so check the cluster with `status` before you stop anything. \
+                 If it has a leader, replace the lost server instead. To read the steps, run:",
+                "op-conductor-init explain runbooks/replace-server",
+            );
+        }
         PlanRemedy::ReplayBlocks { from } => format!(
             "send the blocks from index {from} on to the execution clients with `replay`, and run this \
              command again"

@@ -61,6 +61,7 @@ pub(super) fn describe_fit(fit: ClientFit) -> &'static str {
         ClientFit::Ready => "ready",
         ClientFit::Behind => "behind",
         ClientFit::Ahead => "ahead of the plan",
+        ClientFit::Advancing => "advancing",
         ClientFit::OtherBranch => "on another branch",
         ClientFit::NotChecked => "not checked",
     }
