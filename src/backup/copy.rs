@@ -89,8 +89,8 @@ fn write_error(path: &Path, source: io::Error) -> CopyError {
     CopyError::Write(IoError::new("writing", path, source))
 }
 
-/// A writer that syncs its file as it grows. A single sync of a large file would stall the commits
-/// of an op-conductor on the same disk.
+/// A writer that syncs its file as it grows, if the file system is local. A single sync of a large file
+/// would stall the commits of an op-conductor on the same disk.
 pub(super) struct SyncingWriter<'a> {
     file: &'a File,
     written_len: u64,
@@ -274,5 +274,21 @@ mod tests {
         };
         assert_eq!(write(1 << 10), Ok(()));
         assert_eq!(write(32 << 20), Err(io::ErrorKind::InvalidInput));
+    }
+
+    /// A pipe is on no local file system, and every sync of it fails.
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn file_that_is_not_local_is_not_synced_while_it_grows() {
+        let (mut reader, writer) = io::pipe().unwrap();
+        let consumer = std::thread::spawn(move || io::copy(&mut reader, &mut io::sink()));
+        let target = File::from(std::os::fd::OwnedFd::from(writer));
+
+        let mut writer = SyncingWriter::new(&target);
+        writer.write_all(&vec![0; 4 << 20]).unwrap();
+        writer.finish().unwrap();
+
+        drop(target);
+        assert_eq!(consumer.join().unwrap().unwrap(), 4 << 20);
     }
 }

@@ -15,7 +15,6 @@ use super::create::{NewBackup, backup_all};
 use super::destination::Destination;
 use super::error::Error;
 use super::open::BackupFormat;
-use crate::bolt::is_local_file_system;
 use crate::durable::{IoError, open_file, temp_dir};
 use crate::report::{Finding, Progress};
 use crate::state::Validity;
@@ -81,18 +80,13 @@ impl StagedArchive {
 
     /// Writes the archive to `stream`. A regular file is also synced, if its file system can do that.
     pub(crate) fn write_to(&mut self, stream: &mut File) -> io::Result<()> {
-        let is_file = stream.metadata()?.is_file();
-        // A local disk may be op-conductor's. A mount of an object store needs a single pass.
-        if is_file && is_local_file_system(&*stream)? {
-            let mut writer = SyncingWriter::new(stream);
-            io::copy(&mut self.file, &mut writer)?;
-            writer.finish()?;
-        } else {
+        if !stream.metadata()?.is_file() {
             io::copy(&mut self.file, stream)?;
-        }
-        if !is_file {
             return Ok(());
         }
+        let mut writer = SyncingWriter::new(stream);
+        io::copy(&mut self.file, &mut writer)?;
+        writer.finish()?;
         match stream.sync_all() {
             Err(error) if matches!(error.kind(), Unsupported | InvalidInput) => Ok(()),
             result => result,

@@ -6,7 +6,10 @@
 //!
 //! The length of a step follows the speed of the disk, so that a fast disk needs few syncs. Only the
 //! time beyond that of the shortest sync counts, because shorter steps would not reduce the latency
-//! of a network share.
+//! of a disk that is attached over a network.
+//!
+//! A file that is not on a local file system has no [second writer](Storage::second_writer), and is
+//! synced only once, by the caller.
 
 use std::io;
 use std::thread::{self, JoinHandle};
@@ -60,14 +63,17 @@ impl SyncAhead {
         self.finish()?;
         self.last_step_len = len - self.synced_len;
         self.synced_len = len;
-        if let Some(mut handle) = storage.second_writer() {
-            let thread = thread::Builder::new().spawn(move || {
-                let start = Instant::now();
-                handle.sync()?;
-                Ok(start.elapsed())
-            });
-            self.thread = thread.ok();
-        }
+        let Some(mut handle) = storage.second_writer() else {
+            // Asking again can cost a round trip to a server.
+            self.step_len = u64::MAX;
+            return Ok(());
+        };
+        let thread = thread::Builder::new().spawn(move || {
+            let start = Instant::now();
+            handle.sync()?;
+            Ok(start.elapsed())
+        });
+        self.thread = thread.ok();
         Ok(())
     }
 
