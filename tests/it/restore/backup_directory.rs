@@ -75,6 +75,11 @@ fn per_host_backups_are_never_restored_together() {
             "op-conductor-init recover plan {c} {b} {a} --execution-rpc \"$CLIENTS\" --output plan.json\n"
         );
         assert!(output.stderr.ends_with(&suggestion), "{output}");
+
+        // The other servers may be running, so the first command must not begin a recovery.
+        let first_command = output.stderr.lines().find(|line| line.starts_with("  op-"));
+        let runbook = "  op-conductor-init explain runbooks/replace-server";
+        assert_eq!(first_command, Some(runbook), "{output}");
     }
 
     // That command, and a plan from the directory, both start from the longest log.
