@@ -1,11 +1,13 @@
 //! Decides the rule for permissions. Each case replaces the state of one layout as one caller, and
-//! asks the kernel which users can open the databases before and after.
+//! asks the kernel which users can use the databases and their directories before and after.
 //!
-//! 1. The former owner can write to every new database, or the command has refused and changed
-//!    nothing. `--owner` overrides this.
+//! 1. The former owner can write to every new database and directory, or the command has refused and
+//!    changed nothing. `--owner` overrides this.
 //! 2. If any other user has lost access, the command has warned, also in its JSON output.
 //! 3. No user has gained access, except as docs/reference/cli.md says.
 //! 4. A caller who can write to all of the state is not refused.
+//!
+//! As an exception to 2 and 3, a directory may pass to the owner of its databases without a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Permissions};
@@ -218,6 +220,7 @@ impl Host {
         let host = Host(dir);
         host.expect_success(
             "./tool recover plan state --output plan --allow RECOVER-001
+             for server in state/*/; do mkdir -m 700 $server/snapshots; done
              chmod a+r plan head; mv state generated",
         );
         host
@@ -234,12 +237,18 @@ impl Host {
         self.run(script).expect_exit(0).stdout
     }
 
-    /// Asks the kernel what each observed identity may do with each database.
+    /// Asks the kernel what each observed identity may do with each database, and with the directories
+    /// in which op-conductor creates files.
     fn observe(&self) -> BTreeMap<Identity, Rights> {
-        const PROBE: &str = "for server in a b c; do for file in raft-log.db raft-stable.db; do
-            for right in r w; do
-                if test -$right state/$server/$file; then echo state/$server/$file $right; fi
-            done; done; done; echo end";
+        // op-conductor creates a missing `snapshots`, which takes the rights to the server's directory.
+        const PROBE: &str = "for server in state/a state/b state/c; do
+            for name in raft-log.db raft-stable.db . snapshots; do
+                path=$server/$name
+                if test $name = snapshots && ! test -e $path; then path=$server/.; fi
+                for right in r w; do
+                    if test -$right $path; then echo $server/$name $right; fi
+                done
+            done; done; echo end";
         let probes = OBSERVED.map(|user| format!("{} sh -c '{PROBE}'", user.command_prefix()));
         let output = self.expect_success(&probes.join("\n"));
         let rights = output
@@ -313,7 +322,8 @@ impl Case {
             if let Some(right) = lost.find(|right| !self.may_lose(user, right, has_warned)) {
                 violations.push(format!("{user:?} has lost {right}"));
             }
-            if let Some(right) = after[&user].difference(&before[&user]).next()
+            let mut gained = after[&user].difference(&before[&user]);
+            if let Some(right) = gained.find(|right| !self.is_passed_on(user, right))
                 && !self.may_gain(user)
             {
                 violations.push(format!("{user:?} has gained {right}"));
@@ -336,13 +346,22 @@ impl Case {
         }
     }
 
-    fn may_lose(&self, Identity(uid, _): Identity, right: &str, has_warned: bool) -> bool {
+    /// Returns whether `right` concerns a directory that passes from its owner to the owner of its
+    /// databases, and the identity is one of the two.
+    fn is_passed_on(&self, Identity(uid, _): Identity, right: &str) -> bool {
+        let owners = [self.layout.directory_owner, self.layout.file_owner];
+        owners[0] != owners[1] && owners.contains(&uid) && !right.contains(".db ")
+    }
+
+    fn may_lose(&self, user: Identity, right: &str, has_warned: bool) -> bool {
+        let Identity(uid, _) = user;
         let is_former_owner = uid == self.former_owner(right);
         if self.caller == Caller::RootWithOwnerFlag && uid == self.layout.file_owner {
             return true;
         }
         // Without any database, nothing shows which other users had access.
-        !is_former_owner && (has_warned || self.loss == Loss::AllDatabases)
+        !is_former_owner
+            && (has_warned || self.loss == Loss::AllDatabases || self.is_passed_on(user, right))
     }
 
     /// Returns whether the manual allows this identity to gain access.
