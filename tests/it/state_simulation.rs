@@ -5,8 +5,13 @@ use crate::stored_state::{World, run_seeds, seeds_from_env};
 
 /// The seeds from this one on follow one cluster through many tasks.
 const FIRST_LIFETIME_SEED: u64 = 1_000_000;
+/// The seeds from this one on plan a recovery after a halt.
+const FIRST_HALT_SEED: u64 = 2_000_000;
 
 fn simulate(world: &mut World) {
+    if world.seed >= FIRST_HALT_SEED {
+        return world.halt_and_recover();
+    }
     if world.seed >= FIRST_LIFETIME_SEED {
         return world.live();
     }
@@ -24,12 +29,28 @@ fn run_regression_seeds(regressions: &RegressionSeeds) {
 #[test]
 #[ignore = "extended: a random search"]
 fn rules_hold_for_fixed_seeds() {
-    run_seeds(0..50, simulate);
+    run_seeds(
+        (0..50).chain(FIRST_HALT_SEED..FIRST_HALT_SEED + 20),
+        simulate,
+    );
 }
 
 #[test]
 fn rules_hold_for_regression_seeds() {
     run_regression_seeds(&RegressionSeeds::read("stored_state/regression_seeds.toml"));
+}
+
+/// Release 0.12.0 fails this test, because it promises that no committed entry can be lost.
+#[test]
+fn restored_state_that_only_holds_elections_is_not_a_quorum() {
+    run_regression_seeds(&RegressionSeeds::parse(
+        "2000180 = [
+            'attempt: RestoredWithElections',
+            'check: recover: a plan without a quorum needs RECOVER-001',
+            'check: recover: a quorum that may return needs RECOVER-002',
+            'check: recover: only a proven quorum can do without the clients',
+        ]",
+    ));
 }
 
 #[test]
@@ -59,8 +80,9 @@ fn rules_hold_for_many_seeds() {
         .clone()
         .step_by(5)
         .map(|seed| FIRST_LIFETIME_SEED + seed);
+    let halts = seeds.clone().step_by(2).map(|seed| FIRST_HALT_SEED + seed);
     let mut counts = if seeds.start < FIRST_LIFETIME_SEED {
-        run_seeds(seeds.clone().chain(lifetimes), simulate)
+        run_seeds(seeds.clone().chain(lifetimes).chain(halts), simulate)
     } else {
         run_seeds(seeds.clone(), simulate)
     };

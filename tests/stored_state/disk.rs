@@ -177,6 +177,13 @@ impl Disk {
         }
     }
 
+    /// Returns whether the log has a block that a leader appended, and not only that of `generate`.
+    pub(super) fn has_appended_block(&self) -> bool {
+        self.log.values().any(|entry| {
+            matches!(entry.content, Content::Block(_)) && entry.appended_at.timestamp().is_some()
+        })
+    }
+
     /// Returns whether both have different entries at one index that neither can overwrite, which
     /// shows that they are of different histories.
     pub(super) fn conflicts_with(&self, other: &Disk) -> bool {

@@ -14,6 +14,8 @@ enum DiskFault {
     ZeroedLeafPage,
     FlippedBitInBlock,
     UnmountedSnapshots,
+    /// The pages that name the newest member are zeroed. Earlier configurations may remain.
+    ZeroedMembers,
 }
 
 const DISK_FAULTS: &[(DiskFault, usize)] = &[
@@ -28,11 +30,21 @@ impl World {
     /// Corrupts `disk` in the storage directory `dir`, and returns the blocks that are still
     /// readable without a salvage.
     pub(super) fn corrupt(&mut self, dir: &str, disk: &Disk) -> BTreeSet<Block> {
+        let fault = self.choose("disk fault", DISK_FAULTS);
+        self.apply_fault(dir, disk, fault)
+    }
+
+    /// Like [`World::corrupt`], but destroys the entries that have the latest members.
+    pub(super) fn corrupt_members(&mut self, dir: &str, disk: &Disk) -> BTreeSet<Block> {
+        self.apply_fault(dir, disk, DiskFault::ZeroedMembers)
+    }
+
+    fn apply_fault(&mut self, dir: &str, disk: &Disk, fault: DiskFault) -> BTreeSet<Block> {
         let server_dir = self.host.path(dir).join(&disk.id);
         let mut log = fs::read(server_dir.join(LOG_FILE)).unwrap();
         let mut readable = disk.clone();
         self.trace.push(format!("{dir}/{} is corrupted", disk.id));
-        match self.choose("disk fault", DISK_FAULTS) {
+        match fault {
             DiskFault::LostStableStore => fs::remove_file(server_dir.join(STABLE_FILE)).unwrap(),
             DiskFault::ZeroedMetaPages => {
                 log[..2 * PAGE_LEN].fill(0);
@@ -52,6 +64,15 @@ impl World {
             DiskFault::UnmountedSnapshots => {
                 self.unmount_snapshots(dir, disk);
                 readable.snapshot = None;
+            }
+            DiskFault::ZeroedMembers => {
+                let (_, members) = disk.members().unwrap();
+                let address = members.servers.last().unwrap().address.as_bytes();
+                for page in log.chunks_mut(PAGE_LEN) {
+                    if page.windows(address.len()).any(|bytes| bytes == address) {
+                        page.fill(0);
+                    }
+                }
             }
         }
 

@@ -164,6 +164,19 @@ impl Outcome {
         self.list("refused_by").iter().map(text).collect()
     }
 
+    /// Returns the checks that have refused a plan, or that the operator has overridden.
+    pub(super) fn risks(&self) -> BTreeSet<&str> {
+        let mut ids = self.refused_by();
+        let overrides = items(&self.json["plan"]["overrides"]).iter();
+        ids.extend(overrides.map(|allowed| text(&allowed["id"])));
+        ids
+    }
+
+    /// Returns whether a plan says that no committed entry can be lost.
+    pub(super) fn has_promise(&self) -> bool {
+        self.json["plan"]["coverage"]["covered"] == true
+    }
+
     /// Returns whether a finding with one of `ids` has the number of one of `blocks`.
     pub(super) fn names_any<'a>(
         &self,

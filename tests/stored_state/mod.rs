@@ -7,11 +7,14 @@
 mod backup;
 mod chain;
 mod client;
+mod copy_mark;
 mod disk;
 mod disk_fault;
+mod halt;
 mod history;
 mod host;
 mod lifetime;
+mod promise;
 mod tasks;
 mod world;
 

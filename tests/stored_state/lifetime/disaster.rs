@@ -279,7 +279,7 @@ impl Site<'_> {
         let acknowledged = self.now().head;
         let head = planned_head(&plan.outcome).unwrap();
         let keeps_all = self.world().tree.branch(head).contains(&acknowledged);
-        if has_quorum || plan.outcome.json["plan"]["coverage"]["covered"] == true {
+        if has_quorum || plan.outcome.has_promise() {
             let rule = "recover: the promise that no committed entry can be lost is true";
             self.check(rule, keeps_all);
         }

@@ -3,21 +3,25 @@
 use super::Site;
 use crate::stored_state::chain::Block;
 use crate::stored_state::disk::Disk;
+use crate::stored_state::promise::{Evidence, PlanInputs};
 use crate::stored_state::tasks::planned_head;
 
 impl Site<'_> {
     /// Loses all state after a backup, and recovers from that backup and the rebuilt servers.
     pub(super) fn recover_rebuilt_site(&mut self) {
-        // A backup contradicts the new state only if it is at least two blocks ahead.
         self.cluster.run_for_a_while();
-        self.cluster.commit_many_blocks();
         self.write_disks();
         let backup_number = self.now().head.number;
+        let mut plan_inputs = PlanInputs::default();
+        plan_inputs.add_backup(&self.now().disks);
         let mut inputs = vec![self.back_up_and_continue()];
         let lost = self.now();
 
         let mut branch = self.world().tree.branch(lost.head);
         self.rebuild(branch[branch.len() - 1]);
+        for disk in &self.now().disks {
+            plan_inputs.add(disk, Evidence::of_own_state(disk));
+        }
         let uses_collect = self.world().inject("collect files", 2);
         for id in lost.ids() {
             let dir = self.server_dir(&id);
@@ -41,15 +45,9 @@ impl Site<'_> {
         };
 
         let head = planned_head(&plan.outcome).unwrap();
-        let keeps_all = self.world().tree.branch(head).contains(&lost.head);
-        self.check(
-            "recover: the promise that no committed entry can be lost is true",
-            keeps_all || plan.outcome.json["plan"]["coverage"]["covered"] == false,
-        );
-        self.check(
-            "recover: rebuilt state does not vouch for the lost state",
-            plan.overrides().contains("RECOVER-001"),
-        );
+        let world = self.world();
+        world.check_evidence(&plan.outcome, &plan_inputs);
+        world.check_lost_quorum(&plan.outcome, &plan_inputs, &lost.members);
         self.apply(&plan, &client_flag);
         self.adopt(head);
     }

@@ -29,18 +29,34 @@ const TASKS: &[(Task, usize)] = &[
     (Task::Maintain, 2),
 ];
 
+/// The tasks whose checks allow for a change of the members that was not committed.
+const TASKS_AFTER_HALT: &[(Task, usize)] = &[
+    (Task::Recover, 4),
+    (Task::FollowVerify, 1),
+    (Task::Restart, 1),
+];
+
 impl World {
     /// Performs a task on a new host. The task is random unless `STATE_TASK` names it.
     pub(crate) fn perform_task(&mut self) {
-        self.host = Host::new();
-        let head = self.present().head.number;
-        self.trace.push(format!("block {head} is acknowledged"));
         let mut tasks = TASKS.to_vec();
         if let Ok(name) = std::env::var("STATE_TASK") {
             tasks.retain(|(task, _)| format!("{task:?}") == name);
             assert!(!tasks.is_empty(), "STATE_TASK={name}: no such task");
         }
-        match self.choose("task", &tasks) {
+        self.perform_one_of(&tasks);
+    }
+
+    /// Performs a task that is useful while the chain is halted, on a new host.
+    pub(super) fn perform_task_after_halt(&mut self) {
+        self.perform_one_of(TASKS_AFTER_HALT);
+    }
+
+    fn perform_one_of(&mut self, tasks: &[(Task, usize)]) {
+        self.host = Host::new();
+        let head = self.present().head.number;
+        self.trace.push(format!("block {head} is acknowledged"));
+        match self.choose("task", tasks) {
             Task::Recover => recovery::recover(self),
             Task::FollowVerify => recovery::follow_verify(self),
             Task::Restore => restore::restore(self),

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use op_conductor_init::raft::Server;
 
-use super::recovery_inputs::{HeadFlags, INTACT_ORIGINS, Input, ORIGINS, Origin};
+use super::recovery_inputs::{HeadFlags, INTACT_ORIGINS, Input, ORIGINS, Origin, classify_inputs};
 use crate::stored_state::chain::Block;
 use crate::stored_state::disk::Disk;
 use crate::stored_state::host::{Outcome, items, text};
+use crate::stored_state::promise::Evidence;
 use crate::stored_state::world::World;
 
 /// The findings with which a plan says that it discards blocks.
@@ -59,9 +60,14 @@ pub(super) fn recover(world: &mut World) {
     let command = plan_command(&inputs, &head);
     let outcome = world.run(&command);
     check_plan(world, &outcome, &inputs, &head);
+    let required_evidence = if head.are_clients_down {
+        Evidence::Proven
+    } else {
+        Evidence::Unproven
+    };
     if origins == INTACT_ORIGINS
         && world.present().have_all_run()
-        && has_quorum(&inputs)
+        && has_quorum(&inputs, required_evidence)
         && !head.may_refuse
     {
         let rule = "recover: an intact quorum needs no --allow";
@@ -252,17 +258,14 @@ fn verdict(outcome: &Outcome) -> (Option<i32>, Option<Block>) {
     (outcome.status, planned_head(outcome))
 }
 
-/// Returns whether the servers could elect the one with the most up-to-date log.
-fn has_quorum(inputs: &[Input]) -> bool {
+/// Returns whether the servers with at least `evidence` could elect the one with the most
+/// up-to-date log.
+fn has_quorum(inputs: &[Input], evidence: Evidence) -> bool {
     let disks = inputs.iter().map(|input| &input.disk);
     let candidate = disks.max_by_key(|disk| disk.position());
-    let Some((_, members)) = candidate.and_then(Disk::members) else {
-        return false;
-    };
-    let votes = members
-        .voters()
-        .filter(|voter| inputs.iter().any(|input| input.disk.id == voter.id));
-    votes.count() * 2 > members.voters().count()
+    candidate
+        .and_then(Disk::members)
+        .is_some_and(|(_, members)| classify_inputs(inputs).is_quorum(&members, evidence))
 }
 
 /// Checks the safety of a plan. A refused plan is checked too, because `--allow` would accept it
@@ -276,14 +279,8 @@ fn check_plan(world: &mut World, outcome: &Outcome, inputs: &[Input], head: &Hea
         return;
     };
     world.trace.push(format!("plans block {}", planned.number));
-    let plan = &outcome.json["plan"];
-    let mut errors = outcome.refused_by();
-    errors.extend(
-        items(&plan["overrides"])
-            .iter()
-            .map(|allowed| text(&allowed["id"])),
-    );
-    let admits_loss = LOSS_IDS.iter().any(|id| errors.contains(id));
+    let risks = outcome.risks();
+    let admits_loss = LOSS_IDS.iter().any(|id| risks.contains(id));
 
     let acknowledged = world.present().head;
     let mut seen = head.blocks.clone();
@@ -305,29 +302,39 @@ fn check_plan(world: &mut World, outcome: &Outcome, inputs: &[Input], head: &Hea
         }
     }
 
-    let mut counted_origins = Vec::new();
-    for id in items(&plan["coverage"]["counted"]) {
-        let own_inputs = inputs.iter().filter(|input| input.disk.id == text(id));
-        let mut origins: Vec<Origin> = own_inputs.map(|input| input.origin).collect();
-        origins.retain(|origin| !matches!(origin, Origin::Backup | Origin::Restored));
-        let rule = "recover: state from a backup does not count toward the quorum";
-        world.check(rule, !origins.is_empty());
-        counted_origins.extend(origins);
+    let plan_inputs = classify_inputs(inputs);
+    world.check_evidence(outcome, &plan_inputs);
+    if head.are_clients_down {
+        world.check_clients_down(outcome, &plan_inputs);
     }
 
-    // Exemption: a plain copy, or the disk of another cluster with the same ids, may count toward a
-    // quorum, because it looks like the server's own disk unless another input contradicts it.
     // Exemption: the promise is about Raft's head, so it does not hold if the operator has chosen
     // another head or has accepted a loss.
-    let is_assumption_true = !counted_origins.contains(&Origin::OldCopy)
-        && !counted_origins.contains(&Origin::OtherCluster);
-    if plan["coverage"]["covered"] == true && is_assumption_true && !admits_loss && !head.may_refuse
-    {
+    let is_about_raft_head = !admits_loss && !head.may_refuse;
+    if outcome.has_promise() && is_about_raft_head && !may_rest_on_plain_copy(world, inputs) {
         world.check(
             "recover: the promise that no committed entry can be lost is true",
             world.tree.branch(planned).contains(&acknowledged),
         );
     }
+}
+
+/// Returns whether an input looks like a server's own disk although it is not, and the true disks
+/// alone are not a quorum.
+///
+/// Exemption: the promise may then be false. A plain copy, or the disk of another cluster with the
+/// same ids, has blocks of its own, and is detected only if another input contradicts it.
+fn may_rest_on_plain_copy(world: &World, inputs: &[Input]) -> bool {
+    let mut own_ids = Vec::new();
+    let mut has_plain_copy = false;
+    for input in inputs {
+        match input.origin {
+            Origin::Original | Origin::RestoredAndRun => own_ids.push(input.disk.id.clone()),
+            Origin::OldCopy | Origin::OtherCluster => has_plain_copy = true,
+            _ => {}
+        }
+    }
+    has_plain_copy && !world.present().is_quorum(&own_ids)
 }
 
 /// Accepts the risks of a plan, and applies it.

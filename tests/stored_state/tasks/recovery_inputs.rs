@@ -5,7 +5,9 @@ use std::{fs, slice};
 
 use crate::stored_state::chain::Block;
 use crate::stored_state::client::Client;
+use crate::stored_state::copy_mark::backdate_mark;
 use crate::stored_state::disk::Disk;
+use crate::stored_state::promise::{Evidence, PlanInputs};
 use crate::stored_state::world::World;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -98,10 +100,12 @@ impl Input {
             Origin::Restored => restore_copy(world, &disk)?,
             Origin::RestoredAndRun => {
                 let earlier = world.any_moment().disk(id)?.clone();
-                if earlier.position() >= disk.position() {
+                // Halts cover restored state that has received no later block.
+                if earlier.position() >= disk.position() || earlier.head() == disk.head() {
                     return None;
                 }
                 let path = restore_copy(world, &earlier)?;
+                backdate_mark(&world.host.path(&path));
                 fs::remove_dir_all(world.host.path(&path).join("snapshots")).unwrap();
                 disk.write(&world.host.path(&path), &world.tree);
                 path
@@ -115,6 +119,32 @@ impl Input {
             blocks,
         })
     }
+
+    fn evidence(&self) -> Evidence {
+        match self.origin {
+            Origin::Backup | Origin::Restored | Origin::Compacted | Origin::Salvaged => {
+                Evidence::Stale
+            }
+            Origin::Original
+            | Origin::Corrupt
+            | Origin::OldCopy
+            | Origin::RestoredAndRun
+            | Origin::OtherCluster => Evidence::of_own_state(&self.disk),
+        }
+    }
+}
+
+/// Returns what `inputs` prove together.
+pub(super) fn classify_inputs(inputs: &[Input]) -> PlanInputs {
+    let mut plan_inputs = PlanInputs::default();
+    for input in inputs {
+        if matches!(input.origin, Origin::Corrupt | Origin::Salvaged) {
+            plan_inputs.add_corrupt(&input.disk, input.evidence(), &input.blocks);
+        } else {
+            plan_inputs.add(&input.disk, input.evidence());
+        }
+    }
+    plan_inputs
 }
 
 /// Backs up a server, restores it to a new directory, and returns the server's directory there.
@@ -164,6 +194,8 @@ pub(super) struct HeadFlags {
     pub(super) blocks: BTreeSet<Block>,
     /// Whether the flags are a legitimate reason to refuse a plan.
     pub(super) may_refuse: bool,
+    /// Whether the flags name clients, and all of them are down.
+    pub(super) are_clients_down: bool,
     clients: Vec<Client>,
 }
 
@@ -194,11 +226,16 @@ impl HeadFlags {
             }
             HeadSource::AllClients => {
                 let mut states = Vec::new();
-                for voter in present.members.voters() {
+                // The operator omits a server whose removal the leader has begun.
+                let leader = present.disks.iter().max_by_key(|disk| disk.position());
+                let (_, latest) = leader.and_then(Disk::members).unwrap();
+                let voters = present.members.voters();
+                for voter in voters.filter(|voter| latest.server(&voter.id).is_some()) {
                     let (state, head) = choose_client_head(world);
                     flags.add_client(world, &format!("{}=", voter.id), head);
                     states.push(state);
                 }
+                flags.are_clients_down = states.iter().all(|state| *state == ClientState::Down);
                 flags.may_refuse = states.contains(&ClientState::Forked)
                     || states.contains(&ClientState::Lagging)
                         && !states.contains(&ClientState::Current);
