@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::raft::{Index, Log, LogType};
 use crate::state::copy_mark::CopyMark;
+use crate::state::origin::real_locations;
 use crate::state::snapshots::parse_snapshot_name;
-use crate::state::{AppendedEntry, Node, precedes_salvage};
+use crate::state::{AppendedEntry, Node, StateDir, precedes_salvage};
 use crate::verify::LogHistory;
 
 /// What a server's log shows about the blocks since its state was generated or copied.
@@ -42,7 +43,14 @@ impl BlockEvidence {
         if node.log.count == 0 && !node.snapshots.listed.is_empty() {
             return BlockEvidence::EmptyLog;
         }
-        let mark = CopyMark::find(node).filter(|mark| !was_recovered_since(node, mark));
+        let locations = real_locations(&StateDir::new(&node.path));
+        let mark = locations
+            .iter()
+            .find_map(|location| CopyMark::find(location))
+            .filter(|mark| !was_recovered_since(node, mark));
+        let is_salvaged_since = locations
+            .iter()
+            .any(|location| precedes_salvage(location, last_block));
         let new_block =
             last_block.filter(|&block| mark.as_ref().is_none_or(|mark| mark.precedes(block)));
         match (new_block, mark) {
@@ -50,7 +58,7 @@ impl BlockEvidence {
                 BlockEvidence::UnchangedCopy
             }
             (None, _) => BlockEvidence::NoBlock,
-            (Some(block), _) if precedes_salvage(node, block) => BlockEvidence::NoBlock,
+            (Some(_), _) if is_salvaged_since => BlockEvidence::NoBlock,
             (Some(block), Some(mark)) if !mark.is_older_than(block) => BlockEvidence::CaughtUp,
             (Some(_), _) => BlockEvidence::OwnBlock,
         }

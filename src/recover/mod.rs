@@ -64,6 +64,7 @@ mod safety_checks;
 mod snapshot_position;
 mod source_server;
 mod split_brain;
+mod staleness;
 #[cfg(test)]
 mod tests;
 mod trust;

@@ -6,7 +6,7 @@ use super::Error;
 use super::facts::{History, ServerFacts};
 use super::input::Input;
 use super::lineage::present_inputs;
-use super::trust::find_staleness;
+use super::staleness::find_staleness;
 use crate::raft::{ConfigurationAt, Index, Suffrage, Term};
 use crate::state::is_ahead_of_recovery;
 

@@ -7,6 +7,7 @@ use super::facts::History;
 use super::input::Input;
 use super::lineage::Lineage;
 use super::source_server::SourceServer;
+use super::staleness::{Staleness, find_staleness, has_head_of_restored_peer};
 use crate::raft::Term;
 use crate::state::StateOrigin;
 use crate::verify::{VoteRecord, VoteTally};
@@ -30,10 +31,8 @@ pub(super) enum Exclusion {
     Missing,
     #[error("{}, so the server may have newer state", describe_copy(.0))]
     Copy(StateOrigin),
-    #[error("restored or compacted, and no block has been produced on this state")]
-    UnchangedCopy,
-    #[error("the log is empty beside a snapshot, so it may have been deleted")]
-    EmptyLog,
+    #[error(transparent)]
+    Stale(Staleness),
     #[error("the state is outdated, because {} has block {number}", path.display())]
     Contradicted { path: PathBuf, number: u64 },
     #[error("another input has newer state of this server")]
@@ -103,8 +102,7 @@ impl Exclusion {
             | Exclusion::LostCandidacy { .. } => true,
             Exclusion::Missing
             | Exclusion::Copy(_)
-            | Exclusion::UnchangedCopy
-            | Exclusion::EmptyLog
+            | Exclusion::Stale(_)
             | Exclusion::Contradicted { .. }
             | Exclusion::Superseded
             | Exclusion::Running
@@ -185,7 +183,7 @@ fn find_exclusion(
             let not_recovered = Exclusion::NotRecovered {
                 source_id: source.id().to_owned(),
             };
-            return Some(find_staleness(input, present).unwrap_or(not_recovered));
+            return Some(find_staleness(input, present).map_or(not_recovered, Exclusion::Stale));
         }
         (History::USED, History::USED | History::Generated | History::Empty)
         | (History::Recovered, History::Recovered | History::Generated | History::Empty) => {}
@@ -198,35 +196,7 @@ fn find_exclusion(
     if is_superseded(input, present) {
         return Some(Exclusion::Superseded);
     }
-    lost_candidacy(input, present).or_else(|| find_staleness(input, present))
-}
-
-/// Detects state that has been started, but has no block that a copy or a snapshot did not supply.
-pub(super) fn find_staleness(input: &Input, present: &[&Input]) -> Option<Exclusion> {
-    match input.block_evidence {
-        BlockEvidence::UnchangedCopy => Some(Exclusion::UnchangedCopy),
-        BlockEvidence::EmptyLog => Some(Exclusion::EmptyLog),
-        BlockEvidence::CaughtUp if has_head_of_restored_peer(input, present) => {
-            Some(Exclusion::UnchangedCopy)
-        }
-        BlockEvidence::CaughtUp | BlockEvidence::OwnBlock | BlockEvidence::NoBlock => None,
-    }
-}
-
-/// Returns whether `input` may have its blocks from a server that was restored and then started.
-///
-/// Such a server sends the blocks of its backup to peers that are empty, freshly generated, or
-/// restored from an earlier backup. A peer without a copy mark may also have had those blocks all
-/// along, if the chain has halted at the backup's head.
-fn has_head_of_restored_peer(input: &Input, present: &[&Input]) -> bool {
-    let Some(head) = input.tip() else {
-        return false;
-    };
-    present.iter().any(|peer| {
-        !peer.is_copy()
-            && peer.block_evidence == BlockEvidence::UnchangedCopy
-            && peer.tip().is_some_and(|tip| tip.hash == head.hash)
-    })
+    lost_candidacy(input, present).or_else(|| find_staleness(input, present).map(Exclusion::Stale))
 }
 
 /// Returns whether another input, even a corrupt one or a backup, shows the same server at a later

@@ -17,9 +17,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::appended_entry::AppendedEntry;
-use super::dir::StateDir;
 use super::node::Node;
-use super::origin::real_locations;
 use super::path_kind::COPY_MARK_FILE;
 use super::replacement::Stage;
 use super::salvage_mark::modified_at;
@@ -103,19 +101,15 @@ impl CopyMark {
         serde_json::from_slice(&bytes).ok()
     }
 
-    /// Returns the mark of `node`, whether or not it has expired. State with an invalid mark is an
+    /// Returns the mark in `directory`, whether or not it has expired. State with an invalid mark is an
     /// unused copy, which the caller must check.
-    pub(crate) fn find(node: &Node) -> Option<CopyMark> {
-        for location in real_locations(&StateDir::new(&node.path)) {
-            if let Some(mut mark) = CopyMark::read(&location) {
-                // A copy that loses the time of the file only makes an older mark look more recent.
-                mark.copied_at = mark
-                    .copied_at
-                    .or_else(|| modified_at(&location.join(COPY_MARK_FILE)));
-                return Some(mark);
-            }
-        }
-        None
+    pub(crate) fn find(directory: &Path) -> Option<CopyMark> {
+        let mut mark = CopyMark::read(directory)?;
+        // A copy that loses the time of the file only makes an older mark look more recent.
+        mark.copied_at = mark
+            .copied_at
+            .or_else(|| modified_at(&directory.join(COPY_MARK_FILE)));
+        Some(mark)
     }
 
     /// Returns the term and the index of the last copied entry, if they are known.

@@ -9,9 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use super::appended_entry::AppendedEntry;
 use super::corruption::REJOIN_HINT;
-use super::dir::StateDir;
-use super::node::Node;
-use super::origin::real_locations;
 use super::path_kind::SALVAGE_FILE;
 use crate::durable::{IoError, ReadError, read_file};
 use crate::raft::{Index, LogSummary, Term};
@@ -119,18 +116,11 @@ pub(super) fn is_unused_salvage(directory: &Path, log: Option<&LogSummary>) -> b
             appended_at: log.times.map(|(_, last)| last),
         })
     });
-    is_unexpired(directory, last)
-}
-
-/// Returns whether `node` is salvaged state, and `entry` is not known to be from after the salvage.
-pub(crate) fn precedes_salvage(node: &Node, entry: AppendedEntry) -> bool {
-    real_locations(&StateDir::new(&node.path))
-        .iter()
-        .any(|location| is_unexpired(location, Some(entry)))
+    precedes_salvage(directory, last)
 }
 
 /// Returns whether `directory` has a mark that would still count if `last` were the last entry.
-fn is_unexpired(directory: &Path, last: Option<AppendedEntry>) -> bool {
+pub(crate) fn precedes_salvage(directory: &Path, last: Option<AppendedEntry>) -> bool {
     let stored = match StoredMark::read(directory) {
         Ok(None) => return false,
         Ok(Some(stored)) if stored.mark.nothing_lost => stored,
