@@ -19,7 +19,6 @@ use super::Error;
 use super::state_copy::{StateCopy, describe_finding};
 use crate::cluster::{ClusterSpec, check_existing_id};
 use crate::durable::{TempDir, temp_dir};
-use crate::payload::Version;
 use crate::plan::Plan;
 use crate::raft::{Configuration, Index, Term};
 use crate::report::{Finding, FindingId, Severity, lossy_path};
@@ -200,17 +199,13 @@ fn holds_current_quorum(
         server.backup.path == backup.path
             && members.voters().any(|voter| voter.id == server.node.id)
             && members_of(&server.node).as_ref() == Some(&members)
-            && block_version(&server.node) == block_version(newest)
+            && server.node.head_layout() == newest.head_layout()
     });
     current_voters.count() >= members.quorum()
 }
 
 fn members_of(node: &Node) -> Option<Arc<Configuration>> {
     node.members().map(|entry| entry.configuration)
-}
-
-fn block_version(node: &Node) -> Option<Version> {
-    node.head.map(|stored| stored.head.version)
 }
 
 /// Returns whether the server's log still ends with the temporary configuration that a plan gives

@@ -4,7 +4,7 @@
 
 use super::conductor_image::ConductorImage;
 use super::{Job, Target};
-use crate::payload::{Release, Version};
+use crate::payload::{Layout, Release};
 
 /// An Ecotone block that every known release can decode.
 #[doc(hidden)]
@@ -13,19 +13,19 @@ pub const SAMPLE_HEAD: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ss
 /// A sample block, as an encoded envelope.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SampleBlock {
-    pub(crate) version: Version,
+    pub(crate) layout: Layout,
     pub(crate) envelope: &'static [u8],
 }
 
 impl SampleBlock {
     /// A block in the format that chains use today.
     pub(crate) const CURRENT: SampleBlock = SampleBlock {
-        version: Version::V4,
+        layout: Layout::V4,
         envelope: include_bytes!("../../tests/vectors/payload/v4.ssz"),
     };
     /// A block for the releases from before Isthmus.
     pub(crate) const OLDER: SampleBlock = SampleBlock {
-        version: Version::V3,
+        layout: Layout::V3,
         envelope: SAMPLE_HEAD,
     };
 
@@ -43,10 +43,23 @@ impl SampleBlock {
     }
 
     fn for_releases(mut releases: impl Iterator<Item = Release>) -> SampleBlock {
-        if releases.all(|release| release.can_read(SampleBlock::CURRENT.version)) {
+        if releases.all(|release| release.can_decode(SampleBlock::CURRENT.layout)) {
             SampleBlock::CURRENT
         } else {
             SampleBlock::OLDER
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::payload::detect_layout;
+
+    #[test]
+    fn current_sample_has_the_newest_layout_of_the_default_release() {
+        let SampleBlock { layout, envelope } = SampleBlock::CURRENT;
+        assert_eq!(detect_layout(envelope), Ok(layout));
+        assert_eq!(Release::newest().layouts().last(), Some(layout));
     }
 }

@@ -224,7 +224,7 @@ impl StateCopy {
         match (&self.for_sample(sample).head, &self.head_error) {
             (Some((head, _)), _) => Some(head.version),
             (None, Some(_)) => None,
-            (None, None) => Some(sample.version),
+            (None, None) => Some(sample.layout.version()),
         }
     }
 

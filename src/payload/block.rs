@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use super::head::{
     EXTRA_DATA_OFFSET, MAX_EXTRA_DATA_LEN, ROOT_LEN, TRANSACTIONS_OFFSET, WITHDRAWALS_OFFSET,
-    has_longer_layout, position_at,
+    detect_layout, has_longer_layout, position_at,
 };
-use super::{EnvelopeError, Hash, Head, Hex, PayloadError, Uint, Version};
+use super::{EnvelopeError, Hash, Head, Hex, Layout, PayloadError, Uint, Version};
 
 // The limits that Go enforces when it decodes. (op-service/eth/ssz.go UnmarshalSSZ,
 // maxTransactionsPerPayload, maxWithdrawalsPerPayload)
@@ -86,14 +86,14 @@ impl<'a> Block<'a> {
         if has_longer_layout(bytes) {
             return Err(classify_longer_layout(bytes, number));
         }
-        Block::decode_as(bytes, version)
+        Block::decode_as(bytes, detect_layout(bytes)?)
     }
 
-    /// Decodes an envelope in the layout of `version`, whatever length it declares for its fixed
-    /// part. The caller must have checked that `bytes` hold the fixed part of that version.
-    fn decode_as(bytes: &'a [u8], version: Version) -> Result<Block<'a>, EnvelopeError> {
+    /// Decodes an envelope in `layout`, whatever length it declares for its fixed part. The caller
+    /// must have checked that `bytes` hold the positions of the variable fields.
+    fn decode_as(bytes: &'a [u8], layout: Layout) -> Result<Block<'a>, EnvelopeError> {
         // The three variable fields follow each other, so each one ends where the next one starts.
-        let extra_data_start = ROOT_LEN + version.fixed_len() as usize;
+        let extra_data_start = ROOT_LEN + layout.fixed_len() as usize;
         let extra_data = bytes
             .get(extra_data_start..position_at(bytes, TRANSACTIONS_OFFSET))
             .ok_or(invalid_offsets("bytes of extra data"))?;
@@ -107,14 +107,13 @@ impl<'a> Block<'a> {
         check_count("transactions", transactions.len(), MAX_TRANSACTIONS)?;
         check_count("withdrawals", withdrawals.len(), MAX_WITHDRAWALS)?;
         Ok(Block {
-            header: decode_header(bytes, version, extra_data),
+            header: decode_header(bytes, layout, extra_data),
             transactions,
             withdrawals,
         })
     }
 
-    /// Encodes the block as an envelope. The version is V4 if the block has a withdrawals root, and
-    /// V3 otherwise.
+    /// Encodes the block as an envelope, in the [layout of its header](Header::layout).
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = self.encode_fixed_part();
         bytes.extend(&self.header.extra_data.0);
@@ -146,7 +145,7 @@ impl<'a> Block<'a> {
             .iter()
             .map(|transaction| POSITION_LEN + transaction.len())
             .sum();
-        let extra_data_position = header.head().version.fixed_len() as usize;
+        let extra_data_position = header.layout().fixed_len() as usize;
         let transactions_position = extra_data_position + header.extra_data.0.len();
         let withdrawals_position = transactions_position + transactions_len;
 
@@ -174,19 +173,25 @@ impl<'a> Block<'a> {
         if let Some(root) = header.withdrawals_root {
             bytes.extend(root.0);
         }
+        debug_assert_eq!(bytes.len(), ROOT_LEN + extra_data_position);
         bytes
     }
 }
 
 impl Header {
+    /// Returns the oldest layout that has all fields of this header.
+    pub(super) fn layout(&self) -> Layout {
+        if self.withdrawals_root.is_some() {
+            Layout::V4
+        } else {
+            Layout::V3
+        }
+    }
+
     /// Returns the fields that identify the block.
     pub(crate) fn head(&self) -> Head {
         Head {
-            version: if self.withdrawals_root.is_some() {
-                Version::V4
-            } else {
-                Version::V3
-            },
+            version: self.layout().version(),
             number: self.number.into(),
             hash: self.hash,
             parent_hash: self.parent_hash,
@@ -195,7 +200,7 @@ impl Header {
     }
 }
 
-/// Returns the error for block `number`, whose fixed part is longer than any known one. The error
+/// Returns the error for block `number`, whose fixed part has an unknown length. The error
 /// says whether the envelope is corrupt, or may belong to a later hard fork.
 fn classify_longer_layout(bytes: &[u8], number: u64) -> EnvelopeError {
     // The withdrawals are not checked, because new variable fields may follow them.
@@ -203,12 +208,17 @@ fn classify_longer_layout(bytes: &[u8], number: u64) -> EnvelopeError {
         return error;
     }
     // One flipped bit can turn a part of the extra data into fixed fields.
-    match Block::decode_as(bytes, Version::V4).and_then(Block::check_hash) {
-        Ok(_) => EnvelopeError::CorruptLayout { number },
-        Err(_) => EnvelopeError::NewerLayout {
-            number,
-            fixed_len: position_at(bytes, EXTRA_DATA_OFFSET) - ROOT_LEN,
-        },
+    for &layout in Layout::ALL.iter().filter(|layout| **layout >= Layout::V4) {
+        if Block::decode_as(bytes, layout)
+            .and_then(Block::check_hash)
+            .is_ok()
+        {
+            return EnvelopeError::CorruptLayout { number };
+        }
+    }
+    EnvelopeError::NewerLayout {
+        number,
+        fixed_len: position_at(bytes, EXTRA_DATA_OFFSET) - ROOT_LEN,
     }
 }
 
@@ -222,7 +232,7 @@ fn read_transactions(bytes: &[u8]) -> Result<Vec<&[u8]>, EnvelopeError> {
 }
 
 /// Decodes the beacon root and the fixed part. The caller must have checked their length.
-fn decode_header(bytes: &[u8], version: Version, extra_data: &[u8]) -> Header {
+fn decode_header(bytes: &[u8], layout: Layout, extra_data: &[u8]) -> Header {
     let mut reader = FieldReader(bytes);
     Header {
         beacon_root: reader.hash(),
@@ -241,10 +251,9 @@ fn decode_header(bytes: &[u8], version: Version, extra_data: &[u8]) -> Header {
         hash: reader.hash(),
         blob_gas_used: reader.skip_positions(2).uint(),
         excess_blob_gas: reader.uint(),
-        withdrawals_root: if version == Version::V4 {
-            Some(reader.hash())
-        } else {
-            None
+        withdrawals_root: match layout {
+            Layout::V1 | Layout::V2 | Layout::V3 => None,
+            Layout::V4 => Some(reader.hash()),
         },
     }
 }

@@ -3,8 +3,7 @@
 use serde::Serialize;
 
 use super::hash_workers::HashWorkers;
-use super::head::detect_version;
-use super::{Head, Version, has_block_len};
+use super::{Head, Version, detect_layout, has_block_len};
 use crate::report::{Finding, FindingId, Findings};
 
 /// The highest block that a server has stored. The files do not record whether it was committed.
@@ -51,7 +50,7 @@ impl PayloadChecker {
     pub fn push(&mut self, index: u64, term: u64, data: &[u8]) {
         // For a long run of entries that are not payloads, extend one finding rather than
         // formatting a message for each.
-        if detect_version(data).is_err() {
+        if detect_layout(data).is_err() {
             let code = FindingId::CommandNotAPayload.code();
             let is_recorded = self.findings_for(data).try_extend_range(code, index);
             if is_recorded {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::block::Block;
 use super::block_hash::EMPTY_WITHDRAWALS_ROOT;
-use super::{Bytes, Hash, Head, NotAPayload, Version};
+use super::{Bytes, Hash, Head, Layout, NotAPayload, Version};
 
 /// A parent beacon block root and a payload of Ecotone or later.
 #[derive(Debug, Clone)]
@@ -108,12 +108,12 @@ impl Envelope {
     /// (op-service/eth/ssz.go inferVersion, MarshalSSZ)
     pub fn encode(&self) -> Vec<u8> {
         let mut block = self.block();
-        match block.header.withdrawals_root {
-            Some(EMPTY_WITHDRAWALS_ROOT) => {
+        match block.header.layout() {
+            Layout::V4 if block.header.withdrawals_root == Some(EMPTY_WITHDRAWALS_ROOT) => {
                 block.header.withdrawals_root = None;
                 block.encode()
             }
-            _ => self.bytes.clone(),
+            Layout::V1 | Layout::V2 | Layout::V3 | Layout::V4 => self.bytes.clone(),
         }
     }
 

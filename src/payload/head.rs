@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::Hash;
+use super::{Hash, Layout, Version};
 
 /// The length of the parent beacon block root, which precedes the payload.
 pub(super) const ROOT_LEN: usize = 32;
@@ -27,43 +27,6 @@ const MAX_FIXED_END: usize = 1 << 16;
 
 /// The length of an envelope with the shortest fixed part.
 pub(super) const MIN_LEN: usize = ROOT_LEN + 508;
-
-/// The version of an execution payload, which depends on the OP Stack hard fork.
-///
-/// Programs may match this enum exhaustively, so it gets no further variants.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-pub enum Version {
-    /// The original version, from Bedrock.
-    V1,
-    /// Canyon added withdrawals.
-    V2,
-    /// Ecotone added blob gas and the parent beacon block root.
-    V3,
-    /// Isthmus added the withdrawals root. This also stands for any later layout that begins with
-    /// the fields of V4. [`Envelope::decode`](super::Envelope::decode) tells the two apart.
-    V4,
-}
-
-impl Version {
-    /// Returns the length of the fixed part, in bytes. (op-service/eth/ssz.go
-    /// executionPayloadFixedPart and its successors)
-    pub const fn fixed_len(self) -> u32 {
-        match self {
-            Version::V1 => 508,
-            Version::V2 => 512,
-            Version::V3 => 528,
-            Version::V4 => 560,
-        }
-    }
-
-    const ALL: [Version; 4] = [Version::V1, Version::V2, Version::V3, Version::V4];
-}
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(self, f)
-    }
-}
 
 /// The fields that identify a block and its place in the chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -91,7 +54,8 @@ pub enum NotAPayload {
     /// The declared length of the fixed-size part matches no known payload version.
     #[error(
         "the data is not an execution payload, because its fixed-size part has {found} bytes \
-         instead of 508, 512, 528 or 560 (read at offset 468)"
+         instead of {} (read at offset 468)",
+        known_fixed_lens()
     )]
     FixedLen { found: u32 },
     /// The payload is truncated to `len` bytes, but its `version` needs at least `end`.
@@ -108,6 +72,15 @@ pub enum NotAPayload {
          2024-01-20 and that no current release can read"
     )]
     VersionByte,
+}
+
+/// Lists the lengths of the known fixed parts, as in `508, 512 or 528`.
+fn known_fixed_lens() -> String {
+    let older = Layout::ALL
+        .iter()
+        .filter(|layout| **layout != Layout::NEWEST);
+    let lens: Vec<String> = older.map(|layout| layout.fixed_len().to_string()).collect();
+    format!("{} or {}", lens.join(", "), Layout::NEWEST.fixed_len())
 }
 
 impl Head {
@@ -129,7 +102,7 @@ impl Head {
     /// Hard forks only append fields, so this also reads a layout that is newer than this crate.
     #[inline]
     pub fn peek(bytes: &[u8]) -> Result<Head, NotAPayload> {
-        let version = detect_version(bytes)?;
+        let version = detect_layout(bytes)?.version();
         let end = ROOT_LEN + version.fixed_len() as usize;
         if bytes.len() < end {
             return Err(NotAPayload::Cut {
@@ -163,29 +136,33 @@ impl fmt::Display for Head {
     }
 }
 
-/// Determines the version of an envelope from the length of its fixed part.
+/// Determines the layout of an envelope from the length of its fixed part. An unknown, longer layout
+/// counts as the newest one. `bytes` may be only the start of the envelope.
 #[inline(always)]
-pub(super) fn detect_version(bytes: &[u8]) -> Result<Version, NotAPayload> {
+pub(crate) fn detect_layout(bytes: &[u8]) -> Result<Layout, NotAPayload> {
     if bytes.len() < MIN_LEN {
         return Err(NotAPayload::Short { len: bytes.len() });
     }
-    let fixed_len = u32::from_le_bytes(array_at(bytes, EXTRA_DATA_OFFSET));
-    match Version::ALL
-        .into_iter()
-        .find(|version| version.fixed_len() == fixed_len)
-    {
-        Some(version) => Ok(version),
-        None if has_longer_layout(bytes) => Ok(Version::V4),
+    let fixed_len = declared_fixed_len(bytes);
+    match Layout::from_fixed_len(fixed_len) {
+        Some(layout) => Ok(layout),
+        None if has_longer_layout(bytes) => Ok(Layout::NEWEST),
         None if has_version_byte(bytes) => Err(NotAPayload::VersionByte),
         None => Err(NotAPayload::FixedLen { found: fixed_len }),
     }
 }
 
-/// Returns whether the fixed part of an envelope is longer than that of V4, and the positions of its
-/// variable fields agree with that length. `bytes` may be only the start of the envelope.
+/// Returns the length of the fixed part. The caller must have checked the length of `bytes`.
+fn declared_fixed_len(bytes: &[u8]) -> u32 {
+    u32::from_le_bytes(array_at(bytes, EXTRA_DATA_OFFSET))
+}
+
+/// Returns whether an envelope has an unknown fixed part that is longer than that of V4, and the
+/// positions of its variable fields agree with that length. `bytes` may be only the start of the
+/// envelope.
 pub(crate) fn has_longer_layout(bytes: &[u8]) -> bool {
     let known_end = ROOT_LEN + Version::V4.fixed_len() as usize;
-    if bytes.len() < known_end {
+    if bytes.len() < known_end || Layout::from_fixed_len(declared_fixed_len(bytes)).is_some() {
         return false;
     }
     let extra_data_start = position_at(bytes, EXTRA_DATA_OFFSET);

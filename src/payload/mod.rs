@@ -30,6 +30,7 @@ mod hash_workers;
 mod head;
 mod hex;
 mod keccak;
+mod layout;
 mod newer_format;
 mod release;
 pub(crate) mod rlp;
@@ -49,12 +50,14 @@ pub use envelope::{Envelope, EnvelopeError, HashMatch, PayloadError};
 pub(crate) use fate::Fate;
 #[cfg(test)]
 pub(crate) use head::BLOCK_NUMBER_OFFSET;
-pub(crate) use head::has_longer_layout;
-pub use head::{Head, NotAPayload, Version};
+pub use head::{Head, NotAPayload};
+pub(crate) use head::{detect_layout, has_longer_layout};
 #[doc(hidden)]
 pub use hex::Bytes;
 pub use hex::Hash;
 pub(crate) use hex::Hex;
+pub(crate) use layout::Layout;
+pub use layout::Version;
 pub(crate) use newer_format::{
     InvalidBlock, NewerFormatDetector, POSSIBLE_HARD_FORK_HINT, UPGRADE_HINT, newer_format_warning,
 };

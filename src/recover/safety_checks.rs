@@ -20,7 +20,7 @@ use super::split_brain::check_split_brain;
 use super::trust::Exclusion;
 use crate::cluster::{ClusterSpec, unreachable_members};
 use crate::live_checks::{OtherLeader, explain_head_mismatch};
-use crate::payload::{EnvelopeError, Head, Release};
+use crate::payload::{EnvelopeError, Head, Release, detect_layout};
 use crate::raft::{Index, Server};
 use crate::report::{Finding, FindingId};
 use crate::text::flag_with_value;
@@ -86,7 +86,7 @@ impl DraftPlan<'_> {
 
         // op-conductor must be able to sequence on the head.
         findings.extend(check_head_not_stale(&self.chosen_head, source));
-        findings.extend(check_release_decodes_head(head, release));
+        findings.extend(check_release_decodes_head(&self.chosen_head, release));
         if let Some(client) = client {
             findings.extend(check_execution_client(head, client));
         }
@@ -436,23 +436,23 @@ fn corrupt_head_finding(source: &SourceServer<'_>, error: &EnvelopeError) -> Fin
 }
 
 /// Refuses a head that op-conductor cannot decode, because it would exit at startup (RECOVER-006).
-fn check_release_decodes_head(head: &Head, release: Option<Release>) -> Option<Finding> {
-    let version = head.version;
+fn check_release_decodes_head(chosen: &ChosenHead, release: Option<Release>) -> Option<Finding> {
+    let layout = detect_layout(&chosen.bytes).ok()?;
     let message = match release {
-        Some(release) if !release.can_read(version) => {
+        Some(release) if !release.can_decode(layout) => {
             format!(
-                "op-conductor {} cannot decode a {version} payload, and would exit at startup",
+                "op-conductor {} cannot decode a {layout} payload, and would exit at startup",
                 release.qualified_name()
             )
         }
-        None if Release::first_that_reads(version).is_none() => {
-            format!("no known op-conductor release can decode a {version} payload")
+        None if !Release::all().iter().any(|known| known.can_decode(layout)) => {
+            format!("no known op-conductor release can decode a {layout} payload")
         }
         _ => return None,
     };
     let hint = format!(
-        "use a release that supports {version}: {}",
-        Release::describe_readers(version)
+        "use a release that supports {layout}: {}",
+        Release::describe_decoders(layout)
     );
     Some(Finding::error(FindingId::RecoveryHeadUnreadableByRelease, message).hint(hint))
 }

@@ -16,7 +16,7 @@ use crate::fixtures::cluster::{ABC, Entry, identical_servers, noop, patched};
 use crate::fixtures::command_line::{file_names, run_line};
 use crate::fixtures::files::{copy_dir, first_path_in};
 use crate::fixtures::hard_fork::{
-    FIXED_LEN_OFFSET, TRANSACTIONS_OFFSET, with_longer_layout, with_other_hash_rule,
+    FIXED_LEN_OFFSET, LAYOUTS, TRANSACTIONS_OFFSET, with_longer_layout, with_other_hash_rule,
 };
 
 const NEWER_FORMAT: &str = "PAY-012";
@@ -136,6 +136,40 @@ fn verify_fails_for_a_known_release_and_warns_for_a_later_one() {
         assert_eq!(problem_ids(&report), ["PAY-005", NEWER_FORMAT]);
         assert_succeeds_with_one_warning(run_line(dir, "verify state --for v0.99.0"));
     });
+}
+
+/// Returns each tag of op-conductor, with the names of the layouts that it decodes.
+fn layouts_by_tag() -> Vec<(&'static str, Vec<&'static str>)> {
+    let mut tags = Vec::new();
+    for line in include_str!("../vectors/conductor-tags.txt").lines() {
+        if let [tag, _, _, _, layouts] = line.split(" | ").collect::<Vec<_>>()[..] {
+            tags.push((tag, layouts.split(", ").collect()));
+        }
+    }
+    tags
+}
+
+#[test]
+fn release_is_accepted_exactly_for_the_layouts_that_it_decodes() {
+    let mut tags = layouts_by_tag();
+    tags.dedup_by(|next, previous| next.1 == previous.1);
+    let names: Vec<&str> = LAYOUTS.iter().map(|(name, _)| *name).collect();
+    assert_eq!(names, tags.last().unwrap().1, "LAYOUTS is incomplete");
+
+    let vectors = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/payload");
+    for (layout, vector) in LAYOUTS {
+        let block = fs::read(vectors.join(format!("{vector}.ssz"))).unwrap();
+        for snapshot in [None, Some(0)] {
+            let dir = workspace(std::slice::from_ref(&block), snapshot);
+            for (tag, decoded) in &tags {
+                let exit_status = i32::from(!decoded.contains(layout));
+                for command in ["verify", "recover plan"] {
+                    run_line(dir.path(), &format!("{command} state --for {tag}"))
+                        .expect_exit(exit_status);
+                }
+            }
+        }
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::{CheckError, CheckResult, fail};
 use crate::gate::state_copy::describe_finding;
 use crate::gate::{Error, Job, StateCopy};
+use crate::payload::detect_layout;
 use crate::report::FindingId;
 
 /// Checks that `verify` finds no error, and that this program and the job's releases can decode the
@@ -22,13 +23,14 @@ pub(in crate::gate) fn check_state(state: &StateCopy, job: &Job) -> CheckResult 
         }
         .into());
     }
-    if let Some((head, _)) = &state.head {
+    if let Some((_, envelope)) = &state.head
+        && let Ok(layout) = detect_layout(envelope)
+    {
         for release in job.targets().iter().filter_map(|target| target.release()) {
-            if !release.can_read(head.version) {
+            if !release.can_decode(layout) {
                 return fail(format!(
-                    "{} cannot decode {} blocks",
-                    release.qualified_name(),
-                    head.version
+                    "{} cannot decode {layout} blocks",
+                    release.qualified_name()
                 ));
             }
         }

@@ -13,7 +13,7 @@ use std::sync::{Mutex, PoisonError};
 use table::{KNOWN_RELEASES, row};
 use tag::VersionTag;
 
-use super::Version;
+use super::{Layout, Version};
 
 /// Ten of the known releases, oldest first. The selection never changes, so prefer [`Release::all`].
 pub const RELEASES: [Release; 10] = [
@@ -47,6 +47,8 @@ pub struct Release {
     pub store: &'static str,
     /// The payload versions that its state machine decodes.
     pub reads: &'static [Version],
+    /// The last layout that its state machine decodes.
+    newest_layout: Layout,
     /// Whether the release was built and tested on generated state.
     // The crate reads this field with `test_status`.
     pub tried: TestStatus,
@@ -226,7 +228,9 @@ impl Release {
     fn estimate_later_release(self, tag: VersionTag, next: Option<&Release>) -> Release {
         let release = self.tried.stand_in().unwrap_or(self.name);
         let tried = match next {
-            Some(next) if next.reads != self.reads => TestStatus::Between { release },
+            Some(next) if next.newest_layout != self.newest_layout => {
+                TestStatus::Between { release }
+            }
             Some(_) if self.is_buildable() => TestStatus::Before { release },
             _ => TestStatus::Like { release },
         };
@@ -300,9 +304,23 @@ impl Release {
         [self.name].into_iter().chain(self.also.iter().copied())
     }
 
-    /// Returns whether the release decodes payloads of this version.
+    /// Returns whether the release decodes payloads of this version. It may not know the fields that
+    /// later hard forks append to [`Version::V4`], so [`verify`](crate::verify::verify) examines
+    /// the blocks themselves.
+    // The crate asks `can_decode` instead.
     pub fn can_read(&self, version: Version) -> bool {
         self.reads.contains(&version)
+    }
+
+    /// Returns whether the release decodes blocks in this layout.
+    pub(crate) fn can_decode(&self, layout: Layout) -> bool {
+        self.can_read(layout.version()) && layout <= self.newest_layout
+    }
+
+    /// Returns the layouts that the release decodes, oldest first.
+    pub(crate) fn layouts(self) -> impl Iterator<Item = Layout> {
+        let layouts = Layout::ALL.iter().copied();
+        layouts.filter(move |layout| self.can_decode(*layout))
     }
 
     /// Returns whether the release is later than all known ones, so that it may decode formats that
@@ -324,16 +342,24 @@ impl Release {
 
     /// Describes the releases that decode payloads of this version, as in `v0.3.1 and later`.
     pub fn describe_readers(version: Version) -> String {
-        let oldest_name = KNOWN_RELEASES
-            .iter()
-            .copied()
-            .filter(|release| release.can_read(version))
-            .flat_map(Release::names)
-            .find(|name| is_final_release(name));
-        match oldest_name {
-            Some(name) => format!("{name} and later"),
-            None => "none".to_owned(),
-        }
+        describe_releases(|release| release.can_read(version))
+    }
+
+    /// Describes the releases that decode blocks in this layout, as in `v0.3.1 and later`.
+    pub(crate) fn describe_decoders(layout: Layout) -> String {
+        describe_releases(|release| release.can_decode(layout))
+    }
+}
+
+/// Describes the releases from the first one that `is_included`.
+fn describe_releases(is_included: impl Fn(&Release) -> bool) -> String {
+    let included = KNOWN_RELEASES.iter().copied().filter(is_included);
+    let names: Vec<&str> = included.flat_map(Release::names).collect();
+    // Just after a hard fork, only a release candidate or a module tag may support it.
+    let final_name = names.iter().find(|name| is_final_release(name));
+    match final_name.or(names.first()) {
+        Some(name) => format!("{name} and later"),
+        None => "none".to_owned(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The table of known op-conductor releases.
 
 use super::{Feature, Release, TestStatus};
-use crate::payload::Version;
+use crate::payload::{Layout, Version};
 
 const V3: &[Version] = &[Version::V3];
 const V3_V4: &[Version] = &[Version::V3, Version::V4];
@@ -20,6 +20,7 @@ const FIRST: Release = Release {
     raft: "1.6.1",
     store: "bolt 1.3.1",
     reads: V3,
+    newest_layout: Layout::V3,
     tried: inspected("v0.1.0-rc.1"),
     faults: &[V3_ONLY_FAULT, EMPTY_SNAPSHOT_FAULT],
     newest_feature: Feature::Original,
@@ -42,6 +43,7 @@ const MINER_PROXY: Release = Release {
 const ISTHMUS: Release = Release {
     raft: "1.7.2",
     reads: V3_V4,
+    newest_layout: Layout::V4,
     faults: &[EMPTY_SNAPSHOT_FAULT],
     ..MINER_PROXY
 };

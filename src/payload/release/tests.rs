@@ -9,13 +9,10 @@ fn isthmus_payloads_need_a_newer_release() {
 }
 
 #[test]
-fn later_releases_read_every_payload_version_of_earlier_ones() {
+fn later_releases_decode_every_layout_of_earlier_ones() {
     for pair in Release::all().windows(2) {
         assert!(
-            pair[0]
-                .reads
-                .iter()
-                .all(|version| pair[1].can_read(*version)),
+            pair[0].layouts().all(|layout| pair[1].can_decode(layout)),
             "{}",
             pair[1].name
         );
@@ -69,6 +66,8 @@ fn a_release_is_found_by_any_of_its_names() {
 #[test]
 fn table_agrees_with_the_tags_of_upstream() {
     let tags = include_str!("../../../tests/vectors/conductor-tags.txt");
+    let newest = Layout::NEWEST.to_string();
+    assert!(tags.trim_end().ends_with(&newest), "no tag reads {newest}");
     for line in tags.lines().filter(|line| !line.starts_with('#')) {
         let columns: Vec<&str> = line.splitn(3, " | ").collect();
         let tag = columns[0];
@@ -162,9 +161,9 @@ fn invalid_or_too_old_version_is_not_found() {
     }
 }
 
-/// Formats the versions of Raft, of the store and of the payloads as columns of a table.
+/// Formats the versions of Raft, of the store and the layouts of the payloads as columns of a table.
 fn format_columns(release: &Release) -> String {
-    let reads: Vec<String> = release.reads.iter().map(ToString::to_string).collect();
+    let reads: Vec<String> = release.layouts().map(|layout| layout.to_string()).collect();
     format!(
         "{} | {} | {}",
         release.raft,

@@ -2,7 +2,9 @@
 
 use super::Node;
 use crate::durable::read_file;
-use crate::payload::{Block, POSSIBLE_HARD_FORK_HINT, Release, newer_format_warning};
+use crate::payload::{
+    Block, Layout, POSSIBLE_HARD_FORK_HINT, Release, Version, detect_layout, newer_format_warning,
+};
 use crate::raft::{Index, STATE_FILE};
 use crate::report::{Finding, FindingId};
 use crate::state::CheckLevel;
@@ -98,12 +100,49 @@ impl Node {
     pub(crate) fn read_head_envelope(&self) -> Option<Vec<u8>> {
         let stored = self.head?;
         if stored.in_snapshot {
-            let snapshot_dir = self
-                .path
-                .join(SNAPSHOTS_DIR)
-                .join(&self.newest_snapshot()?.id);
-            return read_file(&snapshot_dir.join(STATE_FILE), MAX_STATE_LEN).ok();
+            return self.read_snapshot_envelope();
         }
         Entries::read_data(&self.path, Index(stored.index)).ok()?
     }
+
+    fn read_snapshot_envelope(&self) -> Option<Vec<u8>> {
+        let snapshot_dir = self
+            .path
+            .join(SNAPSHOTS_DIR)
+            .join(&self.newest_snapshot()?.id);
+        read_file(&snapshot_dir.join(STATE_FILE), MAX_STATE_LEN).ok()
+    }
+
+    /// Reads the layout of the unsafe head. If the block cannot be read again, this is the newest
+    /// layout that it can have.
+    pub(crate) fn head_layout(&self) -> Option<Layout> {
+        let version = self.head?.head.version;
+        Some(layout_or_newest(self.read_head_envelope(), version))
+    }
+
+    /// Reads the layout of the block in the newest snapshot, like [`Node::head_layout`].
+    pub(crate) fn snapshot_layout(&self) -> Option<Layout> {
+        let version = self.head_of_snapshot()?.head.version;
+        Some(layout_or_newest(self.read_snapshot_envelope(), version))
+    }
+
+    /// Returns the newest layout of each payload version in the log. Hard forks only append fields,
+    /// so no block has a newer layout than the highest one.
+    pub(crate) fn log_layouts(&self) -> Vec<Layout> {
+        let head_layout = self.head_layout();
+        let versions = self.payload_versions.iter();
+        versions
+            .map(|&version| match head_layout {
+                Some(layout) if layout.version() == version => layout,
+                _ => Layout::newest_with_version(version),
+            })
+            .collect()
+    }
+}
+
+/// Returns the layout of `envelope`, or else the newest one that has this `version`.
+fn layout_or_newest(envelope: Option<Vec<u8>>, version: Version) -> Layout {
+    envelope
+        .and_then(|bytes| detect_layout(&bytes).ok())
+        .unwrap_or(Layout::newest_with_version(version))
 }

@@ -11,7 +11,6 @@ use crate::verify::Report;
 use crate::verify::forecast::{Capabilities, UnreachableMember};
 use crate::verify::node_queries::{
     current_configuration, current_term, has_known_stores, is_checked, is_voter, node_ids,
-    unsafe_head,
 };
 
 /// The cluster as its disks show it, assuming that the problems of the hosts have been fixed.
@@ -126,14 +125,11 @@ impl ClusterModel<'_> {
         if nodes.iter().any(|node| node.has_newer_format_than(release)) {
             return Some("releases that support the latest hard fork".to_owned());
         }
-        let versions = nodes
-            .iter()
-            .filter_map(unsafe_head)
-            .map(|head| head.version);
-        versions
-            .filter(|version| !release.can_read(*version))
+        let layouts = nodes.iter().filter_map(Node::head_layout);
+        layouts
+            .filter(|layout| !release.can_decode(*layout))
             .max()
-            .map(Release::describe_readers)
+            .map(Release::describe_decoders)
     }
 }
 

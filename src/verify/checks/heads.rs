@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::reference_server::reference_position;
-use crate::payload::{Hash, Release, Version};
+use crate::payload::{Hash, Layout, Release};
 use crate::raft::{Index, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
@@ -34,7 +34,7 @@ pub(crate) fn check_payloads(nodes: &[Node], release: Option<Release>) -> Vec<Fi
             if node.has_newer_format_than(release) {
                 findings.push(newer_format_error(node, release));
             } else {
-                findings.extend(check_payload_versions(node, release));
+                findings.extend(check_layouts(node, release));
             }
         }
     }
@@ -57,27 +57,27 @@ fn newer_format_error(node: &Node, release: Release) -> Finding {
     }
 }
 
-/// Reports the payload versions in the log and in the newest snapshot that `release` cannot decode.
-fn check_payload_versions(node: &Node, release: Release) -> Vec<Finding> {
+/// Reports the layouts in the log and in the newest snapshot that `release` cannot decode.
+fn check_layouts(node: &Node, release: Release) -> Vec<Finding> {
     let tag = release.qualified_name();
     let mut findings = Vec::new();
-    for &version in &node.payload_versions {
-        if !release.can_read(version) {
+    for layout in node.log_layouts() {
+        if !release.can_decode(layout) {
             let message = format!(
-                "op-conductor {tag} cannot decode the {version} payloads in the log, so it will \
+                "op-conductor {tag} cannot decode the {layout} payloads in the log, so it will \
                  not start sequencing on them and will not log the reason"
             );
-            findings.push(unsupported_version_error(node, version, message));
+            findings.push(unsupported_layout_error(node, layout, message));
         }
     }
-    if let Some(version) = node.head_of_snapshot().map(|stored| stored.head.version)
-        && !release.can_read(version)
+    if let Some(layout) = node.snapshot_layout()
+        && !release.can_decode(layout)
     {
         let message = format!(
-            "op-conductor {tag} cannot decode the {version} payload in the snapshot, so it will \
+            "op-conductor {tag} cannot decode the {layout} payload in the snapshot, so it will \
              not start"
         );
-        findings.push(unsupported_version_error(node, version, message).in_file(SNAPSHOTS_DIR));
+        findings.push(unsupported_layout_error(node, layout, message).in_file(SNAPSHOTS_DIR));
     }
     findings
 }
@@ -89,10 +89,10 @@ pub(crate) fn is_undecodable_snapshot(finding: &Finding) -> bool {
         && finding.place.file.as_deref() == Some(SNAPSHOTS_DIR)
 }
 
-fn unsupported_version_error(node: &Node, version: Version, message: String) -> Finding {
+fn unsupported_layout_error(node: &Node, layout: Layout, message: String) -> Finding {
     let hint = format!(
-        "use a release that supports {version}: {}",
-        Release::describe_readers(version)
+        "use a release that supports {layout}: {}",
+        Release::describe_decoders(layout)
     );
     Finding::error(FindingId::PayloadUnreadableByRelease, message)
         .in_node(&node.id)

@@ -72,10 +72,7 @@ impl Sequence {
         // This also hides a reorg, because such a release never compares the head with a client.
         if let Some(head) = sequencing.head()
             && let Some(release) = release
-            && (!release.can_read(head.version)
-                || leaders
-                    .iter()
-                    .any(|node| node.has_newer_format_than(release)))
+            && !can_decode_head(release, &head, leaders)
         {
             return Sequence::Unread { head };
         }
@@ -201,6 +198,21 @@ impl Sequence {
                     has the unsafe head";
         Some(Finding::error(FindingId::ChainReorged, message).hint(hint))
     }
+}
+
+/// Returns whether `release` is known to decode `head`, the unsafe head of one of the `leaders`.
+fn can_decode_head(release: Release, head: &Head, leaders: &[&Node]) -> bool {
+    if leaders
+        .iter()
+        .any(|node| node.has_newer_format_than(release))
+    {
+        return false;
+    }
+    leaders
+        .iter()
+        .filter(|node| unsafe_head(node) == Some(*head))
+        .filter_map(|node| node.head_layout())
+        .all(|layout| release.can_decode(layout))
 }
 
 /// Returns the finding about a `client` that is at neither the unsafe `head` nor its parent. The

@@ -253,7 +253,7 @@ struct TestRun {
 impl TestRun {
     /// Returns the older sample if all jobs ran on it, and otherwise the run's state.
     fn tested_copy(&self) -> &StateCopy {
-        let older_version = Some(SampleBlock::OLDER.version);
+        let older_version = Some(SampleBlock::OLDER.layout.version());
         if self
             .reports()
             .iter()

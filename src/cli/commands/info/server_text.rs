@@ -139,12 +139,12 @@ fn head_detail_fields(node: &Node, stored: &StoredHead) -> String {
         "log entry"
     };
     let location = format!("{source} at index {}, term {}", stored.index, stored.term);
-    let format = if node.has_newer_format() {
-        "newer than this tool".to_owned()
-    } else {
-        let version = stored.head.version;
-        let releases = Release::describe_readers(version);
-        format!("{version}, readable by op-conductor {releases}")
+    let format = match node.head_layout() {
+        Some(layout) if !node.has_newer_format() => {
+            let releases = Release::describe_decoders(layout);
+            format!("{layout}, readable by op-conductor {releases}")
+        }
+        _ => "newer than this tool".to_owned(),
     };
     field("Head source", &location) + &field("Head format", &format)
 }

@@ -165,7 +165,7 @@ pub(super) fn set_quiet_report(report: &Report, headline: &Headline) {
 
 /// Renders whether the release of `--for` can read the state.
 fn release_text(report: &Report, release: Release) -> String {
-    let versions: Vec<String> = release.reads.iter().map(ToString::to_string).collect();
+    let versions: Vec<String> = release.layouts().map(|layout| layout.to_string()).collect();
     let reads = if release.is_inferred() {
         "is assumed to read"
     } else {
