@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use op_conductor_init::payload::Release;
+
 const ERROR_CATALOG: &str = include_str!("../../docs/reference/error-codes.md");
 
 /// A statement in the error catalog, and the upstream code that supports it.
@@ -117,9 +119,11 @@ const CLAIMS: [Claim; 19] = [
 
 const OPTIMISM_MODULE: &str = "github.com/ethereum-optimism/optimism";
 
-/// Runs `go` in the module that builds op-conductor v0.9.4, and returns its stdout.
+/// Runs `go` in the module that builds the default release, and returns its stdout.
 fn run_go(args: &[&str]) -> String {
-    let module_dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle/op-conductor/v0.9.4");
+    let module_dir = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("oracle/op-conductor")
+        .join(Release::newest().name);
     let output = Command::new("go")
         .args(args)
         .current_dir(module_dir)
@@ -133,8 +137,7 @@ fn run_go(args: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Downloads the source that `oracle/build.sh op-conductor:v0.9.4` builds, and returns its
-/// directory.
+/// Downloads the source of the default release, and returns its directory.
 pub(crate) fn download_optimism_source() -> PathBuf {
     run_go(&["mod", "download", OPTIMISM_MODULE]);
     PathBuf::from(run_go(&["list", "-m", "-f", "{{.Dir}}", OPTIMISM_MODULE]).trim())
@@ -164,6 +167,17 @@ fn every_claim_about_op_conductor_is_supported_by_its_source() {
             "{file} has no {code:?}, so this may be wrong: {sentence}"
         );
     }
+}
+
+#[test]
+fn op_conductor_has_the_flags_that_name_its_chain() {
+    let flags_file = download_optimism_source().join("op-conductor/flags/flags.go");
+    let flags = std::fs::read_to_string(flags_file).unwrap();
+    assert!(
+        flags.contains("opflags.CLIFlags("),
+        "docs/guides/migrate-to-ha.md passes --rollup.config, and src/host/conductor_process.rs \
+         tells local clusters apart by that flag or by --network"
+    );
 }
 
 /// This behaviour is the reason why the examples in deploy/ keep the environment variables of the
