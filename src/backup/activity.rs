@@ -13,7 +13,7 @@ use crate::state::Node;
 /// same limit.
 const MAX_HEAD_AGE_SECS: u64 = 24 * 60 * 60;
 
-/// The Unix time of the unsafe head, by server id. Servers without a block are left out.
+/// The Unix time of the unsafe head, by server id. Servers without a known head are left out.
 pub(super) type HeadTimestamps = BTreeMap<String, u64>;
 
 /// Whether the servers in a backup were receiving blocks.
@@ -36,7 +36,7 @@ impl StateActivity {
         let mut stale_ids = Vec::new();
         for server in servers {
             if server.has_been_used()
-                && let Some(stored) = server.head
+                && let Some(stored) = server.known_head()
                 && created_secs.saturating_sub(stored.head.timestamp) > MAX_HEAD_AGE_SECS
             {
                 stale_ids.push(server.id.clone());
@@ -54,6 +54,6 @@ impl StateActivity {
 pub(super) fn head_timestamps(servers: &[Node]) -> HeadTimestamps {
     servers
         .iter()
-        .filter_map(|server| Some((server.id.clone(), server.head?.head.timestamp)))
+        .filter_map(|server| Some((server.id.clone(), server.known_head()?.head.timestamp)))
         .collect()
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::NO_PROGRESS;
 use super::error::Error;
 use super::verification::verify;
-use crate::payload::BlockRef;
+use crate::payload::{BlockRef, reports_unknown_head};
 use crate::report::{FindingId, with_sources};
 use crate::state::Validity;
 use crate::verify::{Report, latest_head};
@@ -77,6 +77,7 @@ impl Condition {
         let validity = Validity::new(&report.findings);
         let has_unchecked_blocks = report.findings.iter().any(|finding| {
             finding.is_any(&[FindingId::NewerPayloadFormat, FindingId::BlockHashMismatch])
+                || reports_unknown_head(finding)
         });
         let grade = if validity.passes() && has_unchecked_blocks {
             Grade::UncheckedBlocks

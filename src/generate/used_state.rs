@@ -37,7 +37,7 @@ impl UsedState {
                     id,
                     term: Some(node.stable.term().0),
                     last_index: Some(last_index.0),
-                    block: node.head.map(|stored| stored.head.number),
+                    block: node.known_head().map(|stored| stored.head.number),
                 })
             }
             _ => Some(UsedState {

@@ -89,6 +89,17 @@ impl<'a> Block<'a> {
         Block::decode_as(bytes, detect_layout(bytes)?)
     }
 
+    /// Checks that the fields of an envelope can be located, also in an unknown, longer layout.
+    /// Unlike [`Block::decode`], this never computes a hash.
+    pub(super) fn check_offsets(bytes: &[u8]) -> Result<(), EnvelopeError> {
+        if has_longer_layout(bytes) {
+            read_transactions(bytes)?;
+        } else {
+            Block::decode(bytes)?;
+        }
+        Ok(())
+    }
+
     /// Decodes an envelope in `layout`, whatever length it declares for its fixed part. The caller
     /// must have checked that `bytes` hold the positions of the variable fields.
     fn decode_as(bytes: &'a [u8], layout: Layout) -> Result<Block<'a>, EnvelopeError> {

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::hash_workers::HashWorkers;
-use super::{Head, Version, detect_layout, has_block_len};
+use super::{Head, UndecodableTail, Version, detect_layout, has_block_len};
 use crate::report::{Finding, FindingId, Findings};
 
 /// The highest block that a server has stored. The files do not record whether it was committed.
@@ -33,6 +33,7 @@ pub struct PayloadChecker {
     findings: Findings,
     /// The warnings about commands that have the length of a block, but no readable fixed part.
     without_head: Findings,
+    tail: UndecodableTail,
 }
 
 impl PayloadChecker {
@@ -48,6 +49,7 @@ impl PayloadChecker {
     /// Checks the data of the command entry at `index`.
     #[inline(always)]
     pub fn push(&mut self, index: u64, term: u64, data: &[u8]) {
+        self.tail.push(index, data);
         // For a long run of entries that are not payloads, extend one finding rather than
         // formatting a message for each.
         if detect_layout(data).is_err() {
@@ -67,14 +69,20 @@ impl PayloadChecker {
         self.highest.take()
     }
 
+    /// Returns the commands after the last decodable block so far.
+    pub(crate) fn undecodable_tail(&self) -> &UndecodableTail {
+        &self.tail
+    }
+
     /// Returns the highest block, the payload versions that occur, and the findings in log order.
     pub fn finish(self) -> (Option<StoredHead>, Vec<Version>, Vec<Finding>) {
         let mut findings = self.findings.finish();
-        let without_head = self.without_head.finish();
-        findings.extend(match self.hash_workers {
-            Some(workers) => workers.finish(without_head),
-            None => without_head,
-        });
+        let mut block_findings = self.without_head.finish();
+        if let Some(workers) = self.hash_workers {
+            block_findings.extend(workers.finish());
+            self.tail.mark_corrupt(&mut block_findings);
+        }
+        findings.extend(block_findings);
         findings.sort_by_key(|finding| finding.place.first_index.unwrap_or(u64::MAX));
         (self.highest, self.versions, findings)
     }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::{LazyLock, Mutex, PoisonError, mpsc};
 use std::{mem, thread};
 
-use super::undecodable::{COMPARE_LOGS_HINT, DecodedBlocks};
+use super::undecodable::COMPARE_LOGS_HINT;
 use super::{
     BlockHasher, EnvelopeError, HashMatch, Head, InvalidBlock, NewerFormatDetector,
     POSSIBLE_HARD_FORK_HINT, newer_format_warning,
@@ -30,7 +30,6 @@ pub(super) struct HashWorkers {
     busy_workers: VecDeque<Worker>,
     /// This identifies a block by its log index.
     detector: NewerFormatDetector<u64>,
-    decoded: DecodedBlocks,
     findings: Findings,
 }
 
@@ -58,9 +57,8 @@ impl HashWorkers {
         }
     }
 
-    /// Checks the remaining payloads, waits for all workers, and returns the findings. They include
-    /// `without_head`, the warnings about possible blocks whose fixed part could not be read.
-    pub(super) fn finish(mut self, without_head: Vec<Finding>) -> Vec<Finding> {
+    /// Checks the remaining payloads, waits for all workers, and returns the findings.
+    pub(super) fn finish(mut self) -> Vec<Finding> {
         let mut last_batch = mem::take(&mut self.current_batch);
         last_batch.check();
         while self.wait_for_oldest_worker().is_some() {}
@@ -77,10 +75,7 @@ impl HashWorkers {
         if tail.has_newer_format {
             self.findings.add(newer_format_warning());
         }
-        let mut findings = self.findings.finish();
-        findings.extend(without_head);
-        self.decoded.mark_corrupt(&mut findings);
-        findings
+        self.findings.finish()
     }
 
     /// Returns an idle worker, by starting a new one or by waiting for a busy one. Returns `None`
@@ -108,7 +103,6 @@ impl HashWorkers {
     /// Records the findings of a checked batch, and reuses its memory as the current batch.
     fn collect_results(&mut self, mut batch: Batch) {
         for (LoggedBlock { index, head }, result) in batch.results.drain(..) {
-            self.decoded.push(index, &result);
             if result == Ok(HashMatch::OnlyAsIsthmus) {
                 self.findings.add(isthmus_in_v3_warning().at_index(index));
             }

@@ -65,6 +65,8 @@ pub(crate) use newer_format::{
 pub(crate) use release::Feature;
 pub use release::{RELEASES, Release, TestStatus, UnknownRelease};
 pub(crate) use uint::Uint;
-pub(crate) use undecodable::has_block_len;
+pub(crate) use undecodable::{
+    UndecodableTail, has_block_len, may_be_block, reports_unknown_head, unknown_head_warning,
+};
 
 pub(crate) use self::keccak::keccak256;

@@ -1,16 +1,24 @@
-//! Decides whether the commands of a log that cannot be decoded are corrupt blocks.
+//! Decides whether the undecodable commands of a log are corrupt blocks, or blocks in an unknown
+//! format.
 //!
 //! op-conductor commits nothing but blocks, so such a command is a block with damaged offsets. The
-//! exceptions are the log of another program, and a hard fork that has changed the encoding.
+//! exceptions are the log of another program, a fork that compresses its entries, and a hard fork
+//! that has changed the encoding. If a log ends in such entries, its unsafe head is unknown, and
+//! the last readable block is only a lower bound.
+
+use std::ops::RangeInclusive;
 
 use super::head::MIN_LEN;
 use super::newer_format::MIN_HARD_FORK_BLOCKS;
-use super::{EnvelopeError, HashMatch, POSSIBLE_HARD_FORK_HINT};
+use super::{Block, EnvelopeError, POSSIBLE_HARD_FORK_HINT};
 use crate::report::{Finding, FindingId, Severity};
 
 /// The next step for a corrupt block.
 pub(super) const COMPARE_LOGS_HINT: &str =
     "run `log diff` to compare the entry with another server's log";
+
+/// The length of a block's hash and parent hash, which no encoding can compress.
+const MIN_COMPRESSED_LEN: usize = 64;
 
 /// Returns whether a command is long enough to have been a block. Damage inside an entry does not
 /// change its length.
@@ -18,60 +26,82 @@ pub(crate) fn has_block_len(command: &[u8]) -> bool {
     command.len() >= MIN_LEN
 }
 
-/// Records whether a log contains blocks, and where the last decodable one is.
+/// Returns whether a command is long enough to be a block in any encoding.
+pub(crate) fn may_be_block(command: &[u8]) -> bool {
+    command.len() >= MIN_COMPRESSED_LEN
+}
+
+/// The commands after the last decodable block of a log.
 ///
-/// An undecodable command before that block is corrupt. Those after it may instead have the
-/// encoding of a later hard fork, and a log without any block may belong to another program.
-#[derive(Debug, Default, Clone, Copy)]
-pub(super) struct DecodedBlocks {
+/// An undecodable command before that block is corrupt. Those after it are corrupt only if the log
+/// has blocks, and if they are too few to show another encoding.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct UndecodableTail {
     has_block: bool,
     /// The index of the last block that could be decoded.
-    last_index: Option<u64>,
+    last_block_index: Option<u64>,
+    /// The number of later commands that have the length of a block.
+    block_len_count: u64,
+    /// The indexes of the later commands that may be blocks in an unknown format.
+    unknown: Option<RangeInclusive<u64>>,
 }
 
-impl DecodedBlocks {
-    /// Records the `result` of checking the next command that has the fixed part of a block.
-    pub(super) fn push(&mut self, index: u64, result: &Result<HashMatch, EnvelopeError>) {
-        match result {
-            Err(EnvelopeError::NotAPayload(_) | EnvelopeError::BeforeEcotone(_)) => {}
-            Err(EnvelopeError::Undecodable(_)) => self.has_block = true,
-            _ => {
-                self.has_block = true;
-                self.last_index = Some(index);
-            }
-        }
-    }
-
-    /// Turns the warnings about undecodable commands into errors, if those are corrupt blocks.
-    pub(super) fn mark_corrupt(self, findings: &mut [Finding]) {
-        if !self.has_block {
+impl UndecodableTail {
+    /// Records the next command of the log. No hash is computed.
+    pub(crate) fn push(&mut self, index: u64, command: &[u8]) {
+        if !may_be_block(command) {
             return;
         }
-        let (at_end, between_blocks): (Vec<_>, Vec<_>) = findings
-            .iter_mut()
-            .filter(|finding| finding.is(FindingId::CommandNotAPayload))
-            .partition(|finding| finding.place.first_index > self.last_index);
-        for finding in between_blocks {
-            make_error(finding, COMPARE_LOGS_HINT);
-        }
-
-        let count: u64 = at_end.iter().map(|finding| entry_count(finding)).sum();
-        let hint = match count {
-            MIN_HARD_FORK_BLOCKS.. => return,
-            1 => COMPARE_LOGS_HINT,
-            _ => POSSIBLE_HARD_FORK_HINT,
+        let Err(error) = Block::check_offsets(command) else {
+            *self = UndecodableTail {
+                has_block: true,
+                last_block_index: Some(index),
+                ..UndecodableTail::default()
+            };
+            return;
         };
-        for finding in at_end {
-            make_error(finding, hint);
+        self.has_block |= matches!(error, EnvelopeError::Undecodable(_));
+        self.block_len_count += u64::from(has_block_len(command));
+        if !matches!(error, EnvelopeError::BeforeEcotone(_)) {
+            let first = self.unknown.as_ref().map_or(index, |range| *range.start());
+            self.unknown = Some(first..=index);
         }
     }
-}
 
-/// Returns the number of consecutive entries that a finding covers.
-fn entry_count(finding: &Finding) -> u64 {
-    match (finding.place.first_index, finding.place.last_index) {
-        (Some(first), Some(last)) => last.saturating_sub(first).saturating_add(1),
-        _ => 1,
+    /// Returns the indexes of the entries in an unknown format, if they make the unsafe head
+    /// unknown. They do not if the snapshot at `readable_snapshot_index` includes all of them.
+    pub(crate) fn entries_hiding_head(
+        &self,
+        readable_snapshot_index: Option<u64>,
+    ) -> Option<RangeInclusive<u64>> {
+        let unknown = self.unknown.clone()?;
+        if self.is_corrupt() || readable_snapshot_index >= Some(*unknown.end()) {
+            return None;
+        }
+        Some(unknown)
+    }
+
+    fn is_corrupt(&self) -> bool {
+        self.has_block && (1..MIN_HARD_FORK_BLOCKS).contains(&self.block_len_count)
+    }
+
+    /// Turns the warnings about undecodable commands that have the length of a block into errors,
+    /// if those commands are corrupt blocks.
+    pub(super) fn mark_corrupt(&self, findings: &mut [Finding]) {
+        for finding in findings {
+            if !finding.is(FindingId::CommandNotAPayload) {
+                continue;
+            }
+            let is_in_tail = finding.place.first_index > self.last_block_index;
+            if is_in_tail && !self.is_corrupt() {
+                continue;
+            }
+            if is_in_tail && self.block_len_count > 1 {
+                make_error(finding, POSSIBLE_HARD_FORK_HINT);
+            } else {
+                make_error(finding, COMPARE_LOGS_HINT);
+            }
+        }
     }
 }
 
@@ -80,4 +110,61 @@ fn make_error(finding: &mut Finding, hint: &str) {
     finding.severity = Severity::Error;
     finding.message = format!("the block is corrupt: {}", finding.message);
     finding.hint = Some(hint.into());
+}
+
+/// Returns the warning that a log ends in these `entries` of an unknown format. Unlike the warnings
+/// about single entries, it is about the server, and names no file.
+pub(crate) fn unknown_head_warning(entries: &RangeInclusive<u64>) -> Finding {
+    let message = "the log ends in entries of an unknown format, so the unsafe head is unknown";
+    let hint = "if a hard fork or a fork of op-conductor has changed the format, repair nothing, \
+                and upgrade op-conductor-init. The checks that need the unsafe head were skipped";
+    let mut finding = Finding::warning(FindingId::CommandNotAPayload, message).hint(hint);
+    finding.place.first_index = Some(*entries.start());
+    finding.place.last_index = Some(*entries.end());
+    finding
+}
+
+/// Returns whether `finding` is an [`unknown_head_warning`].
+pub(crate) fn reports_unknown_head(finding: &Finding) -> bool {
+    finding.is(FindingId::CommandNotAPayload) && finding.place.file.is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BLOCK: &[u8] = include_bytes!("../../tests/vectors/payload/v4.ssz");
+    const LONG: &[u8] = &[0xff; MIN_LEN];
+    const COMPRESSED: &[u8] = &[0xff; MIN_COMPRESSED_LEN];
+
+    /// Returns the entries that hide the head of a log with `commands` from index 1 on.
+    fn hiding(commands: &[&[u8]], snapshot_index: Option<u64>) -> Option<RangeInclusive<u64>> {
+        let mut tail = UndecodableTail::default();
+        for (index, command) in (1..).zip(commands) {
+            tail.push(index, command);
+        }
+        tail.entries_hiding_head(snapshot_index)
+    }
+
+    #[test]
+    fn few_undecodable_blocks_after_a_decodable_one_are_corrupt_and_hide_no_head() {
+        let mut log = [vec![BLOCK], vec![LONG; 15]].concat();
+        assert_eq!(hiding(&log, None), None);
+        log.push(LONG);
+        assert_eq!(hiding(&log, None), Some(2..=17));
+        log.push(BLOCK);
+        assert_eq!(hiding(&log, None), None);
+    }
+
+    #[test]
+    fn entry_hides_the_head_if_it_can_hold_a_compressed_block() {
+        assert_eq!(hiding(&[BLOCK, COMPRESSED], None), Some(2..=2));
+        assert_eq!(hiding(&[BLOCK, &COMPRESSED[1..]], None), None);
+    }
+
+    #[test]
+    fn snapshot_that_includes_the_last_entry_shows_the_head() {
+        assert_eq!(hiding(&[LONG, LONG], Some(1)), Some(1..=2));
+        assert_eq!(hiding(&[LONG, LONG], Some(2)), None);
+    }
 }

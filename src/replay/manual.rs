@@ -111,9 +111,17 @@ pub(crate) fn run(
 /// repeated until the client's head stays the same.
 fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
     let mut report = Report::default();
-    let Some(chain) = replay.read_chain()? else {
-        report.obstacle = Some(Obstacle::NoBlocks);
-        return Ok((report, None));
+    let chain = match replay.read_chain() {
+        Ok(Some(chain)) => chain,
+        Ok(None) => {
+            report.obstacle = Some(Obstacle::NoBlocks);
+            return Ok((report, None));
+        }
+        Err(Error::UnknownHead) => {
+            report.obstacle = Some(Obstacle::NewerFormat);
+            return Ok((report, None));
+        }
+        Err(error) => return Err(error),
     };
     report.raft_head = Some(chain.head.number);
 

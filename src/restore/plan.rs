@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::backup::NodeInfo;
 use crate::durable::Owner;
-use crate::payload::Head;
+use crate::payload::{Head, reports_unknown_head};
 use crate::raft::{META_FILE, STATE_FILE};
 use crate::report::{Finding, FindingId, lossy_path};
 use crate::state::dir::SNAPSHOTS_DIR;
@@ -128,8 +128,16 @@ impl RestorePlan {
         has_reorg && matches!(errors[..], [only] if only.is(FindingId::RestoreBackupInvalid))
     }
 
-    /// Returns the highest unsafe head that any server has after the restore.
+    /// Returns whether a restored log ends in entries of an unknown format.
+    pub(crate) fn has_unknown_head(&self) -> bool {
+        self.findings.iter().any(reports_unknown_head)
+    }
+
+    /// Returns the highest unsafe head that any server has after the restore, unless it is unknown.
     pub(crate) fn restored_head(&self) -> Option<Head> {
+        if self.has_unknown_head() {
+            return None;
+        }
         self.nodes
             .iter()
             .filter_map(|node| node.head)

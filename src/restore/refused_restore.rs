@@ -12,7 +12,7 @@ use crate::payload::Fate;
 use crate::raft::Configuration;
 use crate::report::FindingId;
 use crate::state;
-use crate::verify::{Report, verify_all};
+use crate::verify::{Report, Sequence, verify_all};
 
 /// The next step after a safety check has refused a restore.
 #[derive(Debug)]
@@ -105,12 +105,16 @@ fn backup_has_higher_block(plan: &RestorePlan, report: &Report) -> bool {
     restored.map(|head| head.number).max() > current.map(|stored| stored.head.number).max()
 }
 
-/// Returns whether the state has no errors, elects a leader, and lets that leader sequence.
+/// Returns whether the state has no errors, elects a leader, and is not known to keep that leader
+/// from sequencing.
 fn is_healthy(report: &Report) -> bool {
     let forecast = report.forecast();
     report.counts().errors == 0
         && forecast.election().elects_checked_server()
-        && forecast.sequencing().produces_blocks()
+        && matches!(
+            forecast.sequencing(),
+            Sequence::On { .. } | Sequence::UnknownHead
+        )
 }
 
 /// Chooses a recovery from the plan's backup. If that holds a single server, the backups of the

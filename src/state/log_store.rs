@@ -7,7 +7,7 @@ use super::Error;
 use super::log_segments::LogSegments;
 use super::running_log::{LogSink, read_log};
 use super::store::{CheckLevel, CheckedStore, Store};
-use crate::payload::{PayloadChecker, StoredHead, Version};
+use crate::payload::{PayloadChecker, StoredHead, UndecodableTail, Version, unknown_head_warning};
 use crate::raft::{Index, Log, LogChecker, LogSummary, LogType, Term};
 use crate::report::{Finding, FindingId};
 
@@ -20,6 +20,7 @@ pub(super) struct LogStoreReport {
     /// The highest block of each segment.
     segment_heads: Vec<StoredHead>,
     pub(super) payload_versions: Vec<Version>,
+    undecodable_tail: UndecodableTail,
     pub(super) findings: Vec<Finding>,
 }
 
@@ -37,6 +38,21 @@ impl LogStoreReport {
             ]);
             !is_about_order || finding.place.last_index.is_none_or(|last| last >= start)
         });
+    }
+
+    /// Returns a warning if the log ends in entries that make the unsafe head unknown, and removes
+    /// the warnings about each of those entries. `snapshot_head` is the newest snapshot's block.
+    pub(super) fn take_unknown_head_warning(
+        &mut self,
+        snapshot_head: Option<StoredHead>,
+    ) -> Option<Finding> {
+        let snapshot_index = snapshot_head.map(|stored| stored.index);
+        let entries = self.undecodable_tail.entries_hiding_head(snapshot_index)?;
+        self.findings.retain(|finding| {
+            !finding.is(FindingId::CommandNotAPayload)
+                || finding.place.first_index < Some(*entries.start())
+        });
+        Some(unknown_head_warning(&entries))
     }
 
     /// Returns the first block that has the highest number.
@@ -97,6 +113,7 @@ impl LogAnalyzer {
     /// Returns the report, in which the findings about entries and payloads follow `page_findings`.
     fn finish(mut self, store: Store, page_findings: Vec<Finding>) -> LogStoreReport {
         let (summary, entry_findings) = self.entries.finish();
+        let undecodable_tail = self.payloads.undecodable_tail().clone();
         let (head, payload_versions, payload_findings) = self.payloads.finish();
         self.segment_heads.extend(head);
         let mut findings = page_findings;
@@ -108,6 +125,7 @@ impl LogAnalyzer {
             segments: self.segments,
             segment_heads: self.segment_heads,
             payload_versions,
+            undecodable_tail,
             findings,
         }
     }

@@ -21,23 +21,10 @@ pub(super) fn map_entries<T>(
     })
 }
 
-/// A block, and the index of the entry that holds it.
-#[derive(Clone, Copy)]
-pub(super) struct LoggedBlock {
-    pub head: Head,
-    pub index: Index,
-}
-
 /// Returns the blocks in the log of the server directory `dir`, starting at the index `start`.
-pub(super) fn read_blocks(dir: &Path, start: Index) -> impl Iterator<Item = LoggedBlock> + use<> {
+fn read_blocks(dir: &Path, start: Index) -> impl Iterator<Item = Head> + use<> {
     let entries = Entries::open(dir, start).ok();
-    map_entries(entries, |entry| {
-        Some(LoggedBlock {
-            head: block_head(entry)?,
-            index: entry.index,
-        })
-    })
-    .flatten()
+    map_entries(entries, block_head).flatten()
 }
 
 /// Returns what `block` is to `other`, given the blocks between them in the log of `node`.
@@ -51,7 +38,7 @@ pub(super) fn relation_in_log(node: Option<&Node>, block: &Head, other: &Head) -
         let (last_index, _) = node.last();
         for start in [last_index.0.saturating_sub(RECENT_ENTRY_COUNT), 0] {
             let mut has_reached_lower = false;
-            for LoggedBlock { head, .. } in read_blocks(&node.path, Index(start)) {
+            for head in read_blocks(&node.path, Index(start)) {
                 has_reached_lower |= head.number <= lower;
                 if (lower..higher).contains(&head.number) {
                     ancestry.insert(&head);

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, HashMap};
 use serde::{Deserialize, Serialize};
 
 use super::history::{LogHistory, ServerLog};
-use super::node_queries::{is_voter, last_log_id, newest_snapshot, unsafe_head};
+use super::node_queries::{highest_readable_block, is_voter, last_log_id, newest_snapshot};
 use crate::payload::BlockRef;
 use crate::raft::{Configuration, Index, Term};
 use crate::state::Node;
@@ -191,7 +191,7 @@ impl LogOutline {
         let runs = spans.map(|span| (span.first, span.last, span.term));
         let entries = StoredEntries {
             last: last_log_id(node),
-            head: unsafe_head(node).map(|head| BlockRef::from(&head)),
+            head: highest_readable_block(node).map(|head| BlockRef::from(&head)),
             terms: Some(runs.collect()),
             snapshot: newest_snapshot(node).map(|meta| (meta.term, meta.index)),
             is_snapshot_received: node.log_ends_below_snapshot(),

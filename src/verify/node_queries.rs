@@ -36,7 +36,13 @@ pub(super) fn newest_snapshot(node: &Node) -> Option<&SnapshotMeta> {
     node.snapshots.listed.first()
 }
 
+/// Returns the server's unsafe head, unless it has none or the head is unknown.
 pub(super) fn unsafe_head(node: &Node) -> Option<Head> {
+    node.known_head().map(|stored| stored.head)
+}
+
+/// Returns the server's highest readable block, which is a lower bound if the head is unknown.
+pub(super) fn highest_readable_block(node: &Node) -> Option<Head> {
     node.head.map(|stored| stored.head)
 }
 
@@ -48,12 +54,12 @@ pub(super) fn highest_head<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Opt
         .max_by_key(|head| head.number)
 }
 
-/// Returns the unsafe head with the latest timestamp. If the servers belong to two chains, that is
-/// the head of the chain that ran last.
+/// Returns the readable head with the latest timestamp. If the servers belong to two chains, that is
+/// the head of the chain that ran last, unless one of the heads is unknown.
 pub(crate) fn latest_head<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
     nodes
         .into_iter()
-        .filter_map(unsafe_head)
+        .filter_map(highest_readable_block)
         .max_by_key(|head| (head.timestamp, head.number))
 }
 

@@ -21,16 +21,16 @@ use crate::fixtures::hard_fork::{
 
 const NEWER_FORMAT: &str = "PAY-012";
 const FIRST_BLOCK: usize = 101;
-const LAST_BLOCK: usize = 130;
+pub(crate) const LAST_BLOCK: usize = 130;
 /// The number of blocks before the hard fork.
-const OLD_COUNT: usize = 10;
-const START: &str = "generate --if-absent --only b --output-dir state --server-ids a,b,c \
+pub(crate) const OLD_COUNT: usize = 10;
+pub(crate) const START: &str = "generate --if-absent --only b --output-dir state --server-ids a,b,c \
                      --initial-leader a --nodes a.example:50050,b.example:50050,c.example:50050";
 
-type Fork = fn(&[u8]) -> Vec<u8>;
+pub(crate) type Fork = fn(&[u8]) -> Vec<u8>;
 const FORKS: [Fork; 2] = [with_longer_layout, with_other_hash_rule];
 
-fn valid_blocks() -> Vec<Vec<u8>> {
+pub(crate) fn valid_blocks() -> Vec<Vec<u8>> {
     let first = Envelope::decode(include_bytes!("../vectors/payload/v4.ssz")).unwrap();
     std::iter::successors(Some(first), |block| block.child().ok())
         .take(LAST_BLOCK - FIRST_BLOCK + 1)
@@ -38,7 +38,7 @@ fn valid_blocks() -> Vec<Vec<u8>> {
         .collect()
 }
 
-fn forked_blocks(fork: Fork) -> Vec<Vec<u8>> {
+pub(crate) fn forked_blocks(fork: Fork) -> Vec<Vec<u8>> {
     let mut blocks = valid_blocks();
     for block in &mut blocks[OLD_COUNT..] {
         *block = fork(block);
@@ -48,7 +48,7 @@ fn forked_blocks(fork: Fork) -> Vec<Vec<u8>> {
 
 /// Returns a directory whose subdirectory `state` has three servers with `blocks`. Each block is
 /// followed by a no-op, so the block at `position` has the index `2 * position + 2`.
-fn workspace(blocks: &[Vec<u8>], snapshot_position: Option<usize>) -> TempDir {
+pub(crate) fn workspace(blocks: &[Vec<u8>], snapshot_position: Option<usize>) -> TempDir {
     workspace_with_snapshot(
         blocks,
         snapshot_position.map(|position| (position, &*blocks[position])),
@@ -56,7 +56,10 @@ fn workspace(blocks: &[Vec<u8>], snapshot_position: Option<usize>) -> TempDir {
 }
 
 /// Like [`workspace`], with the position and the content of the snapshot.
-fn workspace_with_snapshot(blocks: &[Vec<u8>], snapshot: Option<(usize, &[u8])>) -> TempDir {
+pub(crate) fn workspace_with_snapshot(
+    blocks: &[Vec<u8>],
+    snapshot: Option<(usize, &[u8])>,
+) -> TempDir {
     let entries: Vec<Entry> = blocks
         .iter()
         .flat_map(|block| [(2, (LogType::Command, block.clone())), (2, noop())])
@@ -89,7 +92,7 @@ fn for_each_forked_state(test: impl Fn(&Path)) {
 }
 
 /// Returns the distinct ids of the errors and warnings about payloads and snapshots.
-fn problem_ids(report: &Value) -> Vec<&str> {
+pub(crate) fn problem_ids(report: &Value) -> Vec<&str> {
     let mut ids: Vec<&str> = report["findings"]
         .as_array()
         .unwrap()

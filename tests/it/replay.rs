@@ -16,7 +16,7 @@ use crate::common::simulated_cluster::{
 use crate::common::state::read_file_tree;
 use crate::common::{strict_schema, temp_dir};
 use crate::fixtures::cluster::identical_servers;
-use crate::fixtures::hard_fork::with_longer_layout;
+use crate::fixtures::hard_fork::{with_longer_layout, with_other_encoding};
 use crate::fixtures::watcher::Watcher;
 
 const SERVERS: [usize; 3] = [0, 1, 2];
@@ -790,6 +790,16 @@ fn watcher_stands_down_for_a_pause_that_it_sees_while_it_posts() {
             "waiting conductor_paused"
         ]
     );
+}
+
+#[test]
+fn log_that_ends_in_an_unknown_format_is_not_replayed() {
+    let outage = Outage::after_power_failure();
+    let block = outage.cluster.state().world.encode_envelope(outage.head);
+    let state = identical_servers(&[(2, (LogType::Command, with_other_encoding(&block)))]);
+    let report = outage.replay_from(&state.path().join("b"), &["--yes"], 1);
+    assert_eq!(report["reason"], "newer_format");
+    outage.assert_nothing_posted();
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use op_conductor_init::raft::AppendedAt;
+use op_conductor_init::raft::{AppendedAt, LogType};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -373,6 +373,19 @@ fn watcher_of_a_missing_or_unused_log_cannot_save() {
         let report = host.wait_for("reason", reason).expect_exit(1).json();
         assert_eq!(report["state"], "cannot_save");
     }
+}
+
+#[test]
+fn watcher_of_a_log_in_an_unknown_format_cannot_save() {
+    let mut host = Host::new(|_| {});
+    let state = identical_servers(&[(2, (LogType::Command, vec![0xff; 1000]))]);
+    host.state_dir = state.path().join("b");
+    let _watcher = host.start_watcher();
+    let report = host
+        .wait_for("reason", "newer_format")
+        .expect_exit(1)
+        .json();
+    assert_eq!(report["state"], "cannot_save");
 }
 
 #[test]

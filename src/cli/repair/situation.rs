@@ -301,6 +301,8 @@ pub(super) enum KeptCluster {
     NotBehind { servers: Vec<String>, block: u64 },
     /// No cluster has a block.
     WithoutBlocks { servers: Vec<String> },
+    /// The unsafe head of some server is unknown, so no cluster is chosen.
+    Unknown,
 }
 
 pub(super) fn mixed_clusters(clusters: &[Vec<String>], kept: &KeptCluster) -> Situation {
@@ -342,6 +344,9 @@ fn describe_kept_cluster(kept: &KeptCluster) -> String {
         KeptCluster::WithoutBlocks { servers } => {
             format!("No server has a block, so keep {}", join_with_and(servers))
         }
+        KeptCluster::Unknown => "It is unknown which cluster has the latest block, because a log \
+                                 ends in entries of an unknown format"
+            .to_owned(),
     }
 }
 

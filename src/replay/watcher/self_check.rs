@@ -108,7 +108,10 @@ impl<'a> SelfCheck<'a> {
             }
             let hint = "run the watcher as op-conductor's user, on <raft.storage.dir>/<server id>. \
                         If the log is corrupt, run `verify`";
-            Reason::new("log_unreadable", error_chain(&error), hint)
+            match error {
+                raft_chain::Error::UnknownHead => self.describe(&Obstacle::NewerFormat),
+                _ => Reason::new("log_unreadable", error_chain(&error), hint),
+            }
         })?;
         self.has_read_failed = false;
 

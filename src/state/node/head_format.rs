@@ -1,9 +1,11 @@
-//! Combines the log and the snapshot of a server to tell blocks in a newer format from corrupt ones.
+//! Combines the log and the snapshot of a server to determine the format of its unsafe head, and to
+//! tell blocks in a newer format from corrupt ones.
 
 use super::Node;
 use crate::durable::read_file;
 use crate::payload::{
-    Block, Layout, POSSIBLE_HARD_FORK_HINT, Release, Version, detect_layout, newer_format_warning,
+    Block, Layout, POSSIBLE_HARD_FORK_HINT, Release, StoredHead, Version, detect_layout,
+    newer_format_warning, reports_unknown_head,
 };
 use crate::raft::{Index, STATE_FILE};
 use crate::report::{Finding, FindingId};
@@ -15,6 +17,25 @@ use crate::state::log_store::read_log_store;
 use crate::state::snapshots::{BlockDefect, MAX_STATE_LEN, find_block_defect};
 
 impl Node {
+    /// Returns whether the log ends in entries of an unknown format, so that [`Node::head`] is only
+    /// a lower bound.
+    pub(crate) fn has_unknown_head(&self) -> bool {
+        self.findings.iter().any(reports_unknown_head)
+    }
+
+    /// Returns [`Node::head`], unless it is only a lower bound.
+    pub(crate) fn known_head(&self) -> Option<StoredHead> {
+        if self.has_unknown_head() {
+            return None;
+        }
+        self.head
+    }
+
+    /// Returns whether the server has an unsafe head, or entries that may hold one.
+    pub(crate) fn may_have_head(&self) -> bool {
+        self.head.is_some() || self.has_unknown_head()
+    }
+
     /// Returns whether blocks in a newer format were found. That needs a read with
     /// [`CheckLevel::Structure`], or a call of [`Node::detect_newer_format`].
     pub(crate) fn has_newer_format(&self) -> bool {
@@ -23,9 +44,9 @@ impl Node {
             .any(|finding| finding.is(FindingId::NewerPayloadFormat))
     }
 
-    /// Returns whether blocks were found whose format is also newer than `release`.
+    /// Returns whether the latest blocks have a format that neither this tool nor `release` knows.
     pub(crate) fn has_newer_format_than(&self, release: Release) -> bool {
-        self.has_newer_format() && !release.is_later_than_known()
+        (self.has_newer_format() || self.has_unknown_head()) && !release.is_later_than_known()
     }
 
     /// Reads the newest snapshot, and returns whether its block has a newer layout.

@@ -39,7 +39,9 @@ pub struct Node {
     /// The current term and the last vote.
     pub stable: StableState,
     /// The highest unsafe head in the log and the newest snapshot. Entries before a gap that the
-    /// snapshot covers do not count.
+    /// snapshot covers do not count. If the log ends in entries of an unknown format (PAY-003),
+    /// this is only a lower bound.
+    // `known_head` leaves such a lower bound out.
     pub head: Option<StoredHead>,
     /// The versions of the payloads in the log.
     pub payload_versions: Vec<Version>,

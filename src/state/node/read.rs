@@ -47,6 +47,7 @@ impl Node {
             .into_iter()
             .chain(snapshot_content.head)
             .max_by_key(|stored| stored.head.number);
+        let unknown_head_warning = log.take_unknown_head_warning(snapshot_content.head);
         let log_findings = log
             .findings
             .into_iter()
@@ -67,6 +68,7 @@ impl Node {
             payload_versions: log.payload_versions,
             snapshots,
             findings: log_findings
+                .chain(unknown_head_warning)
                 .chain(stable_findings)
                 .chain(snapshot_content.findings)
                 .collect(),

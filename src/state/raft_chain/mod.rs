@@ -22,8 +22,8 @@ use super::log_segments::LogSegments;
 use super::saved_blocks::{Amount, BlockFile, SavedBlocks};
 use super::snapshots;
 use crate::durable::{IoError, ReadError, is_volume_failure, list_replaced_dirs, parent};
-use crate::payload::{BlockRef, Hash, Head};
-use crate::raft::{Index, STATE_FILE};
+use crate::payload::{BlockRef, Hash, Head, UndecodableTail};
+use crate::raft::{Index, LogType, STATE_FILE};
 
 /// A reason why blocks could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +36,8 @@ pub(crate) enum Error {
     File(#[from] ReadError),
     #[error("block {0} left the Raft log while it was being read; run the command again")]
     Vanished(u64),
+    #[error("the Raft log ends in entries of an unknown format, so its unsafe head is unknown")]
+    UnknownHead,
 }
 
 /// Raft's unsafe head according to one server, and the places where its ancestors may be.
@@ -81,13 +83,18 @@ struct SegmentBlocks {
 
 impl RaftChain {
     /// Finds the head in the server directory `dir`, from the entry `start` on. Returns `None` if
-    /// neither those entries nor the snapshot have a block.
+    /// neither those entries nor the snapshot have a block, and [`Error::UnknownHead`] if the head may
+    /// be in an entry of an unknown format.
     pub(crate) fn read(dir: &Path, start: Index) -> Result<Option<RaftChain>, Error> {
         let mut entries = Entries::open(dir, start)?;
         let mut segments = LogSegments::<SegmentBlocks>::default();
         let mut end = Index(0);
+        let mut tail = UndecodableTail::default();
         while let Some(entry) = entries.next_log()? {
             end = entry.index;
+            if entry.kind == LogType::Command {
+                tail.push(entry.index.0, entry.data.as_deref().unwrap_or_default());
+            }
             let segment = segments.add(entry.index);
             let Some(block) = block_head(&entry) else {
                 continue;
@@ -103,6 +110,10 @@ impl RaftChain {
 
         // The snapshot is read last, because it replaces entries that are compacted in the meantime.
         let (snapshot_index, snapshot_block) = read_snapshot(dir)?;
+        let readable_index = snapshot_block.as_ref().map(|_| snapshot_index.0);
+        if tail.entries_hiding_head(readable_index).is_some() {
+            return Err(Error::UnknownHead);
+        }
         let last = segments
             .current(snapshot_index)
             .filter_map(|segment| segment.last)

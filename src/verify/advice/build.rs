@@ -50,7 +50,7 @@ impl ClusterModel<'_> {
                 .map(|member| self.with_reachable_address(member))
                 .collect(),
             leader: self.choose_initial_leader().unwrap_or_default(),
-            has_head: self.report.nodes.iter().any(|node| node.head.is_some()),
+            has_head: self.report.nodes.iter().any(Node::may_have_head),
         }
     }
 

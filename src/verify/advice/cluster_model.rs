@@ -123,7 +123,7 @@ impl ClusterModel<'_> {
         let release = self.report.release?;
         let nodes = &self.report.nodes;
         if nodes.iter().any(|node| node.has_newer_format_than(release)) {
-            return Some("releases that support the latest hard fork".to_owned());
+            return Some("releases that support the format of the latest blocks".to_owned());
         }
         let layouts = nodes.iter().filter_map(Node::head_layout);
         layouts

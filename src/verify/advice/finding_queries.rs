@@ -90,7 +90,10 @@ pub(super) fn head_problem(report: &Report) -> Option<HeadProblem> {
         // The chain was rolled back below the head, or op-conductor crashes for lack of one.
         Sequence::WentBack { .. } | Sequence::Crashes => Some(HeadProblem::NeedsNewHead),
         // A head that the release cannot decode calls for another release, and a missing head is
-        // only a warning.
-        Sequence::On { .. } | Sequence::Unread { .. } | Sequence::NoHead => None,
+        // only a warning. An unknown head shows no fault.
+        Sequence::On { .. }
+        | Sequence::Unread { .. }
+        | Sequence::NoHead
+        | Sequence::UnknownHead => None,
     }
 }

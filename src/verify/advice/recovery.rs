@@ -19,7 +19,8 @@ pub(crate) enum RecoveryHead {
     Stored,
     /// An execution client, because the logs are lost and a snapshot can be hours old.
     NewerThanSnapshot,
-    /// An execution client, because the chain has moved away from the stored head.
+    /// An execution client, because the chain has moved away from the stored head, or because that
+    /// head is unknown.
     ExecutionClient,
     /// An execution client that is behind, because the operator has chosen a rollback.
     LaggingClient,
@@ -52,6 +53,12 @@ pub(crate) fn recovery_head(report: &Report, nodes: &[Node]) -> RecoveryHead {
     let Some(newest_entry) = nodes.iter().map(last_log_id).max() else {
         return RecoveryHead::Stored;
     };
+    if nodes
+        .iter()
+        .any(|node| last_log_id(node) == newest_entry && node.has_unknown_head())
+    {
+        return RecoveryHead::ExecutionClient;
+    }
     let faulty = faulty_servers(report);
     let mut newest_servers = nodes
         .iter()

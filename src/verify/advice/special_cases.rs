@@ -175,10 +175,11 @@ impl ClusterModel<'_> {
         let foreign_ran_on_its_own = foreign_nodes
             .iter()
             .any(|node| self.has_run_as_voter_elsewhere(node));
+        let has_unknown_foreign_head = foreign_nodes.iter().any(|node| node.has_unknown_head());
         let foreign_latest = latest_head(foreign_nodes).map(|head| (head.timestamp, head.number));
         let own_latest = latest_head(own_nodes).map(|head| (head.timestamp, head.number));
 
-        let majority_has_latest_block = foreign_latest <= own_latest;
+        let majority_has_latest_block = foreign_latest <= own_latest && !has_unknown_foreign_head;
         if self.has_healthy_quorum() && majority_has_latest_block && !foreign_ran_on_its_own {
             return None;
         }

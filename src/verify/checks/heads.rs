@@ -16,7 +16,7 @@ use crate::verify::node_queries::{newest_snapshot, unsafe_head};
 pub(crate) fn check_payloads(nodes: &[Node], release: Option<Release>) -> Vec<Finding> {
     let headless: Vec<&Node> = nodes
         .iter()
-        .filter(|node| node.known_log().is_some_and(|log| log.count > 0) && node.head.is_none())
+        .filter(|node| node.known_log().is_some_and(|log| log.count > 0) && !node.may_have_head())
         .collect();
     let mut findings = Vec::new();
     let all_are_headless = !headless.is_empty() && headless.len() == nodes.len();

@@ -62,7 +62,7 @@ pub(crate) fn check(logs: ServerLogs<'_>) -> Vec<Finding> {
 
 /// Returns how far the unsafe head of `node` is below that of `newest`, or 0 if either is unknown.
 fn blocks_behind(node: &Node, newest: &Node) -> u64 {
-    match (node.head, newest.head) {
+    match (node.known_head(), newest.head) {
         (Some(own), Some(newest)) if node.has_been_used() => {
             newest.head.number.saturating_sub(own.head.number)
         }

@@ -66,7 +66,7 @@ pub(crate) fn has_lost_log(node: &Node) -> bool {
         && node.latest_configuration().is_some_and(|latest| {
             latest.index == Index(1) && latest.configuration.servers.len() == 1
         });
-    unsafe_head(node).is_none() && (has_errors(node) || has_bootstrapped_itself)
+    !node.may_have_head() && (has_errors(node) || has_bootstrapped_itself)
 }
 
 /// Reports those of `servers` whose unsafe head is missing, or older than in their replaced state.
@@ -135,9 +135,10 @@ pub(crate) fn newer_replaced_states(
     position: ClusterPosition,
 ) -> impl Iterator<Item = (Head, ReplacedState)> {
     let current = unsafe_head(node);
+    let is_head_known = !node.has_unknown_head();
     let is_log_lost = has_lost_log(node);
     with_last_blocks(states)
-        .filter(move |(block, _)| is_behind_replaced_block(current, *block))
+        .filter(move |(block, _)| is_head_known && is_behind_replaced_block(current, *block))
         .filter(move |(block, _)| !is_log_lost || position.lacks(*block))
         .filter(|(_, state)| !state.is_undone_generation())
 }

@@ -4,13 +4,13 @@
 //! and block must therefore agree with every log that still has those entries.
 
 use super::leftover_snapshots;
-use crate::payload::Head;
-use crate::raft::{Index, SnapshotMeta};
+use crate::payload::{Head, may_be_block};
+use crate::raft::{Index, LogType, SnapshotMeta};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
+use crate::state::entries::{Entries, block_head};
 use crate::verify::history::{ServerLog, ServerLogs};
-use crate::verify::log_reread::read_blocks;
 use crate::verify::node_queries::{has_own_finding, newest_snapshot};
 
 /// Maximum number of logs that one snapshot is compared with. Each is read from its start.
@@ -195,22 +195,28 @@ struct ReplayResult {
     last: Head,
 }
 
-/// Replays the entries `start` to `end`. Returns `None` if they have no block, or if the log has an
-/// undecodable entry.
+/// Replays the entries `start` to `end`. Returns `None` if they have no block, if their last block
+/// may be in an unknown format, or if the log has an undecodable entry.
 fn replay_log(node: &Node, start: Index, end: Index) -> Option<ReplayResult> {
     if has_own_finding(node, FindingId::EntryUndecodable) {
         return None;
     }
-    let mut heads = read_blocks(&node.path, start)
-        .take_while(|block| block.index <= end)
-        .map(|block| block.head);
-    let mut highest = heads.next()?;
-    let mut last = highest;
-    for head in heads {
-        if head.number >= highest.number {
-            highest = head;
+    let mut entries = Entries::open(&node.path, start).ok()?;
+    let mut highest: Option<Head> = None;
+    let mut last = None;
+    while let Ok(Some(entry)) = entries.next_log_up_to(end) {
+        if let Some(head) = block_head(&entry) {
+            if highest.is_none_or(|highest| head.number >= highest.number) {
+                highest = Some(head);
+            }
+            last = Some(head);
+        } else if entry.kind == LogType::Command && entry.data.as_deref().is_some_and(may_be_block)
+        {
+            last = None;
         }
-        last = head;
     }
-    Some(ReplayResult { highest, last })
+    Some(ReplayResult {
+        highest: highest?,
+        last: last?,
+    })
 }

@@ -359,8 +359,12 @@ fn possible_leaders<'a>(nodes: &[&'a Node], outcome: &Lead) -> Vec<&'a Node> {
     }
 }
 
-/// Returns the lowest unsafe head of `leaders`, unless all of them have the same block number.
+/// Returns the lowest unsafe head of `leaders`, unless all of them have the same block number, or
+/// one of the heads is unknown.
 fn lowest_differing_head(leaders: &[&Node]) -> Option<Head> {
+    if leaders.iter().any(|node| node.has_unknown_head()) {
+        return None;
+    }
     let heads: Vec<Head> = leaders.iter().copied().filter_map(unsafe_head).collect();
     let lowest = *heads.iter().min_by_key(|head| head.number)?;
     heads

@@ -54,6 +54,9 @@ pub enum Sequence {
         /// The execution clients that do not match it.
         clients: Vec<ClientHead>,
     },
+    /// The outcome is unknown, because the log of a possible leader ends in entries of an unknown
+    /// format.
+    UnknownHead,
 }
 
 /// The latest block of an execution client.
@@ -80,6 +83,9 @@ impl Sequence {
     }
 
     fn from_state(leaders: &[&Node]) -> Sequence {
+        if leaders.iter().any(|node| node.has_unknown_head()) {
+            return Sequence::UnknownHead;
+        }
         let newest = most_up_to_date(leaders.iter().copied());
         if let Some(reorg) = newest.and_then(detect_reorg) {
             return reorg;
@@ -122,14 +128,14 @@ impl Sequence {
         }
     }
 
-    /// Returns the stored unsafe head, if there is one.
+    /// Returns the stored unsafe head, if there is one and it is known.
     pub fn head(&self) -> Option<Head> {
         match self {
             Sequence::On { head }
             | Sequence::WentBack { head, .. }
             | Sequence::Unread { head }
             | Sequence::Apart { head, .. } => Some(*head),
-            Sequence::NoHead | Sequence::Crashes => None,
+            Sequence::NoHead | Sequence::Crashes | Sequence::UnknownHead => None,
         }
     }
 
@@ -315,7 +321,7 @@ fn detect_reorg(node: &Node) -> Option<Sequence> {
 /// op-conductor panics when Raft requests a snapshot before it has a block, and leaves the
 /// incomplete snapshot behind. (optimism #13363)
 pub(crate) fn check_snapshot_crash(nodes: &[Node]) -> Vec<Finding> {
-    if nodes.iter().any(|node| node.head.is_some()) {
+    if nodes.iter().any(Node::may_have_head) {
         return Vec::new();
     }
     let mut findings = Vec::new();
@@ -346,7 +352,7 @@ pub(crate) fn check_snapshot_crash(nodes: &[Node]) -> Vec<Finding> {
 /// moment leaves the same file, and is reported too. If the file was deleted or cannot be examined,
 /// the crash goes unnoticed.
 fn crashed_snapshot_name(node: &Node) -> Option<&str> {
-    if node.head.is_some() || !node.has_been_used() {
+    if node.may_have_head() || !node.has_been_used() {
         return None;
     }
     node.snapshots

@@ -57,6 +57,7 @@ pub(super) fn render(
 
 fn server_row(node: &Node) -> Vec<String> {
     let head = match (node.head, node.known_log()) {
+        _ if node.has_unknown_head() => "unknown".to_owned(),
         (None, None) => "unreadable".to_owned(),
         (head, _) => head_or_none(head.map(|stored| stored.head.number)),
     };

@@ -101,7 +101,7 @@ fn verbose_fields(node: &Node) -> String {
     if let Some((_, address)) = node.known_stable().and_then(StableState::vote) {
         text += &field("Voted for", &address);
     }
-    if let Some(stored) = &node.head {
+    if let Some(stored) = &node.known_head() {
         text += &head_detail_fields(node, stored);
     }
 
@@ -245,6 +245,14 @@ fn log_text(node: &Node) -> String {
 
 /// Describes the highest stored block. The files do not show whether it was committed.
 fn head_lines(node: &Node) -> Vec<String> {
+    if node.has_unknown_head() {
+        let mut lines =
+            vec!["unknown, because the log ends in entries of an unknown format".to_owned()];
+        if let Some(stored) = node.head {
+            lines.push(format!("the last readable block is {}", stored.head.number));
+        }
+        return lines;
+    }
     let Some(StoredHead { head, .. }) = node.head else {
         return vec![or_unreadable(node.known_log().map(|_| "none"))];
     };

@@ -278,10 +278,13 @@ impl RestoreFlags {
             ));
         }
         if let Some(reason) = prepared.client_mismatch.clone() {
+            let failure = Failure::from(Error::ClientMismatch { reason });
+            if plan.has_unknown_head() {
+                return Err(failure.hint("upgrade op-conductor-init, or leave out --execution-rpc"));
+            }
             let method = with_spinner("verifying the current state", || {
                 restore::choose_restart_method(plan)
             });
-            let failure = Failure::from(Error::ClientMismatch { reason });
             return Err(failure.hint(hints::restart_hint(&method, plan, &invocation)));
         }
         if !plan.refused_by.is_empty() {

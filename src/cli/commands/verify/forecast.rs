@@ -195,6 +195,9 @@ fn describe_sequencing(forecast: &StartupForecast) -> String {
         Sequence::Crashes => "does not start, because no unsafe head is stored and op-conductor \
                               crashes at each snapshot"
             .to_owned(),
+        Sequence::UnknownHead => {
+            "unknown, because the log ends in entries of an unknown format".to_owned()
+        }
         Sequence::Apart { head, clients } => {
             let latest = clients.first().map_or(0, |client| client.latest.number);
             format!(

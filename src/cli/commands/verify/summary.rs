@@ -236,6 +236,8 @@ impl Headline {
 fn warning_summary(report: &Report) -> &'static str {
     if !report.nodes.is_empty() && *report.forecast().sequencing() == Sequence::NoHead {
         "No unsafe head is stored."
+    } else if *report.forecast().sequencing() == Sequence::UnknownHead {
+        "The unsafe head is unknown."
     } else if has_problems(report) {
         "There are warnings, but no errors."
     } else {

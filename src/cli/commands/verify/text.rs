@@ -254,6 +254,7 @@ fn table_cells(row: &ServerRow<'_>, non_member_label: &str) -> Vec<String> {
         None => non_member_label.to_owned(),
     };
     let head = match row.node {
+        Some(node) if node.has_unknown_head() => "unknown".to_owned(),
         Some(node) if node.known_log().is_some() => {
             head_or_none(node.head.map(|stored| stored.head.number))
         }

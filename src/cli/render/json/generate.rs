@@ -187,7 +187,7 @@ impl<'a> IfAbsentOutput<'a> {
             has_run: node.map(Node::has_been_used),
             current_term: node.map(|node| node.stable.term()),
             last_index: node.map(|node| node.last().0),
-            unsafe_head: node.and_then(|node| node.head).map(|stored| stored.head),
+            unsafe_head: node.and_then(Node::known_head).map(|stored| stored.head),
             leader,
             notes,
         }

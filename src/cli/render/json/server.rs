@@ -38,7 +38,7 @@ impl<'a> ServerState<'a> {
             first_index: log.and_then(|log| log.first).map(|(index, _)| index),
             last_index: log.and_then(|log| log.last).map(|(index, _)| index),
             entry_count: log.map(|log| log.count),
-            unsafe_head: node.head,
+            unsafe_head: node.known_head(),
         }
     }
 }

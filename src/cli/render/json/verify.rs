@@ -319,6 +319,7 @@ impl SequencingJson {
             Sequence::Unread { .. } => "unread",
             Sequence::NoHead => "no_head",
             Sequence::Crashes => "crashes",
+            Sequence::UnknownHead => "unknown_head",
         };
         SequencingJson {
             how,

@@ -32,6 +32,14 @@ pub(super) fn plan_separate_clusters(
     context: &RepairContext<'_>,
 ) -> RepairPlan {
     let clusters = group_by_cluster(foreign, context);
+    let cluster_ids: Vec<Vec<String>> = clusters.iter().map(|nodes| node_ids(nodes)).collect();
+    let mut steps = follow_hints(FindingId::AddressSharedByClusters, context);
+    steps.push(step::verify_each_cluster());
+    if context.nodes.iter().any(Node::has_unknown_head) {
+        let situation = situation::mixed_clusters(&cluster_ids, &KeptCluster::Unknown);
+        return RepairPlan::new(situation, steps);
+    }
+
     let kept_nodes = newest_cluster(&clusters, context);
     let other_nodes: Vec<&Node> = context
         .nodes
@@ -51,15 +59,11 @@ pub(super) fn plan_separate_clusters(
         );
     }
 
-    let mut steps = follow_hints(FindingId::AddressSharedByClusters, context);
-    steps.push(step::verify_each_cluster());
     steps.extend(only_if(
         &condition::single_chain(),
         merge_clusters(kept_nodes, &other_nodes, context),
     ));
-
-    let clusters: Vec<Vec<String>> = clusters.iter().map(|nodes| node_ids(nodes)).collect();
-    RepairPlan::new(situation::mixed_clusters(&clusters, &kept), steps)
+    RepairPlan::new(situation::mixed_clusters(&cluster_ids, &kept), steps)
 }
 
 /// Groups the `foreign` servers by their lists of members, and appends the main cluster.

@@ -31,6 +31,10 @@ const NEWER_FORMAT: &str = "The latest blocks have a format that is newer than t
                             (PAY-012). This does not affect op-conductor, but you must upgrade \
                             op-conductor-init to check, replay or recover those blocks.";
 
+const UNKNOWN_HEAD: &str = "The log ends in entries of an unknown format (PAY-003). This does not \
+                            affect the op-conductor that wrote them, but this tool cannot check, \
+                            replay or recover them.";
+
 /// The explanation of why no state was generated, and advice for the operator.
 pub(super) struct SkipMessage {
     result_word: ResultWord,
@@ -149,6 +153,9 @@ pub(super) fn kept_message(
     if node.has_newer_format() {
         notes.push(Note::Paragraph(NEWER_FORMAT.to_owned()));
     }
+    if node.has_unknown_head() {
+        notes.push(Note::Paragraph(UNKNOWN_HEAD.to_owned()));
+    }
     if options.first_start && node.has_been_used() {
         notes.push(Note::Paragraph(FIRST_START_STILL_SET.to_owned()));
         notes.push(Note::Command(UNSET_FIRST_START));
@@ -224,7 +231,7 @@ fn describe_state(node: &Node) -> String {
         let (last_index, _) = node.last();
         format!("term {}, last index {last_index}", node.stable.term())
     };
-    if let Some(stored) = node.head {
+    if let Some(stored) = node.known_head() {
         text += &format!(", unsafe head {}", stored.head.number);
     }
     text
