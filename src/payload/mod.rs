@@ -59,7 +59,8 @@ pub(crate) use hex::Hex;
 pub(crate) use layout::Layout;
 pub use layout::Version;
 pub(crate) use newer_format::{
-    InvalidBlock, NewerFormatDetector, POSSIBLE_HARD_FORK_HINT, UPGRADE_HINT, newer_format_warning,
+    InvalidBlock, MIN_HARD_FORK_BLOCKS, NewerFormatDetector, POSSIBLE_HARD_FORK_HINT, UPGRADE_HINT,
+    newer_format_warning,
 };
 #[cfg(feature = "gate")]
 pub(crate) use release::Feature;

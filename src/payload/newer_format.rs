@@ -20,7 +20,7 @@ use crate::report::{Finding, FindingId};
 
 /// The number of invalid blocks in a row that show a new rule for the hash or the encoding.
 /// Corruption of that many blocks would also destroy their links and the entries around them.
-pub(super) const MIN_HARD_FORK_BLOCKS: u64 = 16;
+pub(crate) const MIN_HARD_FORK_BLOCKS: u64 = 16;
 
 /// The next step for an operator whose chain has a newer format.
 pub(crate) const UPGRADE_HINT: &str = "upgrade op-conductor-init to a release that supports the chain's latest hard fork. \

@@ -6,8 +6,8 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::entries::{Entries, Error, block_head};
-use crate::payload::{Hash, Head};
-use crate::raft::{Index, Log};
+use crate::payload::{Hash, Head, MIN_HARD_FORK_BLOCKS, may_be_block};
+use crate::raft::{Index, Log, LogType};
 
 /// The number of entries in which a block is looked for first.
 const TAIL_LEN: u64 = 8;
@@ -76,7 +76,8 @@ struct BlockRun {
     follows_gap: bool,
 }
 
-/// Returns the start of the shortest tail that has a block, or else that of the entire log.
+/// Returns the start of the shortest tail that has a block or shows an unknown format, or else that
+/// of the entire log.
 pub(crate) fn tail_start(dir: &Path) -> Result<Index, Error> {
     let Some((Index(first), Index(last))) = Entries::open(dir, Index(0))?.bounds()? else {
         return Ok(Index(0));
@@ -84,11 +85,27 @@ pub(crate) fn tail_start(dir: &Path) -> Result<Index, Error> {
     let mut len = TAIL_LEN;
     loop {
         let start = last.saturating_sub(len);
-        if start <= first || Entries::open(dir, Index(start))?.last_block()?.is_some() {
+        if start <= first || shows_last_block(dir, Index(start))? {
             return Ok(Index(start));
         }
         len = len.saturating_mul(TAIL_LEN);
     }
+}
+
+/// Returns whether the entries from `start` on have a block, or so many commands in an unknown
+/// format that no earlier block can be the head.
+fn shows_last_block(dir: &Path, start: Index) -> Result<bool, Error> {
+    let mut entries = Entries::open(dir, start)?;
+    let mut unknown_count = 0;
+    while let Some(entry) = entries.next_log()? {
+        if block_head(&entry).is_some() {
+            return Ok(true);
+        }
+        if entry.kind == LogType::Command && entry.data.as_deref().is_some_and(may_be_block) {
+            unknown_count += 1;
+        }
+    }
+    Ok(unknown_count >= MIN_HARD_FORK_BLOCKS)
 }
 
 /// Searches at least the last [`SEARCH_LEN`] blocks of the log for the latest replacement. `since`

@@ -50,13 +50,24 @@ pub(crate) fn encode(head: &Head) -> Vec<u8> {
 
 /// Writes a log with these entries, where `None` is the no-op of a new leader.
 pub(crate) fn write_entries(dir: &Path, entries: impl IntoIterator<Item = (u64, Option<Head>)>) {
+    let entries = entries.into_iter();
+    write_commands(
+        dir,
+        entries.map(|(index, head)| (index, head.as_ref().map(encode))),
+    );
+}
+
+/// Writes a log like [`write_entries`], with the data of each command.
+pub(crate) fn write_commands(
+    dir: &Path,
+    entries: impl IntoIterator<Item = (u64, Option<Vec<u8>>)>,
+) {
     fs::create_dir_all(dir).unwrap();
     let mut writer = BulkWriter::new(File::create(dir.join(LOG_FILE)).unwrap(), 4096).unwrap();
     let mut bucket = writer.bucket(LOGS_BUCKET, 0).unwrap();
-    for (index, head) in entries {
-        let kind = head.map_or(LogType::Noop, |_| LogType::Command);
-        let data = head.map(|head| encode(&head).into());
-        let entry = Log::new(Index(index), Term(1), kind, data);
+    for (index, data) in entries {
+        let kind = data.as_ref().map_or(LogType::Noop, |_| LogType::Command);
+        let entry = Log::new(Index(index), Term(1), kind, data.map(Into::into));
         let mut value = Vec::new();
         encode_log(&entry, &mut value);
         bucket.push(&Index(index).to_key(), &value).unwrap();

@@ -21,6 +21,10 @@ pub(crate) enum Note<'a> {
     /// An op-node lacks a flag that op-conductor needs, but may be meant to run without one.
     MissingFlag(Problem),
     ClockSkew(ClockSkew),
+    /// The log of the server `id` ends in entries of an unknown format.
+    UnknownHead {
+        id: &'a str,
+    },
 }
 
 impl fmt::Display for Note<'_> {
@@ -33,6 +37,11 @@ impl fmt::Display for Note<'_> {
             ),
             Note::MissingFlag(problem) => write!(f, "{problem}, so its op-conductor cannot start"),
             Note::ClockSkew(skew) => write!(f, "{skew}, unless a gateway has set the time"),
+            Note::UnknownHead { id } => write!(
+                f,
+                "the Raft log of {id} ends in entries of an unknown format (PAY-003), so it was not \
+                 compared with the chain"
+            ),
         }
     }
 }
@@ -52,6 +61,13 @@ pub(crate) fn find_notes<'a>(
                 let id = &server.id;
                 notes.push(Note::BackendOnOtherHost { id, flag, host_id });
             }
+        }
+        if server
+            .local
+            .as_ref()
+            .is_some_and(|local| local.has_unknown_head)
+        {
+            notes.push(Note::UnknownHead { id: &server.id });
         }
         if server.response().is_none() && status.production != BlockProduction::External {
             notes.extend(unreported_flags(server, status));

@@ -45,6 +45,8 @@ pub(crate) struct LocalServer {
     pub initial_leader: Option<String>,
     /// The Raft log, if it could be read. It is not read for a stopped server.
     pub log: Option<LogObservation>,
+    /// Whether `log` is missing because the log ends in entries of an unknown format.
+    pub has_unknown_head: bool,
 }
 
 impl LocalServer {
@@ -71,6 +73,7 @@ impl LocalServer {
             transfer_kind: None,
             initial_leader: None,
             log: None,
+            has_unknown_head: false,
         }
     }
 }

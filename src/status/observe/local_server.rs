@@ -230,7 +230,11 @@ impl LocalConductor {
             saved_dir: self.process.saved_blocks_dir.clone(),
         };
         match extent {
-            LogExtent::Tail => self.facts.log = self.probe(&request, timeout).log,
+            LogExtent::Tail => {
+                let response = self.probe(&request, timeout);
+                self.facts.log = response.log;
+                self.facts.has_unknown_head = response.has_unknown_head;
+            }
             // If reading the entire log fails or times out, the earlier result for its tail is
             // kept.
             LogExtent::Complete => {
@@ -240,7 +244,8 @@ impl LocalConductor {
                     .or(self.facts.log);
             }
         }
-        if self.facts.log.is_some() && self.facts.state == StateCondition::Unknown {
+        let was_read = self.facts.log.is_some() || self.facts.has_unknown_head;
+        if was_read && self.facts.state == StateCondition::Unknown {
             self.facts.state = StateCondition::Present;
         }
     }

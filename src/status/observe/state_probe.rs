@@ -84,6 +84,7 @@ pub(super) struct ProbeResponse {
     pub(super) members: Vec<Server>,
     pub(super) initial_leader: Option<String>,
     pub(super) log: Option<LogObservation>,
+    pub(super) has_unknown_head: bool,
     pub(super) replacement_search: Option<ReplacementSearch>,
     pub(super) condition: Option<StateCondition>,
     pub(super) has_complete_history: Option<bool>,
@@ -136,7 +137,10 @@ impl ProbeRequest {
                 head,
                 extent,
                 saved_dir,
-            } => response.log = Some(read_log(dir, *head, *extent, saved_dir.as_deref())?),
+            } => {
+                response.log = read_log(dir, *head, *extent, saved_dir.as_deref())?;
+                response.has_unknown_head = response.log.is_none();
+            }
             ProbeRequest::ReplacedBlocks { since } => {
                 response.replacement_search = Some(find_replaced_blocks(dir, *since)?);
             }
@@ -177,18 +181,20 @@ pub(crate) fn run_state_probe(args: &[OsString]) -> Option<ExitCode> {
     })
 }
 
+/// Returns `None` if the log ends in entries of an unknown format.
 fn read_log(
     dir: &Path,
     head: Option<BlockRef>,
     extent: LogExtent,
     saved_dir: Option<&Path>,
-) -> Result<LogObservation, ProbeError> {
+) -> Result<Option<LogObservation>, ProbeError> {
     let log = match observe_log(dir, head, extent, saved_dir) {
         // The saved blocks may be on another volume, which op-conductor does not need.
         Err(raft_chain::Error::Io(error)) if !error.path.starts_with(dir) => {
             return Err(ProbeError::Unreadable);
         }
-        result => result?,
+        Err(raft_chain::Error::UnknownHead) => None,
+        result => Some(result?),
     };
     list_snapshots(dir)?;
     Ok(log)
@@ -332,6 +338,29 @@ mod tests {
 
     use super::*;
     use crate::raft::LOG_FILE;
+    use crate::state::raft_chain::tests::{block, encode, write_commands};
+
+    #[test]
+    fn log_that_ends_in_an_unknown_format_is_not_compared() {
+        let dir = tempfile::tempdir().unwrap();
+        let unknown = (2..200).map(|index| (index, Some(vec![0xff; 1000])));
+        write_commands(
+            dir.path(),
+            [(1, Some(encode(&block(5))))].into_iter().chain(unknown),
+        );
+        for extent in [LogExtent::Tail, LogExtent::Complete] {
+            let request = ProbeRequest::Log {
+                head: None,
+                extent,
+                saved_dir: None,
+            };
+            let response = request.run(dir.path()).unwrap();
+            assert!(
+                response.has_unknown_head && response.log.is_none(),
+                "{extent:?}"
+            );
+        }
+    }
 
     #[test]
     fn missing_state_differs_from_misplaced_and_corrupt_state() {

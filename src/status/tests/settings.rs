@@ -94,6 +94,17 @@ fn execution_client_on_another_members_host_is_only_noted() {
 }
 
 #[test]
+fn log_in_an_unknown_format_is_a_note() {
+    let cluster = Cluster::healthy().on_host("a").local("a", |local| {
+        local.log = None;
+        local.has_unknown_head = true;
+    });
+    cluster.assert_state(State::Healthy, &[]);
+    let notes = find_notes(&cluster.0, &cluster.status());
+    assert_eq!(notes, [Note::UnknownHead { id: "a" }]);
+}
+
+#[test]
 fn missing_flag_is_reported_after_op_conductor_has_exited() {
     let exited = Cluster::healthy().on_host("b").stopped("b");
     for (cluster, id) in [
