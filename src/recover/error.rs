@@ -94,6 +94,12 @@ pub enum Error {
          highest"
     )]
     UnclearHead { highest: u64, last: u64 },
+    /// The source server's log ends in entries of an unknown format, and no head was given.
+    #[error(
+        "the unsafe head is unknown, because the log of {id} ends in entries of an unknown format \
+         (PAY-003)"
+    )]
+    UnknownHead { id: String },
     /// The unsafe head is not a valid execution payload envelope. `from` describes its origin.
     #[error("cannot use the unsafe head from {from}")]
     Head { from: String, source: EnvelopeError },
@@ -291,6 +297,10 @@ impl Error {
                 source: EnvelopeError::NewerLayout { .. },
                 ..
             } => UPGRADE_HINT,
+            Error::UnknownHead { .. } => {
+                "upgrade op-conductor-init, or pass the unsafe head with --execution-rpc URL or \
+                 --unsafe-head FILE"
+            }
             Error::NoHead | Error::Head { .. } => {
                 "pass the unsafe head with --execution-rpc URL or --unsafe-head FILE"
             }
@@ -365,6 +375,7 @@ impl Error {
             | Error::RanAgain { .. }
             | Error::Unseen { .. }
             | Error::Existing { .. }
+            | Error::UnknownHead { .. }
             | Error::Head {
                 source: EnvelopeError::NewerLayout { .. },
                 ..

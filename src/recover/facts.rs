@@ -35,7 +35,8 @@ pub struct ServerFacts {
     pub head: Option<StoredBlock>,
     /// The block that was stored last, if it differs from `head`.
     pub last_head: Option<StoredBlock>,
-    /// The corruption that was found in the state, one item per error. Warnings are not included.
+    /// The corruption that was found in the state, one item per error. The only warning that is
+    /// included is that the unsafe head is unknown (PAY-003). `head` is then a lower bound.
     // The crate reads this field with `corruption`.
     pub damage: Vec<Damage>,
     /// Whether the server was running when its state was read.
@@ -158,6 +159,11 @@ impl ServerFacts {
     /// Returns whether the state has corruption of this kind.
     pub(super) fn has_corruption(&self, id: FindingId) -> bool {
         self.damage.iter().any(|damage| damage.id == id.code())
+    }
+
+    /// Returns whether the log ends in entries of an unknown format, and nothing is corrupt.
+    pub(crate) fn has_only_unknown_head(&self) -> bool {
+        self.damage.len() == 1 && self.has_corruption(FindingId::CommandNotAPayload)
     }
 
     /// Returns the evidence that the server once had newer state. This method reads

@@ -149,6 +149,11 @@ fn choose_default_head(seen: &SeenBlocks<'_>) -> Result<ChosenHead, Error> {
     {
         return Ok(highest);
     }
+    if source.facts().has_only_unknown_head() {
+        return Err(Error::UnknownHead {
+            id: source.id().to_owned(),
+        });
+    }
     refuse_ambiguous_head(source.facts())?;
     read_source_head(source, WhichHead::Highest)
 }

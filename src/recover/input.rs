@@ -13,7 +13,9 @@ use super::content_hash::ContentHash;
 use super::facts::{Damage, History, Position, ServerFacts, StoredBlock, last_entry};
 use super::replacement_traces::{ReplacementTraces, rollback_evidence};
 use crate::durable::{self, read_file};
-use crate::payload::{BlockRef, Envelope, EnvelopeError, Hash, Head, StoredHead, has_block_len};
+use crate::payload::{
+    BlockRef, Envelope, EnvelopeError, Hash, Head, StoredHead, has_block_len, reports_unknown_head,
+};
 use crate::raft::{Index, Log, LogType, STATE_FILE, Term};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::block_scan::{may_hide_blocks, scan_blocks};
@@ -260,7 +262,7 @@ impl Input {
             state_origin: StateOrigin::Live,
         };
         if let Some(index) = undecodable_index
-            && node.head.is_some()
+            && node.known_head().is_some()
         {
             input.facts.corruption_mut().push(Damage {
                 id: FindingId::BlockHashMismatch.code().to_owned(),
@@ -574,11 +576,11 @@ fn find_hidden_tip(dir: &StateDir, node: &Node) -> Option<BlockRef> {
         .map(BlockRef::from)
 }
 
-/// Returns the findings of `node` that are errors.
+/// Returns the findings of `node` that are errors, and the warning about an unknown head.
 fn list_corruption(node: &Node) -> Vec<Damage> {
     node.findings
         .iter()
-        .filter(|finding| finding.severity == Severity::Error)
+        .filter(|finding| finding.severity == Severity::Error || reports_unknown_head(finding))
         .map(|finding| Damage {
             id: finding.id.to_owned(),
             message: finding.message.clone(),

@@ -118,10 +118,14 @@ impl Coverage {
                 "{loss} The voters are unknown, because server {} lacks the latest configuration.",
                 source.id()
             ),
-            Quorum::Missing if !source.facts().is_intact() => format!(
-                "{loss} {tally} Server {} is corrupt, so the cluster may have had other voters.",
-                source.id()
-            ),
+            Quorum::Missing
+                if !source.facts().is_intact() && !source.facts().has_only_unknown_head() =>
+            {
+                format!(
+                    "{loss} {tally} Server {} is corrupt, so the cluster may have had other voters.",
+                    source.id()
+                )
+            }
             Quorum::Missing => format!("{loss} {tally}"),
         }
     }

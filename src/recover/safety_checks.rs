@@ -150,6 +150,8 @@ fn check_quorum(
     };
     let hint = if source.facts().history == History::Generated {
         "none of this state has been used. To create a new cluster, run `generate` instead"
+    } else if source.facts().has_only_unknown_head() {
+        "confirm that no node has a later block than the planned head, and allow this check"
     } else if clients.iter().any(|client| client.latest.is_ok()) {
         "add their current state to this command. If that state is lost, confirm that no other \
          node has a later block, and allow this check"
@@ -387,7 +389,9 @@ fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Findi
             continue;
         };
         let cause = format!("{} ({})", first.message, first.id);
-        let mut finding = if source.is_same_input(input) {
+        let mut finding = if input.facts.has_only_unknown_head() {
+            unknown_head_finding(source, input, cause)
+        } else if source.is_same_input(input) {
             let message =
                 format!("the source server is corrupt, and may have had newer blocks: {cause}");
             let hint = "add intact state of a quorum, or another backup. If there is none, compare \
@@ -415,6 +419,19 @@ fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Findi
         findings.push(finding.in_node(&input.facts.id));
     }
     findings
+}
+
+/// Refuses a source server whose unsafe head is unknown, and warns about any other such `input`.
+fn unknown_head_finding(source: &SourceServer<'_>, input: &Input, cause: String) -> Finding {
+    const ID: FindingId = FindingId::RecoverySourceCorrupt;
+    if source.is_same_input(input) {
+        Finding::error(ID, cause).hint(
+            "upgrade op-conductor-init. Otherwise compare the planned head with every execution \
+             client, and allow this check",
+        )
+    } else {
+        Finding::warning(ID, cause).hint("no action is needed if the other inputs are a quorum")
+    }
 }
 
 /// Returns whether `salvage` wrote the input, and may have left entries out.

@@ -43,6 +43,8 @@ pub(super) enum Exclusion {
     Corrupt,
     #[error("the state is corrupt, and was generated again")]
     CorruptAndGenerated,
+    #[error("the log ends in entries of an unknown format")]
+    UnknownHead,
     #[error("the state is empty")]
     Empty,
     #[error("the server has lost its state, and has started again without a block")]
@@ -89,7 +91,11 @@ impl Exclusion {
     /// Returns whether the input is the disk that its server last ran on. Any other state may stand
     /// in for a disk that returns later.
     pub(super) fn is_last_disk(&self) -> bool {
-        self.shows_whole_log() || matches!(self, Exclusion::Running | Exclusion::Corrupt)
+        self.shows_whole_log()
+            || matches!(
+                self,
+                Exclusion::Running | Exclusion::Corrupt | Exclusion::UnknownHead
+            )
     }
 
     /// Returns whether the server may have lost entries or votes that it had acknowledged.
@@ -107,6 +113,7 @@ impl Exclusion {
             | Exclusion::Superseded
             | Exclusion::Running
             | Exclusion::Corrupt
+            | Exclusion::UnknownHead
             | Exclusion::Empty
             | Exclusion::StartedAnew
             | Exclusion::NotRecovered { .. } => false,
@@ -165,6 +172,9 @@ fn find_exclusion(
     if !facts.is_intact() {
         if facts.history == History::Generated {
             return Some(Exclusion::CorruptAndGenerated);
+        }
+        if facts.has_only_unknown_head() {
+            return Some(Exclusion::UnknownHead);
         }
         return Some(Exclusion::Corrupt);
     }

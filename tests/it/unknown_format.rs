@@ -1,5 +1,6 @@
 //! Runs the commands on logs that end in entries of an unknown format, whose unsafe head is unknown.
 
+use std::fs;
 use std::path::Path;
 
 use op_conductor_init::raft::LogType;
@@ -151,5 +152,46 @@ fn backup_from_before_the_fork_is_kept_but_not_restored_over_unknown_entries() {
         let names = file_names(&dir.join("backups"));
         run_line(dir, "backups prune backups --keep 1").expect_exit(0);
         assert_eq!(file_names(&dir.join("backups")), [&*names[0], &*names[2]]);
+    }
+}
+
+#[test]
+fn recovery_needs_a_given_head_and_does_not_call_the_state_corrupt() {
+    for_each_state(|dir| {
+        fs::write(dir.join("head.ssz"), valid_blocks().last().unwrap()).unwrap();
+        run_line(dir, "recover collect state --output facts.json").expect_exit(0);
+        for input in ["state", "facts.json"] {
+            let output = run_line(dir, &format!("recover plan {input}")).expect_exit(1);
+            let text = output.single_line();
+            assert!(
+                text.contains("unknown format") && !text.contains("corrupt"),
+                "{output}"
+            );
+
+            let with_head = format!("recover plan {input} --unsafe-head head.ssz");
+            let output = run_line(dir, &with_head).expect_exit(1);
+            assert!(!output.text().contains("corrupt"), "{output}");
+            let allowed = format!("{with_head} --allow RECOVER-001,RECOVER-005 --json");
+            let report = run_line(dir, &allowed).expect_exit(0).json();
+            assert_eq!(report["plan"]["head"]["number"], LAST_BLOCK);
+        }
+    });
+}
+
+#[test]
+fn recovery_does_not_go_below_the_last_readable_block() {
+    let dir = workspace(&forked_blocks(with_other_encoding), None);
+    fs::write(dir.path().join("old.ssz"), &valid_blocks()[0]).unwrap();
+    let line = "recover plan state --unsafe-head old.ssz --allow RECOVER-001,RECOVER-005";
+    let output = run_line(dir.path(), line).expect_exit(1);
+    assert!(output.text().contains("RECOVER-003"), "{output}");
+}
+
+#[test]
+fn recovery_from_an_intact_quorum_needs_no_override() {
+    for fork in FORKS {
+        let dir = workspace(&valid_blocks()[..OLD_COUNT], None);
+        append_forked_blocks(dir.path(), "a", fork);
+        run_line(dir.path(), "recover plan state").expect_exit(0);
     }
 }

@@ -187,7 +187,9 @@ impl DryRun<'_> {
                 Attempt::Retry
             }
             Error::NoLeader { .. } if self.flags.initial_leader.is_none() => self.choose_leader(),
-            Error::NoHead | Error::Head { .. } => self.finish_without_head(),
+            Error::NoHead | Error::UnknownHead { .. } | Error::Head { .. } => {
+                self.finish_without_head()
+            }
             Error::NoEntries => Attempt::NothingToRecover,
             _ => Attempt::Finished(PlannerResult::Failed {
                 error: with_sources(error),
