@@ -3,7 +3,7 @@
 //! The checks read the servers' files after every event, which takes many seconds for the log of a
 //! production cluster. A snapshot would not help, because a bolt file never shrinks.
 
-use super::{CheckContext, CheckResult, Direction, Job, SavedState};
+use super::{CheckContext, CheckResult, Job, SavedState, Side};
 use crate::durable::{IoError, temp_dir};
 use crate::gate::StateCopy;
 use crate::raft::LOG_FILE;
@@ -62,7 +62,7 @@ impl CheckContext<'_> {
                 .map_err(IoError::context("moving", &source))?;
             servers.push(server);
         }
-        self.check_isolated_load(Direction::Upgrade, &servers).await
+        self.check_isolated_load(Side::New, &servers).await
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::block::{BlockSize, Commit};
 use super::refusal::is_leader_change;
-use super::{CheckContext, CheckResult, SETTLE_TIME, fail};
+use super::{CheckContext, CheckResult, SETTLE_TIME, ServerId, fail};
 use crate::gate::{Error, POLL_INTERVAL};
 use crate::report::with_sources;
 
@@ -117,7 +117,7 @@ impl CheckContext<'_> {
     }
 
     /// Waits until there is a [working leader](Self::working_leader).
-    pub(super) async fn wait_for_leader(&self) -> CheckResult {
+    pub(super) async fn wait_for_leader(&self) -> CheckResult<ServerId> {
         match self.poll(|| self.working_leader()).await? {
             Some(leader) => Ok(leader),
             None => self.fail_with_leadership().await,
@@ -196,7 +196,7 @@ impl CheckContext<'_> {
     }
 
     /// Makes `id` transfer leadership to any other voter if it leads, and returns the new leader.
-    pub(super) async fn move_leadership_from(&self, id: &str) -> CheckResult {
+    pub(super) async fn move_leadership_from(&self, id: &str) -> CheckResult<ServerId> {
         self.transfer_until(None, |leader| leader != id)
             .await
             .map_err(|error| error.after(&format!("{id} was asked to transfer leadership")))
@@ -209,7 +209,7 @@ impl CheckContext<'_> {
         &self,
         target: Option<&str>,
         is_wanted: impl Fn(&str) -> bool,
-    ) -> CheckResult {
+    ) -> CheckResult<ServerId> {
         let target = target.and_then(|id| self.state.members.server(id));
         let deadline = Instant::now() + self.options.timeout;
         let mut last_error = None;

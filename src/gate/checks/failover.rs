@@ -5,7 +5,9 @@ use tokio::time::Instant;
 
 use super::block::BlockSize;
 use super::refusal::{NOT_LEADER_ERROR, refusal_message};
-use super::{CheckContext, CheckError, CheckResult, MAX_ATTEMPTS, fail, repeat, skip};
+use super::{
+    CheckContext, CheckError, CheckResult, DetailSuffix, MAX_ATTEMPTS, fail, repeat, skip,
+};
 use crate::gate::interface::MetricEvent;
 use crate::gate::timeline::TimelineEventKind;
 use crate::report::with_sources;
@@ -49,7 +51,7 @@ impl CheckContext<'_> {
     }
 
     /// Describes how long no sequencer was active during the last leadership transfer.
-    async fn describe_sequencer_gap(&self) -> CheckResult {
+    async fn describe_sequencer_gap(&self) -> CheckResult<DetailSuffix> {
         let timeline = self.cluster.timeline().await?;
         let stopped = timeline
             .iter()

@@ -77,7 +77,7 @@ impl CheckContext<'_> {
     }
 
     async fn expect_override_reported(&self, id: &str, is_overridden: bool) -> CheckResult<()> {
-        self.expect_flag(id, Capability::OVERRIDDEN, is_overridden)
+        self.expect_optional_result(id, Capability::OVERRIDDEN, is_overridden)
             .await?;
         if is_overridden {
             let result = self.call_server(id, "conductor_leader").await?;

@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use super::launch::{PAUSED_FLAG, Profile};
 use super::server_files::read_state;
 use super::start::describe_difference;
-use super::{CheckContext, CheckResult, Direction, SavedState, ensure_running, fail};
+use super::{CheckContext, CheckResult, SavedState, Side, ensure_running, fail};
 use crate::durable::temp_dir;
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
@@ -81,17 +81,17 @@ impl Watermarks {
 
 impl CheckContext<'_> {
     pub(super) async fn check_own_log(&mut self) -> CheckResult {
-        self.load_replaced_states(Direction::Upgrade).await
+        self.load_replaced_states(Side::New).await
     }
 
     pub(super) async fn check_rollback_log(&mut self) -> CheckResult {
-        self.load_replaced_states(Direction::Rollback).await
+        self.load_replaced_states(Side::Old).await
     }
 
     /// Checks every server that the last round replaced.
-    async fn load_replaced_states(&mut self, direction: Direction) -> CheckResult {
+    async fn load_replaced_states(&mut self, side: Side) -> CheckResult {
         let servers = std::mem::take(&mut self.replaced);
-        self.check_isolated_load(direction, &servers).await?;
+        self.check_isolated_load(side, &servers).await?;
         Ok("every server loaded its own log without peers".to_owned())
     }
 
@@ -132,21 +132,20 @@ impl CheckContext<'_> {
             ));
         }
 
-        self.check_isolated_load(Direction::Upgrade, &servers)
-            .await?;
+        self.check_isolated_load(Side::New, &servers).await?;
         self.expect_recovery("all servers restarted").await?;
         Ok("every server kept its vote, term and log without peers".to_owned())
     }
 
-    /// Starts the release of `direction` on the saved states, in a network of its own and with all of
+    /// Starts the release of `side` on the saved states, in a network of its own and with all of
     /// the user's settings.
     pub(super) async fn check_isolated_load(
         &mut self,
-        direction: Direction,
+        side: Side,
         servers: &[SavedState],
     ) -> CheckResult<()> {
         let mut isolated = ConductorCluster::new(Network::create().await?);
-        let program = self.program(direction).in_phase(Phase::Boot);
+        let program = self.program(side).in_phase(Phase::Boot);
         let result = self
             .load_in_isolation(&mut isolated, &program, servers)
             .await;
@@ -158,10 +157,7 @@ impl CheckContext<'_> {
         }
         let removal = isolated.tear_down().await;
         result.map_err(|error| {
-            error.after(&format!(
-                "{} was started without peers",
-                self.target(direction)
-            ))
+            error.after(&format!("{} was started without peers", self.target(side)))
         })?;
         Ok(removal?)
     }

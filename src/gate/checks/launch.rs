@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tokio::time::Instant;
 
-use super::{CheckContext, CheckResult, Direction};
+use super::{CheckContext, CheckResult, DetailSuffix, Side};
 use crate::durable::temp_dir;
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::conductor_image::{ConductorImage, parse_flag_name};
@@ -62,19 +62,19 @@ impl Profile {
 }
 
 impl<'a> CheckContext<'a> {
-    /// Returns the release that servers run after they were replaced in this direction.
-    pub(super) fn program(&self, direction: Direction) -> &'a ConductorImage {
-        match direction {
-            Direction::Upgrade => self.new_program,
-            Direction::Rollback => self.old_program,
+    /// Returns the image and the settings of the old or the new release.
+    pub(super) fn program(&self, side: Side) -> &'a ConductorImage {
+        match side {
+            Side::New => self.new_program,
+            Side::Old => self.old_program,
         }
     }
 
-    /// Returns the target that servers run after they were replaced in this direction.
-    pub(super) fn target(&self, direction: Direction) -> &'a Target {
-        match (self.job, direction) {
-            (Job::Upgrade(upgrade), Direction::Upgrade) => &upgrade.to,
-            (Job::Upgrade(_), Direction::Rollback) | (Job::Boot(_), _) => self.job.initial_target(),
+    /// Returns the target of the old or the new release.
+    pub(super) fn target(&self, side: Side) -> &'a Target {
+        match (self.job, side) {
+            (Job::Upgrade(upgrade), Side::New) => &upgrade.to,
+            (Job::Upgrade(_), Side::Old) | (Job::Boot(_), _) => self.job.initial_target(),
         }
     }
 
@@ -84,12 +84,12 @@ impl<'a> CheckContext<'a> {
         self.state.head_payload(sample)
     }
 
-    /// Returns the direction that leads to the release which server `id` runs.
-    pub(super) fn release_of(&self, id: &str) -> Direction {
+    /// Returns which of the two releases server `id` runs.
+    pub(super) fn release_of(&self, id: &str) -> Side {
         if self.upgraded.contains(id) {
-            Direction::Upgrade
+            Side::New
         } else {
-            Direction::Rollback
+            Side::Old
         }
     }
 
@@ -183,7 +183,7 @@ impl<'a> CheckContext<'a> {
 
     /// Stops a server with SIGTERM, after it has transferred leadership if it can. Returns a note
     /// if it had to be killed, or an empty string.
-    pub(super) async fn stop_server(&self, id: &str) -> CheckResult {
+    pub(super) async fn stop_server(&self, id: &str) -> CheckResult<DetailSuffix> {
         if self.state.present_voter_count() > 1 {
             self.move_leadership_from(id).await?;
             self.wait_for_leader().await?;

@@ -89,7 +89,7 @@ impl CheckContext<'_> {
     }
 
     /// Waits until every server reports `member` as a nonvoter, and the other members as before.
-    /// `event` continues after the member's id.
+    /// `event` says what has happened to the member, as in "was demoted".
     async fn wait_until_nonvoter(&self, member: &Member, event: &str) -> CheckResult<()> {
         let mut members = self.expected_members();
         members.remove(member);

@@ -3,7 +3,7 @@
 
 use super::block::BlockSize;
 use super::launch::Profile;
-use super::{CheckContext, CheckResult, Direction, skip};
+use super::{CheckContext, CheckResult, Side, skip};
 
 /// The voters of a cluster in which one voter runs another release than the rest.
 struct Mixture {
@@ -91,9 +91,9 @@ impl CheckContext<'_> {
     /// Returns a voter of each release, or skips the check if all voters run the same one.
     fn mixture(&self) -> CheckResult<Mixture> {
         let mut new_voters = self.voters();
-        new_voters.retain(|id| self.release_of(id) == Direction::Upgrade);
+        new_voters.retain(|id| self.release_of(id) == Side::New);
         let mut old_voters = self.voters();
-        old_voters.retain(|id| self.release_of(id) == Direction::Rollback);
+        old_voters.retain(|id| self.release_of(id) == Side::Old);
         match (new_voters.as_slice(), old_voters.as_slice()) {
             ([minority], [majority, ..]) | ([majority, ..], [minority]) => Ok(Mixture {
                 minority: minority.clone(),
@@ -106,8 +106,8 @@ impl CheckContext<'_> {
     /// Returns a server's id, and whether it runs the old or the new release.
     fn describe_server(&self, id: &str) -> String {
         match self.release_of(id) {
-            Direction::Upgrade => format!("{id} (new)"),
-            Direction::Rollback => format!("{id} (old)"),
+            Side::New => format!("{id} (new)"),
+            Side::Old => format!("{id} (old)"),
         }
     }
 }

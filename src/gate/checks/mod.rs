@@ -113,8 +113,14 @@ impl CheckError {
     }
 }
 
-/// The result of a check. By default, success carries a description of what was observed.
-pub(super) type CheckResult<T = String> = Result<T, CheckError>;
+/// The result of a check, or of one of its steps.
+pub(super) type CheckResult<T = Detail> = Result<T, CheckError>;
+
+/// The description of what a check has observed.
+type Detail = String;
+/// A remark that is appended to a [`Detail`], with its separator. It is empty if there is none.
+type DetailSuffix = String;
+type ServerId = String;
 
 /// Returns a [`CheckError::Failed`], which blames the release.
 fn fail<T>(reason: impl Into<String>) -> CheckResult<T> {
@@ -131,11 +137,11 @@ fn repeat<T>(reason: String) -> CheckResult<T> {
     Err(CheckError::Disturbed(reason))
 }
 
-/// The direction in which servers are replaced.
+/// One of the two releases of an upgrade. In any other job, both sides are the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Direction {
-    Upgrade,
-    Rollback,
+enum Side {
+    Old,
+    New,
 }
 
 /// A copy of the state that a stopped server left.
@@ -270,7 +276,7 @@ impl<'a> CheckContext<'a> {
             _ => 0,
         };
         while self.upgraded.len() < upgraded_count {
-            self.replace_next_server(Direction::Upgrade).await?;
+            self.replace_next_server(Side::New).await?;
         }
         Ok(())
     }
@@ -321,7 +327,7 @@ impl<'a> CheckContext<'a> {
     }
 
     /// Returns the last voter other than `id`, or skips the check if there is none.
-    fn other_voter(&self, id: &str) -> CheckResult {
+    fn other_voter(&self, id: &str) -> CheckResult<ServerId> {
         match self.voters().into_iter().rfind(|voter| voter != id) {
             Some(voter) => Ok(voter),
             None => skip("there is no other voter"),
@@ -351,10 +357,10 @@ impl<'a> CheckContext<'a> {
         }
     }
 
-    /// Skips the check unless the release of `direction` has the flag that `argument` sets. If an
+    /// Skips the check unless the release of `side` has the flag that `argument` sets. If an
     /// upgrade removes the flag, it also warns, because the release has switched off its own test.
-    fn require_flag(&mut self, direction: Direction, argument: &str) -> CheckResult<()> {
-        if self.program(direction).supports(argument) {
+    fn require_flag(&mut self, side: Side, argument: &str) -> CheckResult<()> {
+        if self.program(side).supports(argument) {
             return Ok(());
         }
         let flag = argument.split('=').next().unwrap_or(argument);
@@ -367,7 +373,7 @@ impl<'a> CheckContext<'a> {
                 self.warnings.push(warning);
             }
         }
-        skip(format!("{} has no flag {flag}", self.target(direction)))
+        skip(format!("{} has no flag {flag}", self.target(side)))
     }
 
     /// Polls until `probe` returns a value. On timeout, the check fails with `failure` as the

@@ -10,7 +10,7 @@ use super::follower::UNKNOWN_ID;
 use super::membership::STALE_VERSION;
 use super::proxied_requests::THROTTLE_METHOD;
 use super::refusal::{is_dial_failure, is_unknown_method, refusal_message};
-use super::{CheckContext, CheckKind, CheckResult, Direction, Job, ensure_running};
+use super::{CheckContext, CheckKind, CheckResult, Job, Side, ensure_running};
 use crate::gate::interface::{MetricEvent, ObservedRelease};
 use crate::gate::stub_control::{CallFailure, StubFault};
 use crate::gate::{POLL_INTERVAL, lock, poll_until};
@@ -28,7 +28,7 @@ impl CheckContext<'_> {
 
     /// Returns whether server `id` runs the target, or the new release of an upgrade.
     pub(super) fn runs_tested_release(&self, id: &str) -> bool {
-        !self.is_upgrade() || self.release_of(id) == Direction::Upgrade
+        !self.is_upgrade() || self.release_of(id) == Side::New
     }
 
     /// Gives `update` the observations of the release that server `id` runs.

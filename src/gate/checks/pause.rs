@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{CheckContext, CheckResult, ensure_running, fail, repeat};
+use super::{CheckContext, CheckResult, ServerId, ensure_running, fail, repeat};
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::poll_until;
 use crate::gate::stub_control::StubFault;
@@ -34,7 +34,7 @@ impl CheckContext<'_> {
 
     /// Pauses the leader, stops its sequencer and resumes it. Returns the leader once it has started
     /// the sequencer again. (optimism #9197)
-    async fn stop_sequencer_during_pause(&self) -> CheckResult {
+    async fn stop_sequencer_during_pause(&self) -> CheckResult<ServerId> {
         let election_count = self.cluster.won_elections().await?.len();
         let leader = self.wait_for_leader().await?;
         self.call_server(&leader, "conductor_pause").await?;

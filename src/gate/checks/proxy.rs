@@ -7,7 +7,7 @@ use super::block::BlockSize;
 use super::capability::Capability;
 use super::proxied_requests::{Request, THROTTLE_METHOD, proxied_requests};
 use super::refusal::{refusal_code, refusal_message};
-use super::{CheckContext, CheckResult, Direction, SETTLE_TIME, fail, skip};
+use super::{CheckContext, CheckResult, SETTLE_TIME, Side, fail, skip};
 use crate::gate::stub_control::{CallFailure, FAILURE_CODE};
 use crate::payload::Feature;
 use crate::report::with_sources;
@@ -21,7 +21,7 @@ impl CheckContext<'_> {
     /// Checks that only the leader forwards the requests of op-batcher and op-proposer, which find
     /// the active sequencer in this way.
     pub(super) async fn check_proxy(&mut self) -> CheckResult {
-        self.require_flag(Direction::Upgrade, &format!("--{PROXY_FLAG}"))?;
+        self.require_flag(Side::New, &format!("--{PROXY_FLAG}"))?;
         if self.new_program.settings.boolean(PROXY_FLAG) == Some(false) {
             return skip(format!("--{PROXY_FLAG} is false"));
         }

@@ -7,7 +7,8 @@ use tokio::time::sleep;
 
 use super::launch::{PAUSED_FLAG, Profile};
 use super::{
-    CheckContext, CheckError, CheckResult, Direction, SETTLE_TIME, ensure_running, fail, repeat,
+    CheckContext, CheckError, CheckResult, DetailSuffix, SETTLE_TIME, Side, ensure_running, fail,
+    repeat,
 };
 use crate::backup::{self, BackupFormat};
 use crate::durable::temp_dir;
@@ -71,7 +72,7 @@ impl CheckContext<'_> {
             self.cluster.restart_all().await?;
             let detail = self.expect_recovery(event).await?;
             if can_halt {
-                self.require_flag(Direction::Upgrade, PAUSED_FLAG)?;
+                self.require_flag(Side::New, PAUSED_FLAG)?;
             }
             return Ok(detail);
         }
@@ -210,7 +211,7 @@ impl CheckContext<'_> {
 
     /// Stops all servers with SIGTERM, and returns a note on those that had to be killed, or an
     /// empty string.
-    pub(super) async fn stop_cluster(&self) -> CheckResult {
+    pub(super) async fn stop_cluster(&self) -> CheckResult<DetailSuffix> {
         // Give the last block time to reach every log. If it does not, a later check reports that.
         if self.last_block() != self.last_replicated_block {
             poll_until(SETTLE_TIME, || async {
@@ -229,7 +230,7 @@ impl CheckContext<'_> {
 
     /// Fails if a stopped server crashed. Returns a note if it had to be killed, or an empty
     /// string.
-    pub(super) async fn check_shutdown(&self, id: &str) -> CheckResult {
+    pub(super) async fn check_shutdown(&self, id: &str) -> CheckResult<DetailSuffix> {
         match self.cluster.classify_shutdown(id).await? {
             Shutdown::Clean => {
                 self.observe(id, |release| release.exit_count += 1);

@@ -54,7 +54,7 @@ impl CheckContext<'_> {
     }
 
     /// Waits until the files of server `id` satisfy `condition`, and returns their content.
-    /// `failure` continues after the server's id.
+    /// `failure` says what the server has failed to do, as in "took no snapshot".
     pub(super) async fn wait_for_state(
         &self,
         id: &str,

@@ -213,8 +213,8 @@ fn member_set(configuration: &Configuration) -> BTreeSet<Member> {
 /// The description of a server that reports an empty membership. It follows the server's id.
 const NO_MEMBERS: &str = "has no members, so it did not load its state";
 
-/// Describes how a server's membership differs from the expected one. The text continues after the
-/// server's id.
+/// Describes how a server's membership differs from the expected one. The text has no subject, as
+/// in "reports a as missing".
 pub(super) fn describe_difference(
     reported: &BTreeSet<Member>,
     expected: &BTreeSet<Member>,

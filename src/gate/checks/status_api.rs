@@ -20,7 +20,8 @@ impl CheckContext<'_> {
     pub(super) async fn check_status_queries(&self, id: &str) -> CheckResult<()> {
         let is_paused = self.call_server(id, "conductor_paused").await? == true;
         self.expect_pause_reported(id, is_paused).await?;
-        self.expect_flag(id, Capability::OVERRIDDEN, false).await?;
+        self.expect_optional_result(id, Capability::OVERRIDDEN, false)
+            .await?;
         self.call_optional(id, Capability::HEALTH_STATUS, &json!([]))
             .await?;
         self.check_named_leader(id).await?;
@@ -36,8 +37,10 @@ impl CheckContext<'_> {
     pub(super) async fn expect_pause_reported(&self, id: &str, is_paused: bool) -> CheckResult<()> {
         let reported = self.call_server(id, "conductor_paused").await?;
         expect_result(id, "conductor_paused", &reported, is_paused)?;
-        self.expect_flag(id, Capability::ACTIVE, !is_paused).await?;
-        self.expect_flag(id, Capability::STOPPED, false).await?;
+        self.expect_optional_result(id, Capability::ACTIVE, !is_paused)
+            .await?;
+        self.expect_optional_result(id, Capability::STOPPED, false)
+            .await?;
 
         let path = Capability::HEALTH_PATH;
         match self.cluster.container(id)?.probe(id, path.name).await {
@@ -53,7 +56,7 @@ impl CheckContext<'_> {
     }
 
     /// Fails if `method` returns anything but `expected` on server `id`. A release may lack the method.
-    pub(super) async fn expect_flag(
+    pub(super) async fn expect_optional_result(
         &self,
         id: &str,
         method: Capability,

@@ -1,27 +1,27 @@
 //! The `upgrade-N` and `rollback-N` checks. Servers are replaced one at a time, with the leader
 //! last.
 
-use super::{CheckContext, CheckResult, Direction, SavedState};
+use super::{CheckContext, CheckResult, SavedState, Side};
 use crate::durable::temp_dir;
 use crate::gate::settings::Phase;
 
 impl CheckContext<'_> {
     pub(super) async fn check_upgrade(&mut self) -> CheckResult {
-        self.replace_next_server(Direction::Upgrade).await
+        self.replace_next_server(Side::New).await
     }
 
     pub(super) async fn check_rollback(&mut self) -> CheckResult {
-        self.replace_next_server(Direction::Rollback).await
+        self.replace_next_server(Side::Old).await
     }
 
-    /// Replaces the next server with the other release, and checks that the cluster still commits
+    /// Replaces the next server with the release of `side`, and checks that the cluster still commits
     /// blocks.
-    pub(super) async fn replace_next_server(&mut self, direction: Direction) -> CheckResult {
-        if direction == Direction::Upgrade && self.upgraded.is_empty() {
+    pub(super) async fn replace_next_server(&mut self, side: Side) -> CheckResult {
+        if side == Side::New && self.upgraded.is_empty() {
             self.observe_old_release().await?;
         }
         let leader = self.wait_for_leader().await?;
-        let id = self.next_server_to_replace(direction, &leader);
+        let id = self.next_server_to_replace(side, &leader);
         let mut step = String::new();
         if id == leader && self.state.present_voter_count() > 1 {
             step = self.transfer_leadership(&id).await? + ", ";
@@ -40,17 +40,17 @@ impl CheckContext<'_> {
             .overridden(Phase::Checks)
             .is_empty();
         if self.upgraded.is_empty() && has_overrides {
-            self.check_isolated_load(direction, std::slice::from_ref(&saved))
+            self.check_isolated_load(side, std::slice::from_ref(&saved))
                 .await?;
         }
-        match direction {
-            Direction::Upgrade => self.upgraded.insert(id.clone()),
-            Direction::Rollback => self.upgraded.remove(&id),
+        match side {
+            Side::New => self.upgraded.insert(id.clone()),
+            Side::Old => self.upgraded.remove(&id),
         };
         self.start_servers(std::slice::from_ref(&id), saved.state_root.path())
             .await?;
         self.replaced.push(saved);
-        step += &format!("{id} now runs {}", self.target(direction));
+        step += &format!("{id} now runs {}", self.target(side));
 
         let block = self
             .converge_and_verify()
@@ -61,20 +61,20 @@ impl CheckContext<'_> {
         ))
     }
 
-    /// Returns the next server that does not yet run the release of `direction`.
+    /// Returns the next server that does not yet run the release of `side`.
     ///
     /// The leader comes last. A voter comes first and the nonvoters follow it, so that both
     /// releases have a voter whenever the mixed cluster is tested.
-    fn next_server_to_replace(&self, direction: Direction, leader: &str) -> String {
+    fn next_server_to_replace(&self, side: Side, leader: &str) -> String {
         let is_first = self
             .state
             .nodes
             .iter()
-            .all(|id| self.release_of(id) != direction);
+            .all(|id| self.release_of(id) != side);
         self.state
             .nodes
             .iter()
-            .filter(|id| self.release_of(id) != direction && *id != leader)
+            .filter(|id| self.release_of(id) != side && *id != leader)
             .min_by_key(|id| self.is_voter(id) != is_first)
             .map_or(leader, String::as_str)
             .to_owned()

@@ -1,6 +1,6 @@
 //! Checks that a standalone server follows the rules of its health check.
 
-use super::health_rules::{Cause, NEXT_BUILDER_FLAG, TOLERANCE_FLAG, TOLERATED_REPORT_COUNT};
+use super::health_rules::{NEXT_BUILDER_FLAG, TOLERANCE_FLAG, TOLERATED_REPORT_COUNT, Trigger};
 use super::server::Server;
 use crate::gate::Error;
 use crate::gate::checks::capability::Capability;
@@ -17,9 +17,9 @@ impl Server<'_> {
             self.cluster.is_healthy(self.id).await.is_ok()
         })
         .await?;
-        for fault in self.rules.faults {
-            if fault.flags.iter().all(|flag| self.has_flag(flag)) {
-                self.expect_detection(fault.cause, fault.description)
+        for case in self.rules.cases {
+            if case.flags.iter().all(|flag| self.has_flag(flag)) {
+                self.expect_detection(case.trigger, case.description)
                     .await?;
             }
         }
@@ -28,12 +28,12 @@ impl Server<'_> {
 
     /// Checks that the server reports unhealthy while the stub shows a fault, and healthy afterwards.
     /// The HTTP probe must not depend on that, because a deployment would restart the server.
-    async fn expect_detection(&self, cause: Cause, description: &str) -> CheckResult<()> {
+    async fn expect_detection(&self, trigger: Trigger, description: &str) -> CheckResult<()> {
         let stub = self.stub()?;
         let passed_probe = self.probe().await.is_ok();
-        match cause {
-            Cause::Readings(readings) => stub.set_readings(readings).await?,
-            Cause::Method(method) => stub.fail_calls(method, CallFailure::Always).await?,
+        match trigger {
+            Trigger::Readings(readings) => stub.set_readings(readings).await?,
+            Trigger::Method(method) => stub.fail_calls(method, CallFailure::Always).await?,
         }
         self.wait_for_health(false, "did not report unhealthy")
             .await
@@ -43,9 +43,9 @@ impl Server<'_> {
             probe.map_err(|error| error.after(description))?;
         }
 
-        match cause {
-            Cause::Readings(_) => stub.set_readings(self.rules.healthy).await?,
-            Cause::Method(method) => stub.fail_calls(method, CallFailure::Never).await?,
+        match trigger {
+            Trigger::Readings(_) => stub.set_readings(self.rules.healthy).await?,
+            Trigger::Method(method) => stub.fail_calls(method, CallFailure::Never).await?,
         }
         self.wait_for_health(true, "did not report healthy")
             .await
@@ -59,12 +59,12 @@ impl Server<'_> {
             return Ok(());
         }
         let earlier_count = self.count_calls(BUILDER_REPORT).await?;
-        let cause = Cause::Readings(Readings {
+        let trigger = Trigger::Readings(Readings {
             builder_status: 206,
             ..self.rules.healthy
         });
         self.expect_detection(
-            cause,
+            trigger,
             "the JSON of rollup-boost kept reporting a missing builder",
         )
         .await?;

@@ -47,30 +47,34 @@ pub(super) struct Rules {
     pub flags: &'static [&'static str],
     /// The readings with which the server must report healthy.
     pub healthy: Readings,
-    pub faults: &'static [Fault],
+    pub cases: &'static [UnhealthyCase],
 }
 
-/// A reason to report unhealthy.
-pub(super) struct Fault {
+/// A situation in which the server must report unhealthy.
+pub(super) struct UnhealthyCase {
     /// The flags without which a release need not detect the fault.
     pub flags: &'static [&'static str],
-    pub cause: Cause,
+    pub trigger: Trigger,
     pub description: &'static str,
 }
 
 /// The way in which the stub shows a fault.
 #[derive(Clone, Copy)]
-pub(super) enum Cause {
+pub(super) enum Trigger {
     Readings(Readings),
     /// Every call of this method fails.
     Method(&'static str),
 }
 
-impl Fault {
-    const fn new(flags: &'static [&'static str], cause: Cause, description: &'static str) -> Fault {
-        Fault {
+impl UnhealthyCase {
+    const fn new(
+        flags: &'static [&'static str],
+        trigger: Trigger,
+        description: &'static str,
+    ) -> UnhealthyCase {
+        UnhealthyCase {
             flags,
-            cause,
+            trigger,
             description,
         }
     }
@@ -87,23 +91,23 @@ pub(super) const DEFAULT_RULES: Rules = Rules {
         "--rollup-boost.next-enabled=false",
     ],
     healthy: WITHIN_LIMITS,
-    faults: &[
-        Fault::new(&[UNSAFE_LIMIT], Cause::Readings(Readings { head_age: 120, safe_head_lag: 0, ..WITHIN_LIMITS }),
+    cases: &[
+        UnhealthyCase::new(&[UNSAFE_LIMIT], Trigger::Readings(Readings { head_age: 120, safe_head_lag: 0, ..WITHIN_LIMITS }),
             "the unsafe head was older than --healthcheck.unsafe-interval"),
-        Fault::new(&[SAFE_FLAG], Cause::Readings(Readings { safe_head_lag: 440, ..WITHIN_LIMITS }),
+        UnhealthyCase::new(&[SAFE_FLAG], Trigger::Readings(Readings { safe_head_lag: 440, ..WITHIN_LIMITS }),
             "the safe head was older than --healthcheck.safe-interval"),
-        Fault::new(&[PEER_LIMIT], Cause::Readings(Readings { peers: 6, ..WITHIN_LIMITS }),
+        UnhealthyCase::new(&[PEER_LIMIT], Trigger::Readings(Readings { peers: 6, ..WITHIN_LIMITS }),
             "op-node had one peer less than --healthcheck.min-peer-count"),
-        Fault::new(&[CLIENT_FLAG], Cause::Readings(Readings { client_peers: 3, ..WITHIN_LIMITS }),
+        UnhealthyCase::new(&[CLIENT_FLAG], Trigger::Readings(Readings { client_peers: 3, ..WITHIN_LIMITS }),
             "the execution client had one peer less than --healthcheck.execution-p2p-min-peer-count"),
-        Fault::new(&[BUILDER_FLAG], Cause::Readings(Readings { builder_status: 206, ..WITHIN_LIMITS }),
+        UnhealthyCase::new(&[BUILDER_FLAG], Trigger::Readings(Readings { builder_status: 206, ..WITHIN_LIMITS }),
             "rollup-boost had lost its builder"),
-        Fault::new(&[BUILDER_FLAG], Cause::Readings(Readings { builder_status: 503, ..WITHIN_LIMITS }),
+        UnhealthyCase::new(&[BUILDER_FLAG], Trigger::Readings(Readings { builder_status: 503, ..WITHIN_LIMITS }),
             "rollup-boost could not build blocks"),
-        Fault::new(&[BUILDER_FLAG], Cause::Readings(Readings { builder_status: 500, ..WITHIN_LIMITS }),
+        UnhealthyCase::new(&[BUILDER_FLAG], Trigger::Readings(Readings { builder_status: 500, ..WITHIN_LIMITS }),
             "the health check of rollup-boost failed"),
-        Fault::new(&[], Cause::Method("optimism_syncStatus"), "optimism_syncStatus failed"),
-        Fault::new(&[], Cause::Method("opp2p_peerStats"), "opp2p_peerStats failed"),
+        UnhealthyCase::new(&[], Trigger::Method("optimism_syncStatus"), "optimism_syncStatus failed"),
+        UnhealthyCase::new(&[], Trigger::Method("opp2p_peerStats"), "opp2p_peerStats failed"),
     ],
 };
 
@@ -120,13 +124,13 @@ pub(super) const OTHER_RULES: Rules = Rules {
         TOLERANCE_INTERVAL_FLAG,
     ],
     healthy: OLD_SAFE_HEAD,
-    faults: &[
-        Fault::new(&[CLIENT_FLAG], Cause::Readings(Readings { client_peers: 3, ..OLD_SAFE_HEAD }),
+    cases: &[
+        UnhealthyCase::new(&[CLIENT_FLAG], Trigger::Readings(Readings { client_peers: 3, ..OLD_SAFE_HEAD }),
             "admin_peers listed one peer less than --healthcheck.execution-p2p-min-peer-count"),
-        Fault::new(&[CLIENT_FLAG, ADMIN_API_FLAG], Cause::Method("admin_peers"), "admin_peers failed"),
-        Fault::new(&[NEXT_BUILDER_FLAG], Cause::Readings(Readings { builder_status: 503, ..OLD_SAFE_HEAD }),
+        UnhealthyCase::new(&[CLIENT_FLAG, ADMIN_API_FLAG], Trigger::Method("admin_peers"), "admin_peers failed"),
+        UnhealthyCase::new(&[NEXT_BUILDER_FLAG], Trigger::Readings(Readings { builder_status: 503, ..OLD_SAFE_HEAD }),
             "the JSON of rollup-boost said that it could not build blocks"),
-        Fault::new(&[NEXT_BUILDER_FLAG], Cause::Readings(Readings { builder_status: 500, ..OLD_SAFE_HEAD }),
+        UnhealthyCase::new(&[NEXT_BUILDER_FLAG], Trigger::Readings(Readings { builder_status: 500, ..OLD_SAFE_HEAD }),
             "the JSON of rollup-boost had an unknown status"),
     ],
 };

@@ -133,7 +133,7 @@ impl Server<'_> {
         can_use_flag(self.program, argument)
     }
 
-    /// Polls until `condition` holds. `failure` continues after the server's id.
+    /// Polls until `condition` holds, or fails with [`Self::timeout_error`].
     pub(super) async fn require<F>(
         &self,
         failure: &str,
@@ -175,7 +175,8 @@ impl Server<'_> {
         Ok(code)
     }
 
-    /// Returns the failure for an event that did not occur. `failure` continues after the server's id.
+    /// Returns the failure for an event that did not occur in time. Its message begins with the
+    /// server's id and `failure`, as in "standalone-leader did not respond".
     pub(super) async fn timeout_error(&self, failure: &str) -> CheckError {
         match self.cluster.most_relevant_log_line(self.id).await {
             Ok(line) => CheckError::Failed(format!(
