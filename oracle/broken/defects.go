@@ -5,7 +5,6 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log"
@@ -76,6 +75,16 @@ var defects = map[string]func(*release){
 		if os.Getenv("OP_CONDUCTOR_RAFT_BOOTSTRAP") == "true" && !slices.Contains(r.args, "--raft.bootstrap=false") {
 			r.setFlag("paused", "true")
 		}
+	},
+	"supplies-missing-blocks": func(r *release) {
+		r.onMissingBlocks(func(_, opNode call, blocks []any) {
+			for _, block := range blocks {
+				opNode.send("admin_postUnsafePayload", block)
+			}
+		})
+	},
+	"hands-over-when-behind": func(r *release) {
+		r.onMissingBlocks(func(conductor, _ call, _ []any) { conductor.send("conductor_transferLeader") })
 	},
 	"runs-on-slow-host": func(r *release) {
 		r.interceptAPI(commitMethod, func(c call) reply {
@@ -199,7 +208,7 @@ var defects = map[string]func(*release){
 		})
 	},
 	"starts-sequencer-as-follower": func(r *release) {
-		startOnOwnHead(call{Version: "2.0", ID: json.RawMessage("1"), upstream: r.flag("node.rpc")})
+		startOnOwnHead(newCall(r.flag("node.rpc")))
 	},
 	"never-retries-stop": func(r *release) {
 		r.interceptOpNode("admin_stopSequencer", func(c call) reply {

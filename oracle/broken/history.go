@@ -81,7 +81,7 @@ var historicalDefects = map[string]func(*release){
 // refuseWhileUnhealthy makes the calls of one of op-node's methods fail while op-conductor reports unhealthy. Like the
 // real bugs, it has no effect before the first health check.
 func (r *release) refuseWhileUnhealthy(method string) {
-	conductor := call{Version: "2.0", ID: json.RawMessage("1"), upstream: "http://127.0.0.1:" + r.flag("rpc.port")}
+	conductor := newCall("http://127.0.0.1:" + r.flag("rpc.port"))
 	r.interceptOpNode(method, func(c call) reply {
 		if conductor.send("conductor_sequencerHealthy").Result == false {
 			return failure("the sequencer is unhealthy")

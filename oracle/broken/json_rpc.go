@@ -40,6 +40,9 @@ type replyError struct {
 	Message string `json:"message"`
 }
 
+// newCall returns a call whose send method reaches the server at url.
+func newCall(url string) call { return call{Version: "2.0", ID: json.RawMessage("1"), upstream: url} }
+
 func success(result any) reply { return reply{Result: result} }
 
 func failure(message string) reply { return reply{Error: &replyError{Code: -32000, Message: message}} }

@@ -340,6 +340,20 @@ fn a_working_release_without_raft_log_lines_passes() {
 }
 
 #[test]
+fn a_lagging_leader_need_not_halt_the_chain_as_upstream_does() {
+    for (name, reaction) in [
+        ("supplies-missing-blocks", "gave its op-node the missing"),
+        ("hands-over-when-behind", "handed over"),
+    ] {
+        let release = BrokenRelease::build(name);
+        let args = ["--target", &release.image, "--checks=behind"];
+        let report = Workspace::new(&["a", "b"]).run_gate_json(&args, 0);
+        let checks = report["targets"][0]["checks"].to_string();
+        assert!(checks.contains(reaction), "{report:#}");
+    }
+}
+
+#[test]
 fn a_mandatory_flag_can_be_passed_verbatim() {
     let release = BrokenRelease::build("requires-flag");
     let workspace = Workspace::new(&["a"]);

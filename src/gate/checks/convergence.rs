@@ -187,6 +187,33 @@ impl CheckContext<'_> {
         Ok(())
     }
 
+    /// Transfers leadership to the voter `id`, and waits until it has been elected. Unlike
+    /// [`Self::move_leadership_to`], it also works if the server hands over at once.
+    pub(super) async fn elect(&self, id: &str) -> CheckResult<()> {
+        let election_count = self.cluster.won_elections().await?.len();
+        self.require(&format!("{id} could not be elected"), || async {
+            // The server may lead too briefly to be seen by polling.
+            if self.was_elected_since(id, election_count).await? {
+                return Ok(Some(()));
+            }
+            let Some(leader) = self.raft_leader().await? else {
+                return Ok(None);
+            };
+            if leader == id {
+                return Ok(Some(()));
+            }
+            // A transfer that fails is requested again.
+            let target = self.state.members.server(id);
+            let transfer = self.cluster.transfer_leadership(&leader, target).await;
+            // Without Raft's log lines, only the response shows such a brief leadership.
+            if transfer.is_ok() && !self.cluster.logs_raft_states(id).await? {
+                return Ok(Some(()));
+            }
+            Ok(None)
+        })
+        .await
+    }
+
     /// Transfers leadership to the voter `id`, and gives it time to start its sequencer. Returns
     /// whether it still leads, because a stopped sequencer proves nothing otherwise.
     pub(super) async fn lead_until_settled(&self, id: &str) -> CheckResult<bool> {

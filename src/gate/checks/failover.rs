@@ -1,13 +1,11 @@
-//! The checks in which the leader changes or is lost: `transfer`, `behind`, `failover` and `quorum`.
+//! The checks in which the leader changes or is lost: `transfer`, `failover` and `quorum`.
 
 use futures_util::future::{join_all, try_join_all};
 use tokio::time::Instant;
 
 use super::block::BlockSize;
 use super::refusal::{NOT_LEADER_ERROR, refusal_message};
-use super::{
-    CheckContext, CheckError, CheckResult, DetailSuffix, MAX_ATTEMPTS, fail, repeat, skip,
-};
+use super::{CheckContext, CheckError, CheckResult, DetailSuffix, MAX_ATTEMPTS, fail, skip};
 use crate::gate::interface::MetricEvent;
 use crate::gate::timeline::TimelineEventKind;
 use crate::report::with_sources;
@@ -68,56 +66,6 @@ impl CheckContext<'_> {
         } else {
             Ok(format!(" ({seconds:.2} s without a sequencer)"))
         }
-    }
-
-    /// Transfers leadership to a server whose op-node lacks two blocks. op-conductor knows only the
-    /// last one, so it must retry until op-node has caught up.
-    ///
-    /// The first block and a sibling of the last one are also committed late. A release that takes
-    /// one of them as the unsafe head does not sequence on the last block.
-    pub(super) async fn check_behind(&mut self) -> CheckResult {
-        self.require_sequencer()?;
-        let leader = self.wait_for_leader().await?;
-        let id = self.other_voter(&leader)?;
-        let first = self.commit_block_missed_by(&id, BlockSize::Small).await?;
-        let sibling = self.build_next_block(BlockSize::Empty)?;
-        let last = self.commit_block_missed_by(&id, BlockSize::Small).await?;
-        self.commit_late(&sibling).await?;
-        self.commit_late(&first).await?;
-        let has_led = self.lead_until_settled(&id).await?;
-
-        // If the server was elected before the second commit, its op-node is not behind.
-        let stub = self.cluster.sequencer(&id)?;
-        let is_active = stub.is_active().await?;
-        let head_number = stub.stub_head_number().await?;
-        if is_active && head_number < last.head().number {
-            return fail(format!(
-                "{id} sequences on block {head_number}, although block {} is committed",
-                last.head().number
-            ));
-        }
-        self.cluster.gossip(&first).await?;
-        self.cluster.gossip(&last).await?;
-        let event = format!("older blocks were committed late, {id} waited for its op-node");
-        let detail = self.expect_recovery(&event).await?;
-        if !has_led || is_active {
-            return repeat(format!("{id} did not lead while its op-node was behind"));
-        }
-        self.continue_after_gap().await?;
-        Ok(detail + "; the next leader continued after a gap in the log")
-    }
-
-    /// Commits a block whose parent is not in the log, as after a disaster recovery, and checks that
-    /// the next leader sequences on it.
-    async fn continue_after_gap(&mut self) -> CheckResult<()> {
-        let leader = self.wait_for_leader().await?;
-        self.publish_uncommitted_block().await?;
-        let event = "a block was submitted whose parent is not in the log";
-        let commit = self.commit_block(BlockSize::Small).await;
-        commit.map_err(|error| error.after(event))?;
-        let transfer = self.transfer_leadership(&leader).await;
-        transfer.map_err(|error| error.after(event))?;
-        Ok(())
     }
 
     /// Kills the leader right after a commit, and starts it again after the failover.

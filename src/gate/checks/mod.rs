@@ -1,5 +1,6 @@
 //! The checks that the gate runs for one job, and the helpers that they share.
 
+mod behind;
 mod block;
 mod capability;
 mod compaction;

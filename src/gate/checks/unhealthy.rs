@@ -158,24 +158,7 @@ impl CheckContext<'_> {
     /// which is the `missing` program. With any other failure, it assumes that the whole chain is
     /// halted, and keeps sequencing.
     async fn expect_handover_after_election(&self, id: &str, missing: &str) -> CheckResult<()> {
-        let election_count = self.cluster.won_elections().await?.len();
-        self.require("it could not be elected", || async {
-            // The server may lead too briefly to be seen by polling.
-            if self.was_elected_since(id, election_count).await? {
-                return Ok(Some(()));
-            }
-            if let Some(leader) = self.raft_leader().await? {
-                // A transfer that fails is requested again.
-                let target = self.state.members.server(id);
-                let transfer = self.cluster.transfer_leadership(&leader, target).await;
-                // Without Raft's log lines, only the response shows such a brief leadership.
-                if transfer.is_ok() && !self.cluster.logs_raft_states(id).await? {
-                    return Ok(Some(()));
-                }
-            }
-            Ok(None)
-        })
-        .await?;
+        self.elect(id).await?;
         self.require(
             &format!("it was elected without {missing}, and did not hand over"),
             || async { Ok(self.working_leader().await?.filter(|leader| leader != id)) },
