@@ -60,7 +60,7 @@ use super::network::Network;
 use super::options::GateOptions;
 use super::raft_containers::{Campaign, UnexpectedExit};
 use super::state_copy::StateCopy;
-use super::{Error, Image, poll_until};
+use super::{Error, Image, SampleBlock, poll_until};
 use crate::durable::TempDir;
 use crate::payload::{Envelope, Head};
 use crate::report::with_sources;
@@ -74,6 +74,10 @@ const EXIT_REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// How often a check runs before the gate gives up on the situation that the check must observe.
 const MAX_ATTEMPTS: usize = 5;
+
+/// The advice for a release that may be older than the sample block.
+const OLDER_HEAD_HINT: &str = "The sample block is V4. If the release is from before Isthmus, pass a \
+                               V3 block of your chain with --execution-rpc or --unsafe-head";
 
 /// The ways in which a check does not pass.
 #[derive(Debug)]
@@ -235,6 +239,29 @@ impl<'a> CheckContext<'a> {
 
     /// Runs one check of the [`Plan`]. No earlier check may have failed.
     pub(super) async fn run(&mut self, check: PlannedCheck) -> CheckResult {
+        match self.run_attempts(check).await {
+            Err(CheckError::Failed(reason)) if self.may_reject_sample(check.kind) => {
+                fail(format!("{reason}. {OLDER_HEAD_HINT}"))
+            }
+            result => result,
+        }
+    }
+
+    /// Returns whether a failure of this check may only mean that a release of unknown age cannot
+    /// decode the sample block. These checks are the first in which a release must sequence on it.
+    fn may_reject_sample(&self, kind: CheckKind) -> bool {
+        let program = match kind {
+            CheckKind::Sequencing | CheckKind::NextBlock => self.old_program,
+            CheckKind::Upgrade | CheckKind::MixedLead => self.new_program,
+            _ => return false,
+        };
+        !program.is_raft_only()
+            && program.release.is_none()
+            && self.head_payload() == SampleBlock::CURRENT.envelope
+    }
+
+    /// Prepares the cluster, and runs a check until no election disturbs it.
+    async fn run_attempts(&mut self, check: PlannedCheck) -> CheckResult {
         self.prepare_cluster(check).await?;
         let mut attempt = 1;
         let detail = loop {
