@@ -33,7 +33,7 @@ impl FinishedCheck {
     fn is_decisive(&self) -> bool {
         !matches!(
             self.result,
-            Ok(_) | Err(CheckError::Skipped(_) | CheckError::HostTooSlow(_))
+            Ok(_) | Err(CheckError::Skipped(_) | CheckError::HostLimit(_))
         )
     }
 }

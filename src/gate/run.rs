@@ -534,7 +534,7 @@ impl Runner<'_> {
         let is_warning = matches!(result, Err(CheckError::Skipped(_)));
         let (outcome, detail) = match result {
             Ok(detail) => (Status::Passed, detail),
-            Err(CheckError::Skipped(reason) | CheckError::HostTooSlow(reason)) => {
+            Err(CheckError::Skipped(reason) | CheckError::HostLimit(reason)) => {
                 (Status::Skipped, reason)
             }
             Err(CheckError::Failed(reason)) => {

@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 use super::block::BlockSize;
 use super::refusal::{NOT_LEADER_ERROR, refusal_message};
-use super::{CheckContext, CheckError, CheckResult, DetailSuffix, MAX_ATTEMPTS, fail, skip};
+use super::{CheckContext, CheckError, CheckResult, DetailSuffix, MAX_ATTEMPTS, fail};
 use crate::gate::interface::MetricEvent;
 use crate::gate::timeline::TimelineEventKind;
 use crate::report::with_sources;
@@ -115,7 +115,7 @@ impl CheckContext<'_> {
         }
         // A slow or remote daemon does this in every run, so it must not prevent a verdict.
         let reason = "the leader's lease always expired before Docker had paused the followers";
-        Err(CheckError::HostTooSlow(reason.to_owned()))
+        Err(CheckError::HostLimit(reason.to_owned()))
     }
 
     /// Freezes every voter but the leader, which must then refuse a block and stop its sequencer.
@@ -132,7 +132,10 @@ impl CheckContext<'_> {
         let pauses = join_all(followers.iter().map(|follower| follower.pause())).await;
         let result = match pauses.iter().find_map(|pause| pause.as_ref().err()) {
             // Rootless Docker cannot freeze a container without cgroup v2.
-            Some(error) => skip(format!("cannot pause a container: {}", with_sources(error))),
+            Some(error) => Err(CheckError::HostLimit(format!(
+                "Docker cannot pause a container: {}",
+                with_sources(error)
+            ))),
             None => self.expect_step_down(leader).await,
         };
         let paused = followers
@@ -140,6 +143,11 @@ impl CheckContext<'_> {
             .zip(&pauses)
             .filter(|(_, pause)| pause.is_ok());
         try_join_all(paused.map(|(follower, _)| follower.unpause())).await?;
+        if matches!(result, Err(CheckError::HostLimit(_))) {
+            // The pause also fails if the server has exited, which is the release's fault.
+            self.expect_recovery("a follower could not be paused")
+                .await?;
+        }
         let role = result.map_err(|error| error.after(&format!("{leader} lost its quorum")))?;
 
         self.expect_recovery("the quorum returned").await?;

@@ -88,9 +88,9 @@ pub(super) enum CheckError {
     InvalidState(String),
     /// The check cannot run on this cluster. Later checks still run.
     Skipped(String),
-    /// The host is too slow to cause the situation that the check must observe. The check counts as
-    /// skipped, but not as a warning.
-    HostTooSlow(String),
+    /// The host cannot cause the situation that the check must observe, for example because it is
+    /// too slow. The check counts as skipped, but not as a warning.
+    HostLimit(String),
     /// An election ended the situation that the check must observe. The cluster has recovered, so
     /// the check can run again.
     Disturbed(String),
@@ -111,7 +111,7 @@ impl CheckError {
             CheckError::Failed(reason) => CheckError::Failed(format!("{step}, but {reason}")),
             CheckError::InvalidState(_)
             | CheckError::Skipped(_)
-            | CheckError::HostTooSlow(_)
+            | CheckError::HostLimit(_)
             | CheckError::Disturbed(_)
             | CheckError::Inconclusive(_) => self,
         }

@@ -11,7 +11,8 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::docker_proxy::{DockerProxy, Fault, HANG};
 use super::{INVALID_CMD, TestImage, gate, parse_report, remove_leftovers};
-use crate::common::output::RunOutput;
+use crate::common::output::{Capture, RunOutput};
+use crate::common::program::program_with_docker;
 use crate::common::temp_dir;
 
 /// The first query of a server's container, which the `boot` check makes.
@@ -76,6 +77,21 @@ fn network_without_name_resolution_is_inconclusive() {
     let reason = inconclusive_reason(&["POST ", "-stub-"], Fault::DropAliases, &[]);
     assert!(reason.contains("cannot reach each other"), "{reason}");
     assert!(reason.contains("lookup stub-"), "{reason}");
+}
+
+#[test]
+fn daemon_that_cannot_pause_leaves_quorum_untested_without_a_warning() {
+    let dir = temp_dir();
+    let proxy = DockerProxy::start(dir.path(), &["POST ", "/pause"], Fault::Reject);
+    let output = program_with_docker()
+        .args(["gate", "--sample", "--target=raft:1.7.3", "--checks=quorum"])
+        .args(["--fail-on=warning", "--format=json"])
+        .env("DOCKER_HOST", proxy.docker_host())
+        .capture();
+    let not_tested = &parse_report(&output, 0)["targets"][0]["not_tested"];
+    let quorum = not_tested.as_array().unwrap().last().unwrap();
+    assert_eq!(quorum["name"], "quorum", "{output}");
+    assert!(quorum["reason"].to_string().contains("cannot pause"));
 }
 
 #[test]
