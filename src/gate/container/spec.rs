@@ -5,7 +5,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use testcontainers::bollard::models::{
-    ContainerCreateBody, EndpointSettings, HostConfig, NetworkingConfig, PortBinding,
+    ContainerCreateBody, EndpointSettings, HostConfig, HostConfigLogConfig, NetworkingConfig,
+    PortBinding,
 };
 
 use crate::durable::IoError;
@@ -58,6 +59,11 @@ impl ContainerSpec<'_> {
         let mut host_config = HostConfig {
             network_mode: Some("none".to_owned()),
             readonly_rootfs: Some(self.image.is_read_only),
+            // The checks read the logs, which the daemon's default driver may not allow.
+            log_config: Some(HostConfigLogConfig {
+                typ: Some("json-file".to_owned()),
+                config: None,
+            }),
             ..HostConfig::default()
         };
 
@@ -165,4 +171,34 @@ fn network_alias_config(network_name: &str, host: &str) -> NetworkingConfig {
 /// Returns a port in the form that Docker uses as a key in port maps.
 pub(super) fn port_key(port: u16) -> String {
     format!("{port}/tcp")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::gate::RPC_PORT;
+
+    #[test]
+    fn container_does_not_depend_on_the_default_log_driver() {
+        let image = Image {
+            name: "a:1".to_owned(),
+            id: "sha256:1".to_owned(),
+            digests: Vec::new(),
+            has_entrypoint: true,
+            command_prefix: Vec::new(),
+            user: Default::default(),
+            is_read_only: false,
+            variables: Vec::new(),
+            rpc_port: RPC_PORT,
+        };
+        let spec = ContainerSpec {
+            image: &image,
+            arguments: Vec::new(),
+            host: None,
+            files: &[],
+            data_dir: None,
+        };
+        let host_config = spec.to_create_request("net").unwrap().host_config.unwrap();
+        assert_eq!(host_config.log_config.unwrap().typ.unwrap(), "json-file");
+    }
 }
