@@ -500,6 +500,7 @@ impl Runner<'_> {
     ) {
         let report = &mut self.report;
         report.compacted |= context.has_compacted_state;
+        report.not_tested.extend_from_slice(&context.not_tested);
         for warning in &context.warnings {
             if !report.warnings.contains(warning) {
                 report.warnings.push(warning.clone());

@@ -261,6 +261,9 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
         "state-left",
     ];
     assert_passed_checks(&report["targets"][0], &checks);
+    let not_tested = report["targets"][0]["not_tested"].to_string();
+    assert!(not_tested.contains("\"--rollup-boost.next-enabled\""));
+    assert!(!not_tested.contains("\"--rollup-boost.enabled\""));
     // Raft alone has no sequencer, no JSON-RPC API, and none of op-conductor's snapshots.
     let raft_checks = [
         "state",

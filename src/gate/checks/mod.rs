@@ -193,6 +193,8 @@ pub(super) struct CheckContext<'a> {
     replaced: Vec<SavedState>,
     /// The observations that deserve attention, but do not fail a check.
     pub warnings: Vec<String>,
+    /// The parts that a check has left out, although it passed.
+    pub not_tested: Vec<UntestedCheck>,
     /// Whether a large state has been replaced by one with only the last block.
     pub has_compacted_state: bool,
     /// The receiver of the outcome of the `standalone` check, which runs beside the others.
@@ -231,6 +233,7 @@ impl<'a> CheckContext<'a> {
             has_compacted_state: false,
             replaced: Vec::new(),
             warnings: Vec::new(),
+            not_tested: Vec::new(),
             standalone: None,
             observations,
             isolated_logs: String::new(),

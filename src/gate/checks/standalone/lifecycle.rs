@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Absence;
-use super::server::{RAFT_PORT, RPC_PORT, Server};
+use super::server::{ADVERTISED_FLAG, RAFT_PORT, RPC_PORT, Server};
 use crate::gate::checks::capability::Capability;
 use crate::gate::checks::refusal::{is_unknown_method, refusal_message};
 use crate::gate::checks::start::describe_difference;
@@ -34,7 +34,7 @@ impl Server<'_> {
         self.check_raft_port().await?;
 
         // An older release stores the IP address on which it listens.
-        if self.program.supports("--consensus.advertised") {
+        if self.has_flag(ADVERTISED_FLAG) {
             let expected = BTreeSet::from([Member {
                 id: id.to_owned(),
                 address: self.raft_address(),

@@ -18,14 +18,16 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use self::health_rules::{DEFAULT_RULES, OTHER_RULES};
-use self::server::{Role, Server, start_server};
+use self::server::{Role, Server, start_server, untestable_flags};
 use super::capability::Capability;
-use super::{CheckContext, CheckError, CheckResult, excuse_host_fault, fail};
+use super::{CheckContext, CheckError, CheckResult, UntestedCheck, excuse_host_fault, fail};
 use crate::gate::Error;
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::conductor_image::ConductorImage;
 use crate::gate::daemon_monitor::DaemonMonitor;
 use crate::gate::network::Network;
+
+const UNTESTABLE_FLAG_REASON: &str = "standalone found no such flag, or not all that it requires";
 
 /// A capability that a server lacks, and the reason for a failure if its release must have it.
 type Absence = (Capability, String);
@@ -82,6 +84,12 @@ impl<'a> CheckContext<'a> {
                 return fail(reason);
             }
             self.allow_absence_in_tested_release(capability, reason)?;
+        }
+        for name in untestable_flags(self.new_program) {
+            self.not_tested.push(UntestedCheck {
+                name,
+                reason: UNTESTABLE_FLAG_REASON.to_owned(),
+            });
         }
         Ok(
             "new servers follow the settings of their ports, their start and their health checks"

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::health_rules::{
-    CLIENT_FLAG, CLIENT_PEER_LIMIT, LIMIT_FLAGS, NEXT_BUILDER_FLAG, Rules, SAFE_FLAG, SAFE_LIMIT,
-    TOLERANCE_FLAG, TOLERANCE_INTERVAL_FLAG,
+    CLIENT_FLAG, CLIENT_PEER_LIMIT, DEFAULT_RULES, LIMIT_FLAGS, NEXT_BUILDER_FLAG, OTHER_RULES,
+    Rules, SAFE_FLAG, SAFE_LIMIT, TOLERANCE_FLAG, TOLERANCE_INTERVAL_FLAG,
 };
 use crate::durable::temp_dir;
 use crate::gate::checks::{CheckError, CheckResult, PAUSED_FLAG, call_error, fail};
@@ -24,6 +24,7 @@ pub(super) const RAFT_PORT: u16 = 17312;
 pub(super) const RPC_PORT: u16 = 17313;
 pub(super) const WEBSOCKET_PORT: u16 = 17314;
 
+pub(super) const ADVERTISED_FLAG: &str = "--consensus.advertised";
 pub(super) const NO_PROXY_FLAG: &str = "--rpc.enable-proxy=false";
 const WEBSOCKET_PORT_FLAG: &str = "--websocket.server-port";
 pub(super) const FLASHBLOCKS_FLAG: &str = "--rollupboost.ws-url";
@@ -116,6 +117,25 @@ fn can_use_flag(program: &ConductorImage, argument: &str) -> bool {
         && DEPENDENT_FLAGS
             .iter()
             .all(|(flag, required)| parse_flag_name(flag) != name || program.supports(required))
+}
+
+/// Returns the flags that the check would test, but cannot pass to `program`. They have no values.
+pub(super) fn untestable_flags(program: &ConductorImage) -> BTreeSet<String> {
+    let mut arguments = vec![
+        ADVERTISED_FLAG,
+        NO_PROXY_FLAG,
+        FLASHBLOCKS_FLAG,
+        WEBSOCKET_PORT_FLAG,
+    ];
+    arguments.extend(LIMIT_FLAGS);
+    arguments.extend(DEFAULT_RULES.flags);
+    arguments.extend(OTHER_RULES.flags);
+    arguments
+        .into_iter()
+        .filter(|argument| !can_use_flag(program, argument))
+        .filter_map(parse_flag_name)
+        .map(|name| format!("--{name}"))
+        .collect()
 }
 
 /// A running server without peers.
