@@ -216,6 +216,17 @@ var defects = map[string]func(*release){
 			return success("0x" + strings.Repeat("0", 64))
 		})
 	},
+	"restarts-after-failed-handover": func(r *release) {
+		conductor := newCall("http://127.0.0.1:" + r.flag("rpc.port"))
+		r.interceptOpNode("admin_stopSequencer", func(c call) reply {
+			time.AfterFunc(2*time.Second, func() {
+				if conductor.send("conductor_leader").Result == true {
+					startOnOwnHead(c)
+				}
+			})
+			return c.forward()
+		})
+	},
 	"never-retries-start": func(r *release) {
 		// op-conductor reads the latest block for each attempt. The first answer makes all attempts fail alike.
 		var first atomic.Pointer[reply]

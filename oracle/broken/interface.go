@@ -13,12 +13,16 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 )
 
 // hiddenMetricsPort is op-conductor's metrics port while the wrapper listens on the real one.
 const hiddenMetricsPort = "8549"
+
+// hiddenWebSocketPort is the same for the port of the flashblocks.
+const hiddenWebSocketPort = "8550"
 
 var appliedNumber = regexp.MustCompile(`applying new unsafe head.* number=(\d+)`)
 
@@ -96,7 +100,10 @@ var interfaceDefects = map[string]func(*release){
 			r.setFlag("paused", "true")
 		}
 	},
-	"relays-no-flashblocks": func(r *release) { r.setFlag("rollupboost.ws-url", "") },
+
+	// Flashblocks.
+	"relays-no-flashblocks":    func(r *release) { r.setFlag("rollupboost.ws-url", "") },
+	"relays-to-one-subscriber": func(r *release) { r.serveOneSubscriber() },
 
 	// Metrics.
 	"serves-no-metrics": func(r *release) { r.setFlag("metrics.enabled", "false") },
@@ -155,6 +162,26 @@ func (r *release) ignoreBlocksAfterGap() {
 		}
 		return success(nil)
 	})
+}
+
+// serveOneSubscriber forwards only the first connection to the port of the flashblocks. Later ones get no response.
+func (r *release) serveOneSubscriber() {
+	const name = "websocket.server-port"
+	if !slices.ContainsFunc(r.args, func(arg string) bool { return strings.HasPrefix(arg, "--"+name+"=") }) {
+		return
+	}
+	listener, err := net.Listen("tcp", ":"+r.flag(name))
+	exitOnError(err)
+	r.setFlag(name, hiddenWebSocketPort)
+	go func() {
+		subscriber, err := listener.Accept()
+		exitOnError(err)
+		server, err := net.Dial("tcp", "127.0.0.1:"+hiddenWebSocketPort)
+		exitOnError(err)
+		go func() { _, _ = io.Copy(subscriber, server) }()
+		_, _ = io.Copy(server, subscriber)
+		_ = server.Close()
+	}()
 }
 
 // replaceInMetrics replaces a text in the metrics that op-conductor serves.

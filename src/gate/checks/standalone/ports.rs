@@ -23,6 +23,13 @@ impl Server<'_> {
         if !self.has_flag(FLASHBLOCKS_FLAG) {
             return Ok(());
         }
+        self.expect_relay("").await?;
+        self.expect_relay(" to a second subscriber after the first has left")
+            .await
+    }
+
+    /// Fails unless a new client gets the stub's flashblocks. `circumstance` is a part of the message.
+    async fn expect_relay(&self, circumstance: &str) -> CheckResult<()> {
         // A slow host can interrupt the stream, so only a lasting fault counts.
         let success = poll_until(self.timeout, || async {
             self.ensure_running().await?;
@@ -31,7 +38,10 @@ impl Server<'_> {
         if success.await?.is_none()
             && let Some(fault) = self.find_relay_fault().await?
         {
-            return fail(format!("{} does not relay flashblocks: {fault}", self.id));
+            return fail(format!(
+                "{} does not relay flashblocks{circumstance}: {fault}",
+                self.id
+            ));
         }
         Ok(())
     }

@@ -1,6 +1,8 @@
 //! Checks how a standalone leader handles the errors on the way to starting its sequencer.
 //! (op-conductor/conductor/service.go `Resume`, `startSequencer`, `compareUnsafeHead`)
 
+use std::time::Duration;
+
 use tokio::time::sleep;
 
 use super::server::Server;
@@ -11,6 +13,10 @@ use crate::gate::stub_control::{CallFailure, Readings};
 use crate::payload::Envelope;
 
 const ACTIVE_METHOD: &str = "admin_sequencerActive";
+
+/// Upper bound for the time after which op-conductor repeats a failed action.
+/// (op-conductor/conductor/service.go `retryBackoff`)
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 impl Server<'_> {
     /// Resumes the paused server, and commits the block in `payload`. The server must start its
@@ -55,7 +61,27 @@ impl Server<'_> {
             .await
             .map_err(|error| {
                 error.after("the response to the start of a sequencer was lost, and op-node then lost its peers")
-            })
+            })?;
+        self.expect_sequencer_stays_stopped().await
+    }
+
+    /// Fails if the server, which is unhealthy and has stopped its sequencer, starts it again. It has
+    /// no peers, so each of its attempts to hand over fails. (op-conductor/conductor/service.go action)
+    async fn expect_sequencer_stays_stopped(&self) -> CheckResult<()> {
+        let start_count = self.count_calls(START_SEQUENCER).await?;
+        sleep(MAX_RETRY_DELAY + SETTLE_TIME).await;
+        self.ensure_running()
+            .await
+            .map_err(|error| error.after("an unhealthy leader could not hand over"))?;
+        if self.count_calls(START_SEQUENCER).await? > start_count
+            || self.stub()?.is_active().await?
+        {
+            return fail(format!(
+                "{} was unhealthy and could not hand over, and started its sequencer again",
+                self.id
+            ));
+        }
+        Ok(())
     }
 
     /// Resumes the server. It must refuse that while it cannot learn whether its sequencer is active.
