@@ -57,21 +57,54 @@ impl HostShortage {
     }
 }
 
-/// Returns the log line that best explains a failure: the first line of a crash, the last error, or
-/// the last line.
+/// Returns the log line that best explains a failure: the first line of a crash with its place, the
+/// last error, or the last line.
 pub(super) fn find_reason(lines: &[String]) -> Option<String> {
     const CRASH_MARKERS: [&str; 4] = ["panic:", "fatal error:", "lvl=crit", "level=crit"];
     const ERROR_MARKERS: [&str; 3] = ["lvl=error", "level=error", "[ERROR]"];
+    if let Some(index) = lines
+        .iter()
+        .position(|line| contains_any(line, &CRASH_MARKERS))
+    {
+        let message = extract_message(&lines[index]);
+        return Some(match find_first_frame(&lines[index..]) {
+            Some(frame) => format!("{message}, in {frame}"),
+            None => message,
+        });
+    }
     let line = lines
         .iter()
-        .find(|line| contains_any(line, &CRASH_MARKERS))
-        .or_else(|| {
-            lines
-                .iter()
-                .rfind(|line| contains_any(line, &ERROR_MARKERS))
-        })
+        .rfind(|line| contains_any(line, &ERROR_MARKERS))
         .or(lines.last())?;
     Some(extract_message(line))
+}
+
+/// Describes the first frame of a Go stack trace that is outside the runtime. A frame is a line with
+/// the call, and an indented line with its file.
+fn find_first_frame(lines: &[String]) -> Option<String> {
+    const RUNTIME_PREFIXES: [&str; 5] = ["runtime.", "runtime/", "panic(", "internal/", "sync."];
+    for (call, location) in lines.iter().zip(lines.iter().skip(1)) {
+        let is_frame = location.starts_with('\t') && location.contains(".go:");
+        if !is_frame
+            || RUNTIME_PREFIXES
+                .iter()
+                .any(|prefix| call.starts_with(prefix))
+        {
+            continue;
+        }
+        // The call ends with its arguments, and the location with the offset of the instruction.
+        let function = call
+            .rsplit_once('(')
+            .map_or(call.as_str(), |(name, _)| name);
+        let file = location.split(" +0x").next().unwrap_or_default().trim();
+        return Some(format!("{} ({})", base_name(function), base_name(file)));
+    }
+    None
+}
+
+/// Returns the part of a path after its last slash.
+fn base_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
 }
 
 /// Returns the message in a log line, without its timestamp, level and stack trace.
@@ -133,6 +166,24 @@ mod tests {
         );
         assert_eq!(reason(&["first", "last"]), "last");
         assert_eq!(find_reason(&[]), None);
+    }
+
+    #[test]
+    fn a_panic_names_its_first_frame_outside_the_runtime() {
+        let crash = [
+            "panic: runtime error: invalid memory address or nil pointer dereference",
+            "[signal SIGSEGV: segmentation violation code=0x1 addr=0x0 pc=0x1]",
+            "goroutine 7 [running]:",
+            "panic({0x1, 0x2})",
+            "\truntime/panic.go:860 +0x13a",
+            "runtime.panicmem(...)",
+            "\truntime/panic.go:336",
+            "example.org/optimism/op-conductor/conductor.(*OpConductor).action(0xc0, {0x1, 0x2})",
+            "\texample.org/optimism@v1.19.0/op-conductor/conductor/service.go:741 +0x1ce",
+            "main.main()",
+            "\tmain.go:71 +0x1ce",
+        ];
+        insta::assert_snapshot!(reason(&crash), @"panic: runtime error: invalid memory address or nil pointer dereference, in conductor.(*OpConductor).action (service.go:741)");
     }
 
     #[test]

@@ -155,6 +155,18 @@ impl CheckContext<'_> {
         ))
     }
 
+    /// Fails after a wait for a handover timed out. `ids` are the servers that must not keep the lead.
+    pub(super) async fn fail_without_handover<T>(&self, ids: &[ServerId]) -> CheckResult<T> {
+        let Some(leader) = self.raft_leader().await?.filter(|id| ids.contains(id)) else {
+            return self.fail_with_leadership().await;
+        };
+        let log_line = self.cluster.most_relevant_log_line(&leader).await?;
+        fail(format!(
+            "{leader} did not hand over within {} s; it logged: {log_line}",
+            self.timeout_secs()
+        ))
+    }
+
     /// Sends a request to the working leader, and repeats it if the leader changes meanwhile.
     /// Returns the leader that served the request, and its response.
     pub(super) async fn call_leader<T, F>(

@@ -7,8 +7,8 @@ use tokio::time::sleep;
 
 use super::launch::{PAUSED_FLAG, Profile};
 use super::{
-    CheckContext, CheckError, CheckResult, DetailSuffix, SETTLE_TIME, Side, ensure_running, fail,
-    repeat,
+    CheckContext, CheckError, CheckResult, DetailSuffix, SETTLE_TIME, ServerId, Side,
+    ensure_running, fail, repeat,
 };
 use crate::backup::{self, BackupFormat};
 use crate::durable::temp_dir;
@@ -83,10 +83,11 @@ impl CheckContext<'_> {
         }
         let head_age = self.new_program.settings.unhealthy_head_age();
         self.cluster.set_head_age(head_age).await?;
-        self.start_unhealthy_servers(first_leader)
+        let refusing_ids = self
+            .start_unhealthy_servers(first_leader)
             .await
             .map_err(|error| error.after(&event))?;
-        let result = self.wait_for_lasting_sequencer().await;
+        let result = self.wait_for_lasting_sequencer(&refusing_ids).await;
         self.cluster.set_head_age(0).await?;
         self.cluster
             .fail_calls(START_SEQUENCER, CallFailure::Never)
@@ -99,11 +100,15 @@ impl CheckContext<'_> {
         self.expect_recovery(&event).await
     }
 
-    /// Starts the stopped servers, and keeps them paused until all of them report unhealthy.
+    /// Starts the stopped servers, and keeps them paused until all of them report unhealthy. Returns
+    /// the servers whose op-node refuses to sequence.
     ///
     /// op-conductor counts as healthy until its first health check, so an early leader would act as
     /// on a running chain. (op-conductor/conductor/service.go `NewOpConductor`)
-    async fn start_unhealthy_servers(&mut self, first_leader: FirstLeader) -> CheckResult<()> {
+    async fn start_unhealthy_servers(
+        &mut self,
+        first_leader: FirstLeader,
+    ) -> CheckResult<Vec<ServerId>> {
         self.start_cluster(Profile::StartsPaused).await?;
         for id in &self.state.nodes {
             self.wait_until_unhealthy(id).await?;
@@ -113,18 +118,20 @@ impl CheckContext<'_> {
             return self.fail_with_leadership().await;
         };
         self.expect_all_started_paused().await?;
-        if first_leader == FirstLeader::CannotStart {
-            self.force_handover(leader).await?;
-        }
+        let refusing_ids = match first_leader {
+            FirstLeader::CanStart => Vec::new(),
+            FirstLeader::CannotStart => self.force_handover(leader).await?,
+        };
         for id in &self.state.nodes {
             self.call_server(id, "conductor_resume").await?;
         }
-        Ok(())
+        Ok(refusing_ids)
     }
 
     /// Makes the op-node of the paused `leader` refuse to sequence. With round-robin transfers,
-    /// leadership must then pass through all voters, because only the last one can sequence.
-    async fn force_handover(&self, leader: String) -> CheckResult<()> {
+    /// leadership must then pass through all voters, because only the last one can sequence. Returns the
+    /// servers whose op-node refuses.
+    async fn force_handover(&self, leader: String) -> CheckResult<Vec<ServerId>> {
         let mut refusing_ids = vec![leader];
         if self.can_use_round_robin() {
             refusing_ids = self.voters();
@@ -139,11 +146,11 @@ impl CheckContext<'_> {
             stub.fail_calls(START_SEQUENCER, CallFailure::Always)
                 .await?;
         }
-        Ok(())
+        Ok(refusing_ids)
     }
 
     /// Waits until a leader keeps its sequencer active for longer than a health check takes.
-    async fn wait_for_lasting_sequencer(&self) -> CheckResult<()> {
+    async fn wait_for_lasting_sequencer(&self, refusing_ids: &[ServerId]) -> CheckResult<()> {
         let election_count = self.cluster.won_elections().await?.len();
         let lasting = self.poll(|| async {
             let Some(leader) = self.working_leader().await? else {
@@ -170,7 +177,7 @@ impl CheckContext<'_> {
             .len()
             .saturating_sub(election_count)
         {
-            0 | 1 => self.fail_with_leadership().await,
+            0 | 1 => self.fail_without_handover(refusing_ids).await,
             count => fail(format!(
                 "no server kept sequencing, and leadership moved {count} times in {} s",
                 self.timeout_secs()

@@ -134,7 +134,7 @@ impl CheckContext<'_> {
         } else if self.was_elected_since(leader, election_count).await? {
             FaultOutcome::ElectedAgain
         } else {
-            return self.fail_with_leadership().await;
+            return self.fail_without_handover(&[leader.to_owned()]).await;
         };
         if failure == Failure::Stub(StubFault::BuilderDown)
             && !self.new_program.lacks(Feature::BuilderHandover)
