@@ -74,7 +74,7 @@ pub(crate) use overall_status::overall_status;
 pub(crate) use report::Fault;
 pub use report::{BootedImage, Check, Status, TargetReport};
 pub use run::run;
-pub(crate) use run::{Observer, report_before_start, run_with_settings};
+pub(crate) use run::{CheckCount, Observer, report_before_start, run_with_settings};
 #[doc(hidden)]
 pub use sample_block::SAMPLE_HEAD;
 pub(crate) use sample_block::SampleBlock;

@@ -1,6 +1,7 @@
 //! Runs one job on one state: starts the clusters, runs the checks, and builds the report.
 
 use std::collections::VecDeque;
+use std::fmt;
 use std::sync::Mutex;
 
 use futures_util::future::{join, join_all, try_join_all};
@@ -69,7 +70,7 @@ pub async fn run(
     progress: OnProgress<'_>,
 ) -> TargetReport {
     let observer = Observer {
-        on_check: &|check| progress(&describe_check(job, check)),
+        on_check: &|check, count| progress(&describe_check(job, check, count)),
         on_interim_report: &|_| (),
     };
     run_with_settings(
@@ -84,9 +85,9 @@ pub async fn run(
 }
 
 /// Formats a finished check as a progress message.
-fn describe_check(job: &Job, check: &Check) -> String {
+fn describe_check(job: &Job, check: &Check, count: CheckCount) -> String {
     format!(
-        "{job}: {}: {}: {}",
+        "{job}: {}: {}: {} ({count})",
         check.name,
         check.outcome.as_str(),
         check.detail
@@ -142,11 +143,24 @@ pub(crate) fn report_before_start(
     conclude(report, plan.checks.into())
 }
 
+/// The progress of a job. Its `Display` form is like "14 of 25".
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CheckCount {
+    finished: usize,
+    total: usize,
+}
+
+impl fmt::Display for CheckCount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.finished, self.total)
+    }
+}
+
 /// Receives the results of a job while it runs.
 #[derive(Clone, Copy)]
 pub(crate) struct Observer<'a> {
     /// Receives each check as soon as it has finished.
-    pub on_check: &'a (dyn Fn(&Check) + Sync),
+    pub on_check: &'a (dyn Fn(&Check, CheckCount) + Sync),
     /// Receives the report that applies if the job is interrupted before its next result.
     pub on_interim_report: &'a (dyn Fn(TargetReport) + Sync),
 }
@@ -565,7 +579,9 @@ impl Runner<'_> {
             }
             self.report.checks.push(check.clone());
             self.publish_interim_report();
-            (self.observer.on_check)(&check);
+            let finished = self.report.checks.len();
+            let total = finished + self.pending.len();
+            (self.observer.on_check)(&check, CheckCount { finished, total });
         }
         Ok(())
     }

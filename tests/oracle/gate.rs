@@ -282,6 +282,10 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
     ];
     assert_passed_checks(&report["targets"][1], &raft_checks);
 
+    for count in [", 1 of 25\n", ", 25 of 25\n", ", 13 of 13\n"] {
+        assert!(output.stderr.contains(count), "{output}");
+    }
+
     let junit = read_junit(&junit_path);
     let check_count = checks.len() + raft_checks.len();
     assert_eq!(

@@ -504,7 +504,7 @@ impl Options {
             .for_each_concurrent(self.parallel.get(), |(index, job)| async move {
                 let target = job.to_string();
                 let observer = Observer {
-                    on_check: &|check| progress.report_check(&target, check),
+                    on_check: &|check, count| progress.report_check(&target, check, count),
                     on_interim_report: &|report| run.set_report(index, report),
                 };
                 let report = gate::run_with_settings(

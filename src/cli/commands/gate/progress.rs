@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::Format;
 use crate::cli::render::output::notice;
-use crate::gate::Check;
+use crate::gate::{Check, CheckCount};
 use crate::text::one_line;
 
 /// Prints the progress of a run.
@@ -46,9 +46,9 @@ impl ProgressPrinter {
     }
 
     /// Reports a finished check.
-    pub(super) fn report_check(&self, target: &str, check: &Check) {
+    pub(super) fn report_check(&self, target: &str, check: &Check, count: CheckCount) {
         self.report_step(&format!(
-            "{target}: {}: {} ({:.1} s)",
+            "{target}: {}: {} ({:.1} s), {count}",
             check.name,
             check.outcome.as_str(),
             check.seconds
