@@ -85,6 +85,7 @@ pub use stack::MAX_SERVERS;
 pub use state_copy::StateCopy;
 pub(crate) use target::BUILD_IMAGE_HINT;
 pub use target::{ParseTargetError, Target};
+pub(crate) use timeline::{CheckStart, ClusterRole};
 pub use timeline::{TimelineEvent, TimelineEventKind};
 use tokio::time::{Instant, sleep};
 

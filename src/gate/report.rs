@@ -18,7 +18,7 @@ use super::sample_block::SampleBlock;
 use super::settings::IgnoredSetting;
 use super::state_copy::{StateCopy, describe_finding};
 use super::target::Target;
-use super::timeline::TimelineEvent;
+use super::timeline::{CheckStart, TimelineEvent};
 use crate::payload::{Head, Version};
 use crate::report::junit;
 use crate::text::one_line;
@@ -210,6 +210,10 @@ pub struct TargetReport {
     /// The events of the cluster that ran beside the first one, if there was one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) second_timeline: Vec<TimelineEvent>,
+    /// The beginnings of the checks on each cluster. A cluster can be ahead of the report, so a check
+    /// can have begun although an earlier one has failed.
+    #[serde(skip)]
+    pub(crate) check_starts: Vec<CheckStart>,
     /// The output of the containers, if a check failed or was inconclusive.
     #[serde(skip)]
     pub logs: Option<String>,
@@ -309,6 +313,7 @@ impl TargetReport {
             checks: Vec::new(),
             timeline: Vec::new(),
             second_timeline: Vec::new(),
+            check_starts: Vec::new(),
             logs: None,
             kept: None,
             fault: None,

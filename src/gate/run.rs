@@ -31,7 +31,7 @@ use super::report::{BootedImage, Check, Fault, Status, TargetReport};
 use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
-use super::timeline::{longest_uptime, record_removal};
+use super::timeline::{CheckStart, ClusterRole, longest_uptime, record_removal};
 use super::{Error, OnProgress, SampleBlock, lock};
 use crate::report::with_sources;
 
@@ -477,7 +477,14 @@ impl Runner<'_> {
         let has_problem = result.is_err() || self.has_failed();
         let mut clusters = Vec::new();
         for context in contexts {
-            self.record_cluster(&context, clusters.is_empty(), new_program, has_problem)
+            let role = if context.cluster.has_real_stack() {
+                ClusterRole::RealStack
+            } else if clusters.is_empty() {
+                ClusterRole::First
+            } else {
+                ClusterRole::Second
+            };
+            self.record_cluster(&context, role, new_program, has_problem)
                 .await;
             clusters.push(context.cluster);
         }
@@ -508,7 +515,7 @@ impl Runner<'_> {
     async fn record_cluster(
         &mut self,
         context: &CheckContext<'_>,
-        is_first: bool,
+        role: ClusterRole,
         tested_program: &ConductorImage,
         has_problem: bool,
     ) {
@@ -527,15 +534,21 @@ impl Runner<'_> {
         let uptime = longest_uptime(&timeline, &tested_program.image.name, now);
         report.observed_seconds = report.observed_seconds.max(uptime);
         report.timeline_end = Some(now);
-        if is_first {
-            report.timeline.extend(timeline);
-        } else {
-            report.second_timeline = timeline;
+        match role {
+            ClusterRole::First | ClusterRole::RealStack => report.timeline.extend(timeline),
+            ClusterRole::Second => report.second_timeline = timeline,
+        }
+        for (check, time) in &context.started_checks {
+            report.check_starts.push(CheckStart {
+                name: check.to_string(),
+                cluster: role,
+                time: *time,
+            });
         }
 
         if has_problem {
             let logs = report.logs.get_or_insert_default();
-            if !is_first {
+            if role == ClusterRole::Second {
                 *logs += "==== second cluster\n";
             }
             *logs += &context.cluster.logs().await;

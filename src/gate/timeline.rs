@@ -56,6 +56,25 @@ pub enum TimelineEventKind {
     },
 }
 
+/// One of the clusters of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ClusterRole {
+    First,
+    /// The cluster runs beside the first one, and has a timeline of its own.
+    Second,
+    /// The cluster has real op-nodes. It starts after the first one, and continues its timeline.
+    RealStack,
+}
+
+/// The beginning of a check on one cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct CheckStart {
+    pub name: String,
+    pub cluster: ClusterRole,
+    /// The time by the local clock.
+    pub time: jiff::Timestamp,
+}
+
 /// Parses a log line of hashicorp/raft such as `entering leader state`. Unlike polling, these lines
 /// miss no transition.
 pub(super) fn parse_raft_state_change(line: &str) -> Option<TimelineEventKind> {

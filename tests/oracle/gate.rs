@@ -299,6 +299,22 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
     let target = &report["targets"][0];
     assert_picture_matches_run(pictures[1], &target["timeline"]);
     assert_picture_matches_run(pictures[2], &target["second_timeline"]);
+    for (check, clusters) in [
+        ("boot", "first, second"),
+        ("proxy", "second"),
+        ("crash", "first"),
+    ] {
+        let row = html
+            .lines()
+            .find(|line| line.contains(&format!(">{check}</td>")));
+        assert!(
+            row.unwrap().contains(&format!(">{clusters}</td>")),
+            "{row:?}"
+        );
+        let label = format!(">{check}</text>");
+        assert_eq!(pictures[1].contains(&label), clusters.contains("first"));
+        assert_eq!(pictures[2].contains(&label), clusters.contains("second"));
+    }
 }
 
 #[test]

@@ -195,6 +195,8 @@ pub(super) struct CheckContext<'a> {
     pub warnings: Vec<String>,
     /// The parts that a check has left out, although it passed.
     pub not_tested: Vec<UntestedCheck>,
+    /// The checks that have begun on this cluster, each with the time by the local clock.
+    pub started_checks: Vec<(PlannedCheck, jiff::Timestamp)>,
     /// Whether a large state has been replaced by one with only the last block.
     pub has_compacted_state: bool,
     /// The receiver of the outcome of the `standalone` check, which runs beside the others.
@@ -234,6 +236,7 @@ impl<'a> CheckContext<'a> {
             replaced: Vec::new(),
             warnings: Vec::new(),
             not_tested: Vec::new(),
+            started_checks: Vec::new(),
             standalone: None,
             observations,
             isolated_logs: String::new(),
@@ -242,6 +245,7 @@ impl<'a> CheckContext<'a> {
 
     /// Runs one check of the [`Plan`]. No earlier check may have failed.
     pub(super) async fn run(&mut self, check: PlannedCheck) -> CheckResult {
+        self.started_checks.push((check, jiff::Timestamp::now()));
         match self.run_attempts(check).await {
             Err(CheckError::Failed(reason)) if self.may_reject_sample(check.kind) => {
                 fail(format!("{reason}. {OLDER_HEAD_HINT}"))

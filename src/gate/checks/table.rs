@@ -232,6 +232,11 @@ impl CheckKind {
         self.properties().selection == Selection::Optional
     }
 
+    /// Returns whether the check starts servers of its own, which are in no cluster's timeline.
+    pub(crate) fn has_own_servers(self) -> bool {
+        self.properties().clusters == Clusters::Own
+    }
+
     /// Returns whether the check runs op-conductor with the gate's snapshot settings.
     pub(in crate::gate) fn overrides_snapshot_settings(self) -> bool {
         self.properties().servers == Servers::Snapshotting

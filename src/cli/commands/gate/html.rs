@@ -6,7 +6,7 @@ use super::outcome::GateOutcome;
 use super::text::{describe_warning, status_symbol};
 use super::timeline_svg::write_timeline;
 use crate::cli::render::html::{self, escape, preformatted, table};
-use crate::gate::{Status, TargetReport};
+use crate::gate::{Check, CheckStart, ClusterRole, Status, TargetReport};
 
 /// Renders the complete HTML page.
 pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
@@ -77,20 +77,17 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     for warning in &report.warnings {
         _ = writeln!(body, "<p>Warning: {}</p>", escape(warning));
     }
-    write_timeline(body, &report.timeline, report.timeline_end);
-    if !report.second_timeline.is_empty() {
-        body.push_str("<p>A second cluster ran some of the checks at the same time:</p>\n");
-        write_timeline(body, &report.second_timeline, report.timeline_end);
-    }
+    write_timelines(body, report);
     let rows = report.checks.iter().map(|check| {
         [
             escape(&check.name),
+            describe_clusters(report, check),
             badge(check.outcome),
             format!("{:.1}", check.seconds),
             escape(&check.detail),
         ]
     });
-    *body += &table(["Check", "Outcome", "Seconds", "Detail"], rows);
+    *body += &table(["Check", "Cluster", "Outcome", "Seconds", "Detail"], rows);
     for note in report.notes() {
         _ = writeln!(body, "<p>Note: {}</p>", escape(&note));
     }
@@ -102,6 +99,39 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
         );
     }
     *body += "</section>\n";
+}
+
+/// Appends the timeline of each cluster, with the checks that began on it.
+fn write_timelines(body: &mut String, report: &TargetReport) {
+    let (second_starts, first_starts): (Vec<&CheckStart>, Vec<&CheckStart>) = report
+        .check_starts
+        .iter()
+        .partition(|start| start.cluster == ClusterRole::Second);
+    let end = report.timeline_end;
+    if report.second_timeline.is_empty() {
+        write_timeline(body, &report.timeline, &first_starts, end);
+        return;
+    }
+    body.push_str("<p>The first cluster:</p>\n");
+    write_timeline(body, &report.timeline, &first_starts, end);
+    body.push_str("<p>The second cluster, which ran at the same time:</p>\n");
+    write_timeline(body, &report.second_timeline, &second_starts, end);
+}
+
+/// Names the clusters on which `check` began. The text is empty if it used none.
+fn describe_clusters(report: &TargetReport, check: &Check) -> String {
+    let mut names = Vec::new();
+    for start in &report.check_starts {
+        if start.name == check.name {
+            names.push(match start.cluster {
+                _ if check.kind.has_own_servers() => "own servers",
+                ClusterRole::First => "first",
+                ClusterRole::Second => "second",
+                ClusterRole::RealStack => "real stack",
+            });
+        }
+    }
+    names.join(", ")
 }
 
 /// Returns the status as a word with a symbol, so that it is readable without colour.

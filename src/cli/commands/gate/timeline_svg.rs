@@ -8,7 +8,7 @@ use std::fmt::Write;
 use jiff::Timestamp;
 
 use crate::cli::render::html::escape;
-use crate::gate::{TimelineEvent, TimelineEventKind, sequencing_periods};
+use crate::gate::{CheckStart, TimelineEvent, TimelineEventKind, sequencing_periods};
 use crate::text::one_line;
 
 const DRAWING_WIDTH: f64 = 900.0;
@@ -19,6 +19,10 @@ const BAND_HEIGHT: f64 = 14.0;
 const AXIS_END: f64 = DRAWING_WIDTH - 20.0;
 /// The approximate width of a character in a server id.
 const CHARACTER_WIDTH: f64 = 7.0;
+/// The height of the area above the rows, in which the names of the checks stand upright.
+const CHECK_LABEL_HEIGHT: f64 = 90.0;
+/// The smallest distance between the names of two checks.
+const CHECK_LABEL_SPACING: f64 = 11.0;
 /// The possible distances between grid lines, in seconds.
 const GRID_INTERVALS: [f64; 10] = [1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0];
 
@@ -26,10 +30,16 @@ const LEGEND: &str = "Bands: <b class=\"k follower\">thin</b> follower, <b class
                       candidate\">dotted</b> candidate, <b class=\"k leader\">thick</b> leader; \
                       <b class=\"k sequencing\">line below</b> sequencing. Marks: \u{25b6} \
                       started, \u{25a0} stopped, \u{25c6} block committed. A sequencer \
-                      cannot publish while its op-conductor is down, so its line ends there.";
+                      cannot publish while its op-conductor is down, so its line ends there. \
+                      A dashed line shows where a check begins.";
 
 /// Appends the drawing, which extends to `end`, and the same events as a list.
-pub(super) fn write_timeline(html: &mut String, events: &[TimelineEvent], end: Option<Timestamp>) {
+pub(super) fn write_timeline(
+    html: &mut String,
+    events: &[TimelineEvent],
+    check_starts: &[&CheckStart],
+    end: Option<Timestamp>,
+) {
     let (Some(first), Some(last)) = (events.first(), events.last()) else {
         return;
     };
@@ -48,12 +58,14 @@ pub(super) fn write_timeline(html: &mut String, events: &[TimelineEvent], end: O
 
     _ = writeln!(
         html,
-        "<figure>\n<svg viewBox=\"0 0 {DRAWING_WIDTH} {height}\" role=\"img\" \
+        "<figure>\n<svg viewBox=\"0 -{CHECK_LABEL_HEIGHT} {DRAWING_WIDTH} {}\" role=\"img\" \
          aria-label=\"timeline of {} servers over {:.1} seconds\">",
+        CHECK_LABEL_HEIGHT + height,
         events_by_server.len(),
         axis.total_seconds
     );
     write_grid(html, &axis, height);
+    write_check_starts(html, &axis, check_starts, height);
     let images: Vec<&str> = events.iter().filter_map(started_image).collect();
     let mut top = 4.0;
     for (server, server_events) in &events_by_server {
@@ -122,6 +134,43 @@ fn write_grid(html: &mut String, axis: &TimeAxis, height: f64) {
         );
         seconds += interval;
     }
+}
+
+/// Appends a vertical line for the beginning of each check, which leads to the check's name.
+fn write_check_starts(html: &mut String, axis: &TimeAxis, starts: &[&CheckStart], height: f64) {
+    // The clock of a remote daemon, which times the events, can differ from the local one.
+    let times = starts.iter().map(|start| {
+        axis.seconds_since_start(start.time)
+            .clamp(0.0, axis.total_seconds)
+    });
+    let positions = Vec::from_iter(times.map(|seconds| axis.x(seconds)));
+    let label_positions = spread_labels(&positions);
+    for ((start, x), label_x) in starts.iter().zip(positions).zip(label_positions) {
+        _ = writeln!(
+            html,
+            "<path class=\"check\" d=\"M{label_x:.1} -14L{x:.1} 0V{:.1}\"/><text class=\"check\" \
+             transform=\"translate({:.1} -17) rotate(-90)\">{}</text>",
+            height - 22.0,
+            label_x + 3.0,
+            escape(&start.name)
+        );
+    }
+}
+
+/// Returns x coordinates near the ascending `positions`, at which labels do not overlap.
+fn spread_labels(positions: &[f64]) -> Vec<f64> {
+    let mut spread = positions.to_vec();
+    let mut min_x = 0.0;
+    for x in &mut spread {
+        *x = x.max(min_x);
+        min_x = *x + CHECK_LABEL_SPACING;
+    }
+    let mut max_x = AXIS_END;
+    for x in spread.iter_mut().rev() {
+        *x = x.min(max_x);
+        max_x = *x - CHECK_LABEL_SPACING;
+    }
+    spread
 }
 
 /// The Raft state of a server during a period, or the fact that its sequencer is active.
@@ -361,7 +410,7 @@ mod tests {
             .collect();
 
         let mut html = String::new();
-        write_timeline(&mut html, &timeline, Timestamp::from_second(60).ok());
+        write_timeline(&mut html, &timeline, &[], Timestamp::from_second(60).ok());
         let mut intervals: Vec<String> = html
             .split("<title>sequencing from ")
             .skip(1)
@@ -385,6 +434,12 @@ mod tests {
         assert_eq!(drawn_intervals(&stops_late), ["0 to 22"]);
         let never_stops = [(18, Stopped), (25, STARTED), (26, Follower)];
         assert_eq!(drawn_intervals(&never_stops), ["0 to 18", "25 to 60"]);
+    }
+
+    #[test]
+    fn names_of_checks_that_begin_together_stay_apart_and_inside_the_drawing() {
+        let spread = spread_labels(&[100.0, 100.0, 105.0, 400.0, 879.0, 880.0]);
+        assert_eq!(spread, [100.0, 111.0, 122.0, 400.0, 869.0, 880.0]);
     }
 
     #[test]
