@@ -77,11 +77,8 @@ var interfaceDefects = map[string]func(*release){
 			return c.forward()
 		})
 	},
-	"lacks-demotion": func(r *release) {
-		r.interceptAPI("conductor_demoteVoter", func(call) reply {
-			return reply{Error: &replyError{Code: -32601, Message: "the method does not exist"}}
-		})
-	},
+	"lacks-demotion":          func(r *release) { r.removeMethod("conductor_demoteVoter") },
+	"lacks-version-parameter": func(r *release) { r.removeVersionParameter() },
 	"lacks-membership-version": func(r *release) {
 		r.interceptAPI("conductor_clusterMembership", func(c call) reply {
 			response := c.forward()
@@ -116,6 +113,28 @@ func (c call) params() []any {
 	var params []any
 	exitOnError(json.Unmarshal(c.Params, &params))
 	return params
+}
+
+// removeVersionParameter makes the changes of the members take no configuration version, and removes the demotion,
+// which upstream added later.
+func (r *release) removeVersionParameter() {
+	paramCounts := map[string]int{
+		"conductor_removeServer":        1,
+		"conductor_addServerAsVoter":    2,
+		"conductor_addServerAsNonvoter": 2,
+	}
+	r.interceptAPI("", func(c call) reply {
+		count, isChange := paramCounts[c.Method]
+		switch {
+		case c.Method == "conductor_demoteVoter":
+			return c.send("conductor_unknown")
+		case !isChange:
+			return c.forward()
+		case len(c.params()) > count:
+			return failure(fmt.Sprint("too many arguments, want at most ", count))
+		}
+		return c.send(c.Method, append(c.params(), 0)...)
+	})
 }
 
 // pretendPause makes the server report a pause, but keep controlling its sequencer.

@@ -24,15 +24,20 @@ impl Shutdown {
     /// LifecycleCmd)
     pub(super) fn classify(code: i64, lines: &[String]) -> Shutdown {
         // A wrapper script can hide the exit code of a panic.
-        let has_panicked = lines
-            .iter()
-            .any(|line| line.starts_with("panic:") || line.starts_with("fatal error:"));
+        let has_panicked = has_panicked(lines);
         match code {
             0 | SIGTERM_EXIT_CODE if !has_panicked => Shutdown::Clean,
             SIGKILL_EXIT_CODE if !has_panicked => Shutdown::Killed,
             _ => Shutdown::Crashed { code },
         }
     }
+}
+
+/// Returns whether the log has the beginning of a Go panic, or of a fatal error of the runtime.
+pub(super) fn has_panicked(lines: &[String]) -> bool {
+    lines
+        .iter()
+        .any(|line| line.starts_with("panic:") || line.starts_with("fatal error:"))
 }
 
 /// A resource that the host could not provide to a server.

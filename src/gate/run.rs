@@ -451,9 +451,9 @@ impl Runner<'_> {
             contexts.push(CheckContext::new(
                 state,
                 self.job,
-                old_program,
-                new_program,
+                programs,
                 self.options,
+                &self.settings.accepted,
                 cluster,
                 self.observations,
             ));

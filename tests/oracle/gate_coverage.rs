@@ -258,6 +258,53 @@ fn a_target_that_never_exits_on_sigterm_is_a_warning_that_can_be_accepted() {
 }
 
 #[test]
+fn the_printed_flag_accepts_every_missing_feature_of_a_check() {
+    for (name, check, features) in [
+        ("lacks-batcher-proxy", "proxy", "feature:miner_setMaxDASize"),
+        (
+            "lacks-version-parameter",
+            "membership",
+            "feature:configuration-version,feature:conductor_demoteVoter",
+        ),
+    ] {
+        let release = BrokenRelease::build(name);
+        let workspace = Workspace::new(&["a", "b", "c"]);
+        let args = [
+            "--target",
+            &release.image,
+            "--checks",
+            check,
+            "--fail-on=warning",
+        ];
+        let report = workspace.run_gate_json(&args, 1);
+        assert_eq!(checks_with_outcome(&report, "failed"), [check]);
+        let flag = verdict(&report).rsplit(' ').next().unwrap();
+        assert_eq!(flag, format!("--accept={features}"), "{report:#}");
+
+        let report = workspace.run_gate_json(&[&args[..], &[flag]].concat(), 0);
+        let target = &report["targets"][0];
+        assert_eq!(target["changes"][0]["status"], "accepted", "{report:#}");
+        assert!(target["unmatched_names"].is_null(), "{report:#}");
+    }
+}
+
+#[test]
+fn an_accepted_absence_does_not_excuse_a_wrong_answer() {
+    let release = BrokenRelease::build("ignores-configuration-version");
+    let args = [
+        "--target",
+        &release.image,
+        "--checks=membership",
+        "--accept=feature:configuration-version",
+    ];
+    let report = Workspace::new(&["a", "b", "c"]).run_gate_json(&args, 1);
+    assert!(
+        verdict(&report).contains("stale configuration"),
+        "{report:#}"
+    );
+}
+
+#[test]
 fn a_moved_directory_is_named_and_leaves_the_result_inconclusive() {
     let release = BrokenRelease::build("moves-directory");
     let args = ["--target", &release.image, "--checks=none"];

@@ -112,6 +112,7 @@ const DEFECTS: &[Defect] = &[
     defect("ignores-promotion", Target, "membership", "as a nonvoter instead of a voter"),
     defect("demotion-removes-server", Target, "membership", "was demoted").with(&["--checks=membership"]),
     defect("lacks-demotion", Target, "membership", "conductor_demoteVoter").with(&["--checks=membership"]),
+    defect("lacks-version-parameter", Target, "membership", "feature:configuration-version").with(&["--checks=membership"]),
     defect("ignores-safe-head", Target, "standalone", "--healthcheck.safe-interval").with(&["--checks=standalone"]),
     defect("ignores-op-node-without-conductor", Target, "standalone", "lacks --conductor.enabled").with(&["--checks=standalone"]),
     defect("pauses-at-every-bootstrap", Target, "standalone", "paused itself when it was restarted").with(&["--checks=standalone"]),

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::block::BlockSize;
 use super::capability::Capability;
-use super::refusal::refusal_message;
+use super::refusal::{has_surplus_parameter, refusal_message};
 use super::status_api::expect_result;
 use super::{CheckContext, CheckResult, fail, skip};
 use crate::gate::Error;
@@ -51,7 +51,7 @@ impl CheckContext<'_> {
     }
 
     /// Sets or removes the override of server `id`, and checks that the server reports it. Returns
-    /// false if the release has no overrides, and need not have them.
+    /// false if the release has no overrides.
     pub(super) async fn set_override(&self, id: &str, is_overridden: bool) -> CheckResult<bool> {
         // A release that cannot report an override cannot remove it either.
         if self
@@ -102,11 +102,20 @@ impl CheckContext<'_> {
             .await?;
 
         let address = self.state.address(leader)?.to_string();
-        for (method, params) in harmless_changes(leader, &address) {
-            let response = self
+        for (method, mut params) in harmless_changes(leader, &address) {
+            let timeout = self.options.timeout;
+            let mut response = self
                 .cluster
-                .call_with_timeout(id, method, &params, self.options.timeout)
+                .call_with_timeout(id, method, &params, timeout)
                 .await;
+            // A release without the version parameter must refuse the change for a better reason.
+            if response.as_ref().is_err_and(has_surplus_parameter) {
+                params.as_array_mut().and_then(Vec::pop);
+                response = self
+                    .cluster
+                    .call_with_timeout(id, method, &params, timeout)
+                    .await;
+            }
             self.expect_refusal(id, method, response.err(), election_count)
                 .await?;
         }

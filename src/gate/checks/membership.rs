@@ -5,14 +5,15 @@ use std::fs;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::capability::Capability;
+use super::capability::{Absence, Capability};
 use super::follower::UNKNOWN_ID;
-use super::refusal::{is_dial_failure, is_leader_change, is_unknown_method, refusal_message};
+use super::refusal::{
+    has_surplus_parameter, is_dial_failure, is_leader_change, is_raft_shutdown, refusal_message,
+};
 use super::{CheckContext, CheckResult, fail, skip};
 use crate::durable::{IoError, temp_dir};
 use crate::gate::reported_member::Member;
 use crate::gate::{Error, POLL_INTERVAL};
-use crate::report::with_sources;
 
 /// The configuration version that makes a change unconditional. (hashicorp/raft api.go `AddVoter`)
 const ANY_VERSION: u64 = 0;
@@ -34,9 +35,13 @@ impl CheckContext<'_> {
             return Err(Error::not_started(&id).into());
         };
 
+        self.probe_version_parameter().await?;
         self.stop_server(&id).await?;
-        self.change_members("conductor_removeServer", &json!([id, ANY_VERSION]))
-            .await?;
+        self.change_members(
+            "conductor_removeServer",
+            &self.change_params(&[&id], ANY_VERSION),
+        )
+        .await?;
         members.remove(&member);
         self.wait_for_members(&members)
             .await
@@ -56,20 +61,19 @@ impl CheckContext<'_> {
         )
         .await?;
 
-        let params = json!([id, member.address, ANY_VERSION]);
+        let params = self.change_params(&[&id, &member.address], ANY_VERSION);
         self.change_members("conductor_addServerAsNonvoter", &params)
             .await?;
         self.wait_until_nonvoter(&member, "was added as a nonvoter")
             .await?;
 
-        self.expect_stale_change_refused("conductor_removeServer", &json!([id, STALE_VERSION]))
+        self.expect_stale_change_refused("conductor_removeServer", &[&id])
             .await?;
-        let stale_params = json!([id, member.address, STALE_VERSION]);
         for method in [
             "conductor_addServerAsNonvoter",
             "conductor_addServerAsVoter",
         ] {
-            self.expect_stale_change_refused(method, &stale_params)
+            self.expect_stale_change_refused(method, &[&id, &member.address])
                 .await?;
         }
         self.expect_closed_port_refused(&member).await?;
@@ -86,6 +90,31 @@ impl CheckContext<'_> {
             return Ok(format!("{detail}; {}", self.remove_and_add_leader().await?));
         }
         Ok(detail)
+    }
+
+    /// Records whether the release lacks the version parameter. The request changes no member.
+    async fn probe_version_parameter(&self) -> CheckResult<()> {
+        let method = "conductor_removeServer";
+        let (leader, refusal) = self
+            .request_change(method, &json!([UNKNOWN_ID, STALE_VERSION]))
+            .await?;
+        if refusal.as_ref().is_some_and(has_surplus_parameter) {
+            let evidence = format!("{leader} refused {method} with \"too many arguments\"");
+            self.record_absence(
+                &leader,
+                Absence::new(Capability::CONFIGURATION_VERSION, evidence),
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns the parameters of a change, which end with the `version` if the release takes one.
+    fn change_params(&self, arguments: &[&str], version: u64) -> Value {
+        let mut params = Vec::from_iter(arguments.iter().copied().map(Value::from));
+        if !self.is_absent(Capability::CONFIGURATION_VERSION) {
+            params.push(version.into());
+        }
+        params.into()
     }
 
     /// Waits until every server reports `member` as a nonvoter, and the other members as before.
@@ -116,7 +145,7 @@ impl CheckContext<'_> {
                 )
                 .await?;
             let version = membership["version"].as_u64().unwrap_or(ANY_VERSION);
-            let params = json!([member.id, member.address, version]);
+            let params = self.change_params(&[&member.id, &member.address], version);
             self.send_change(&leader, "conductor_addServerAsVoter", &params)
                 .await
         })
@@ -130,13 +159,12 @@ impl CheckContext<'_> {
     /// Takes the vote from `member` and gives it back, if the release can demote a voter.
     async fn demote_and_promote(&self, member: &Member) -> CheckResult<()> {
         let method = Capability::DEMOTE;
-        let refusal = self
-            .expect_stale_change_refused(method.name, &json!([member.id, STALE_VERSION]))
-            .await?;
-        if is_unknown_method(&refusal) {
-            return self.allow_absence(&member.id, method, with_sources(&refusal));
+        if !self.has_method(&member.id, method).await? {
+            return Ok(());
         }
-        self.change_members(method.name, &json!([member.id, ANY_VERSION]))
+        self.expect_stale_change_refused(method.name, &[&member.id])
+            .await?;
+        self.change_members(method.name, &self.change_params(&[&member.id], ANY_VERSION))
             .await?;
         self.wait_until_nonvoter(member, "was demoted").await?;
         self.promote(member).await
@@ -147,13 +175,39 @@ impl CheckContext<'_> {
     async fn remove_and_add_leader(&mut self) -> CheckResult {
         let id = self.wait_for_leader().await?;
         let event = format!("the leader {id} removed itself and was added again");
-        self.change_members("conductor_removeServer", &json!([id, ANY_VERSION]))
-            .await?;
-        let params = json!([id, self.state.address(&id)?.to_string(), ANY_VERSION]);
+        self.change_members(
+            "conductor_removeServer",
+            &self.change_params(&[&id], ANY_VERSION),
+        )
+        .await?;
+        self.restart_if_raft_has_shut_down(&id).await?;
+        let params = self.change_params(&[&id, &self.state.address(&id)?.to_string()], ANY_VERSION);
         self.change_members("conductor_addServerAsVoter", &params)
             .await
             .map_err(|error| error.after(&format!("the leader {id} removed itself")))?;
         self.expect_recovery(&event).await
+    }
+
+    /// Restarts the removed leader `id` if it has shut down Raft, as older releases do.
+    /// (hashicorp/raft config.go `ShutdownOnRemove`)
+    async fn restart_if_raft_has_shut_down(&self, id: &str) -> CheckResult<()> {
+        // A server whose Raft still runs refuses this request as a follower.
+        let params = self.change_params(&[UNKNOWN_ID], ANY_VERSION);
+        let response = self
+            .cluster
+            .call_with_timeout(id, "conductor_removeServer", &params, self.options.timeout)
+            .await;
+        if !response.is_err_and(|error| is_raft_shutdown(&error)) {
+            return Ok(());
+        }
+        let evidence = format!("{id} shut down Raft when it removed itself");
+        self.record_absence(id, Absence::new(Capability::LEADER_REMOVAL, evidence));
+        // The server must stop its sequencer in any case.
+        self.wait_for_leader()
+            .await
+            .map_err(|error| error.after(&format!("the leader {id} removed itself")))?;
+        self.cluster.kill(id).await?;
+        Ok(self.cluster.restart(id).await?)
     }
 
     /// Returns an address on the host of server `id` at which nothing listens.
@@ -164,7 +218,10 @@ impl CheckContext<'_> {
     /// Fails if the leader adds a server at a closed port of the host of `member`. A mistyped address
     /// could otherwise cost the quorum.
     async fn expect_closed_port_refused(&self, member: &Member) -> CheckResult<()> {
-        let params = json!([UNKNOWN_ID, self.closed_address(&member.id)?, ANY_VERSION]);
+        let params = self.change_params(
+            &[UNKNOWN_ID, &self.closed_address(&member.id)?],
+            ANY_VERSION,
+        );
         for method in [
             "conductor_addServerAsNonvoter",
             "conductor_addServerAsVoter",
@@ -173,9 +230,12 @@ impl CheckContext<'_> {
             if refusal.is_none() {
                 let reason =
                     format!("{leader} accepted {method} for a server whose port is closed");
-                self.allow_absence(&leader, Capability::PORT_CHECK, reason)?;
+                self.record_absence(&leader, Absence::new(Capability::PORT_CHECK, reason));
                 return self
-                    .change_members("conductor_removeServer", &json!([UNKNOWN_ID, ANY_VERSION]))
+                    .change_members(
+                        "conductor_removeServer",
+                        &self.change_params(&[UNKNOWN_ID], ANY_VERSION),
+                    )
                     .await;
             }
         }
@@ -213,15 +273,19 @@ impl CheckContext<'_> {
         }
     }
 
-    /// Returns the error with which the leader refuses a change whose `params` have
-    /// [`STALE_VERSION`]. The version keeps two operators from overwriting each other's changes.
+    /// Fails if the leader accepts a change with [`STALE_VERSION`]. The version keeps two operators
+    /// from overwriting each other's changes.
     async fn expect_stale_change_refused(
         &self,
         method: &str,
-        params: &Value,
-    ) -> CheckResult<Error> {
-        match self.request_change(method, params).await? {
-            (_, Some(refusal)) => Ok(refusal),
+        arguments: &[&str],
+    ) -> CheckResult<()> {
+        if self.is_absent(Capability::CONFIGURATION_VERSION) {
+            return Ok(());
+        }
+        let params = self.change_params(arguments, STALE_VERSION);
+        match self.request_change(method, &params).await? {
+            (_, Some(_)) => Ok(()),
             (leader, None) => fail(format!(
                 "{leader} accepted {method} with a stale configuration version"
             )),

@@ -46,6 +46,7 @@ pub(crate) use table::CheckKind;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use self::capability::Absence;
 use self::launch::Profile;
 use self::refusal::refusal_message;
 use self::standalone::StandaloneOutcome;
@@ -55,7 +56,7 @@ use super::conductor_cluster::ConductorCluster;
 use super::conductor_image::ConductorImage;
 use super::daemon_monitor::DaemonMonitor;
 use super::host_fault::find_host_fault;
-use super::interface::Observations;
+use super::interface::{AcceptedNames, Observations};
 use super::network::Network;
 use super::options::GateOptions;
 use super::raft_containers::{Campaign, UnexpectedExit};
@@ -203,21 +204,27 @@ pub(super) struct CheckContext<'a> {
     standalone: Option<oneshot::Receiver<StandaloneOutcome>>,
     /// The observations of the job's releases, which all of its clusters share.
     observations: &'a Mutex<Observations>,
+    accepted: &'a AcceptedNames,
+    /// The capabilities that the tested release must have, and lacks. They fail the current check.
+    missing_capabilities: Mutex<Vec<Absence>>,
     /// The logs of the servers outside the cluster, if their check has failed.
     pub isolated_logs: String,
 }
 
 impl<'a> CheckContext<'a> {
-    /// Creates the context for servers that have just been started.
+    /// Creates the context for servers that have just been started. `programs` has one entry for each
+    /// target of the job.
     pub(super) fn new(
         state: &'a StateCopy,
         job: &'a Job,
-        old_program: &'a ConductorImage,
-        new_program: &'a ConductorImage,
+        programs: &'a [ConductorImage],
         options: GateOptions,
+        accepted: &'a AcceptedNames,
         cluster: ConductorCluster,
         observations: &'a Mutex<Observations>,
     ) -> CheckContext<'a> {
+        let old_program = &programs[0];
+        let new_program = programs.last().unwrap_or(old_program);
         CheckContext {
             state,
             job,
@@ -239,6 +246,8 @@ impl<'a> CheckContext<'a> {
             started_checks: Vec::new(),
             standalone: None,
             observations,
+            accepted,
+            missing_capabilities: Mutex::default(),
             isolated_logs: String::new(),
         }
     }
@@ -246,7 +255,9 @@ impl<'a> CheckContext<'a> {
     /// Runs one check of the [`Plan`]. No earlier check may have failed.
     pub(super) async fn run(&mut self, check: PlannedCheck) -> CheckResult {
         self.started_checks.push((check, jiff::Timestamp::now()));
-        match self.run_attempts(check).await {
+        let result = self.run_attempts(check).await;
+        self.ensure_nothing_is_missing()?;
+        match result {
             Err(CheckError::Failed(reason)) if self.may_reject_sample(check.kind) => {
                 fail(format!("{reason}. {OLDER_HEAD_HINT}"))
             }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::capability::Capability;
+use super::capability::{Absence, Capability};
 use super::follower::UNKNOWN_ID;
 use super::membership::STALE_VERSION;
 use super::proxied_requests::THROTTLE_METHOD;
-use super::refusal::{is_dial_failure, is_unknown_method, refusal_message};
-use super::{CheckContext, CheckKind, CheckResult, Job, Side, ensure_running};
+use super::refusal::{is_dial_failure, is_http_failure, is_unknown_method, refusal_message};
+use super::{CheckContext, CheckKind, CheckResult, Job, Side, ensure_running, fail};
 use crate::gate::interface::{MetricEvent, ObservedRelease};
 use crate::gate::stub_control::{CallFailure, StubFault};
 use crate::gate::{POLL_INTERVAL, lock, poll_until};
@@ -49,7 +49,7 @@ impl CheckContext<'_> {
         Ok(())
     }
 
-    /// Reads the metrics of server `id` after `event`. Fails if it must serve them, and does not.
+    /// Reads the metrics of server `id` after `event`. Fails if they are broken.
     pub(super) async fn scrape_metrics(&self, id: &str, event: MetricEvent) -> CheckResult<()> {
         // Only a stub can read the metrics, because their port is not published.
         let stub = self.cluster.sequencer(id)?;
@@ -81,7 +81,11 @@ impl CheckContext<'_> {
                         "{id} serves no metrics on --metrics.port: {}",
                         with_sources(&error)
                     );
-                    return self.allow_absence(id, Capability::METRICS, reason);
+                    if is_http_failure(&error) && self.runs_tested_release(id) {
+                        return fail(reason);
+                    }
+                    self.record_absence(id, Absence::new(Capability::METRICS, reason));
+                    return Ok(());
                 }
                 Err(_) => {}
             }
@@ -111,19 +115,13 @@ impl CheckContext<'_> {
 
     /// Finds the capabilities of a release that is not in the release table, without using them.
     async fn probe_capabilities(&self, leader: &str) -> CheckResult<()> {
-        // The server looks up the method, and then refuses this many parameters.
-        // (go-ethereum rpc/json.go parsePositionalArguments)
-        let surplus_params = json!([0, 0, 0, 0]);
-        for method in [Capability::STOP, Capability::OVERRIDE, Capability::DEMOTE] {
-            if let Err(error) = self
-                .cluster
-                .call(leader, method.name, &surplus_params)
-                .await
-                && refusal_message(&error).is_some()
-                && !is_unknown_method(&error)
-            {
-                self.record_presence(leader, method);
-            }
+        for method in [
+            Capability::STOP,
+            Capability::OVERRIDE,
+            Capability::DEMOTE,
+            Capability::MINER_PROXY,
+        ] {
+            self.has_method(leader, method).await?;
         }
 
         // The stale version keeps a release without the port check from adding the server.

@@ -4,12 +4,11 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::block::BlockSize;
-use super::capability::Capability;
+use super::capability::{Absence, Capability};
 use super::proxied_requests::{Request, THROTTLE_METHOD, proxied_requests};
 use super::refusal::{refusal_code, refusal_message};
 use super::{CheckContext, CheckResult, SETTLE_TIME, Side, fail, skip};
 use crate::gate::stub_control::{CallFailure, FAILURE_CODE};
-use crate::payload::Feature;
 use crate::report::with_sources;
 
 pub(in crate::gate) const PROXY_FLAG: &str = "rpc.enable-proxy";
@@ -26,6 +25,9 @@ impl CheckContext<'_> {
             return skip(format!("--{PROXY_FLAG} is false"));
         }
 
+        let leader = self.wait_for_leader().await?;
+        self.has_method(&leader, Capability::MINER_PROXY).await?;
+
         // An election between two requests looks like a fault, so only a lasting one counts.
         let deadline = Instant::now() + self.options.timeout;
         while let Some(fault) = self.find_proxy_fault().await? {
@@ -34,23 +36,18 @@ impl CheckContext<'_> {
             }
             sleep(SETTLE_TIME).await;
         }
-        let mut detail =
+        Ok(
             "the leader forwards parameters, results and errors, and followers refuse reads"
-                .to_owned();
-        if !self.has_miner_proxy() {
-            detail += &format!("; this release never had {THROTTLE_METHOD}");
-        }
-        Ok(detail)
-    }
-
-    fn has_miner_proxy(&self) -> bool {
-        !self.old_program.lacks(Feature::MinerProxy) || !self.new_program.lacks(Feature::MinerProxy)
+                .to_owned(),
+        )
     }
 
     /// Returns the requests about the last block that the release must forward.
     fn requests(&self) -> Vec<Request> {
         let mut requests = self.last_block().map(proxied_requests).unwrap_or_default();
-        requests.retain(|request| request.method != THROTTLE_METHOD || self.has_miner_proxy());
+        if self.is_absent(Capability::MINER_PROXY) {
+            requests.retain(|request| request.method != THROTTLE_METHOD);
+        }
         requests
     }
 
@@ -169,7 +166,7 @@ impl CheckContext<'_> {
             if method != THROTTLE_METHOD || result != false {
                 return Ok(Some(fault));
             }
-            self.allow_absence(leader, Capability::MINER_ERRORS, fault)?;
+            self.record_absence(leader, Absence::new(Capability::MINER_ERRORS, fault));
         }
         Ok(None)
     }

@@ -50,6 +50,26 @@ pub(super) fn is_unknown_method(error: &Error) -> bool {
     refusal_code(error) == Some(METHOD_NOT_FOUND)
 }
 
+/// Returns whether a server refused a request because its method has fewer parameters.
+/// (go-ethereum rpc/json.go parseArgumentArray)
+pub(super) fn has_surplus_parameter(error: &Error) -> bool {
+    refusal_message(error).is_some_and(|message| message.contains("too many arguments"))
+}
+
+/// Returns whether a server refused a request because its Raft has shut down.
+/// (hashicorp/raft api.go `ErrRaftShutdown`)
+pub(super) fn is_raft_shutdown(error: &Error) -> bool {
+    refusal_message(error).is_some_and(|message| message.contains("raft is already shutdown"))
+}
+
+/// Returns whether a server has answered an HTTP request with an error other than "not found". The
+/// path then exists, and does not work.
+pub(super) fn is_http_failure(error: &Error) -> bool {
+    refusal_message(error).is_some_and(|message| {
+        message.contains("HTTP status ") && !message.contains("HTTP status 404")
+    })
+}
+
 /// Returns whether a server refused a request because it could not connect to another server.
 pub(super) fn is_dial_failure(error: &Error) -> bool {
     refusal_message(error).is_some_and(|message| message.contains("dial tcp"))

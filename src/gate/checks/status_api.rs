@@ -4,8 +4,8 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::capability::Capability;
-use super::refusal::refusal_message;
+use super::capability::{Absence, Capability};
+use super::refusal::{is_http_failure, refusal_message};
 use super::{CheckContext, CheckResult, fail};
 use crate::gate::interface::MetricEvent;
 use crate::gate::node_spec::RaftAddress;
@@ -48,8 +48,9 @@ impl CheckContext<'_> {
                 self.record_presence(id, path);
                 Ok(())
             }
-            Err(error) if refusal_message(&error).is_some() => {
-                self.allow_absence(id, path, with_sources(&error))
+            Err(error) if refusal_message(&error).is_some() && !is_http_failure(&error) => {
+                self.record_absence(id, Absence::new(path, with_sources(&error)));
+                Ok(())
             }
             Err(error) => Err(self.call_error(error).await),
         }

@@ -30,10 +30,10 @@ impl AcceptedNames {
         self.0.iter().any(|own| own.matches(name))
     }
 
-    /// Returns the flag that also accepts `name`. It repeats the accepted names, because a flag
+    /// Returns the flag that also accepts `names`. It repeats the accepted names, because a flag
     /// replaces the list of the configuration file.
-    pub(in crate::gate) fn flag_with(&self, name: &ChangeName) -> String {
-        let names = self.0.iter().chain([name]).map(ToString::to_string);
+    pub(in crate::gate) fn flag_with(&self, names: &[ChangeName]) -> String {
+        let names = self.0.iter().chain(names).map(ToString::to_string);
         format!("--accept={}", Vec::from_iter(names).join(","))
     }
 
@@ -74,7 +74,7 @@ mod tests {
     fn advice_repeats_each_accepted_name_once() {
         let accepted = AcceptedNames::parse("shutdown,flag:a,Flag:--A");
         assert_eq!(
-            accepted.flag_with(&ChangeName::new(ChangeKind::Default, "--b")),
+            accepted.flag_with(&[ChangeName::new(ChangeKind::Default, "--b")]),
             "--accept=shutdown,flag:a,default:b"
         );
     }

@@ -25,19 +25,22 @@ pub(in crate::gate) enum ChangeKind {
     Metric,
     Label,
     Key,
+    /// The tested release lacks a method or a behavior that only some releases have.
+    Feature,
     /// A setting differs between the user's servers.
     Setting,
     Shutdown,
 }
 
 impl ChangeKind {
-    const ALL: [ChangeKind; 8] = [
+    const ALL: [ChangeKind; 9] = [
         ChangeKind::Flag,
         ChangeKind::Default,
         ChangeKind::Variable,
         ChangeKind::Metric,
         ChangeKind::Label,
         ChangeKind::Key,
+        ChangeKind::Feature,
         ChangeKind::Setting,
         ChangeKind::Shutdown,
     ];
@@ -51,6 +54,7 @@ impl ChangeKind {
             ChangeKind::Metric => "metric",
             ChangeKind::Label => "label",
             ChangeKind::Key => "key",
+            ChangeKind::Feature => "feature",
             ChangeKind::Setting => "setting",
             ChangeKind::Shutdown => "shutdown",
         }
@@ -68,8 +72,8 @@ pub(crate) struct ChangeName {
 /// A value of `--accept` is not the name of a change.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "expected a name that a warning of gate has printed: flag:NAME, default:NAME, env:NAME, \
-     metric:NAME, label:METRIC.NAME, key:METHOD.NAME, setting:NAME or shutdown"
+    "expected a name that gate has printed: flag:NAME, default:NAME, env:NAME, \
+     metric:NAME, label:METRIC.NAME, key:METHOD.NAME, feature:NAME, setting:NAME or shutdown"
 )]
 pub(crate) struct ParseChangeNameError;
 
@@ -178,7 +182,7 @@ impl Change {
         } = self;
         match self.status {
             ChangeStatus::Warning => {
-                let flag = accepted.flag_with(name);
+                let flag = accepted.flag_with(std::slice::from_ref(name));
                 format!("{description}. If that is intended, pass {flag}")
             }
             ChangeStatus::Accepted => format!("{description} (accepted)"),

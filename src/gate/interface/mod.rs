@@ -27,6 +27,8 @@ pub(super) struct ObservedRelease {
     pub results: ResultShapes,
     /// The names of the capabilities that the release has shown.
     pub capabilities: BTreeSet<&'static str>,
+    /// The names of the capabilities that the release lacks, whether or not it may.
+    pub absences: BTreeSet<&'static str>,
     /// The number of servers that have exited after SIGTERM.
     pub exit_count: usize,
     /// The number of servers that had to be killed after SIGTERM.
@@ -41,6 +43,8 @@ pub(super) struct Observations {
     pub tested: ObservedRelease,
     /// The names of the capabilities that the tested release lacks, and need not have.
     pub absent_capabilities: BTreeSet<&'static str>,
+    /// The absences that the user has accepted. Any other one fails its check, or needs no acceptance.
+    pub accepted_absences: Vec<Change>,
 }
 
 impl Observations {
@@ -49,6 +53,7 @@ impl Observations {
         let Observations { old, tested, .. } = self;
         let mut changes = tested.metrics.changes_since(&old.metrics);
         changes.extend(tested.results.changes_since(&old.results));
+        changes.extend_from_slice(&self.accepted_absences);
         // A slow stop can be Raft waiting for a stopped peer, so the warning requires that no server
         // has exited.
         if tested.kill_count > 0 && tested.exit_count == 0 {

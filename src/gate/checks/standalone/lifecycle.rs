@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::Absence;
 use super::server::{ADVERTISED_FLAG, RAFT_PORT, RPC_PORT, Server};
-use crate::gate::checks::capability::Capability;
+use crate::gate::checks::capability::{Absence, Capability};
 use crate::gate::checks::refusal::{is_unknown_method, refusal_message};
 use crate::gate::checks::start::describe_difference;
 use crate::gate::checks::{CheckResult, fail};
+use crate::gate::exit::has_panicked;
 use crate::gate::poll_until;
 use crate::gate::reported_member::Member;
 use crate::gate::stub_control::StubFault;
@@ -50,7 +50,7 @@ impl Server<'_> {
         }
         self.expect_call("conductor_pause").await?;
         let reason = format!("{id} did not pause itself after --raft.bootstrap");
-        Ok(Some((Capability::BOOTSTRAP_PAUSE, reason)))
+        Ok(Some(Absence::new(Capability::BOOTSTRAP_PAUSE, reason)))
     }
 
     /// Checks that the server, which was not told to bootstrap itself, can be added to a cluster.
@@ -80,23 +80,33 @@ impl Server<'_> {
         .await
     }
 
-    /// Restarts the server with its bootstrap flag. It must start without pausing itself again, but
-    /// must exit beside an op-node that would publish blocks without committing them.
-    pub(super) async fn check_restarts(&self) -> CheckResult<Option<Absence>> {
+    /// Restarts the server with its bootstrap flag. It must start without pausing itself again.
+    pub(super) async fn check_repeated_bootstrap(&self) -> CheckResult<Option<Absence>> {
         let id = self.id;
         if self.restart().await? == Start::Exited {
             let line = self.cluster.most_relevant_log_line(id).await?;
             let reason = format!("{id} exited when it was restarted with --raft.bootstrap: {line}");
-            return Ok(Some((Capability::REPEATED_BOOTSTRAP, reason)));
+            // An older release exits with an error. A panic is a fault of any release.
+            if has_panicked(&self.cluster.container(id)?.lines_since_start().await?) {
+                return fail(reason);
+            }
+            return Ok(Some(Absence::new(Capability::REPEATED_BOOTSTRAP, reason)));
         }
         if self.expect_call("conductor_paused").await? == true {
             let reason = format!("{id} paused itself when it was restarted with --raft.bootstrap");
-            return Ok(Some((Capability::REPEATED_BOOTSTRAP, reason)));
+            return Ok(Some(Absence::new(Capability::REPEATED_BOOTSTRAP, reason)));
         }
+        Ok(None)
+    }
+
+    /// Restarts the server beside an op-node that would publish blocks without committing them. The
+    /// server must exit.
+    pub(super) async fn check_op_node_without_conductor(&self) -> CheckResult<Option<Absence>> {
+        let id = self.id;
         self.stub()?.set_fault(StubFault::ConductorDisabled).await?;
         if self.restart().await? == Start::Serving {
             let reason = format!("{id} started although its op-node lacks --conductor.enabled");
-            return Ok(Some((Capability::OP_NODE_CHECK, reason)));
+            return Ok(Some(Absence::new(Capability::OP_NODE_CHECK, reason)));
         }
         Ok(None)
     }
@@ -125,7 +135,7 @@ impl Server<'_> {
         let method = Capability::STOP;
         match self.call(method.name).await {
             Err(error) if is_unknown_method(&error) => {
-                return Ok(Some((method, with_sources(&error))));
+                return Ok(Some(Absence::of_method(method)));
             }
             Err(error) if refusal_message(&error).is_some() => return fail(with_sources(&error)),
             // The server closes its own RPC port, so the response may be lost.

@@ -19,24 +19,21 @@ use tokio::time::Instant;
 
 use self::health_rules::{DEFAULT_RULES, OTHER_RULES};
 use self::server::{Role, Server, start_server, untestable_flags};
-use super::capability::Capability;
-use super::{CheckContext, CheckError, CheckResult, UntestedCheck, excuse_host_fault, fail};
-use crate::gate::Error;
+use super::capability::Absence;
+use super::{CheckContext, CheckError, CheckResult, UntestedCheck, excuse_host_fault};
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::conductor_image::ConductorImage;
 use crate::gate::daemon_monitor::DaemonMonitor;
 use crate::gate::network::Network;
+use crate::gate::{Error, lock};
 
 const UNTESTABLE_FLAG_REASON: &str = "standalone found no such flag, or not all that it requires";
-
-/// A capability that a server lacks, and the reason for a failure if its release must have it.
-type Absence = (Capability, String);
 
 /// The result of the check, before it is compared with what the release must have.
 pub(super) struct StandaloneOutcome {
     absences: CheckResult<Vec<Absence>>,
-    /// Whether the old release of an upgrade has shown that it lacks nothing.
-    is_old_release_complete: bool,
+    /// The absences of the old release of an upgrade, if that release has passed the check too.
+    old_absences: Option<Vec<Absence>>,
     /// The containers' logs. They are empty if the check passed and no capability is absent.
     logs: String,
 }
@@ -63,7 +60,7 @@ impl<'a> CheckContext<'a> {
                     .is_ok_and(|absences| !absences.is_empty())
             {
                 match run(old_program, payload, timeout, monitor).await.absences {
-                    Ok(absences) => outcome.is_old_release_complete = absences.is_empty(),
+                    Ok(absences) => outcome.old_absences = Some(absences),
                     // The old release is not under test.
                     Err(CheckError::Failed(_)) => {}
                     Err(error) => outcome.absences = Err(error),
@@ -79,11 +76,17 @@ impl<'a> CheckContext<'a> {
             return Err(Error::not_started("the standalone server").into());
         };
         self.isolated_logs = outcome.logs;
-        for (capability, reason) in outcome.absences? {
-            if outcome.is_old_release_complete {
-                return fail(reason);
+        for absence in outcome.absences? {
+            let capability = absence.capability;
+            if let Some(old_absences) = &outcome.old_absences
+                && old_absences.iter().all(|old| old.capability != capability)
+            {
+                lock(self.observations)
+                    .old
+                    .capabilities
+                    .insert(capability.name);
             }
-            self.allow_absence_in_tested_release(capability, reason)?;
+            self.record_absence_in_tested_release(absence);
         }
         for name in untestable_flags(self.new_program) {
             self.not_tested.push(UntestedCheck {
@@ -122,7 +125,7 @@ async fn run(
     };
     StandaloneOutcome {
         absences: work.await,
-        is_old_release_complete: false,
+        old_absences: None,
         logs,
     }
 }
@@ -150,6 +153,7 @@ async fn test_servers(
     });
     let (mut absences, ()) =
         tokio::try_join!(test_leader(&leader, payload), test_waiting_server(&waiting))?;
+    absences.extend(waiting.check_op_node_without_conductor().await?);
     absences.extend(stopping.check_stop().await?);
     Ok(absences)
 }
@@ -161,7 +165,7 @@ async fn test_leader(server: &Server<'_>, payload: &[u8]) -> CheckResult<Vec<Abs
     server.check_tolerance().await?;
     server.check_flashblocks_of_leader().await?;
     server.check_sequencer_control(payload).await?;
-    absences.extend(server.check_restarts().await?);
+    absences.extend(server.check_repeated_bootstrap().await?);
     Ok(absences)
 }
 
