@@ -52,6 +52,12 @@ var helpDefects = map[string]func(*release){
 	},
 	"changes-default-port": func(r *release) { r.replaceInHelp(`default: 8545`, "default: 8547") },
 	"renames-variable":     func(r *release) { r.replaceInHelp("_PAUSED", "_START_PAUSED") },
+	"unlisted-before-isthmus": func(r *release) {
+		r.replaceInHelp(`v0\.9\.4`, "v0.0.1")
+		if !slices.Contains(r.args, "--help") {
+			historicalDefects["lacks-isthmus"](r)
+		}
+	},
 	"reports-v0.3.0": func(r *release) {
 		r.replaceInHelp(`v0\.9\.4`, "v0.3.0")
 		// That release must resolve this name, and the test containers have no name server.

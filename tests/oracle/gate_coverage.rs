@@ -401,6 +401,15 @@ fn a_lagging_leader_need_not_halt_the_chain_as_upstream_does() {
 }
 
 #[test]
+fn an_unlisted_version_that_fails_on_the_v4_sample_is_told_to_use_a_v3_head() {
+    let release = BrokenRelease::build("unlisted-before-isthmus");
+    let args = ["--target", &release.image, "--checks=none", "--timeout=15s"];
+    let report = Workspace::with_head(&["a"], "v4").run_gate_json(&args, 1);
+    assert!(verdict(&report).contains("--unsafe-head"), "{report:#}");
+    Workspace::with_head(&["a"], "v3").run_gate_json(&args, 0);
+}
+
+#[test]
 fn a_mandatory_flag_can_be_passed_verbatim() {
     let release = BrokenRelease::build("requires-flag");
     let workspace = Workspace::new(&["a"]);
