@@ -1,7 +1,7 @@
 //! The names that the user has accepted, the advice that adds one, and those that match nothing.
 
 use super::change::{Change, ChangeName, ChangeStatus};
-use crate::gate::report::{Fault, Status, TargetReport};
+use crate::gate::report::{Status, TargetReport};
 
 /// The values of `--accept`, from the command line, the environment or the configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -51,11 +51,11 @@ impl AcceptedNames {
 }
 
 /// Records in the `reports` of a run which accepted names match no change of any of them. If a
-/// release was not tested, its changes are unknown, and nothing is recorded.
+/// job has ended early, some of its changes are unknown, and nothing is recorded.
 pub(crate) fn record_unmatched_names(reports: &mut [TargetReport]) {
     let mut changes = Vec::new();
     for report in &*reports {
-        if report.outcome != Status::Passed && report.fault != Some(Fault::Release) {
+        if report.outcome != Status::Passed {
             return;
         }
         changes.extend_from_slice(&report.changes);
