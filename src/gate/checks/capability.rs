@@ -107,7 +107,7 @@ impl Capability {
 #[derive(Debug, Clone)]
 pub(super) struct Absence {
     pub capability: Capability,
-    /// What the server did instead. An unknown method needs no such description.
+    /// The behavior that shows the absence. An unknown method needs no such description.
     evidence: Option<String>,
 }
 

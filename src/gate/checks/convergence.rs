@@ -155,7 +155,7 @@ impl CheckContext<'_> {
         ))
     }
 
-    /// Fails after a wait for a handover timed out. `ids` are the servers that must not keep the lead.
+    /// Fails after a wait for a handover timed out. `ids` are the servers that must transfer leadership.
     pub(super) async fn fail_without_handover<T>(&self, ids: &[ServerId]) -> CheckResult<T> {
         let Some(leader) = self.raft_leader().await?.filter(|id| ids.contains(id)) else {
             return self.fail_with_leadership().await;

@@ -20,7 +20,7 @@ const AXIS_END: f64 = DRAWING_WIDTH - 20.0;
 /// The approximate width of a character in a server id.
 const CHARACTER_WIDTH: f64 = 7.0;
 /// The height of the area above the rows, in which the names of the checks stand upright.
-const CHECK_LABEL_HEIGHT: f64 = 90.0;
+const CHECK_LABEL_HEIGHT: f64 = 100.0;
 /// The smallest distance between the names of two checks.
 const CHECK_LABEL_SPACING: f64 = 11.0;
 /// The possible distances between grid lines, in seconds.
