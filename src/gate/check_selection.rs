@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use super::checks::CheckKind;
+use super::CheckKind;
 
 /// The optional checks that a run includes. The other checks always run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -50,6 +50,7 @@ mod state_copy;
 mod stub_control;
 mod target;
 mod timeline;
+mod unmatched_names;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -68,7 +69,7 @@ pub use error::{Cause, Error};
 pub(crate) use host_backups::{BackupUse, RestoredBackup};
 pub use image::Image;
 pub(crate) use image::{Deployment, TargetMeaning, find_meaning};
-pub(crate) use interface::{AcceptedNames, ChangeName, record_unmatched_names};
+pub(crate) use interface::{AcceptedNames, ChangeName};
 pub use options::{GateOptions, Stack};
 pub(crate) use overall_status::overall_status;
 pub(crate) use report::Fault;
@@ -88,6 +89,7 @@ pub use target::{ParseTargetError, Target};
 pub(crate) use timeline::{CheckStart, ClusterRole};
 pub use timeline::{TimelineEvent, TimelineEventKind};
 use tokio::time::{Instant, sleep};
+pub(crate) use unmatched_names::record_unmatched_names;
 
 /// Building blocks for custom tests: create a [`Network`](testing::Network), and start Raft-only
 /// nodes or op-conductors in it.

@@ -334,7 +334,9 @@ impl Runner<'_> {
             let help = FlagChanges::between(&old.flag_defaults, &new.flag_defaults)
                 .without_hidden(&new.hidden_flags)
                 .with_variables(&old.variables, &new.variables);
-            let changes = compare_flags(&help, &old.variables, &new.variables, self.settings);
+            let changes = compare_flags(&help, &old.variables, &new.variables, |names| {
+                self.settings.sets_for_every_server(names)
+            });
             self.report.changes = review(changes, &self.settings.accepted);
             self.report.flag_changes = Some(help);
             if self.settings.deployment.user.is_none() && old.uid != new.uid {

@@ -1,7 +1,6 @@
-//! The names that the user has accepted, the advice that adds one, and those that match nothing.
+//! The names that the user has accepted, and the advice that adds more.
 
-use super::change::{Change, ChangeName, ChangeStatus};
-use crate::gate::report::{Status, TargetReport};
+use super::name::ChangeName;
 
 /// The values of `--accept`, from the command line, the environment or the configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -37,31 +36,8 @@ impl AcceptedNames {
         format!("--accept={}", Vec::from_iter(names).join(","))
     }
 
-    /// Returns the names that match none of the `changes`. An addition needs no acceptance, so it
-    /// does not count.
-    fn unmatched(&self, changes: &[Change]) -> Vec<ChangeName> {
-        let mut names = self.0.clone();
-        for change in changes {
-            if change.status != ChangeStatus::Added {
-                names.retain(|name| !name.matches(&change.name));
-            }
-        }
-        names
-    }
-}
-
-/// Records in the `reports` of a run which accepted names match no change of any of them. If a
-/// job has ended early, some of its changes are unknown, and nothing is recorded.
-pub(crate) fn record_unmatched_names(reports: &mut [TargetReport]) {
-    let mut changes = Vec::new();
-    for report in &*reports {
-        if report.outcome != Status::Passed {
-            return;
-        }
-        changes.extend_from_slice(&report.changes);
-    }
-    for report in reports {
-        report.unmatched_names = report.accepted.unmatched(&changes);
+    pub(in crate::gate) fn names(&self) -> &[ChangeName] {
+        &self.0
     }
 }
 
@@ -76,18 +52,6 @@ mod tests {
         assert_eq!(
             accepted.flag_with(&[ChangeName::new(ChangeKind::Default, "--b")]),
             "--accept=shutdown,flag:a,default:b"
-        );
-    }
-
-    #[test]
-    fn name_is_unmatched_unless_a_change_has_it() {
-        let changes = [
-            Change::new(ChangeKind::Flag, "a", String::new()),
-            Change::added(ChangeKind::Metric, "b"),
-        ];
-        assert_eq!(
-            AcceptedNames::parse("flag:A,default:a,metric:b").unmatched(&changes),
-            AcceptedNames::parse("default:a,metric:b").0
         );
     }
 }

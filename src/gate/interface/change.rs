@@ -1,11 +1,9 @@
-//! A change of op-conductor's interface, its name, and the decision whether it is a warning.
+//! A change of op-conductor's interface, and the decision whether it is a warning.
 
-use std::fmt;
-use std::str::FromStr;
-
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
 use super::accepted::AcceptedNames;
+use super::name::{ChangeKind, ChangeName};
 
 /// The changes between upstream's own releases. They are listed by name and not by version, because
 /// a fork can report any version.
@@ -15,119 +13,6 @@ const UPSTREAM_CHANGES: [(ChangeKind, &str); 2] = [
     // v1.19.6
     (ChangeKind::Flag, "override.interop"),
 ];
-
-/// The subject of a warning that the user can accept.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::gate) enum ChangeKind {
-    Flag,
-    Default,
-    Variable,
-    Metric,
-    Label,
-    Key,
-    /// The tested release lacks a method or a behavior that only some releases have.
-    Feature,
-    /// A setting differs between the user's servers.
-    Setting,
-    Shutdown,
-}
-
-impl ChangeKind {
-    const ALL: [ChangeKind; 9] = [
-        ChangeKind::Flag,
-        ChangeKind::Default,
-        ChangeKind::Variable,
-        ChangeKind::Metric,
-        ChangeKind::Label,
-        ChangeKind::Key,
-        ChangeKind::Feature,
-        ChangeKind::Setting,
-        ChangeKind::Shutdown,
-    ];
-
-    /// Returns the first part of the name of such a change.
-    const fn prefix(self) -> &'static str {
-        match self {
-            ChangeKind::Flag => "flag",
-            ChangeKind::Default => "default",
-            ChangeKind::Variable => "env",
-            ChangeKind::Metric => "metric",
-            ChangeKind::Label => "label",
-            ChangeKind::Key => "key",
-            ChangeKind::Feature => "feature",
-            ChangeKind::Setting => "setting",
-            ChangeKind::Shutdown => "shutdown",
-        }
-    }
-}
-
-/// The name by which a user accepts a change, such as `flag:rpc.port`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ChangeName {
-    kind: ChangeKind,
-    /// The flag without its dashes, the variable, the metric or the key. A shutdown has none.
-    subject: String,
-}
-
-/// A value of `--accept` is not the name of a change.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "expected a name that gate has printed: flag:NAME, default:NAME, env:NAME, \
-     metric:NAME, label:METRIC.NAME, key:METHOD.NAME, feature:NAME, setting:NAME or shutdown"
-)]
-pub(crate) struct ParseChangeNameError;
-
-impl ChangeName {
-    pub(in crate::gate) fn new(kind: ChangeKind, subject: &str) -> ChangeName {
-        ChangeName {
-            kind,
-            subject: subject.trim_start_matches('-').to_owned(),
-        }
-    }
-
-    /// Returns whether this is the name of a change, in any letter case.
-    fn is(&self, kind: ChangeKind, subject: &str) -> bool {
-        self.kind == kind && self.subject.eq_ignore_ascii_case(subject)
-    }
-
-    /// Returns whether both names are the same, in any letter case.
-    pub(super) fn matches(&self, other: &ChangeName) -> bool {
-        self.is(other.kind, &other.subject)
-    }
-}
-
-impl FromStr for ChangeName {
-    type Err = ParseChangeNameError;
-
-    fn from_str(text: &str) -> Result<ChangeName, ParseChangeNameError> {
-        let (prefix, subject) = text.split_once(':').unwrap_or((text, ""));
-        let kind = ChangeKind::ALL
-            .into_iter()
-            .find(|kind| kind.prefix().eq_ignore_ascii_case(prefix.trim()))
-            .ok_or(ParseChangeNameError)?;
-        let name = ChangeName::new(kind, subject.trim());
-        if name.subject.is_empty() != (kind == ChangeKind::Shutdown) {
-            return Err(ParseChangeNameError);
-        }
-        Ok(name)
-    }
-}
-
-impl fmt::Display for ChangeName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.kind.prefix())?;
-        if !self.subject.is_empty() {
-            write!(f, ":{}", self.subject)?;
-        }
-        Ok(())
-    }
-}
-
-impl Serialize for ChangeName {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
 
 /// Whether a change is a warning, or why it is only a note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -166,7 +51,7 @@ impl Change {
     }
 
     /// Creates the change for something that only the new release has.
-    pub(super) fn added(kind: ChangeKind, subject: &str) -> Change {
+    pub(in crate::gate) fn added(kind: ChangeKind, subject: &str) -> Change {
         let description = format!("the new release has added the {} {subject}", kind.prefix());
         Change::new(kind, subject, description).with_status(ChangeStatus::Added)
     }

@@ -1,11 +1,11 @@
 //! Decides which changes of flags, defaults and environment variables affect a deployment.
 
-use super::change::{Change, ChangeKind, ChangeStatus};
+use super::change::{Change, ChangeStatus};
+use super::name::ChangeKind;
 use crate::gate::conductor_help::{ChangedDefault, FlagChanges, FlagVariables};
-use crate::gate::settings::Settings;
 
 /// Returns the changes that can break a deployment. `old` and `new` are the variables of the two
-/// releases.
+/// releases. `is_set_for_every_server` gets a flag and its variables.
 ///
 /// A settings file can include other files, so the deployment may use a flag or a variable that the
 /// file does not mention.
@@ -13,7 +13,7 @@ pub(in crate::gate) fn compare_flags(
     help: &FlagChanges,
     old: &FlagVariables,
     new: &FlagVariables,
-    settings: &Settings,
+    is_set_for_every_server: impl Fn(&[&str]) -> bool,
 ) -> Vec<Change> {
     let mut changes = Vec::new();
     for flag in &help.removed {
@@ -38,7 +38,7 @@ pub(in crate::gate) fn compare_flags(
     for ChangedDefault { flag, from, to } in &help.changed_defaults {
         let mut names = vec![flag.as_str()];
         names.extend(variables_of(flag, new).map(String::as_str));
-        let status = if settings.sets_for_every_server(&names) {
+        let status = if is_set_for_every_server(&names) {
             ChangeStatus::Unaffected
         } else {
             ChangeStatus::Warning
@@ -72,6 +72,7 @@ mod tests {
     use super::*;
     use crate::gate::conductor_help::{parse_flag_defaults, parse_flag_variables};
     use crate::gate::interface::change::summarize;
+    use crate::gate::settings::Settings;
 
     const OLD_HELP: &str = "\
 --raft.gone value  ($OP_CONDUCTOR_GONE)
@@ -92,11 +93,12 @@ mod tests {
         let [old, new] =
             [OLD_HELP, NEW_HELP].map(|help| Vec::from_iter(help.lines().map(str::to_owned)));
         let help = FlagChanges::between(&parse_flag_defaults(&old), &parse_flag_defaults(&new));
+        let settings = Settings::new(None, settings, Vec::new()).unwrap();
         summarize(&compare_flags(
             &help,
             &parse_flag_variables(&old),
             &parse_flag_variables(&new),
-            &Settings::new(None, settings, Vec::new()).unwrap(),
+            |names| settings.sets_for_every_server(names),
         ))
     }
 

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::change::{Change, ChangeKind, ChangeStatus};
+use super::change::{Change, ChangeStatus};
+use super::name::ChangeKind;
 
 /// The prefix of op-conductor's own metrics. The others belong to Go and to libraries.
 const NAMESPACE: &str = "op_conductor_";

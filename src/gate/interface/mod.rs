@@ -8,16 +8,19 @@ mod accepted;
 mod change;
 mod flags;
 mod metrics;
+mod name;
 mod results;
 
 use std::collections::BTreeSet;
 
-pub(crate) use self::accepted::{AcceptedNames, record_unmatched_names};
-pub(crate) use self::change::{Change, ChangeName};
-pub(super) use self::change::{ChangeKind, ChangeStatus, review};
+pub(crate) use self::accepted::AcceptedNames;
+pub(crate) use self::change::Change;
+pub(super) use self::change::{ChangeStatus, review};
 pub(super) use self::flags::compare_flags;
 pub(super) use self::metrics::MetricEvent;
 use self::metrics::Metrics;
+pub(super) use self::name::ChangeKind;
+pub(crate) use self::name::ChangeName;
 use self::results::ResultShapes;
 
 /// The observations of one release, from all of its servers.

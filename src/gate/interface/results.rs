@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::change::{Change, ChangeKind};
+use super::change::Change;
+use super::name::ChangeKind;
 
 /// The JSON type at each path of one result. The result itself has the method as its path.
 type Shape = BTreeMap<String, &'static str>;

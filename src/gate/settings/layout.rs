@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::OWN_FLAG_PREFIXES;
-use super::parse::{RELATED_PROGRAMS, is_variable, split_words};
+use super::words::{RELATED_PROGRAMS, is_variable, split_words};
 
 /// The name of op-conductor's binary.
 const CONDUCTOR: &str = "op-conductor";

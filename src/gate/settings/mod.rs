@@ -4,6 +4,7 @@ mod layout;
 mod parse;
 mod precedence;
 mod release_settings;
+mod words;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,10 +13,11 @@ use std::str::FromStr;
 use serde::Serialize;
 
 pub(crate) use self::parse::SettingsError;
-use self::parse::{Setting, VARIABLE_PREFIX, Value};
+use self::parse::{Setting, Value};
 use self::precedence::{Role, assign_roles, count_servers};
 use self::release_settings::{BOOTSTRAP, DEFAULTS, parse_number};
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
+use self::words::VARIABLE_PREFIX;
 use super::RPC_PORT;
 use super::conductor_help::FlagVariables;
 use super::interface::{AcceptedNames, Change, ChangeKind};
