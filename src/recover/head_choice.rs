@@ -288,7 +288,6 @@ impl<'a> SeenBlocks<'a> {
         clients: &'a [ObservedClient],
     ) -> SeenBlocks<'a> {
         let source = classification.source;
-        let has_proven_quorum = classification.quorum() == Quorum::Proven;
 
         // Later links replace earlier ones, so a corrupt input cannot change the source's chain.
         let mut ancestry = Ancestry::default();
@@ -315,10 +314,7 @@ impl<'a> SeenBlocks<'a> {
                 continue;
             }
             let is_on_minority = count_holders(&block, inputs) < classification.required_votes();
-            // An unproven quorum may be a rebuilt cluster, which says nothing about other inputs.
-            let is_outvoted =
-                has_proven_quorum || (classification.has_quorum() && classification.counts(input));
-            let commitment = if is_outvoted && is_on_minority {
+            let commitment = if is_on_minority && classification.can_outvote(input) {
                 judge_commitment(input, block, &source, &ancestry)
             } else {
                 Commitment::Possible
@@ -338,7 +334,7 @@ impl<'a> SeenBlocks<'a> {
                 .iter()
                 .filter_map(|input| Some((input, input.hidden_tip?)))
                 .collect(),
-            has_proven_quorum,
+            has_proven_quorum: classification.quorum() == Quorum::Proven,
             clients,
             ancestry,
         }

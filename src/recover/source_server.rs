@@ -6,7 +6,6 @@ use super::Error;
 use super::facts::{History, ServerFacts};
 use super::input::Input;
 use super::lineage::present_inputs;
-use super::staleness::find_staleness;
 use crate::raft::{ConfigurationAt, Index, Suffrage, Term};
 use crate::state::is_ahead_of_recovery;
 
@@ -42,7 +41,7 @@ struct Preference<'a> {
 impl<'a> SourceServer<'a> {
     /// Chooses the most up-to-date log among the `present` inputs, which are of the present history.
     ///
-    /// If that input is corrupt, rolled back, stale, or recovered but unused, the best healthy input
+    /// If that input is corrupt, rolled back, or recovered but unused, the best healthy input
     /// replaces it in two cases:
     ///
     /// - The healthy voters are a quorum. The head can still come from the other input.
@@ -53,13 +52,13 @@ impl<'a> SourceServer<'a> {
         has_quorum: impl Fn(SourceServer<'a>) -> bool,
     ) -> Result<SourceServer<'a>, Error> {
         let most_up_to_date = SourceServer::find_among(present)?;
-        if is_healthy(most_up_to_date.input, present) {
+        if is_healthy(most_up_to_date.facts()) {
             return Ok(most_up_to_date);
         }
         let healthy_inputs = present
             .iter()
             .copied()
-            .filter(|input| is_healthy(input, present));
+            .filter(|input| is_healthy(&input.facts));
         if let Some(healthy) = SourceServer::most_up_to_date(healthy_inputs)
             && (has_quorum(healthy) || most_up_to_date.was_overtaken_by(&healthy))
         {
@@ -153,11 +152,10 @@ impl<'a> SourceServer<'a> {
     }
 }
 
-/// Returns whether the state has been used, and is neither corrupt, rolled back nor stale.
-fn is_healthy(input: &Input, present: &[&Input]) -> bool {
-    let facts = &input.facts;
-    facts.is_intact()
-        && !facts.is_rolled_back()
-        && facts.has_been_used()
-        && find_staleness(input, present).is_none()
+/// Returns whether the state has been used, and is neither corrupt nor rolled back.
+///
+/// Stale state stays the source, as a backup does, because it may be the only trace of a later
+/// recovery that replaced the members.
+fn is_healthy(facts: &ServerFacts) -> bool {
+    facts.is_intact() && !facts.is_rolled_back() && facts.has_been_used()
 }

@@ -447,14 +447,30 @@ fn empty_directory_has_not_survived_beside_used_state() {
 
 /// A trial of a backup of `a` has held elections. Block 101 was committed by `b` and the lost `a`.
 #[test]
-fn stale_state_is_not_the_source_beside_a_proven_quorum() {
+fn stale_source_does_not_show_that_a_block_was_never_committed() {
     let cluster = create_cluster(Start::Restored, Activity::Election);
     for (id, last) in [("b", 101), ("c", 100)] {
         fs::remove_file(cluster.dir(id).join(COPY_MARK_FILE)).unwrap();
         cluster.write_server(id, &log_with_blocks(5, last), 5, None);
     }
-    let file = cluster.plan(ABC).file;
-    assert_eq!((file.base.id.as_str(), file.head.number), ("b", 101));
+    let outcome = cluster.plan(ABC);
+    assert_eq!(outcome.file.head.number, 101);
+    assert!(first_finding(&outcome.findings, "RECOVER-017").is_none());
+}
+
+/// The cluster was recovered without `b` and `c`, and ran on. The log of `a` was then deleted.
+#[test]
+fn emptied_log_of_a_recovered_cluster_outranks_the_old_quorum() {
+    let cluster = create_cluster(Start::Own, Activity::Nothing);
+    let members = Members::List(voters(&["a", "d", "e"]));
+    let options = PlanOptions::new(&members, &SOURCE_HEAD);
+    let file = plan(cluster.inputs(ABC), &options).unwrap().file;
+    cluster.apply_only(&file, "a").unwrap();
+    cluster.write_server("a", &[], first_election_term(&file), None);
+
+    let outcome = cluster.plan(ABC);
+    assert_eq!(outcome.file.base.id, "a");
+    assert_eq!(Verdict::of(&outcome), STALE);
 }
 
 /// On a rebuilt site, the only further block of a backup may well have been committed.
