@@ -76,6 +76,8 @@ const MODULES: &[(&str, Printers)] = &[
 
 /// The flags that a module names only for some commands: the path, the flag and those commands.
 const SPECIFIC_FLAGS: &[(&str, &str, &[&str])] = &[
+    ("cli/suggestions", "--upgrade", &["gate"]),
+    ("cli/suggestions", "--target", &["gate"]),
     (
         "cli/render/cluster_status/steps",
         "--output",
