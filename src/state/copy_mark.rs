@@ -42,8 +42,9 @@ pub(crate) struct CopyMark {
     /// The unsafe head of the copy, if it had one. Releases up to 0.12.0 did not record it.
     #[serde(skip_serializing_if = "Option::is_none")]
     head: Option<CopiedHead>,
-    /// The time on the clock of the host that made the copy. Releases up to 0.12.0 did not record it.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The modification time of the file. It is not stored, so that equal copies have equal marks. If
+    /// a later copy loses that time, the mark only looks more recent.
+    #[serde(skip)]
     copied_at: Option<Timestamp>,
     /// `None` unless the state was restored from a backup during which a server was running.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -76,7 +77,6 @@ struct EntryPosition {
 impl CopyMark {
     /// Describes a copy that is made now. `node` is its state, if that could be read.
     fn new(node: Option<&Node>, backup: Option<SourceBackup>) -> CopyMark {
-        let now = utc_now();
         let node = node.filter(|node| node.known_log().is_some());
         CopyMark {
             format_version: FORMAT_VERSION,
@@ -84,12 +84,13 @@ impl CopyMark {
                 term: term.0,
                 index: index.0,
             }),
-            appended_until: node.map_or(Some(now), |node| node.log.times.map(|(_, last)| last)),
+            appended_until: node
+                .map_or(Some(utc_now()), |node| node.log.times.map(|(_, last)| last)),
             head: node.and_then(|node| node.head).map(|stored| CopiedHead {
                 number: stored.head.number,
                 hash: stored.head.hash,
             }),
-            copied_at: Some(now),
+            copied_at: None,
             backup,
         }
     }
@@ -104,12 +105,10 @@ impl CopyMark {
     /// Returns the mark in `directory`, whether or not it has expired. State with an invalid mark is an
     /// unused copy, which the caller must check.
     pub(crate) fn find(directory: &Path) -> Option<CopyMark> {
-        let mut mark = CopyMark::read(directory)?;
-        // A copy that loses the time of the file only makes an older mark look more recent.
-        mark.copied_at = mark
-            .copied_at
-            .or_else(|| modified_at(&directory.join(COPY_MARK_FILE)));
-        Some(mark)
+        Some(CopyMark {
+            copied_at: modified_at(&directory.join(COPY_MARK_FILE)),
+            ..CopyMark::read(directory)?
+        })
     }
 
     /// Returns the term and the index of the last copied entry, if they are known.

@@ -107,22 +107,20 @@ fn older_mark(last: u64) -> serde_json::Value {
     })
 }
 
-fn write_older_mark(cluster: &TestCluster, id: &str, last: u64) {
+/// Writes `mark` with a modification time just before the time of [`entry`].
+fn store_mark(cluster: &TestCluster, id: &str, mark: &serde_json::Value) {
     let path = cluster.dir(id).join(COPY_MARK_FILE);
-    fs::write(&path, older_mark(last).to_string()).unwrap();
+    fs::write(&path, mark.to_string()).unwrap();
     let before_entries = UNIX_EPOCH + Duration::from_secs(1_699_999_999);
-    fs::File::open(path)
-        .unwrap()
-        .set_modified(before_entries)
-        .unwrap();
+    let file = fs::File::open(path).unwrap();
+    file.set_modified(before_entries).unwrap();
 }
 
-/// Like [`write_older_mark`], but also records the head, and a time just before that of [`entry`].
+/// Writes a mark like [`older_mark`] that also records the head.
 fn write_mark(cluster: &TestCluster, id: &str, last: u64) {
     let mut mark = older_mark(last);
     mark["head"] = json!({"number": last, "hash": block_hash(&block_number(last))});
-    mark["copied_at"] = json!("2023-11-14T22:13:19Z");
-    fs::write(cluster.dir(id).join(COPY_MARK_FILE), mark.to_string()).unwrap();
+    store_mark(cluster, id, &mark);
 }
 
 fn write_snapshot(cluster: &TestCluster, id: &str, index: u64, term: u64, head: &[u8]) {
@@ -337,7 +335,7 @@ fn older_mark_is_compared_with_the_log_if_that_reaches_it() {
         (halted_cluster(100), UNPROVEN),
     ] {
         for id in ABC {
-            write_older_mark(&cluster, id, 100);
+            store_mark(&cluster, id, &older_mark(100));
         }
         assert_eq!(verdict_of(&cluster, ABC), expected);
     }
@@ -359,7 +357,7 @@ fn block_from_the_backup_of_a_peer_is_not_new() {
         }
         let mut mark = older_mark(101);
         mark["last_entry"]["term"] = json!(term);
-        fs::write(cluster.dir("a").join(COPY_MARK_FILE), mark.to_string()).unwrap();
+        store_mark(&cluster, "a", &mark);
 
         assert_eq!(verdict_of(&cluster, ABC), STALE, "term {term}");
         assert_eq!(verdict_of(&cluster, &["b", "c"]), UNPROVEN, "term {term}");
@@ -367,7 +365,7 @@ fn block_from_the_backup_of_a_peer_is_not_new() {
 }
 
 #[test]
-fn older_mark_that_has_lost_its_file_time_proves_nothing() {
+fn mark_that_has_lost_its_file_time_proves_nothing() {
     let cluster = create_cluster(Start::Own, Activity::Block);
     for id in ABC {
         let path = cluster.dir(id).join(COPY_MARK_FILE);

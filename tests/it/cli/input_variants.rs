@@ -21,7 +21,7 @@ use tempfile::TempDir;
 
 use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher, search_path};
-use crate::common::state::{COPY_MARK, FileTree, read_file_tree};
+use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
 const ROWS: &str = include_str!("../../vectors/inputs/rows.tsv");
@@ -128,8 +128,7 @@ impl Workspace {
         let stdout = mask_paths(&output.stdout, self.root.path());
         let stderr = mask_paths(&output.stderr, self.root.path());
         let mut written_files = read_file_tree(&working_dir);
-        // A copy mark records the time of the command.
-        written_files.retain(|path, _| !path.ends_with('/') && !path.ends_with(COPY_MARK));
+        written_files.retain(|path, _| !path.ends_with('/'));
         RowResult {
             status: output.exit_code(),
             written_files,
