@@ -377,6 +377,12 @@ impl Runner<'_> {
         let interfaces: Vec<_> = programs.iter().map(interface).collect();
         let selection = self.settings.select(&interfaces);
         self.record_settings(&selection);
+        if selection.hides_metrics() {
+            self.report.not_tested.push(UntestedCheck {
+                name: "metrics".to_owned(),
+                reason: "your settings disable them, or put them out of reach".to_owned(),
+            });
+        }
         self.report.warnings.extend(selection.warnings);
         let differences = review(selection.differences, &self.settings.accepted);
         self.report.changes.extend(differences);
@@ -523,7 +529,11 @@ impl Runner<'_> {
     ) {
         let report = &mut self.report;
         report.compacted |= context.has_compacted_state;
-        report.not_tested.extend_from_slice(&context.not_tested);
+        for untested in &context.not_tested {
+            if !report.not_tested.contains(untested) {
+                report.not_tested.push(untested.clone());
+            }
+        }
         for warning in &context.warnings {
             if !report.warnings.contains(warning) {
                 report.warnings.push(warning.clone());

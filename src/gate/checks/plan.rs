@@ -33,7 +33,7 @@ impl fmt::Display for PlannedCheck {
     }
 }
 
-/// A check that did not run although it applies to the job, or a flag that a check has left out.
+/// A check that did not run although it applies to the job, or a part that a check has left out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct UntestedCheck {
     pub name: String,

@@ -124,11 +124,20 @@ mod tests {
         const FLAG: &str = "  a:\n    command: [op-conductor, --raft.port=1]\n";
         const VARIABLE: &str = "  b:\n    environment:\n      OP_CONDUCTOR_PORT: 2\n";
         const SILENT: &str = "  c:\n    image: op-conductor\n    env_file: c.env\n";
+        const FORK: &str = "  e:\n    image: acme/ha\n    env_file: e.env\n";
         const NODE: &str = "  d:\n    image: op-node\n";
         const SHARED: &str = "x-shared: &shared\n  OP_CONDUCTOR_PORT: 2\n";
         for (file, status) in [
             ("OP_CONDUCTOR_PORT=1".to_owned(), "Unaffected"),
             ("OP_CONDUCTOR_PORT=".to_owned(), "Warning"),
+            ("OP_CONDUCTOR_PORT".to_owned(), "Warning"),
+            ("OP_CONDUCTOR_PORT=${PORT:-}".to_owned(), "Warning"),
+            (
+                "OP_CONDUCTOR_PORT=1\nOP_CONDUCTOR_PORT=".to_owned(),
+                "Warning",
+            ),
+            ("--raft.port=1\nOP_CONDUCTOR_PORT".to_owned(), "Unaffected"),
+            (format!("services:\n{FLAG}{FORK}"), "Warning"),
             (format!("services:\n{FLAG}{VARIABLE}{NODE}"), "Unaffected"),
             (format!("services:\n{FLAG}{VARIABLE}{SILENT}"), "Warning"),
             (format!("{SHARED}services:\n{FLAG}{SILENT}"), "Warning"),

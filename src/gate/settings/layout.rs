@@ -34,6 +34,10 @@ const CONTAINER_KEYS: [&str; 8] = [
     "environment",
     "env_file",
 ];
+/// The keys that hold the parts of a container's command, in the order of those parts.
+const COMMAND_KEYS: [&str; 3] = ["entrypoint", "command", "args"];
+/// The keys with which a container includes settings from other files or objects.
+const INCLUDE_KEYS: [&str; 3] = ["env_file", "envFrom", "extends"];
 /// The keys under which Kubernetes repeats parts of an object.
 const COPY_KEYS: [&str; 4] = [
     "kubectl.kubernetes.io/last-applied-configuration",
@@ -57,7 +61,7 @@ const MAIN_COMMAND: &str = "ExecStart=";
 pub(super) struct Layout {
     /// The lines that do not configure op-conductor.
     skipped: BTreeSet<usize>,
-    /// The end of each server's lines, by their start.
+    /// The first line of a server, for each of that server's lines.
     servers: BTreeMap<usize, usize>,
 }
 
@@ -65,9 +69,19 @@ pub(super) struct Layout {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Program {
     Conductor,
+    /// A program that is known not to be op-conductor.
     Other,
+    /// The image or the command has an unknown name, which a fork of op-conductor may have too.
+    Unknown,
     /// The file does not name the program, so it may be op-conductor.
     Unnamed,
+}
+
+/// A YAML or JSON map that describes a container, without the containers that are nested in it.
+#[derive(Debug, Default)]
+struct Container<'a> {
+    indexes: Vec<usize>,
+    lines: Vec<&'a str>,
 }
 
 impl Layout {
@@ -86,12 +100,16 @@ impl Layout {
 
     /// Returns the first line of the server to which a line belongs.
     pub(super) fn server_of(&self, index: usize) -> Option<usize> {
-        let (&start, &end) = self.servers.range(..=index).next_back()?;
-        (index < end).then_some(start)
+        self.servers.get(&index).copied()
     }
 
     pub(super) fn server_count(&self) -> usize {
-        self.servers.len()
+        BTreeSet::from_iter(self.servers.values()).len()
+    }
+
+    fn add_server(&mut self, start: usize, indexes: impl IntoIterator<Item = usize>) {
+        self.servers
+            .extend(indexes.into_iter().map(|index| (index, start)));
     }
 
     /// Skips the values of [`COPY_KEYS`].
@@ -103,36 +121,62 @@ impl Layout {
         }
     }
 
-    /// Skips each container of another program, and adds every other container as a server.
+    /// Adds each container that may run op-conductor as a server, and skips each container that
+    /// may run another program. A container to which both apply is a server that sets nothing.
     fn add_containers(&mut self, lines: &[&str]) {
         let templates = template_lines(lines);
-        let mut programs_by_anchor = BTreeMap::new();
-        for range in self.find_containers(lines) {
-            let container = &lines[range.clone()];
-            let mut program = identify_program(container);
-            if program == Program::Unnamed {
-                program = words_of_keys(container, &["image", "<<"])
-                    .iter()
-                    .find_map(|alias| programs_by_anchor.get(alias.strip_prefix('*')?).copied())
-                    .unwrap_or(program);
-            }
-            // An anchor of the container, or of its image, stands for the same program.
-            let image_line = container.iter().find(|line| key(line) == "image");
-            for line in lines[..range.start].last().into_iter().chain(image_line) {
-                let anchor = line.split(' ').find_map(|word| word.strip_prefix('&'));
-                programs_by_anchor.extend(anchor.map(|anchor| (anchor, program)));
-            }
+        let containers = self.find_containers(lines);
+        let programs = identify_programs(lines, &containers);
+        let has_conductor = programs
+            .iter()
+            .any(|(start, program)| *program == Program::Conductor && !templates.contains(start));
 
-            if program == Program::Other {
-                self.skipped.extend(range);
-            } else if !templates.contains(&range.start) {
-                self.servers.insert(range.start, range.end);
+        for (start, container) in containers {
+            let is_template = templates.contains(&start);
+            let program = programs[&start];
+            let is_read = match program {
+                Program::Conductor => true,
+                Program::Unnamed => is_template || !has_conductor,
+                Program::Other | Program::Unknown => false,
+            };
+            let may_be_server =
+                is_read || (program != Program::Other && has_settings_elsewhere(&container.lines));
+            if !is_read {
+                self.skipped.extend(&container.indexes);
+            }
+            if may_be_server && !is_template {
+                self.add_server(start, container.indexes);
             }
         }
     }
 
-    /// Returns the lines of each container. A map within a container, such as a probe, is part of it.
-    fn find_containers(&self, lines: &[&str]) -> Vec<Range<usize>> {
+    /// Returns each container by its first line. A map within a container, such as a probe, is part
+    /// of it, unless that map has an image of its own.
+    fn find_containers<'a>(&self, lines: &[&'a str]) -> BTreeMap<usize, Container<'a>> {
+        let mut maps = self.find_outer_containers(lines);
+        for (index, line) in lines.iter().enumerate() {
+            if !self.is_skipped(index) && key(line) == "image" {
+                maps.push(enclosing_map(lines, index));
+            }
+        }
+        // An inner map starts later, and so takes its lines from the outer one.
+        maps.sort_by_key(|map| map.start);
+        let mut starts_by_line = BTreeMap::new();
+        for map in maps {
+            starts_by_line.extend(map.clone().map(|index| (index, map.start)));
+        }
+
+        let mut containers: BTreeMap<usize, Container<'a>> = BTreeMap::new();
+        for (index, start) in starts_by_line {
+            let container = containers.entry(start).or_default();
+            container.indexes.push(index);
+            container.lines.push(lines[index]);
+        }
+        containers
+    }
+
+    /// Returns the lines of each container that is not within another one.
+    fn find_outer_containers(&self, lines: &[&str]) -> Vec<Range<usize>> {
         let mut containers: Vec<Range<usize>> = Vec::new();
         for (index, line) in lines.iter().enumerate() {
             let is_known = containers.last().is_some_and(|last| last.contains(&index));
@@ -159,7 +203,7 @@ impl Layout {
             // With an empty value, a drop-in file removes the unit's command. (systemd.service(5))
             if first_line == MAIN_COMMAND {
                 if let Some(removed) = main_command.take() {
-                    self.servers.remove(&removed.start);
+                    self.servers.retain(|_, start| *start != removed.start);
                     self.skipped.extend(removed);
                 }
                 continue;
@@ -177,23 +221,48 @@ impl Layout {
                 && !self.is_skipped(range.start)
                 && self.server_of(range.start).is_none()
             {
-                self.servers.insert(range.start, range.end);
+                self.add_server(range.start, range);
             }
         }
     }
 }
 
-/// Returns the program that the container with these lines runs.
-///
-/// An image with an unknown name counts as another program, unless the container has a setting
-/// that only op-conductor has. A server with such an image is therefore missed if all of its
-/// settings are in other files.
+/// Returns the program of each of a file's `containers`, by the container's first line.
+fn identify_programs(
+    lines: &[&str],
+    containers: &BTreeMap<usize, Container<'_>>,
+) -> BTreeMap<usize, Program> {
+    let mut programs = BTreeMap::new();
+    let mut programs_by_anchor = BTreeMap::new();
+    for (&start, container) in containers {
+        let mut program = identify_program(&container.lines);
+        if program == Program::Unnamed {
+            program = words_of_keys(&container.lines, &["image", "<<"])
+                .iter()
+                .find_map(|alias| programs_by_anchor.get(alias.strip_prefix('*')?).copied())
+                .unwrap_or(program);
+        }
+        if program == Program::Unnamed && starts_named_program(&container.lines) {
+            program = Program::Unknown;
+        }
+        // An anchor of the container, or of its image, stands for the same program.
+        let image_line = container.lines.iter().find(|line| key(line) == "image");
+        for line in lines[..start].last().into_iter().chain(image_line) {
+            let anchor = line.split(' ').find_map(|word| word.strip_prefix('&'));
+            programs_by_anchor.extend(anchor.map(|anchor| (anchor, program)));
+        }
+        programs.insert(start, program);
+    }
+    programs
+}
+
+/// Returns the program that the container with these lines runs, without following its aliases.
 fn identify_program(container: &[&str]) -> Program {
     let words: Vec<String> = container
         .iter()
         .flat_map(|line| split_words(line))
         .collect();
-    let command = words_of_keys(container, &["entrypoint", "command", "args"]);
+    let command = words_of_keys(container, &COMMAND_KEYS);
     let programs: Vec<&str> = command
         .iter()
         .filter(|word| !word.contains('=') && !word.contains("://"))
@@ -204,7 +273,13 @@ fn identify_program(container: &[&str]) -> Program {
         .iter()
         .flat_map(|word| word.split('='))
         .any(is_own_flag);
-    if programs.first() == Some(&CONDUCTOR) || has_own_flag {
+    // A shell may wait for one program, and then run another. A flag's value may name either.
+    let last_program = programs
+        .iter()
+        .take_while(|word| **word == "--" || !word.starts_with("--"))
+        .filter(|word| **word == CONDUCTOR || OTHER_PROGRAMS.contains(word))
+        .last();
+    if programs.first() == Some(&CONDUCTOR) || last_program == Some(&CONDUCTOR) || has_own_flag {
         return Program::Conductor;
     }
 
@@ -233,12 +308,36 @@ fn identify_program(container: &[&str]) -> Program {
     if built != Program::Unnamed {
         return built;
     }
+    let extends = words_of_keys(container, &["extends"]);
+    let base = extends.iter().skip_while(|word| *word != "service:").nth(1);
     match words_of_keys(container, &["image"]).first() {
         Some(image) if !image.starts_with('*') && !file_name(image).starts_with('$') => {
-            Program::Other
+            Program::Unknown
         }
-        _ => Program::Unnamed,
+        _ => base.map_or(Program::Unnamed, |service| program_of_image(service)),
     }
+}
+
+/// Returns whether a container's command begins with a program that is not a shell or a script.
+fn starts_named_program(container: &[&str]) -> bool {
+    let command = words_of_keys(container, &COMMAND_KEYS);
+    command.first().is_some_and(|word| {
+        let name = file_name(word);
+        !word.starts_with('-')
+            && name.starts_with(char::is_alphabetic)
+            && !["sh", "bash"].contains(&name)
+            && !name.ends_with(".sh")
+    })
+}
+
+/// Returns whether a container may get the settings that op-conductor requires from other lines or
+/// files. A service with neither an image nor a build is completed by another Compose file.
+fn has_settings_elsewhere(container: &[&str]) -> bool {
+    let has_include = !words_of_keys(container, &INCLUDE_KEYS).is_empty();
+    let has_alias = words_of_keys(container, &["<<", "environment", "env", "command", "args"])
+        .iter()
+        .any(|word| word.starts_with('*') && word != "*");
+    has_include || has_alias || words_of_keys(container, &["image", "build"]).is_empty()
 }
 
 /// Returns the known program that the value of a container's `key` names, preferring op-conductor.

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 pub(crate) use self::parse::SettingsError;
 use self::parse::{Setting, Value};
-use self::precedence::{Role, assign_roles, count_servers};
+use self::precedence::{Role, assign_roles, count_servers, find_used};
 use self::release_settings::{BOOTSTRAP, DEFAULTS, parse_number};
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
 use self::words::VARIABLE_PREFIX;
@@ -138,17 +138,13 @@ pub(crate) enum IgnoreReason {
     PossibleAddress,
     NoValue,
     Overridden,
-    OtherServer,
     Unsupported,
 }
 
 impl IgnoreReason {
     /// Returns whether another value is tested in place of the setting.
     pub(super) fn is_routine(self) -> bool {
-        matches!(
-            self,
-            IgnoreReason::SetByGate | IgnoreReason::Overridden | IgnoreReason::OtherServer
-        )
+        matches!(self, IgnoreReason::SetByGate | IgnoreReason::Overridden)
     }
 }
 
@@ -159,7 +155,6 @@ impl fmt::Display for IgnoreReason {
             IgnoreReason::PossibleAddress => "may be an address, a path or an identity",
             IgnoreReason::NoValue => "the file does not contain the value",
             IgnoreReason::Overridden => "another setting takes precedence",
-            IgnoreReason::OtherServer => "the value of another server is tested",
             IgnoreReason::Unsupported => "a tested release does not read it",
         })
     }
@@ -490,7 +485,7 @@ impl Settings {
         match self.roles[index] {
             Role::Chosen => testable_value(setting),
             Role::Redundant => Err(IgnoreReason::Overridden),
-            Role::Different { .. } => testable_value(setting).and(Err(IgnoreReason::OtherServer)),
+            Role::Different { .. } => testable_value(setting).and(Err(IgnoreReason::Overridden)),
         }
     }
 
@@ -511,15 +506,19 @@ impl Settings {
     /// dashes and the flag's variables.
     ///
     /// Among several servers, a setting outside of them proves nothing, because some of them may not
-    /// refer to it.
+    /// refer to it. Neither does a value from outside the file, because it may be unset.
     pub(super) fn sets_for_every_server(&self, names: &[&str]) -> bool {
         let is_verbatim = self
             .verbatim
             .iter()
             .any(|flag| names.contains(&format!("--{}", flag.name).as_str()));
+        let indexes = (0..self.from_file.len())
+            .filter(|&index| names.contains(&self.from_file[index].name.as_str()))
+            .collect();
         let mut servers = BTreeSet::new();
-        for setting in &self.from_file {
-            if names.contains(&setting.name.as_str()) && !is_empty_variable(setting) {
+        for index in find_used(&self.from_file, indexes, self.server_count) {
+            let setting = &self.from_file[index];
+            if matches!(&setting.value, Value::Literal(value) if !value.is_empty()) {
                 servers.insert(setting.server);
             }
         }
@@ -544,6 +543,13 @@ impl Settings {
 }
 
 impl Selection {
+    /// Returns whether the settings keep the gate from reading the metrics of a release.
+    pub(super) fn hides_metrics(&self) -> bool {
+        self.releases
+            .iter()
+            .any(|release| release.metrics_port().is_none())
+    }
+
     /// Records that `flag` has this value in the release at this index, and lists `label` as applied.
     fn apply(&mut self, release: usize, flag: &str, value: &str, label: String) {
         self.releases[release]

@@ -507,6 +507,65 @@ mod tests {
     }
 
     #[test]
+    fn service_that_may_be_another_program_sets_nothing_beside_op_conductor() {
+        for (keys, server_count) in [
+            ("build: ./da-server", 1),
+            ("image: ${EL_IMAGE}", 1),
+            ("extends: {file: conductor.yaml, service: op-node}", 1),
+            ("image: op-node\n    env_file: node.env", 1),
+            (
+                "image: op-node\n    entrypoint: wait-for op-conductor -- op-node",
+                1,
+            ),
+            ("extends: {service: base}", 2),
+            ("image: acme/ha\n    env_file: ha.env", 2),
+            (
+                "image: acme/ha\n    envFrom:\n    - secretRef: {name: ha}",
+                2,
+            ),
+            ("image: ${IMAGE}\n    environment: *shared", 2),
+            ("restart: always", 2),
+        ] {
+            let file = format!(
+                "services:\n  other:\n    {keys}\n    command: [--metrics.enabled=false]\n\
+                 \x20 ha:\n    image: op-conductor\n    command: [--paused]"
+            );
+            assert_eq!(settings(&file), ["--paused=true"], "{keys}");
+            assert_eq!(parse(&file).unwrap().server_count, server_count, "{keys}");
+        }
+    }
+
+    #[test]
+    fn command_that_names_an_unknown_program_sets_nothing() {
+        let file = "da:\n  build: .\n  command: [da-server, --metrics.enabled=false]\n\
+                    ha:\n  build: .\n  command: [/start.sh, --paused]";
+        assert_eq!(settings(file), ["--paused=true"]);
+        assert_eq!(parse(file).unwrap().server_count, 1);
+    }
+
+    #[test]
+    fn nested_map_with_an_image_is_a_container_of_its_own() {
+        for file in [
+            "node:\n  image: op-node\n  ha:\n    image: op-conductor\n    args: [--paused]\n\
+             \x20 args: [--rpc.port=1]",
+            "node:\n  ha:\n    args: [--paused]\n    image: op-conductor\n  image: op-node",
+            "image: op-conductor\nnode:\n  image: op-node\n  args: [--rpc.port=1]\nargs: [--paused]",
+        ] {
+            assert_eq!(settings(file), ["--paused=true"], "{file}");
+            let parsed = parse(file).unwrap();
+            assert_eq!(parsed.server_count, 1, "{file}");
+            assert!(parsed.settings[0].server.is_some(), "{file}");
+        }
+    }
+
+    #[test]
+    fn command_that_runs_op_conductor_outranks_the_image() {
+        let file =
+            "ha:\n  image: op-node-stack\n  entrypoint: [sh, -c, exec op-conductor --paused]";
+        assert_eq!(settings(file), ["--paused=true"]);
+    }
+
+    #[test]
     fn server_that_only_mentions_another_program_is_read() {
         for (keys, name) in [
             ("command: [--node.rpc=http://op-node]", "--node.rpc"),

@@ -68,7 +68,11 @@ pub(super) fn assign_roles(settings: &[Setting], server_count: usize) -> Vec<Rol
 }
 
 /// Returns those of one option's settings that some server may use. They are given as `indexes`.
-fn find_used(settings: &[Setting], mut indexes: Vec<usize>, server_count: usize) -> Vec<usize> {
+pub(super) fn find_used(
+    settings: &[Setting],
+    mut indexes: Vec<usize>,
+    server_count: usize,
+) -> Vec<usize> {
     indexes.sort_by_key(|&index| rank(settings, index));
     if server_count <= 1 {
         return Vec::from_iter(indexes.pop());

@@ -324,7 +324,7 @@ fn value_of_another_server_is_a_warning_with_both_lines() {
     assert_eq!(
         ignored(&selection),
         [
-            ("--raft.lease-timeout", IgnoreReason::OtherServer),
+            ("--raft.lease-timeout", IgnoreReason::Overridden),
             ("--raft.lease-timeout", IgnoreReason::NoValue)
         ]
     );
@@ -375,4 +375,16 @@ fn usual_differences_cause_no_warning_and_the_bootstrap_is_tested() {
     ]));
     assert_eq!(selection.differences, []);
     assert!(selection.releases[0].bootstraps());
+}
+
+#[test]
+fn metrics_are_hidden_only_by_a_setting_that_is_applied() {
+    let release = Help::new(&["metrics.enabled", "metrics.addr"]);
+    for (text, is_hidden) in [
+        ("--metrics.enabled=false", true),
+        ("--metrics.enabled --metrics.addr=127.0.0.1", false),
+    ] {
+        let selection = parse_settings(text).select(&[release.interface()]);
+        assert_eq!(selection.hides_metrics(), is_hidden, "{text}");
+    }
 }
