@@ -41,6 +41,8 @@ impl CheckContext<'_> {
         let first = self.commit_block_missed_by(&id, BlockSize::Small).await?;
         let sibling = self.build_next_block(BlockSize::Empty)?;
         let last = self.commit_block_missed_by(&id, BlockSize::Small).await?;
+        // Both blocks are committed, so every later start must be on the last one.
+        let start_count = self.cluster.sequencer_starts().await?.len();
         // A server that has led meanwhile has produced one of the blocks, or has given it to op-node.
         if self.was_elected_since(&id, election_count).await? {
             self.cluster.gossip(&first).await?;
@@ -52,7 +54,9 @@ impl CheckContext<'_> {
         self.commit_late(&sibling).await?;
         self.commit_late(&first).await?;
 
-        let reaction = self.observe_lagging_leader(&id, last.head()).await?;
+        let reaction = self
+            .observe_lagging_leader(&id, last.head(), start_count)
+            .await?;
         self.cluster.gossip(&first).await?;
         self.cluster.gossip(&last).await?;
         let event = format!(
@@ -65,8 +69,13 @@ impl CheckContext<'_> {
     }
 
     /// Elects server `id`, whose op-node lacks `head` and its parent, and returns its reaction.
-    async fn observe_lagging_leader(&self, id: &str, head: Head) -> CheckResult<Reaction> {
-        let start_count = self.cluster.sequencer_starts().await?.len();
+    /// `start_count` is the number of sequencer starts at the time when `head` was committed.
+    async fn observe_lagging_leader(
+        &self,
+        id: &str,
+        head: Head,
+        start_count: usize,
+    ) -> CheckResult<Reaction> {
         // A busy host can end one term early, so only a repeated loss of leadership is a handover.
         for _ in 0..MAX_ATTEMPTS {
             self.elect(id).await?;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use self::Requirement::{Always, ListedSince, UnlessListedBefore};
 use super::proxied_requests::THROTTLE_METHOD;
 use super::refusal::{is_unknown_method, refusal_message};
-use super::{CheckContext, CheckResult, fail};
+use super::{CheckContext, CheckResult};
 use crate::gate::interface::{Change, ChangeKind, ChangeName};
 use crate::gate::lock;
 use crate::payload::Feature;
@@ -168,7 +168,7 @@ impl CheckContext<'_> {
     }
 
     /// Records that the tested release lacks a capability. The check continues without it in any case,
-    /// so that [`Self::ensure_nothing_is_missing`] can name all that the check has found.
+    /// so that [`Self::describe_missing_capabilities`] can name all that the check has found.
     pub(super) fn record_absence_in_tested_release(&self, absence: Absence) {
         let capability = absence.capability;
         let is_new = lock(self.observations)
@@ -201,11 +201,11 @@ impl CheckContext<'_> {
             .contains(capability.name)
     }
 
-    /// Fails if the tested release lacks capabilities that it must have, with the flag that accepts them.
-    pub(super) fn ensure_nothing_is_missing(&self) -> CheckResult<()> {
+    /// Describes the required capabilities that the tested release lacks, with the flag that accepts them.
+    pub(super) fn describe_missing_capabilities(&self) -> Option<String> {
         let missing = lock(&self.missing_capabilities);
         if missing.is_empty() {
-            return Ok(());
+            return None;
         }
         let mut descriptions = Vec::new();
         let mut names = Vec::new();
@@ -213,7 +213,7 @@ impl CheckContext<'_> {
             descriptions.push(self.describe_absence(absence));
             names.push(absence.capability.change_name());
         }
-        fail(format!(
+        Some(format!(
             "{}. If that is intended, pass {}",
             descriptions.join("; "),
             self.accepted.flag_with(&names)

@@ -6,7 +6,7 @@ use super::block::BlockSize;
 use super::capability::Capability;
 use super::refusal::{has_surplus_parameter, refusal_message};
 use super::status_api::expect_result;
-use super::{CheckContext, CheckResult, fail, skip};
+use super::{CheckContext, CheckResult, UntestedCheck, fail, skip};
 use crate::gate::Error;
 
 /// The id of a server that is not a member.
@@ -51,14 +51,25 @@ impl CheckContext<'_> {
     }
 
     /// Sets or removes the override of server `id`, and checks that the server reports it. Returns
-    /// false if the release has no overrides.
-    pub(super) async fn set_override(&self, id: &str, is_overridden: bool) -> CheckResult<bool> {
+    /// false if the release has no override that can be tested.
+    pub(super) async fn set_override(
+        &mut self,
+        id: &str,
+        is_overridden: bool,
+    ) -> CheckResult<bool> {
+        let has_override = self.has_method(id, Capability::OVERRIDE).await?;
         // A release that cannot report an override cannot remove it either.
         if self
             .call_optional(id, Capability::OVERRIDDEN, &json!([]))
             .await?
             .is_none()
         {
+            if has_override {
+                self.not_tested.push(UntestedCheck {
+                    name: Capability::OVERRIDE.name.to_owned(),
+                    reason: format!("the release lacks {}", Capability::OVERRIDDEN.name),
+                });
+            }
             return Ok(false);
         }
         let params = json!([is_overridden]);

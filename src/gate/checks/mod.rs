@@ -143,6 +143,14 @@ fn repeat<T>(reason: String) -> CheckResult<T> {
     Err(CheckError::Disturbed(reason))
 }
 
+/// Returns the failure of a check that has `result`, and has also failed for `reason`.
+fn add_failure(result: CheckResult, reason: String) -> CheckError {
+    match result {
+        Err(CheckError::Failed(first)) => CheckError::Failed(format!("{first}. Also, {reason}")),
+        Ok(_) | Err(_) => CheckError::Failed(reason),
+    }
+}
+
 /// One of the two releases of an upgrade. In any other job, both sides are the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Side {
@@ -255,13 +263,15 @@ impl<'a> CheckContext<'a> {
     /// Runs one check of the [`Plan`]. No earlier check may have failed.
     pub(super) async fn run(&mut self, check: PlannedCheck) -> CheckResult {
         self.started_checks.push((check, jiff::Timestamp::now()));
-        let result = self.run_attempts(check).await;
-        self.ensure_nothing_is_missing()?;
-        match result {
+        let result = match self.run_attempts(check).await {
             Err(CheckError::Failed(reason)) if self.may_reject_sample(check.kind) => {
                 fail(format!("{reason}. {OLDER_HEAD_HINT}"))
             }
             result => result,
+        };
+        match self.describe_missing_capabilities() {
+            Some(missing) => Err(add_failure(result, missing)),
+            None => result,
         }
     }
 
@@ -513,4 +523,24 @@ async fn ensure_running(cluster: &ConductorCluster) -> CheckResult<()> {
     };
     let reason = cluster.most_relevant_log_line(&id).await?;
     fail(format!("{id} exited with code {code}: {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_capability_does_not_hide_another_failure() {
+        for (result, expected) in [
+            (fail("a exited"), "a exited. Also, a part is missing"),
+            (skip("no follower"), "a part is missing"),
+            (Ok("passed".to_owned()), "a part is missing"),
+        ] {
+            let error = add_failure(result, "a part is missing".to_owned());
+            assert!(
+                matches!(&error, CheckError::Failed(reason) if reason == expected),
+                "{error:?}"
+            );
+        }
+    }
 }

@@ -13,6 +13,10 @@ use crate::gate::reported_member::Member;
 use crate::gate::stub_control::StubFault;
 use crate::report::with_sources;
 
+/// The text of Raft's error for a bootstrap on existing state.
+/// (hashicorp/raft api.go `ErrCantBootstrap`)
+const BOOTSTRAP_ERROR: &str = "bootstrap only works on new clusters";
+
 /// The result of a start.
 #[derive(PartialEq, Eq)]
 enum Start {
@@ -86,15 +90,16 @@ impl Server<'_> {
         if self.restart().await? == Start::Exited {
             let line = self.cluster.most_relevant_log_line(id).await?;
             let reason = format!("{id} exited when it was restarted with --raft.bootstrap: {line}");
-            // An older release exits with an error. A panic is a fault of any release.
-            if has_panicked(&self.cluster.container(id)?.lines_since_start().await?) {
+            let lines = self.cluster.container(id)?.lines_since_start().await?;
+            if !has_refused_bootstrap(&lines) {
                 return fail(reason);
             }
             return Ok(Some(Absence::new(Capability::REPEATED_BOOTSTRAP, reason)));
         }
         if self.expect_call("conductor_paused").await? == true {
-            let reason = format!("{id} paused itself when it was restarted with --raft.bootstrap");
-            return Ok(Some(Absence::new(Capability::REPEATED_BOOTSTRAP, reason)));
+            return fail(format!(
+                "{id} paused itself when it was restarted with --raft.bootstrap"
+            ));
         }
         Ok(None)
     }
@@ -162,5 +167,29 @@ impl Server<'_> {
                 .map_err(|error| error.after(&event))?;
         }
         Ok(None)
+    }
+}
+
+/// Returns whether a server with this log has exited as upstream does before optimism #14927.
+/// (op-conductor/consensus/raft.go `NewRaftConsensus`)
+fn has_refused_bootstrap(lines: &[String]) -> bool {
+    !has_panicked(lines) && lines.iter().any(|line| line.contains(BOOTSTRAP_ERROR))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_exit_on_the_error_of_raft_is_a_refused_bootstrap() {
+        let refusal = "lvl=crit msg=\"Application failed\" message=\"failed to bootstrap raft \
+                       cluster: bootstrap only works on new clusters\"";
+        assert!(has_refused_bootstrap(&[refusal.to_owned()]));
+        for line in [
+            "lvl=crit msg=\"Application failed\" message=\"invalid database\"",
+            "panic: bootstrap only works on new clusters",
+        ] {
+            assert!(!has_refused_bootstrap(&[line.to_owned()]), "{line}");
+        }
     }
 }
