@@ -60,6 +60,15 @@ impl<'a> ClientComparison<'a> {
             .is_some_and(|block| block.number > self.head.number)
     }
 
+    /// Returns the number of the highest block above the head to which a client has advanced.
+    pub(super) fn highest_advance_past_head(&self) -> Option<u64> {
+        self.clients
+            .iter()
+            .filter(|client| self.has_advanced_past_head(client))
+            .filter_map(|client| Some(client.advanced_to?.number))
+            .max()
+    }
+
     /// Refuses a plan while the chain is advancing, because its head is outdated (RECOVER-008).
     pub(super) fn check_chain_is_halted(&self) -> Option<Finding> {
         let mut clients = self.clients.iter();

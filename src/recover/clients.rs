@@ -85,6 +85,12 @@ impl ObservedClient {
     pub(super) fn blocks(&self) -> impl Iterator<Item = BlockRef> {
         self.latest.iter().chain(&self.ancestors).copied()
     }
+
+    /// Returns every block that the client has reported. Unlike [`ObservedClient::blocks`], these
+    /// need not be on one branch, because the client may have reorged before it advanced.
+    pub(super) fn reported_blocks(&self) -> impl Iterator<Item = BlockRef> {
+        self.blocks().chain(self.advanced_to)
+    }
 }
 
 /// Returns the client of each op-conductor of this host that is configured to use one of `dirs`.

@@ -161,9 +161,15 @@ impl ServerFacts {
         self.damage.iter().any(|damage| damage.id == id.code())
     }
 
+    /// Returns whether the log ends in entries of an unknown format, so that [`ServerFacts::head`]
+    /// is only a lower bound.
+    pub(crate) fn has_unknown_head(&self) -> bool {
+        self.has_corruption(FindingId::CommandNotAPayload)
+    }
+
     /// Returns whether the log ends in entries of an unknown format, and nothing is corrupt.
-    pub(crate) fn has_only_unknown_head(&self) -> bool {
-        self.damage.len() == 1 && self.has_corruption(FindingId::CommandNotAPayload)
+    pub(super) fn has_only_unknown_head(&self) -> bool {
+        self.damage.len() == 1 && self.has_unknown_head()
     }
 
     /// Returns the evidence that the server once had newer state. This method reads

@@ -149,7 +149,7 @@ fn choose_default_head(seen: &SeenBlocks<'_>) -> Result<ChosenHead, Error> {
     {
         return Ok(highest);
     }
-    if source.facts().has_only_unknown_head() {
+    if source.facts().has_unknown_head() {
         return Err(Error::UnknownHead {
             id: source.id().to_owned(),
         });

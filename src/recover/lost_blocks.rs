@@ -110,7 +110,10 @@ fn check_other_tip(seen: &SeenBlocks<'_>, tip: &OtherTip<'_>, head: BlockRef) ->
 /// Returns whether the source server is current, and `head` provably keeps its head and discards no
 /// other block that may be committed.
 pub(super) fn keeps_all_blocks(seen: &SeenBlocks<'_>, head: BlockRef) -> bool {
-    let mut published = seen.clients.iter().flat_map(ObservedClient::blocks);
+    let mut published = seen
+        .clients
+        .iter()
+        .flat_map(ObservedClient::reported_blocks);
     !published.any(|block| is_discarded(seen, block, head))
         && check_blocks_kept(seen, head)
             .iter()

@@ -172,10 +172,12 @@ pub(crate) fn assess(
 
     // The head can drop a block that a quorum has, and another input can contradict the quorum.
     let head = (&draft.chosen_head.head).into();
-    if !keeps_all_blocks(&draft.seen, head) {
-        draft.coverage.withdraw_promise();
-    }
     let comparison = ClientComparison::new(&draft.seen, &draft.chosen_head.head);
+    if !keeps_all_blocks(&draft.seen, head) {
+        draft
+            .coverage
+            .withdraw_promise(comparison.highest_advance_past_head());
+    }
     let remedy = choose_plan_remedy(
         &refused_by,
         other_leader.as_ref(),

@@ -75,14 +75,19 @@ impl Coverage {
     }
 
     /// Withdraws the promise that nothing can be lost, because the planned head does not keep it.
-    pub(super) fn withdraw_promise(&mut self) {
-        if self.covered {
-            self.covered = false;
-            self.sentence = format!(
-                "The planned head may discard committed blocks. {}",
-                self.tally()
-            );
+    /// `advanced_to` is the number of a later block that a client has received in the meantime.
+    pub(super) fn withdraw_promise(&mut self, advanced_to: Option<u64>) {
+        if !self.covered {
+            return;
         }
+        let reason = advanced_to.map_or_else(String::new, |number| {
+            format!(", because a client has advanced to block {number}")
+        });
+        self.covered = false;
+        self.sentence = format!(
+            "The planned head may discard committed blocks{reason}. {}",
+            self.tally()
+        );
     }
 
     fn tally(&self) -> String {

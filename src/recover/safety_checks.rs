@@ -150,7 +150,7 @@ fn check_quorum(
     };
     let hint = if source.facts().history == History::Generated {
         "none of this state has been used. To create a new cluster, run `generate` instead"
-    } else if source.facts().has_only_unknown_head() {
+    } else if source.facts().has_unknown_head() {
         "confirm that no node has a later block than the planned head, and allow this check"
     } else if clients.iter().any(|client| client.latest.is_ok()) {
         "add their current state to this command. If that state is lost, confirm that no other \

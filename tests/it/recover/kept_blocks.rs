@@ -45,7 +45,7 @@ fn find_block<'a>(blocks: &'a [Envelope], selector: &Value) -> Option<&'a Envelo
         .rfind(|block| selector == "latest" || *selector == format!("{:#x}", block.head().number))
 }
 
-pub(super) fn start_client(blocks: Vec<Envelope>) -> String {
+pub(crate) fn start_client(blocks: Vec<Envelope>) -> String {
     start_rpc_server(move |call| answer_for_block(&blocks, call))
 }
 
@@ -174,6 +174,21 @@ fn plan_is_refused_while_the_chain_advances_and_no_override_is_offered() {
         .expect_in_stdout(STILL_RUNNING)
         .expect_in_stderr("explain runbooks/replace-server");
     assert!(!output.text().contains("--allow"), "{output}");
+}
+
+#[test]
+fn plan_promises_nothing_if_a_client_advances_past_its_head() {
+    let cluster = StoppedCluster::new();
+    let client = start_advancing_client(103, 106);
+    let line = format!("plan state --execution-rpc b={client} --allow {STILL_RUNNING}");
+
+    let output = cluster.recover(&line).expect_exit(0).json();
+    let coverage = &output["plan"]["coverage"];
+    assert_eq!(coverage["covered"], false);
+    assert!(
+        coverage["sentence"].as_str().unwrap().contains("block 106"),
+        "{coverage}"
+    );
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 mod apply;
 mod evidence;
-mod kept_blocks;
+pub(crate) mod kept_blocks;
 mod kept_flags;
 mod leftovers;
 mod library;

@@ -8,7 +8,7 @@ use crate::recover::{ClientFit, ClientKind, ObservedClient, PlanFile};
 pub(super) fn inputs_summary(file: &PlanFile) -> String {
     let heads = file.inputs.iter().map(|input| {
         let head = match &input.facts.head {
-            _ if input.facts.has_only_unknown_head() => "unknown head".to_owned(),
+            _ if input.facts.has_unknown_head() => "unknown head".to_owned(),
             Some(head) => format!("block {}", head.number),
             None if !input.facts.damage.is_empty() => "no readable block".to_owned(),
             None => "no block".to_owned(),
