@@ -15,7 +15,7 @@ use super::snapshots::heads_of_snapshots;
 use super::{CheckLevel, Node, Operation, StateDir};
 use crate::durable::{REPLACED_PREFIX, list_replaced_dirs, open_file, parent, parse_time_prefix};
 use crate::payload::Head;
-use crate::raft::{Index, LOG_FILE, STABLE_FILE};
+use crate::raft::{Index, LOG_FILE, STABLE_FILE, Term};
 use crate::report::{Finding, FindingId, with_sources};
 
 /// The last block is almost always among this many of a log's last entries.
@@ -127,6 +127,21 @@ impl ReplacedState {
         let snapshot = snapshot_heads.first();
         self.last_logged_block(Index(snapshot.map_or(0, |stored| stored.index)))
             .or(snapshot.map(|stored| stored.head))
+    }
+
+    /// Returns the index and term of the last entry, or of a readable snapshot if that is newer.
+    pub(crate) fn last_entry(&self) -> Option<(Index, Term)> {
+        let snapshot_heads = heads_of_snapshots(&self.path).unwrap_or_default();
+        let snapshot = snapshot_heads.first();
+        let snapshot_end = snapshot.map(|stored| (Index(stored.index), Term(stored.term)));
+        self.last_logged_entry().max(snapshot_end)
+    }
+
+    fn last_logged_entry(&self) -> Option<(Index, Term)> {
+        let (_, last_index) = Entries::open(&self.path, Index(0)).ok()?.bounds().ok()??;
+        let mut entries = Entries::open(&self.path, last_index).ok()?;
+        let entry = entries.next_log().ok()??;
+        Some((entry.index, entry.term))
     }
 
     /// Returns the last block near the end of the log, unless the snapshot has superseded it.

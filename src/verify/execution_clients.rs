@@ -2,13 +2,16 @@
 
 use super::Report;
 use super::advice::faulty_servers;
-use super::forecast::sequencing::{client_ahead_note, has_diverged};
+use super::forecast::sequencing::{client_ahead_note, client_below_bound_finding, has_diverged};
 use super::forecast::{ClientHead, Sequence};
 use super::log_reread::relation_in_log;
-use super::node_queries::{find_node, is_voter, most_up_to_date, unsafe_head};
+use super::node_queries::{
+    find_node, highest_readable_block, is_voter, last_log_id, most_up_to_date, unsafe_head,
+    without_foreign,
+};
 use crate::payload::{Head, Relation};
 use crate::raft::Configuration;
-use crate::report::Finding;
+use crate::report::{Finding, Severity};
 use crate::state::Node;
 
 /// The result of comparing the unsafe head with the execution clients.
@@ -40,22 +43,80 @@ pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparis
         }
     }
 
-    // A client whose server is unknown may be that of the leader.
     let sequencing = forecast
         .sequencing()
         .clone()
-        .with_clients(&compared, |client| {
-            client
-                .server
-                .as_ref()
-                .is_none_or(|id| can_be_elected(report, id, &members))
-        });
+        .with_clients(&compared, |client| can_be_leader(report, client, &members));
+    if sequencing == Sequence::UnknownHead {
+        findings.extend(compare_with_lower_bound(report, &compared, &members));
+    }
     findings.extend(sequencing.client_findings(&compared, &report.nodes));
     ClientComparison {
         clients: compared,
         sequencing,
         findings,
     }
+}
+
+/// Reports the clients that are too far behind for any value of an unknown unsafe head. The findings
+/// are errors if that applies to the clients of all possible leaders.
+fn compare_with_lower_bound(
+    report: &Report,
+    clients: &[ClientHead],
+    members: &Configuration,
+) -> Vec<Finding> {
+    let nodes = without_foreign(&report.nodes, &report.findings);
+    let newest_entry = nodes.iter().copied().map(last_log_id).max();
+    // Servers with the same last entry have the same head, but their snapshots can differ.
+    let lower_bound = nodes
+        .into_iter()
+        .filter(|node| Some(last_log_id(node)) == newest_entry)
+        .filter_map(highest_readable_block)
+        .map(|block| block.number)
+        .max();
+    let Some(lower_bound) = lower_bound else {
+        return Vec::new();
+    };
+
+    let mut behind = Vec::new();
+    let mut may_sequence = false;
+    for client in clients {
+        let is_possible_leader = can_be_leader(report, client, members);
+        let server = client
+            .server
+            .as_ref()
+            .and_then(|id| find_node(&report.nodes, id));
+        let own_bound = match server {
+            // A lagging server that is elected sequences on its own head.
+            Some(node) if is_possible_leader && Some(last_log_id(node)) < newest_entry => {
+                highest_readable_block(node).map_or(0, |block| block.number)
+            }
+            _ => lower_bound,
+        };
+        if client.latest.number.saturating_add(1) < own_bound {
+            behind.push((client, own_bound, is_possible_leader));
+        } else {
+            may_sequence |= is_possible_leader;
+        }
+    }
+    let is_halted = !may_sequence && behind.iter().any(|&(_, _, can_lead)| can_lead);
+    let severity = if is_halted {
+        Severity::Error
+    } else {
+        Severity::Warning
+    };
+    behind
+        .into_iter()
+        .map(|(client, bound, _)| client_below_bound_finding(bound, client, severity))
+        .collect()
+}
+
+/// Returns whether `client` may be that of the leader, as any client whose server is unknown may.
+fn can_be_leader(report: &Report, client: &ClientHead, members: &Configuration) -> bool {
+    client
+        .server
+        .as_ref()
+        .is_none_or(|id| can_be_elected(report, id, members))
 }
 
 /// Returns whether the server is a forecast winner or, if the winners are unknown, a voter.

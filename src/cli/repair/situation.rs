@@ -385,6 +385,12 @@ pub(super) fn chain_moved_without_raft(head: u64) -> Situation {
     ))
 }
 
+pub(super) fn client_is_behind_unknown_head() -> Situation {
+    let text = "The unsafe head in Raft is unknown, and an execution client is behind the last \
+                readable block.";
+    Situation(text.to_owned())
+}
+
 /// `first_missing_block` is `None` unless the log has all blocks that the client lacks.
 pub(super) fn client_is_behind(head: u64, first_missing_block: Option<u64>) -> Situation {
     let behind =

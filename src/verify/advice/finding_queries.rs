@@ -89,8 +89,12 @@ pub(super) fn head_problem(report: &Report) -> Option<HeadProblem> {
         }
         // The chain was rolled back below the head, or op-conductor crashes for lack of one.
         Sequence::WentBack { .. } | Sequence::Crashes => Some(HeadProblem::NeedsNewHead),
+        // The clients are too far behind even for the last readable block.
+        Sequence::UnknownHead if has_error(report, FindingId::ExecutionClientMismatch) => {
+            Some(HeadProblem::ClientsLag)
+        }
         // A head that the release cannot decode calls for another release, and a missing head is
-        // only a warning. An unknown head shows no fault.
+        // only a warning. An unknown head alone shows no fault.
         Sequence::On { .. }
         | Sequence::Unread { .. }
         | Sequence::NoHead

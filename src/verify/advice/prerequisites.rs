@@ -86,7 +86,9 @@ impl ClusterModel<'_> {
     /// Returns whether re-adding the faulty servers, with its prerequisites, addresses `error`.
     fn is_resolved_by_rejoin(&self, error: &Finding) -> bool {
         if error.is(FindingId::ExecutionClientMismatch) {
-            return self.head_problem == Some(HeadProblem::ClientsLag);
+            // The prerequisite for lagging clients needs a known head.
+            return self.head_problem == Some(HeadProblem::ClientsLag)
+                && self.report.forecast().sequencing().head().is_some();
         }
         let is_about_faulty_server = error
             .place

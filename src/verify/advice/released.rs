@@ -110,7 +110,7 @@ pub enum Advice {
     /// Make the unsafe head and the execution clients agree. The state has no unsafe head, or one
     /// that the clients are not at.
     GiveHead {
-        /// The block number of the stored unsafe head, if there is one.
+        /// The block number of the stored unsafe head, if there is one and it is known.
         stored: Option<u64>,
         /// Whether the clients are only behind on the same chain, so that the state needs no
         /// change.

@@ -1,17 +1,20 @@
 //! Checks that a server's state is not older than any state that it has replaced.
 //!
 //! Commands keep the state that they replace in `.replaced-<time>` directories. If one of those has a
-//! newer block, the server may have lost committed blocks.
+//! newer block, the server may have lost committed blocks. If one of the two heads is unknown, the last
+//! entries are compared instead.
 //!
 //! No command deletes those directories, so most of them are old. A server that has lost its log since
 //! is behind all of them, also those of an abandoned chain. Its replaced states are therefore compared
 //! with the position of the cluster instead.
 
 use crate::payload::Head;
-use crate::raft::Index;
+use crate::raft::{Index, Term};
 use crate::report::{Finding, FindingId};
-use crate::state::{Node, ReplacedState, ServerDirs, is_behind_replaced_block};
-use crate::verify::node_queries::{has_errors, latest_head, unsafe_head};
+use crate::state::{Node, ReplacedState, ServerDirs, is_behind_replaced_block, log_hides_head};
+use crate::verify::node_queries::{
+    has_errors, highest_readable_block, last_log_id, latest_head, unsafe_head,
+};
 
 /// The latest block that the checked servers of a cluster show.
 #[derive(Debug, Clone, Copy)]
@@ -93,9 +96,14 @@ fn check_server(
     position: ClusterPosition,
 ) -> Option<Finding> {
     let newer_blocks: Vec<String> = newer_replaced_states(node, states, position)
-        .map(|(block, state)| {
+        .map(|(content, state)| {
             let path = state.path.display();
-            format!("the replaced state in {path} has block {}", block.number)
+            match content {
+                NewerContent::Block(number) => format!("the replaced state in {path} has block {number}"),
+                NewerContent::Entry(index, term) => format!(
+                    "the replaced state in {path} has later entries, up to index {index} of term {term}"
+                ),
+            }
         })
         .collect();
     if newer_blocks.is_empty() {
@@ -103,6 +111,10 @@ fn check_server(
     }
     let current_state = match unsafe_head(node) {
         Some(current) => format!("ends at block {}", current.number),
+        None if node.has_unknown_head() => {
+            let (term, index) = last_log_id(node);
+            format!("ends at index {index} of term {term}")
+        }
         None => "has no readable block".to_owned(),
     };
     let message = format!(
@@ -124,8 +136,17 @@ fn check_server(
     )
 }
 
-/// Returns each of `states` that is ahead of the unsafe head of `node`, with its last block. If `node`
-/// has lost its log, the states are compared with the `position` of its cluster.
+/// The evidence that a replaced state is newer than the current one.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum NewerContent {
+    /// The number of its last readable block.
+    Block(u64),
+    /// The index and term of its last entry. They decide only if one of the heads is unknown.
+    Entry(Index, Term),
+}
+
+/// Returns each of `states` that is ahead of `node`, with the evidence. If `node` has lost its log,
+/// the states are compared with the `position` of its cluster.
 ///
 /// The newest state alone is not enough, because the files do not show whether it belongs to another
 /// chain. Generated state that `undo` replaced before it was used is left out.
@@ -133,14 +154,43 @@ pub(crate) fn newer_replaced_states(
     node: &Node,
     states: Vec<ReplacedState>,
     position: ClusterPosition,
-) -> impl Iterator<Item = (Head, ReplacedState)> {
-    let current = unsafe_head(node);
-    let is_head_known = !node.has_unknown_head();
-    let is_log_lost = has_lost_log(node);
-    with_last_blocks(states)
-        .filter(move |(block, _)| is_head_known && is_behind_replaced_block(current, *block))
-        .filter(move |(block, _)| !is_log_lost || position.lacks(*block))
+) -> impl Iterator<Item = (NewerContent, ReplacedState)> {
+    states
+        .into_iter()
+        .filter_map(move |state| Some((find_newer_content(node, &state, position)?, state)))
         .filter(|(_, state)| !state.is_undone_generation())
+}
+
+fn find_newer_content(
+    node: &Node,
+    state: &ReplacedState,
+    position: ClusterPosition,
+) -> Option<NewerContent> {
+    let last_block = state.last_block();
+    let is_log_lost = has_lost_log(node);
+    if let Some(block) = last_block
+        && !node.has_unknown_head()
+        && is_behind_replaced_block(unsafe_head(node), block)
+        && (!is_log_lost || position.lacks(block))
+    {
+        return Some(NewerContent::Block(block.number));
+    }
+
+    // The terms and indexes of two chains are unrelated.
+    let is_chain_reset =
+        highest_readable_block(node)
+            .zip(last_block)
+            .is_some_and(|(current, replaced)| {
+                current.number < replaced.number
+                    && !is_behind_replaced_block(Some(current), replaced)
+            });
+    if is_log_lost || is_chain_reset {
+        return None;
+    }
+    let (index, term) = state.last_entry()?;
+    let is_newer = (term, index) > last_log_id(node)
+        && (node.has_unknown_head() || log_hides_head(&state.path));
+    is_newer.then_some(NewerContent::Entry(index, term))
 }
 
 /// Returns those of `states` that have a block, each with its last one.

@@ -267,6 +267,26 @@ fn client_mismatch_finding(
     )
 }
 
+/// Returns the finding about a `client` that is more than one block below `lower_bound`, which is
+/// the lowest number that an unknown unsafe head can have.
+pub(crate) fn client_below_bound_finding(
+    lower_bound: u64,
+    client: &ClientHead,
+    severity: Severity,
+) -> Finding {
+    let message = format!(
+        "the execution client's latest block, {} ({}), is behind Raft's unsafe head, which is at \
+         least block {lower_bound}. Sequencing requires the unsafe head or its parent, so a leader \
+         with this client will report \"unsafe head mismatch\" and will not produce blocks",
+        client.latest.number, client.latest.hash
+    );
+    let hint = "let this execution client sync from its peers. Leave the Raft state unchanged";
+    attach_server(
+        Finding::with_severity(FindingId::ExecutionClientMismatch, severity, message).hint(hint),
+        client,
+    )
+}
+
 /// Returns the note about a client that is ahead of the unsafe head of the only checked server.
 pub(crate) fn client_ahead_note(head: &Head, client: &ClientHead) -> Finding {
     let message = format!(

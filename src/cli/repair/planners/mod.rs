@@ -267,6 +267,7 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
             clients_can_catch_up,
             unchecked,
         } => match *stored {
+            None if *clients_can_catch_up => unsafe_head::plan_clients_behind_unknown_head(),
             None => unsafe_head::plan_missing_head(unchecked, context),
             Some(head) if *clients_can_catch_up => {
                 unsafe_head::plan_lagging_clients(head, unchecked, context)

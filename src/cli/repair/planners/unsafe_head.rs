@@ -55,6 +55,14 @@ pub(super) fn plan_lagging_clients(
     )
 }
 
+/// Plans to wait for execution clients that are behind the last readable block of the log.
+pub(super) fn plan_clients_behind_unknown_head() -> RepairPlan {
+    RepairPlan::new(
+        situation::client_is_behind_unknown_head(),
+        vec![step::wait_for_clients_to_sync()],
+    )
+}
+
 /// Returns the step that brings lagging execution clients to block `head`: a replay if a log has
 /// the missing blocks, and otherwise a wait.
 pub(super) fn catch_up_clients(head: u64, context: &RepairContext<'_>) -> RepairStep {

@@ -31,6 +31,13 @@ pub(crate) fn wait_for_clients(head: u64) -> RepairStep {
     RepairStep::new(ActionId::WaitForExecutionClients, Starts::NoServer, text)
 }
 
+/// Waits for clients that `replay` cannot help, because the log has an unknown format.
+pub(crate) fn wait_for_clients_to_sync() -> RepairStep {
+    let text = "Let the execution clients sync from a peer or a replica. Leave the Raft state \
+                unchanged.";
+    RepairStep::new(ActionId::WaitForExecutionClients, Starts::NoServer, text)
+}
+
 /// Sends the blocks that each op-node lacks, out of the log in `state_dir`.
 pub(crate) fn replay_blocks(state_dir: &Path) -> RepairStep {
     let text = "Replay the missing blocks to each server. Replace OP-NODE and CLIENT with the RPC \
