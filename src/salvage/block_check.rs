@@ -1,13 +1,14 @@
 //! Detects corrupt log entries by the hashes of their blocks. bolt has no page checksums, so
 //! nothing else can prove that an entry is intact.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 
 use super::EntryId;
 use crate::bolt::{self, Reader};
 use crate::payload::{
     Block, BlockHasher, EnvelopeError, HashMatch, Head, NewerFormatDetector, PayloadChecker,
+    UndecodableTail,
 };
 use crate::raft::codec::{decode_configuration, decode_log, decode_peers};
 use crate::raft::{Index, LOGS_BUCKET, Log, LogType, Term};
@@ -28,6 +29,9 @@ pub(super) struct BlockReport {
     /// The index and term of each entry whose content is corrupt. Entries beyond the limit of
     /// [`MAX_RECORDED_ENTRIES`] are omitted, so the length is a lower bound.
     pub(super) corrupt_entries: BTreeMap<Index, Term>,
+    /// The last commands of the log, if they have an unknown format. Their content cannot be
+    /// checked. The same limit applies.
+    pub(super) unknown_entries: BTreeMap<Index, Term>,
     /// The first finding about a block that does not follow its predecessor.
     pub(super) chain_break: Option<Finding>,
     /// Whether the log ends with blocks in a newer format, whose content cannot be checked.
@@ -49,6 +53,9 @@ struct BlockChecker {
     corrupt: BTreeMap<Index, Term>,
     /// Commands that do not contain a block.
     non_blocks: BTreeMap<Index, Term>,
+    /// Raft's own entries among `corrupt`. Their format is always known.
+    corrupt_raft_entries: BTreeSet<Index>,
+    undecodable_tail: UndecodableTail,
     chain: PayloadChecker,
     /// Blocks that wait to be hashed in one batch.
     pending_hashes: BlockHasher<(EntryId, Head)>,
@@ -67,6 +74,7 @@ impl BlockChecker {
         if log.kind == LogType::Command {
             let data = log.data.as_deref().unwrap_or_default();
             self.chain.push(log.index.0, log.term.0, data);
+            self.undecodable_tail.push(log.index.0, data);
             if let Ok(head) = Head::peek(data) {
                 self.has_block = true;
                 for ((id, head), result) in self.pending_hashes.push((id, head), data) {
@@ -76,6 +84,9 @@ impl BlockChecker {
             }
         }
         self.record(id, EntryIntegrity::from_log(&log));
+        if log.kind != LogType::Command && self.corrupt.contains_key(&id.index) {
+            self.corrupt_raft_entries.insert(id.index);
+        }
     }
 
     fn record_block(&mut self, id: EntryId, head: Head, result: Result<HashMatch, EnvelopeError>) {
@@ -107,17 +118,26 @@ impl BlockChecker {
         }
 
         // A log that has nothing but other commands belongs to another program. In any other log, a
-        // command without a block is corrupt.
+        // command without a block is corrupt, unless the log ends in an unknown format.
         let is_conductor_log = self.has_block || !self.corrupt.is_empty();
         if is_conductor_log {
             self.corrupt.append(&mut self.non_blocks);
         }
+        let unknown = self.undecodable_tail.entries_hiding_head(None);
+        let (unknown_entries, corrupt_entries) =
+            self.corrupt.into_iter().partition(|(index, _)| {
+                unknown
+                    .as_ref()
+                    .is_some_and(|range| range.contains(&index.0))
+                    && !self.corrupt_raft_entries.contains(index)
+            });
         let (_, _, chain_findings) = self.chain.finish();
         let chain_break = chain_findings
             .into_iter()
             .find(|finding| finding.is_any(&CHAIN_BREAKS));
         BlockReport {
-            corrupt_entries: self.corrupt,
+            corrupt_entries,
+            unknown_entries,
             chain_break,
             has_newer_format: tail.has_newer_format,
         }

@@ -197,12 +197,26 @@ pub(super) fn block_defects(report: &BlockReport) -> Vec<Finding> {
 ///
 /// That is a possible loss if entries come from unreachable pages, because only a block's hash would
 /// show that bbolt has reused a part of them.
-pub(super) fn newer_format(ranges: &[EntryRange]) -> Finding {
-    let mut finding = newer_format_warning();
-    if ranges.iter().any(|range| !range.origin.is_reachable()) {
-        finding.severity = Severity::Error;
+pub(super) fn unchecked_blocks(report: &BlockReport, ranges: &[EntryRange]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if report.has_newer_format {
+        findings.push(newer_format_warning());
     }
-    finding
+    let unknown = &report.unknown_entries;
+    if let (Some(first), Some(last)) = (unknown.keys().next(), unknown.keys().next_back()) {
+        let message =
+            "the log ends in entries of an unknown format, whose content cannot be checked";
+        let hint = "if a hard fork or a fork of op-conductor has changed the format, upgrade \
+                    op-conductor-init";
+        let finding = Finding::warning(FindingId::CommandNotAPayload, message);
+        findings.push(finding.at_indexes(first.0, last.0).hint(hint));
+    }
+    if ranges.iter().any(|range| !range.origin.is_reachable()) {
+        for finding in &mut findings {
+            finding.severity = Severity::Error;
+        }
+    }
+    findings
 }
 
 /// Reports two different entries that have the same index and term.

@@ -29,7 +29,10 @@ pub(super) fn write_log(
 ) -> Result<BlockReport, bolt::Error> {
     write_entries(database, ranges, &Replacements::new(), file)?;
     let report = check_blocks(file)?;
-    let replacements = find_intact_copies(database, &report.corrupt_entries)?;
+    // An intact copy proves that an entry which seems to have an unknown format is corrupt.
+    let mut suspect_entries = report.corrupt_entries.clone();
+    suspect_entries.extend(&report.unknown_entries);
+    let replacements = find_intact_copies(database, &suspect_entries)?;
     if replacements.is_empty() {
         return Ok(report);
     }

@@ -205,9 +205,7 @@ fn stage_newest_log(
 
     let mut losses = selected.possible_losses;
     losses.extend(findings::block_defects(&block_report));
-    if block_report.has_newer_format {
-        losses.push(findings::newer_format(&selected.ranges));
-    }
+    losses.extend(findings::unchecked_blocks(&block_report, &selected.ranges));
     losses.extend(conflict.map(findings::conflicting_entry));
 
     // A corrupt entry that the snapshot covers is dropped with all earlier ones. That loses

@@ -47,10 +47,9 @@ fn outcome_line(salvaged: &Salvaged, mode: RunMode) -> String {
         RunMode::Real => "salvaged",
         RunMode::DryRun => "a run without --dry-run would salvage",
     };
-    let has_unchecked_blocks = salvaged
-        .possible_losses()
-        .iter()
-        .any(|finding| finding.is(FindingId::NewerPayloadFormat));
+    let has_unchecked_blocks = salvaged.possible_losses().iter().any(|finding| {
+        finding.is_any(&[FindingId::NewerPayloadFormat, FindingId::CommandNotAPayload])
+    });
     if salvaged.nothing_lost && !Validity::new(salvaged.corruption()).passes() {
         result_line(
             ResultWord::Warning,
