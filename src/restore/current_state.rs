@@ -11,7 +11,7 @@ use crate::backup::NodeInfo;
 use crate::durable::{self, IoError, Presence, Root, TempDir, is_entry_name, presence};
 use crate::payload::{Ancestry, Head};
 use crate::raft::{Index, LogType, Term};
-use crate::report::with_sources;
+use crate::report::{Finding, FindingId, with_sources};
 use crate::state::block_scan::{may_hide_blocks, scan_blocks};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, parent_and_name};
 use crate::state::entries::block_head;
@@ -166,6 +166,22 @@ impl CurrentCluster {
             .flat_map(|server| &server.node)
     }
 
+    /// Returns a note for each restored server whose current unsafe head is unknown. The notes name
+    /// the log file, which distinguishes them from the warnings about the restored state.
+    pub(super) fn unknown_head_notes(&self) -> impl Iterator<Item = Finding> {
+        let message = "the current log ends in entries of an unknown format, so the unsafe head \
+                       that the restore replaces is unknown";
+        let servers = self
+            .servers
+            .iter()
+            .filter(|server| server.has_unknown_head());
+        servers.map(move |server| {
+            Finding::note(FindingId::CommandNotAPayload, message)
+                .in_node(&server.name)
+                .in_file(LOG_FILE)
+        })
+    }
+
     /// Describes each restored server before and after the restore.
     pub(super) fn describe_changes(
         &self,
@@ -275,6 +291,11 @@ impl CurrentServer {
         {
             self.tips.push(ChainTip { block, index: None });
         }
+    }
+
+    /// Returns whether the log ends in entries of an unknown format.
+    pub(super) fn has_unknown_head(&self) -> bool {
+        self.node.as_ref().is_some_and(Node::has_unknown_head)
     }
 
     /// Returns the state if it exists and was read completely.

@@ -75,6 +75,7 @@ pub(super) fn prepare(
         undo: None,
     };
     let block_fate = restore.decide(&mut plan, options.allow);
+    plan.findings.extend(current.unknown_head_notes());
     Ok(PreparedRestore {
         plan,
         client_mismatch: None,

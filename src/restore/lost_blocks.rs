@@ -30,6 +30,8 @@ struct LostBranch<'a> {
     /// The unsafe head that takes their place.
     restored_head: Option<Head>,
     servers: BTreeSet<&'a str>,
+    /// Whether `tip` is only a lower bound, because a log ends in entries of an unknown format.
+    is_tip_lower_bound: bool,
 }
 
 /// Checks that the `restored` servers keep the blocks of all `servers`, whose links are in `ancestry`.
@@ -79,19 +81,24 @@ pub(super) fn check_blocks_kept(
         let same_branch = lost
             .iter_mut()
             .find(|branch| ancestry.fate(&tip.block, &branch.tip.block) == Fate::Kept);
+        let is_tip_lower_bound = server.has_unknown_head();
         match same_branch {
-            Some(branch) => _ = branch.servers.insert(name),
+            Some(branch) => {
+                branch.servers.insert(name);
+                branch.is_tip_lower_bound |= is_tip_lower_bound;
+            }
             None => lost.push(LostBranch {
                 tip,
                 restored_head,
                 servers: BTreeSet::from([name]),
+                is_tip_lower_bound,
             }),
         }
     }
 
     let mut findings: Vec<Finding> = lost
         .iter()
-        .map(|branch| branch.to_finding(&ancestry))
+        .map(|branch| branch.to_finding(&ancestry, restored))
         .collect();
     if let Some((server, number)) = unchecked {
         let message = format!(
@@ -209,24 +216,52 @@ pub(super) fn log_contains_block(
 }
 
 impl LostBranch<'_> {
-    fn to_finding(&self, ancestry: &Ancestry) -> Finding {
+    /// Describes what the restore does to the branch, as a clause that follows "the restore".
+    fn describe_loss(&self, ancestry: &Ancestry, restored: &[Node]) -> String {
         let tip = &self.tip.block;
-        let servers: Vec<&str> = self.servers.iter().copied().collect();
-        let names = servers.join(", ");
-        let loss = match &self.restored_head {
+        let is_restored_head_unknown = restored.iter().any(|node| {
+            node.has_unknown_head() && node.head.map(|stored| stored.head) == self.restored_head
+        });
+        if is_restored_head_unknown {
+            let bound = if self.is_tip_lower_bound {
+                "at least "
+            } else {
+                ""
+            };
+            let restored_bound = self.restored_head.map_or_else(String::new, |head| {
+                format!(" (at least block {})", head.number)
+            });
+            return format!(
+                "may discard blocks. The current unsafe head is {bound}block {}, and the restored \
+                 one is unknown{restored_bound}",
+                tip.number
+            );
+        }
+        let later = if self.is_tip_lower_bound {
+            " and any later blocks in entries of an unknown format"
+        } else {
+            ""
+        };
+        match &self.restored_head {
             None => format!(
-                "every block up to {}, and leaves no unsafe head",
+                "discards every block up to {}{later}, and leaves no unsafe head",
                 tip.number
             ),
             Some(head) => format!(
-                "{}, and sets the unsafe head to block {}",
+                "discards {}{later}, and sets the unsafe head to block {}",
                 ancestry.describe_discarded(tip.into(), head.into()),
                 head.number
             ),
-        };
+        }
+    }
+
+    fn to_finding(&self, ancestry: &Ancestry, restored: &[Node]) -> Finding {
+        let servers: Vec<&str> = self.servers.iter().copied().collect();
+        let names = servers.join(", ");
+        let loss = self.describe_loss(ancestry, restored);
         let message = format!(
-            "on {names}, the restore discards {loss}. A sequencer whose execution client has a \
-             discarded block cannot start"
+            "on {names}, the restore {loss}. A sequencer whose execution client has a discarded \
+             block cannot start"
         );
         let mut finding = Finding::error(FindingId::RestoreLosesEntries, message);
         if self.tip.index.is_none() {

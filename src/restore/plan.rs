@@ -9,7 +9,7 @@ use crate::backup::NodeInfo;
 use crate::durable::Owner;
 use crate::payload::{Head, reports_unknown_head};
 use crate::raft::{META_FILE, STATE_FILE};
-use crate::report::{Finding, FindingId, lossy_path};
+use crate::report::{Finding, FindingId, Severity, lossy_path};
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::{ReplacementTargets, Stage, StateDir, Validity};
 
@@ -131,6 +131,13 @@ impl RestorePlan {
     /// Returns whether a restored log ends in entries of an unknown format.
     pub(crate) fn has_unknown_head(&self) -> bool {
         self.findings.iter().any(reports_unknown_head)
+    }
+
+    /// Returns whether a log that the restore replaces ends in entries of an unknown format.
+    pub(crate) fn replaces_unknown_head(&self) -> bool {
+        self.findings.iter().any(|finding| {
+            finding.is(FindingId::CommandNotAPayload) && finding.severity == Severity::Note
+        })
     }
 
     /// Returns the highest unsafe head that any server has after the restore, unless it is unknown.

@@ -273,6 +273,7 @@ impl Undo {
             undo: Some(&evidence),
         };
         let block_fate = restore.decide(&mut plan, options.allow);
+        plan.findings.extend(current.unknown_head_notes());
         Ok(PreparedRestore {
             plan,
             client_mismatch: None,

@@ -4,8 +4,10 @@ use crate::backup::{NewBackup, NodeEntry};
 use crate::cli::args::standard_streams::STREAM_PATH;
 use crate::cli::render::copied_state::CopyFindings;
 use crate::cli::render::text::{
-    format_bytes, head_or_none, narrow_table, or_dash, pluralize, result_line,
+    format_bytes, head_lower_bound, head_or_none, narrow_table, or_dash, pluralize, result_line,
 };
+use crate::payload::reports_unknown_head;
+use crate::report::Finding;
 use crate::state::Validity;
 
 /// Renders the result, the servers, the size and the findings of a new backup.
@@ -22,7 +24,7 @@ pub(super) fn render(backup: &NewBackup) -> String {
         findings.result_word(),
         &format!("backed up {server_count} to {destination}"),
     );
-    text += &format!("\n{}\n", server_table(&manifest.nodes));
+    text += &format!("\n{}\n", server_table(&manifest.nodes, &backup.findings));
 
     let file_count = pluralize(manifest.files.len() as u64, "file", "files");
     let size = format_bytes(manifest.total_size());
@@ -42,8 +44,8 @@ pub(super) fn render(backup: &NewBackup) -> String {
     text
 }
 
-/// Renders the table of the servers in a backup.
-pub(crate) fn server_table(nodes: &[NodeEntry]) -> String {
+/// Renders the table of the servers in a backup. `findings` are those of its verification.
+pub(crate) fn server_table(nodes: &[NodeEntry], findings: &[Finding]) -> String {
     let header = [
         "SERVER",
         "TERM",
@@ -52,10 +54,18 @@ pub(crate) fn server_table(nodes: &[NodeEntry]) -> String {
         "SNAPSHOTS",
         "COPIED WHILE",
     ];
-    narrow_table(&header, nodes.iter().map(server_row))
+    narrow_table(&header, nodes.iter().map(|node| server_row(node, findings)))
 }
 
-fn server_row(node: &NodeEntry) -> Vec<String> {
+fn server_row(node: &NodeEntry, findings: &[Finding]) -> Vec<String> {
+    let has_unknown_head = findings.iter().any(|finding| {
+        reports_unknown_head(finding) && finding.place.node.as_ref().is_none_or(|id| *id == node.id)
+    });
+    let format_head = if has_unknown_head {
+        head_lower_bound
+    } else {
+        head_or_none
+    };
     let copied_while = if !node.running {
         "stopped"
     } else if node.rewritten.is_empty() {
@@ -67,7 +77,7 @@ fn server_row(node: &NodeEntry) -> Vec<String> {
         node.id.clone(),
         node.info.current_term.to_string(),
         or_dash(node.info.highest_index()),
-        head_or_none(node.info.unsafe_head.as_ref().map(|head| head.number)),
+        format_head(node.info.unsafe_head.as_ref().map(|head| head.number)),
         node.info.snapshots.len().to_string(),
         copied_while.to_owned(),
     ]

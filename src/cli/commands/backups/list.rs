@@ -1,6 +1,6 @@
 //! `backups list`, which shows the backups in a directory.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use clap::Args;
@@ -14,15 +14,15 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
 use crate::cli::render::output::{error_if_quiet, print, print_json};
 use crate::cli::render::text::{
-    ResultWord, format_bytes, head_or_none, narrow_table, or_dash, paragraph, pluralize,
-    result_line,
+    ResultWord, format_bytes, head_lower_bound, head_or_none, narrow_table, or_dash, paragraph,
+    pluralize, result_line,
 };
 
 /// List the backups in a directory
 ///
-/// The command reads only the manifests and does not verify the backups. The SERVERS column shows
-/// how many of the cluster's members a backup contains. HEAD is the unsafe head, and DATA is the
-/// size before compression.
+/// The command does not verify the backups. The SERVERS column shows how many of the cluster's
+/// members a backup contains. HEAD is the unsafe head, and DATA is the size before compression. If
+/// the log in an archive has an unknown format, HEAD is only a lower bound.
 #[derive(Debug, Args)]
 pub(super) struct ListOptions {
     /// Directory that contains the backups
@@ -112,7 +112,9 @@ fn render_list(catalog: &Catalog) -> String {
     let mut sections = vec![result];
     if !backups.is_empty() {
         let now = Timestamp::now();
-        let rows = backups.iter().map(|backup| backup_row(&backup.info, now));
+        let rows = backups
+            .iter()
+            .map(|backup| backup_row(&backup.info, &catalog.directory, now));
         sections.push(narrow_table(
             &["NAME", "AGE", "SERVERS", "HEAD", "DATA"],
             rows,
@@ -125,7 +127,7 @@ fn render_list(catalog: &Catalog) -> String {
 }
 
 /// Returns the table row of a backup. The unsafe head is the highest one among its servers.
-fn backup_row(backup: &BackupInfo, now: Timestamp) -> Vec<String> {
+fn backup_row(backup: &BackupInfo, backup_dir: &Path, now: Timestamp) -> Vec<String> {
     let unsafe_heads = backup
         .nodes
         .iter()
@@ -142,6 +144,8 @@ fn backup_row(backup: &BackupInfo, now: Timestamp) -> Vec<String> {
     };
     let head = if backup.nodes.is_empty() {
         "-".to_owned()
+    } else if backup.has_unknown_head(backup_dir) {
+        head_lower_bound(unsafe_heads.map(|head| head.number).max())
     } else {
         head_or_none(unsafe_heads.map(|head| head.number).max())
     };

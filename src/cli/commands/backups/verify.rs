@@ -168,7 +168,7 @@ fn render_one(result: &str, verified: &Verified) -> String {
         ("Source", manifest.source.clone()),
         ("Size", format_bytes(manifest.total_size())),
     ]);
-    let servers = server_table(&manifest.nodes);
+    let servers = server_table(&manifest.nodes, &verified.report.findings);
     let findings = findings_text(&verified.report.findings);
     let text = format!("{result}\n{details}\n{servers}\n{findings}");
     format!("{}\n", text.trim_end())

@@ -8,8 +8,8 @@ use crate::cli::render::copied_state::CopyFindings;
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::text::{
-    ResultWord, format_bytes, head_or_none, narrow_table, or_dash, paragraph, pluralize,
-    result_line,
+    ResultWord, format_bytes, head_lower_bound, head_or_none, narrow_table, or_dash, paragraph,
+    pluralize, result_line,
 };
 use crate::cluster::CLUSTER_FILE;
 use crate::payload::Head;
@@ -114,7 +114,12 @@ pub(super) fn confirmation_question(plan: &RestorePlan) -> String {
     let servers = server_count(plan);
     match (current_block, restored_block) {
         (Some(current), Some(restored)) if current > restored => {
-            format!("Roll back {servers} from block {current} to block {restored}?")
+            let bound = if plan.replaces_unknown_head() {
+                "at least "
+            } else {
+                ""
+            };
+            format!("Roll back {servers} from {bound}block {current} to block {restored}?")
         }
         (_, Some(restored)) => format!("Restore {servers} to block {restored}?"),
         (_, None) => format!("Restore {servers}?"),
@@ -235,9 +240,31 @@ fn node_rows(plan: &RestorePlan, node: &NodeChange) -> [Vec<String>; 2] {
     } else {
         "no state"
     };
+    let format_current = if plan.replaces_unknown_head() {
+        head_lower_bound
+    } else {
+        head_or_none
+    };
+    let format_restored = if plan.has_unknown_head() {
+        head_lower_bound
+    } else {
+        head_or_none
+    };
     [
-        node_row(&node.id, "current", node.now.as_ref(), current_placeholder),
-        node_row("", "restored", node.after.as_ref(), restored_placeholder),
+        node_row(
+            &node.id,
+            "current",
+            node.now.as_ref(),
+            current_placeholder,
+            format_current,
+        ),
+        node_row(
+            "",
+            "restored",
+            node.after.as_ref(),
+            restored_placeholder,
+            format_restored,
+        ),
     ]
 }
 
@@ -247,6 +274,7 @@ fn node_row(
     state_label: &str,
     info: Option<&NodeInfo>,
     placeholder: &str,
+    format_head: fn(Option<u64>) -> String,
 ) -> Vec<String> {
     let mut row = vec![id.to_owned(), state_label.to_owned()];
     match info {
@@ -254,7 +282,7 @@ fn node_row(
             info.current_term.to_string(),
             or_dash(info.highest_index()),
             info.last_term.to_string(),
-            head_or_none(info.unsafe_head.as_ref().map(|head| head.number)),
+            format_head(info.unsafe_head.as_ref().map(|head| head.number)),
         ]),
         None => row.push(placeholder.to_owned()),
     }

@@ -137,6 +137,14 @@ pub(crate) fn head_or_none(number: Option<u64>) -> String {
     number.map_or_else(|| "none".to_owned(), |number| number.to_string())
 }
 
+/// Formats the number of the highest readable block of a log whose unsafe head is unknown.
+pub(crate) fn head_lower_bound(number: Option<u64>) -> String {
+    number.map_or_else(
+        || "unknown".to_owned(),
+        |number| format!("at least {number}"),
+    )
+}
+
 /// Formats a value, or "unreadable" if it could not be read.
 pub(crate) fn or_unreadable(value: Option<impl Display>) -> String {
     value.map_or_else(|| "unreadable".to_owned(), |value| value.to_string())
