@@ -228,3 +228,23 @@ fn leadership_can_be_moved_off_a_failed_volume() {
     let report = Host::new(LEADER).run(&failed_lookups("EIO"), "member transfer b --yes", 0);
     assert_eq!(report["leader"], "b");
 }
+
+#[test]
+#[ignore = "extended: needs root, unshare and strace"]
+fn volume_that_fails_during_the_search_for_replaced_blocks_is_reported() {
+    let host = Host::new(FOLLOWER);
+
+    // strace counts the calls of each process. The bisection closes in on the last read of any probe,
+    // which only the search reaches, because it reads the most.
+    let reads = Vec::from_iter(1..1024);
+    let read_count = reads.partition_point(|first_failure| {
+        let fault = format!("{}:when={first_failure}+", failed_reads("EIO"));
+        let report = host.command(&fault, "status").capture().json();
+        let status = &report["live"][0];
+        let is_reported = ids(&status["problems"]).contains(&"volume_unresponsive");
+        let is_searched = status["replaced_blocks"].is_array();
+        assert!(is_reported || is_searched, "{fault}: {status}");
+        is_reported
+    });
+    assert!((1..reads.len()).contains(&read_count), "{read_count}");
+}

@@ -20,6 +20,7 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::cluster::MembersFile;
 use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::raft::Server;
+use crate::status::durability::Durability;
 use crate::status::observation::Observations;
 use crate::status::observe::{
     CheckRequest, ObservedClusters, SavedBlocksPath, StatusTimeouts, involves_local_host,
@@ -90,9 +91,6 @@ impl RunningClusterCheck<'_> {
         let mut reports = self.observe(targets, saved, timeouts, request)?;
         for report in &mut reports {
             report.goal = request.goal;
-            if let Some(observations) = report.observations() {
-                report.durability = observe_durability(observations, saved, timeouts.files);
-            }
         }
         Ok(worst_first(reports))
     }
@@ -127,18 +125,29 @@ impl RunningClusterCheck<'_> {
                     self.set_expected_members(&mut observations)?;
                     observe_block_sources(&mut observations, saved, timeouts.files);
                 }
+                let durability = observe_durability(&mut observations, saved, timeouts.files);
                 let member_flags = targets.member_flags.as_deref();
-                let report = ClusterReport::new(targets.name.clone(), *observations, member_flags);
+                let mut report =
+                    ClusterReport::new(targets.name.clone(), *observations, member_flags);
+                report.durability = durability;
                 Ok(vec![report.with_voting(&targets.voting, member_flags)])
             }
             ObservedClusters::Local(mut clusters) => {
+                let mut durabilities = Vec::new();
                 for cluster in &mut clusters {
+                    let mut durability = Durability::default();
                     if let Ok(observations) = &mut cluster.observations {
                         self.set_expected_members(observations)?;
                         observe_block_sources(observations, saved, timeouts.files);
+                        durability = observe_durability(observations, saved, timeouts.files);
                     }
+                    durabilities.push(durability);
                 }
-                Ok(ClusterReport::from_local_clusters(clusters))
+                let mut reports = ClusterReport::from_local_clusters(clusters);
+                for (report, durability) in reports.iter_mut().zip(durabilities) {
+                    report.durability = durability;
+                }
+                Ok(reports)
             }
         }
     }

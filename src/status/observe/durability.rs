@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::state_probe::ProbeRequest;
+use super::state_probe::{ProbeError, ProbeRequest};
 use crate::host::threads::{join, map_concurrently};
 use crate::host::{FileError, list_directory_with_timeout, read_file_with_timeout};
 use crate::state::log_tail::ReplacementSearch;
@@ -61,8 +61,10 @@ impl SavedBlocksPath {
 }
 
 /// Examines the local servers of a cluster. Without any, it looks for the watchers in `named`.
+///
+/// A volume that fails meanwhile is recorded in `observations`, so classify those afterwards.
 pub(crate) fn observe_durability(
-    observations: &Observations,
+    observations: &mut Observations,
     named: Option<&SavedBlocksPath>,
     timeout: Duration,
 ) -> Durability {
@@ -83,15 +85,26 @@ pub(crate) fn observe_durability(
     });
 
     let mut durability = Durability::default();
+    let mut failed_ids = Vec::new();
     for (server, result) in servers.iter().zip(results) {
         let Ok((log, watcher)) = result else {
             continue;
         };
-        if let Some(search) = log.unwrap_or_default() {
-            durability.add_search(&watcher.server, search, Timestamp::now());
+        let mut is_volume_faulty =
+            matches!(&server.local, Some(local) if local.state == StateCondition::Unresponsive);
+        match log {
+            Ok(Ok(Some(search))) => {
+                durability.add_search(&watcher.server, search, Timestamp::now())
+            }
+            Ok(Err(ProbeError::VolumeFailed)) => {
+                is_volume_faulty = true;
+                failed_ids.push(server.id.clone());
+            }
+            // The search can read many entries, so a working volume can time out too.
+            Ok(Ok(None) | Err(ProbeError::TimedOut | ProbeError::Unreadable)) | Err(_) => {}
         }
         let mut status = WatcherStatus::new(watcher, paused_voter, Timestamp::now());
-        if matches!(&server.local, Some(local) if local.state == StateCondition::Unresponsive) {
+        if is_volume_faulty {
             status.record_volume_failure();
         }
         durability.watchers.push(status);
@@ -104,6 +117,13 @@ pub(crate) fn observe_durability(
     for server in servers.iter().filter(|server| server.local.is_some()) {
         if !durability.logs.iter().any(|log| log.server == server.id) {
             durability.unsearched_servers.push(server.id.clone());
+        }
+    }
+    for server in &mut observations.servers {
+        if let Some(local) = &mut server.local
+            && failed_ids.contains(&server.id)
+        {
+            local.state = StateCondition::Unresponsive;
         }
     }
     durability
@@ -182,15 +202,21 @@ fn read_record(dir: &Path, timeout: Duration) -> Result<WatcherRecord, NoRecord>
     }
 }
 
-/// Searches the log of a local server for replaced blocks. Returns `None` if it cannot be read.
-fn search_log(server: &ServerObservation, timeout: Duration) -> Option<ReplacementSearch> {
-    let local = server.local.as_ref()?;
-    if local.state == StateCondition::Unresponsive {
-        return None;
-    }
+/// Searches the log of a server for replaced blocks. Returns `None` if the server is not local, or if
+/// its volume is already known to be faulty.
+fn search_log(
+    server: &ServerObservation,
+    timeout: Duration,
+) -> Result<Option<ReplacementSearch>, ProbeError> {
+    let dir = server
+        .local
+        .as_ref()
+        .filter(|local| local.state != StateCondition::Unresponsive)
+        .and_then(|local| local.dir.as_deref());
+    let Some(dir) = dir else {
+        return Ok(None);
+    };
     let since = RecentReplacement::earliest_time(Timestamp::now());
-    ProbeRequest::ReplacedBlocks { since }
-        .run_with_timeout(local.dir.as_deref()?, timeout)
-        .ok()?
-        .replacement_search
+    let response = ProbeRequest::ReplacedBlocks { since }.run_with_timeout(dir, timeout)?;
+    Ok(response.replacement_search)
 }
