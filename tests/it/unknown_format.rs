@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use op_conductor_init::raft::LogType;
+use op_conductor_init::payload::Envelope;
+use op_conductor_init::raft::{LogType, STABLE_FILE};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -11,11 +12,13 @@ use crate::common::state::append_log_entry;
 use crate::fixtures::cluster::ABC;
 use crate::fixtures::command_line::{file_names, run_line};
 use crate::fixtures::execution_client::{BLOCK_100, start_client_at};
+use crate::fixtures::files::copy_dir;
 use crate::fixtures::hard_fork::{compressed, with_other_encoding};
 use crate::hard_fork::{
     Fork, LAST_BLOCK, OLD_COUNT, START, forked_blocks, problem_ids, valid_blocks, workspace,
     workspace_with_snapshot,
 };
+use crate::recover::kept_blocks::start_client;
 
 const UNKNOWN_FORMAT: &str = "PAY-003";
 const FORKS: [Fork; 2] = [with_other_encoding, compressed];
@@ -43,6 +46,26 @@ fn append_forked_blocks(dir: &Path, id: &str, fork: Fork) {
     for (index, block) in (2 * OLD_COUNT as u64 + 2..).zip(&forked_blocks(fork)[OLD_COUNT..]) {
         append_log_entry(&log, index, 2, LogType::Command, Some(block));
     }
+}
+
+/// Starts an execution client whose latest block is the valid block at `position`.
+fn start_client_at_position(position: usize) -> String {
+    let blocks = valid_blocks();
+    let chain = blocks[..=position].iter();
+    start_client(
+        chain
+            .map(|block| Envelope::decode(block).unwrap())
+            .collect(),
+    )
+}
+
+/// Returns the severities of the findings with this `id`.
+fn severities<'a>(report: &'a Value, id: &str) -> Vec<&'a str> {
+    let findings = report["findings"].as_array().unwrap().iter();
+    findings
+        .filter(|finding| finding["id"] == id)
+        .map(|finding| finding["severity"].as_str().unwrap())
+        .collect()
 }
 
 #[test]
@@ -82,8 +105,11 @@ fn text_names_the_format_and_advises_no_repair() {
 }
 
 #[test]
-fn execution_client_is_not_compared_with_the_last_readable_block() {
-    let client = format!("--execution-rpc {}", start_client_at(BLOCK_100));
+fn execution_client_above_the_last_readable_block_is_no_mismatch() {
+    let client = format!(
+        "--execution-rpc {}",
+        start_client_at_position(2 * OLD_COUNT)
+    );
     for_each_state(|dir| {
         let report = run_line(dir, &format!("verify state {client} --json"))
             .expect_exit(0)
@@ -194,4 +220,111 @@ fn recovery_from_an_intact_quorum_needs_no_override() {
         append_forked_blocks(dir.path(), "a", fork);
         run_line(dir.path(), "recover plan state").expect_exit(0);
     }
+}
+
+#[test]
+fn second_fault_does_not_make_the_lower_bound_the_head_of_a_recovery() {
+    let workspace = workspace(&forked_blocks(with_other_encoding), None);
+    let dir = workspace.path();
+    for id in ABC {
+        fs::write(dir.join("state").join(id).join(STABLE_FILE), [0; 8192]).unwrap();
+    }
+    let line = "recover plan state --allow RECOVER-001,RECOVER-005";
+    let output = run_line(dir, line).expect_exit(1);
+    assert!(output.single_line().contains("unknown format"), "{output}");
+
+    fs::write(dir.join("head.ssz"), valid_blocks().last().unwrap()).unwrap();
+    let output = run_line(dir, &format!("{line} --unsafe-head head.ssz")).expect_exit(0);
+    assert!(output.single_line().contains("unknown head"), "{output}");
+}
+
+#[test]
+fn execution_client_below_the_parent_of_the_last_readable_block_is_a_mismatch() {
+    let workspace = workspace(&forked_blocks(with_other_encoding), None);
+    let at_parent = start_client_at_position(OLD_COUNT - 2);
+    let behind = start_client_at_position(OLD_COUNT - 3);
+    for (clients, exit_status, expected) in [
+        (at_parent.clone(), 0, &[][..]),
+        (behind.clone(), 1, &["error"]),
+        (start_client_at(BLOCK_100), 1, &["error"]),
+        (format!("a={at_parent},b={behind}"), 0, &["warning"]),
+    ] {
+        let line = format!("verify state --execution-rpc {clients}");
+        let output = run_line(workspace.path(), &line).expect_exit(exit_status);
+        let text = output.single_line();
+        assert!(!text.contains("recover plan"), "{output}");
+        assert_eq!(
+            text.contains("Let the execution clients sync"),
+            exit_status == 1,
+            "{output}"
+        );
+        let report = run_line(workspace.path(), &format!("{line} --json")).json();
+        assert_eq!(severities(&report, "PAY-010"), expected, "{clients}");
+    }
+}
+
+#[test]
+fn rollback_is_reported_if_either_head_is_unknown() {
+    let blocks = forked_blocks(compressed);
+    for (block_count, warning_count) in [(OLD_COUNT, 3), (OLD_COUNT + 5, 3), (blocks.len(), 0)] {
+        let old = workspace(&blocks[..block_count], None);
+        let current = workspace(&blocks, None);
+        let dir = current.path();
+        run_line(old.path(), "backup state backups").expect_exit(0);
+        copy_dir(&old.path().join("backups"), &dir.join("backups"));
+        run_line(dir, "restore backups state --force --allow GUARD-004").expect_exit(0);
+
+        let report = run_line(dir, "verify state --json").json();
+        assert_eq!(
+            severities(&report, "NODE-030").len(),
+            warning_count,
+            "{block_count}"
+        );
+    }
+}
+
+#[test]
+fn salvage_calls_the_same_entries_corrupt_as_verify() {
+    let blocks = forked_blocks(with_other_encoding);
+    for (blocks, is_corrupt) in [
+        (&blocks[..], false),
+        (&forked_blocks(compressed)[..=OLD_COUNT], false),
+        (&blocks[..OLD_COUNT + 2], true),
+    ] {
+        let dir = workspace(blocks, None);
+        run_line(dir.path(), "verify state").expect_exit(i32::from(is_corrupt));
+        let output = run_line(dir.path(), "salvage state/a --output-dir salvaged");
+        assert_eq!(
+            output.text().contains("SALVAGE-009"),
+            is_corrupt,
+            "{output}"
+        );
+        if !is_corrupt {
+            output.expect_exit(0).expect_in_stdout(UNKNOWN_FORMAT);
+        }
+    }
+}
+
+#[test]
+fn backup_and_restore_do_not_show_the_lower_bound_as_the_head() {
+    let blocks = forked_blocks(compressed);
+    let old = workspace(&blocks[..OLD_COUNT + 5], None);
+    for line in ["backup state backups", "backups list backups"] {
+        run_line(old.path(), line)
+            .expect_exit(0)
+            .expect_in_stdout("at least 110");
+    }
+
+    let current = workspace_with_plain_snapshot(&blocks, OLD_COUNT + 1);
+    copy_dir(&old.path().join("backups"), &current.path().join("backups"));
+    let output = run_line(current.path(), "restore backups state --dry-run").expect_exit(1);
+    let loss = "is at least block 112, and the restored one is unknown (at least block 110)";
+    assert!(output.single_line().contains(loss), "{output}");
+    run_line(
+        current.path(),
+        "restore backups state --dry-run --allow GUARD-004",
+    )
+    .expect_exit(0)
+    .expect_in_stdout("at least 112")
+    .expect_in_stdout("at least 110");
 }
