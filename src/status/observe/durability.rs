@@ -94,7 +94,7 @@ pub(crate) fn observe_durability(
             matches!(&server.local, Some(local) if local.state == StateCondition::Unresponsive);
         match log {
             Ok(Ok(Some(search))) => {
-                durability.add_search(&watcher.server, search, Timestamp::now())
+                durability.add_search(&watcher.server, search, Timestamp::now());
             }
             Ok(Err(ProbeError::VolumeFailed)) => {
                 is_volume_faulty = true;
