@@ -390,7 +390,7 @@ fn a_working_release_without_raft_log_lines_passes() {
 fn a_lagging_leader_need_not_halt_the_chain_as_upstream_does() {
     for (name, reaction) in [
         ("supplies-missing-blocks", "gave its op-node the missing"),
-        ("hands-over-when-behind", "handed over"),
+        ("hands-over-when-behind", "lost leadership"),
     ] {
         let release = BrokenRelease::build(name);
         let args = ["--target", &release.image, "--checks=behind"];

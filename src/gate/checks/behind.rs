@@ -15,7 +15,9 @@ use crate::payload::Head;
 enum Reaction {
     Waited,
     SuppliedBlocks,
-    HandedOver,
+    /// A host that is busy enough to end every term early looks like a handover. The server has not
+    /// sequenced on a wrong block in either case.
+    LostLeadership,
 }
 
 impl Reaction {
@@ -23,7 +25,7 @@ impl Reaction {
         match self {
             Reaction::Waited => "waited for its op-node",
             Reaction::SuppliedBlocks => "gave its op-node the missing blocks",
-            Reaction::HandedOver => "handed over whenever it was elected",
+            Reaction::LostLeadership => "lost leadership whenever it was elected",
         }
     }
 }
@@ -76,7 +78,7 @@ impl CheckContext<'_> {
         head: Head,
         start_count: usize,
     ) -> CheckResult<Reaction> {
-        // A busy host can end one term early, so only a repeated loss of leadership is a handover.
+        // A busy host can end one term early, so the server is elected again if it does not stay.
         for _ in 0..MAX_ATTEMPTS {
             self.elect(id).await?;
             sleep(SETTLE_TIME).await;
@@ -95,7 +97,7 @@ impl CheckContext<'_> {
                 return Ok(Reaction::Waited);
             }
         }
-        Ok(Reaction::HandedOver)
+        Ok(Reaction::LostLeadership)
     }
 
     /// Commits a block whose parent is not in the log, as after a disaster recovery, and checks that
