@@ -101,9 +101,7 @@ func unsafeHead(response reply) (map[string]any, time.Duration) {
 
 // removeMethod makes op-conductor's API respond as if it did not have a method.
 func (r *release) removeMethod(method string) {
-	r.interceptAPI(method, func(call) reply {
-		return reply{Error: &replyError{Code: -32601, Message: "the method does not exist"}}
-	})
+	r.interceptAPI(method, func(call) reply { return unknownMethod })
 }
 
 // reportBuilderAsOtherFault turns rollup-boost's status for a missing builder into that for a total failure.

@@ -68,6 +68,15 @@ var interfaceDefects = map[string]func(*release){
 	"active-ignores-pause": func(r *release) {
 		r.interceptAPI("conductor_active", func(call) reply { return success(true) })
 	},
+	"loses-active-method": func(r *release) {
+		var hasAnswered atomic.Bool
+		r.interceptAPI("conductor_active", func(c call) reply {
+			if hasAnswered.Swap(true) {
+				return unknownMethod
+			}
+			return c.forward()
+		})
+	},
 	"only-reports-pause": func(r *release) { r.pretendPause() },
 	"ignores-override":   func(r *release) { r.ignoreCalls("conductor_overrideLeader") },
 	"ignores-stop":       func(r *release) { r.ignoreCalls("conductor_stop") },

@@ -47,6 +47,9 @@ func success(result any) reply { return reply{Result: result} }
 
 func failure(message string) reply { return reply{Error: &replyError{Code: -32000, Message: message}} }
 
+// unknownMethod is go-ethereum's reply to a call of a method that the server lacks.
+var unknownMethod = reply{Error: &replyError{Code: -32601, Message: "the method does not exist"}}
+
 // forward returns the real server's reply. If there is none, the caller's connection is closed.
 func (c call) forward() reply {
 	body, err := json.Marshal(c)

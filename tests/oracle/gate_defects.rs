@@ -86,6 +86,7 @@ const DEFECTS: &[Defect] = &[
     defect("ignores-pause", Target, "pause", "false for conductor_paused"),
     defect("only-reports-pause", Target, "pause", "while it was paused").with(&["--checks=pause"]),
     defect("active-ignores-pause", Target, "pause", "true for conductor_active"),
+    defect("loses-active-method", Target, "pause", "had it earlier").with(&["--checks=pause", "--accept=feature:conductor_active"]),
     defect("never-checks-health", Target, "unhealthy", "crashed").with(&["--checks=unhealthy"]),
     defect("ignores-stalled-head", Target, "unhealthy", "stalled"),
     defect("ignores-peer-count", Target, "unhealthy", "lost its peers").with(&["--checks=unhealthy"]),

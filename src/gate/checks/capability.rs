@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use self::Requirement::{Always, ListedSince, UnlessListedBefore};
 use super::proxied_requests::THROTTLE_METHOD;
 use super::refusal::{is_unknown_method, refusal_message};
-use super::{CheckContext, CheckResult};
+use super::{CheckContext, CheckResult, fail};
 use crate::gate::interface::{Change, ChangeKind, ChangeName};
 use crate::gate::lock;
 use crate::payload::Feature;
@@ -161,10 +161,22 @@ impl CheckContext<'_> {
     }
 
     /// Records that server `id` lacks a capability. The old release of an upgrade may lack any.
-    pub(super) fn record_absence(&self, id: &str, absence: Absence) {
-        if self.runs_tested_release(id) {
-            self.record_absence_in_tested_release(absence);
+    ///
+    /// Fails if the tested release has shown the capability before, because it is then broken and not
+    /// absent.
+    pub(super) fn record_absence(&self, id: &str, absence: Absence) -> CheckResult<()> {
+        if !self.runs_tested_release(id) {
+            return Ok(());
         }
+        let name = absence.capability.name;
+        if lock(self.observations).tested.capabilities.contains(name) {
+            let evidence = absence.evidence.as_deref().unwrap_or("unknown method");
+            return fail(format!(
+                "{id} lacks {name}, although the release had it earlier in this run ({evidence})"
+            ));
+        }
+        self.record_absence_in_tested_release(absence);
+        Ok(())
     }
 
     /// Records that the tested release lacks a capability. The check continues without it in any case,
@@ -245,7 +257,7 @@ impl CheckContext<'_> {
             .await
         {
             Err(error) if is_unknown_method(&error) => {
-                self.record_absence(id, Absence::of_method(method));
+                self.record_absence(id, Absence::of_method(method))?;
                 Ok(false)
             }
             Err(error) if refusal_message(&error).is_none() => Err(self.call_error(error).await),
@@ -274,7 +286,7 @@ impl CheckContext<'_> {
                 Ok(Some(result))
             }
             Err(error) if is_unknown_method(&error) => {
-                self.record_absence(id, Absence::of_method(method));
+                self.record_absence(id, Absence::of_method(method))?;
                 Ok(None)
             }
             Err(error) => Err(self.call_error(error).await),

@@ -103,7 +103,7 @@ impl CheckContext<'_> {
             self.record_absence(
                 &leader,
                 Absence::new(Capability::CONFIGURATION_VERSION, evidence),
-            );
+            )?;
         }
         Ok(())
     }
@@ -201,7 +201,7 @@ impl CheckContext<'_> {
             return Ok(());
         }
         let evidence = format!("{id} shut down Raft when it removed itself");
-        self.record_absence(id, Absence::new(Capability::LEADER_REMOVAL, evidence));
+        self.record_absence(id, Absence::new(Capability::LEADER_REMOVAL, evidence))?;
         // The server must stop its sequencer in any case.
         self.wait_for_leader()
             .await
@@ -230,7 +230,7 @@ impl CheckContext<'_> {
             if refusal.is_none() {
                 let reason =
                     format!("{leader} accepted {method} for a server whose port is closed");
-                self.record_absence(&leader, Absence::new(Capability::PORT_CHECK, reason));
+                self.record_absence(&leader, Absence::new(Capability::PORT_CHECK, reason))?;
                 return self
                     .change_members(
                         "conductor_removeServer",

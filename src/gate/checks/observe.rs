@@ -84,7 +84,7 @@ impl CheckContext<'_> {
                     if is_http_failure(&error) && self.runs_tested_release(id) {
                         return fail(reason);
                     }
-                    self.record_absence(id, Absence::new(Capability::METRICS, reason));
+                    self.record_absence(id, Absence::new(Capability::METRICS, reason))?;
                     return Ok(());
                 }
                 Err(_) => {}

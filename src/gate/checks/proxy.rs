@@ -166,7 +166,7 @@ impl CheckContext<'_> {
             if method != THROTTLE_METHOD || result != false {
                 return Ok(Some(fault));
             }
-            self.record_absence(leader, Absence::new(Capability::MINER_ERRORS, fault));
+            self.record_absence(leader, Absence::new(Capability::MINER_ERRORS, fault))?;
         }
         Ok(None)
     }

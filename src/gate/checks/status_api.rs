@@ -49,7 +49,7 @@ impl CheckContext<'_> {
                 Ok(())
             }
             Err(error) if refusal_message(&error).is_some() && !is_http_failure(&error) => {
-                self.record_absence(id, Absence::new(path, with_sources(&error)));
+                self.record_absence(id, Absence::new(path, with_sources(&error)))?;
                 Ok(())
             }
             Err(error) => Err(self.call_error(error).await),
