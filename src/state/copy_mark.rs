@@ -42,8 +42,10 @@ pub(crate) struct CopyMark {
     /// The unsafe head of the copy, if it had one. Releases up to 0.12.0 did not record it.
     #[serde(skip_serializing_if = "Option::is_none")]
     head: Option<CopiedHead>,
-    /// The modification time of the file. It is not stored, so that equal copies have equal marks. If
-    /// a later copy loses that time, the mark only looks more recent.
+    /// The modification time of the file. It is not stored, so that equal copies have equal marks.
+    ///
+    /// A time that is too late only leaves the state unproven. A time that is too early, as from an
+    /// archive that resets file times, makes the old blocks of a restored peer look new.
     #[serde(skip)]
     copied_at: Option<Timestamp>,
     /// `None` unless the state was restored from a backup during which a server was running.
