@@ -1,7 +1,9 @@
 //! Computes Keccak-256 hashes of several messages at once, one message per SIMD lane.
 
+use std::hint::black_box;
+
 use hybrid_array::Array;
-use keccak::{Backend, BackendClosure, Keccak, State1600};
+use keccak::{Backend, BackendClosure, Keccak, ParState1600, State1600};
 
 /// The number of message bytes that the state absorbs before each permutation.
 const RATE: usize = 136;
@@ -65,6 +67,23 @@ fn extract_hash(state: &State1600) -> [u8; 32] {
     hash
 }
 
+/// A value that makes the compiler align the stack frame in which it is a local variable.
+#[repr(align(64))]
+struct CacheAligned<T>(T);
+
+/// Permutes all lanes together.
+///
+/// The permutation for AVX2 keeps 32-byte values on the stack, but does not align its frame, so it is
+/// fast only for some callers. [`CacheAligned`] aligns the frame of the caller. This function adds the
+/// 16 bytes that then align the frame of the permutation. That depends on the size of the latter
+/// frame, and docs/development/benchmarks.md says how to check it.
+#[inline(never)]
+fn permute_all<B: Backend>(states: &mut CacheAligned<ParState1600<B>>) {
+    B::get_par_f1600()(&mut states.0);
+    // A tail call would leave this function without a frame.
+    black_box(());
+}
+
 /// The arguments of [`keccak256_each`]. The `keccak` crate calls this with the best backend for the
 /// CPU.
 struct ParallelHasher<M, F> {
@@ -87,8 +106,7 @@ where
             is_padded: false,
         });
         let mut lanes = Array::<Option<Lane<'a>>, B::ParSize1600>::from_fn(|_| waiting.next());
-        let mut states = Array::<State1600, B::ParSize1600>::from_fn(|_| INITIAL_STATE);
-        let permute_all = B::get_par_f1600();
+        let mut states = CacheAligned(ParState1600::<B>::from_fn(|_| INITIAL_STATE));
         let permute_one = B::get_f1600();
 
         loop {
@@ -96,7 +114,7 @@ where
             let mut last_active = 0;
             for (index, slot) in lanes.iter_mut().enumerate() {
                 if let Some(lane) = slot {
-                    lane.absorb_next_block(&mut states[index]);
+                    lane.absorb_next_block(&mut states.0[index]);
                     active_count += 1;
                     last_active = index;
                 }
@@ -104,11 +122,11 @@ where
 
             match active_count {
                 0 => return,
-                1 => permute_one(&mut states[last_active]),
-                _ => permute_all(&mut states),
+                1 => permute_one(&mut states.0[last_active]),
+                _ => permute_all::<B>(&mut states),
             }
 
-            for (slot, state) in lanes.iter_mut().zip(&mut states) {
+            for (slot, state) in lanes.iter_mut().zip(&mut states.0) {
                 if let Some(lane) = slot
                     && lane.is_padded
                 {
