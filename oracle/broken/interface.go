@@ -86,6 +86,15 @@ var interfaceDefects = map[string]func(*release){
 			return c.forward()
 		})
 	},
+	"adds-voter-with-closed-port": func(r *release) {
+		r.interceptAPI("conductor_addServerAsVoter", func(c call) reply {
+			response := c.forward()
+			if response.Error != nil && strings.Contains(response.Error.Message, "connection refused") {
+				return success(nil)
+			}
+			return response
+		})
+	},
 	"lacks-demotion":          func(r *release) { r.removeMethod("conductor_demoteVoter") },
 	"lacks-version-parameter": func(r *release) { r.removeVersionParameter() },
 	"lacks-membership-version": func(r *release) {

@@ -112,6 +112,7 @@ const DEFECTS: &[Defect] = &[
     defect("ignores-configuration-version", Target, "membership", "stale configuration version"),
     defect("ignores-promotion", Target, "membership", "as a nonvoter instead of a voter"),
     defect("demotion-removes-server", Target, "membership", "was demoted").with(&["--checks=membership"]),
+    defect("adds-voter-with-closed-port", Target, "membership", "had it earlier").with(&["--checks=membership", "--accept=feature:port-check"]),
     defect("lacks-demotion", Target, "membership", "conductor_demoteVoter").with(&["--checks=membership"]),
     defect("lacks-version-parameter", Target, "membership", "feature:configuration-version").with(&["--checks=membership"]),
     defect("ignores-safe-head", Target, "standalone", "--healthcheck.safe-interval").with(&["--checks=standalone"]),

@@ -3,6 +3,8 @@
 //! A fork may be based on any release, so the absence of such a part is a failure only if the release
 //! [must have](CheckContext::must_have) it, and the user has not accepted the absence. A part that is
 //! present must always work. A fix of a bug is not such a part, so its absence cannot be accepted.
+//!
+//! A part that is missing at first and appears later in the run still counts as absent.
 
 use serde_json::{Value, json};
 

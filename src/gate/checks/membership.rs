@@ -227,7 +227,9 @@ impl CheckContext<'_> {
             "conductor_addServerAsVoter",
         ] {
             let (leader, refusal) = self.request_change(method, &params).await?;
-            if refusal.is_none() {
+            if refusal.as_ref().is_some_and(is_dial_failure) {
+                self.record_presence(&leader, Capability::PORT_CHECK);
+            } else if refusal.is_none() {
                 let reason =
                     format!("{leader} accepted {method} for a server whose port is closed");
                 self.record_absence(&leader, Absence::new(Capability::PORT_CHECK, reason))?;
