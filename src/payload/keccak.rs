@@ -74,9 +74,9 @@ struct CacheAligned<T>(T);
 /// Permutes all lanes together.
 ///
 /// The permutation for AVX2 keeps 32-byte values on the stack, but does not align its frame, so it is
-/// fast only for some callers. [`CacheAligned`] aligns the frame of the caller. This function adds the
-/// 16 bytes that then align the frame of the permutation. That depends on the size of the latter
-/// frame, and docs/development/benchmarks.md says how to check it.
+/// fast only for some callers. [`CacheAligned`] aligns the frame of the caller. This function moves the
+/// stack pointer by another 16 bytes, which aligns the permutation's frame. Whether those bytes are
+/// needed depends on the size of that frame, and docs/development/benchmarks.md says how to check it.
 #[inline(never)]
 fn permute_all<B: Backend>(states: &mut CacheAligned<ParState1600<B>>) {
     B::get_par_f1600()(&mut states.0);

@@ -44,8 +44,9 @@ pub(crate) struct CopyMark {
     head: Option<CopiedHead>,
     /// The modification time of the file. It is not stored, so that equal copies have equal marks.
     ///
-    /// A time that is too late only leaves the state unproven. A time that is too early, as from an
-    /// archive that resets file times, makes the old blocks of a restored peer look new.
+    /// If the time is too late, the state is unproven or stale, which is safe. If it is too early, for
+    /// example because an archive has reset file times, old blocks received from a restored peer can
+    /// count as new.
     #[serde(skip)]
     copied_at: Option<Timestamp>,
     /// `None` unless the state was restored from a backup during which a server was running.

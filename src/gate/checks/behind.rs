@@ -15,8 +15,8 @@ use crate::payload::Head;
 enum Reaction {
     Waited,
     SuppliedBlocks,
-    /// A host that is busy enough to end every term early looks like a handover. The server has not
-    /// sequenced on a wrong block in either case.
+    /// The server lost leadership after every election. It may have transferred leadership, or an
+    /// overloaded host may have ended each term. In both cases, it did not sequence on a wrong block.
     LostLeadership,
 }
 
@@ -78,7 +78,7 @@ impl CheckContext<'_> {
         head: Head,
         start_count: usize,
     ) -> CheckResult<Reaction> {
-        // A busy host can end one term early, so the server is elected again if it does not stay.
+        // A busy host can end one term early, so the server is elected again if it loses leadership.
         for _ in 0..MAX_ATTEMPTS {
             self.elect(id).await?;
             sleep(SETTLE_TIME).await;
