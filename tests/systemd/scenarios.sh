@@ -407,8 +407,19 @@ watchers_replay_the_blocks_after_a_power_cut() {
     expect_contains "has imported block" "$log"
 }
 
-operator_replays_the_blocks_while_the_watchers_are_stopped() {
+# any_host_has_block NUMBER
+any_host_has_block() {
     local host
+    for host in "${HOSTS[@]}"; do
+        if block "$host" "$1"; then
+            return 0
+        fi
+    done
+    return 1
+}
+
+operator_replays_the_blocks_while_the_watchers_are_stopped() {
+    local host later_block
     for host in "${HOSTS[@]}"; do
         follow_guide "$host" "Stop the watchers"
     done
@@ -420,6 +431,12 @@ operator_replays_the_blocks_while_the_watchers_are_stopped() {
     done
     for host in "${HOSTS[@]}"; do
         follow_guide "$host" "Replay blocks manually"
+    done
+    # The leader posts the last block only to its own op-node, so a follower may need a second replay.
+    later_block=$(printf '0x%x' $((${LOST_BLOCK% *} + 10)))
+    wait_until any_host_has_block "$later_block"
+    for host in "${HOSTS[@]}"; do
+        block "$host" "$later_block" || follow_guide "$host" "Replay blocks manually"
     done
     expect_lost_block_is_back
     follow_guide 1 "Start the watchers"
