@@ -355,8 +355,11 @@ impl AccessPlan {
             Some(old) => inherit_access(staging, staged, old),
             None => staged.clone(),
         };
+        // Root chooses a group only together with another owner.
+        let is_group_chosen =
+            staging.has_requested_owner() || (geteuid().is_root() && staged.owner.uid != 0);
         if old.is_none()
-            && !is_owner_chosen
+            && !is_group_chosen
             && let Some(database) = &self.old.database
         {
             new.owner.gid = database.owner.gid;

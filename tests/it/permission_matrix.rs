@@ -480,6 +480,21 @@ fn directory_that_root_has_created_again_gets_the_access_of_the_other_servers() 
 
 #[test]
 #[ignore = "extended: needs root and setfacl"]
+fn lost_server_of_root_gets_the_group_of_the_other_servers() {
+    let host = Host::new();
+    host.expect_success(&format!(
+        "cp -a generated state; chown -R {ROOT}:{GROUP} state; chmod -R g=rX,o= state
+         ./tool backup state backup --archive --quiet"
+    ));
+    let before = host.observe();
+
+    host.expect_success("rm -r state/a; ./tool restore backup state --force");
+
+    assert_eq!(host.observe(), before);
+}
+
+#[test]
+#[ignore = "extended: needs root and setfacl"]
 fn directory_that_the_caller_has_created_again_gives_a_warning() {
     let host = host_with_backup(OPERATOR, "rwX");
     let operator = Identity(OPERATOR, OPERATOR).command_prefix();
