@@ -355,9 +355,9 @@ impl AccessPlan {
             Some(old) => inherit_access(staging, staged, old),
             None => staged.clone(),
         };
-        // Root chooses a group only together with another owner.
+        // If root gives the entry to another user, the entry also gets the group chosen for that user.
         let is_group_chosen =
-            staging.has_requested_owner() || (geteuid().is_root() && staged.owner.uid != 0);
+            staging.has_requested_owner() || (geteuid().is_root() && !staged.owner.is_superuser());
         if old.is_none()
             && !is_group_chosen
             && let Some(database) = &self.old.database
