@@ -321,6 +321,12 @@ def manual_replay() -> None:
     expect(not any(chain.block(client, lost_block["number"]) for client in chain.CLIENTS), "the block is lost")
     for pod in PODS:
         guide.run("Replay blocks manually", POD=pod)
+    # The leader posts the last block only to its own op-node, so a follower may need a second replay.
+    later_number = hex(int(lost_block["number"], 16) + 10)
+    wait_until("the chain continues", lambda: any(chain.block(client, later_number) for client in chain.CLIENTS))
+    for pod, client in zip(PODS, chain.CLIENTS):
+        if not chain.block(client, later_number):
+            guide.run("Replay blocks manually", POD=pod)
     chain.expect_blocks_kept([lost_block])
 
     guide.run("Start the watchers")
