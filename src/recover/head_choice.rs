@@ -3,18 +3,16 @@
 //! [`SeenBlocks`] gathers the blocks of all inputs and clients, and [`choose_head`] selects one.
 //! `lost_blocks` then checks the result without knowing how it was chosen.
 
-use std::collections::BTreeSet;
-
 use std::cmp::Reverse;
 
 use super::Error;
 use super::classification::{Classification, Quorum};
 use super::clients::ObservedClient;
+use super::commitment::{Commitment, count_holders, judge_commitment};
 use super::facts::ServerFacts;
 use super::input::{Input, LoggedBlock, WhichHead};
 use super::source_server::SourceServer;
 use crate::payload::{Ancestry, BlockRef, Envelope, EnvelopeError, Fate, Head};
-use crate::state::TERM_DISTANCE;
 
 /// Where the unsafe head of a recovery comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -257,18 +255,6 @@ pub(super) struct OtherTip<'a> {
     pub(super) commitment: Commitment,
 }
 
-/// What Raft's rules say about a block that the source's log does not have.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Commitment {
-    /// The block was never committed.
-    Never,
-    /// A later leader of the same history has continued without the block. The entries that would
-    /// show whether it was overwritten, or committed and then replaced by a reorg, are compacted.
-    Superseded,
-    /// The block may have been committed, and may be the latest one.
-    Possible,
-}
-
 /// All blocks of the inputs and the clients.
 pub(super) struct SeenBlocks<'a> {
     pub(super) source: SourceServer<'a>,
@@ -347,79 +333,5 @@ impl<'a> SeenBlocks<'a> {
             .input
             .tip()
             .is_none_or(|tip| self.ancestry.fate(tip, block) == Fate::Kept)
-    }
-}
-
-/// Returns the number of servers that have stored `block` in any of their inputs.
-fn count_holders(block: &LoggedBlock, inputs: &[Input]) -> usize {
-    let holders = inputs.iter().filter(|input| {
-        input
-            .recent_blocks
-            .iter()
-            .rev()
-            .any(|own| own.is_same_block(block))
-    });
-    let ids: BTreeSet<&str> = holders.map(|input| input.facts.id.as_str()).collect();
-    ids.len()
-}
-
-/// Decides whether `block`, which the source's log does not have, can have been committed. The
-/// inputs must cover a quorum.
-///
-/// A leader that is cut off keeps its last proposal, which the next leader overwrites. Here, block
-/// 8' was never committed:
-///
-/// ```text
-/// input   term 4: block 7, block 8'
-/// source  term 4: block 7            term 5: no-op, block 8
-/// ```
-///
-/// Once the source has compacted these entries, a committed block that a reorg has replaced looks
-/// the same, and the result is [`Commitment::Superseded`]. If the logs may belong to two histories,
-/// or the source does not keep block 7 either, the block counts as possibly committed.
-fn judge_commitment(
-    input: &Input,
-    block: LoggedBlock,
-    source: &SourceServer<'_>,
-    ancestry: &Ancestry,
-) -> Commitment {
-    let source_blocks = &source.input.recent_blocks;
-    let is_proposal = input.facts.has_been_used()
-        && input
-            .facts
-            .snapshot
-            .is_none_or(|snapshot| snapshot.index < block.index);
-    let parent = ancestry.chain(block.into()).nth(1);
-    let (Some(parent), Some(head)) = (parent, source.input.tip()) else {
-        return Commitment::Possible;
-    };
-    if !is_proposal || block.term >= source.term || ancestry.fate(block, head) == Fate::OtherChain {
-        return Commitment::Possible;
-    }
-
-    // Terms order entries only within one history. A recovery starts another history at a distant
-    // term, and state that was generated again has other blocks in the same terms.
-    let shares_parent_entry = input
-        .recent_blocks
-        .iter()
-        .rfind(|parent| parent.hash == block.parent_hash)
-        .is_some_and(|parent| source_blocks.iter().any(|own| own.is_same_block(parent)));
-    let is_same_history = (shares_parent_entry || source.term.0 - block.term.0 < TERM_DISTANCE)
-        && !source_blocks
-            .iter()
-            .any(|own| own.term == block.term && own.index >= block.index);
-    if !is_same_history {
-        return Commitment::Possible;
-    }
-
-    // op-node builds a block only after its parent is committed, so a longer tail contradicts the
-    // quorum. (op-node/rollup/sequencing/sequencer.go onBuildSealed)
-    let was_compacted = source_blocks
-        .iter()
-        .all(|own| own.in_snapshot || own.index > block.index);
-    match ancestry.fate(parent, head) {
-        Fate::Kept if shares_parent_entry || !was_compacted => Commitment::Never,
-        Fate::Kept | Fate::Unknown => Commitment::Superseded,
-        Fate::Above | Fate::OtherBranch | Fate::OtherChain => Commitment::Possible,
     }
 }

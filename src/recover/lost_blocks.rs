@@ -7,7 +7,8 @@
 
 use super::block_lead::find_block_beyond;
 use super::clients::ObservedClient;
-use super::head_choice::{Commitment, OtherTip, SeenBlocks};
+use super::commitment::Commitment;
+use super::head_choice::{OtherTip, SeenBlocks};
 use crate::payload::{BlockRef, Fate, Relation};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};

@@ -43,6 +43,7 @@ mod classification;
 mod client_checks;
 mod clients;
 mod collect;
+mod commitment;
 mod compat;
 mod content_hash;
 mod error;
