@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Error;
 use super::facts::{Damage, History};
-use super::input::{Input, Origin};
+use super::input::{Input, LoggedBlock, Origin};
 use super::lineage::present_inputs;
 use crate::payload::Hash;
 use crate::raft::{Index, Term};
@@ -65,11 +65,8 @@ fn mark_corrupt_heads(inputs: &mut [Input]) {
         let Some(tip) = input.tip().filter(|tip| !tip.in_snapshot) else {
             continue;
         };
-        let mut all_blocks = inputs.iter().flat_map(|other| &other.recent_blocks);
         if input.read_valid_head(tip).is_none()
-            && all_blocks.any(|other| {
-                !other.in_snapshot && other.may_be_copy_of(&tip) && !other.is_same_block(&tip)
-            })
+            && inputs.iter().any(|other| has_other_version(other, tip))
         {
             inputs[position].facts.corruption_mut().push(Damage {
                 id: FindingId::BlockHashMismatch.code().to_owned(),
@@ -77,6 +74,17 @@ fn mark_corrupt_heads(inputs: &mut [Input]) {
             });
         }
     }
+}
+
+/// Returns whether `other` has a different version of the entry with the `invalid` block.
+fn has_other_version(other: &Input, invalid: LoggedBlock) -> bool {
+    let mut in_log = other.recent_blocks.iter().filter(|own| !own.in_snapshot);
+    let has_other_identity =
+        in_log.any(|own| own.may_be_copy_of(&invalid) && !own.is_same_block(&invalid));
+    let has_valid_copy = other
+        .tip()
+        .is_some_and(|tip| tip.hash == invalid.hash && other.read_valid_head(tip).is_some());
+    has_other_identity || has_valid_copy
 }
 
 /// Returns the state that each stopped server would restart from. If several disks of one server

@@ -64,6 +64,10 @@ pub(crate) fn find_untrusted_servers(dirs: &[StateDir]) -> Result<UntrustedServe
 
     let nodes = &scan.nodes;
     for mismatch in log_matching::find_mismatches(scan.logs_with_digests())? {
+        // A recovery copies no entry but the head, whose hash it checks.
+        if mismatch.is_corrupt_block(nodes) {
+            continue;
+        }
         // Without a majority for one version of the entry, any server may be the wrong one.
         let suspects = if mismatch.is_outvoted {
             std::slice::from_ref(&nodes[mismatch.server])

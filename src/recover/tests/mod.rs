@@ -38,6 +38,8 @@ const BLOCK_100: &[u8] = include_bytes!("../../../tests/vectors/payload/v3.ssz")
 const BLOCK_101: &[u8] = include_bytes!("../../../tests/vectors/payload/v4.ssz");
 /// The offset of the block hash in an encoded envelope.
 const BLOCK_HASH_OFFSET: usize = 32 + 472;
+/// The offset of the state root in an encoded envelope.
+const STATE_ROOT_OFFSET: usize = 32 + 52;
 const PAGE_SIZE: usize = 4096;
 
 const ABC: &[&str] = &["a", "b", "c"];
@@ -106,6 +108,13 @@ fn noop(index: u64, term: u64) -> Log<'static> {
 fn with_wrong_hash(block: &[u8]) -> Vec<u8> {
     let mut block = block.to_vec();
     block[BLOCK_HASH_OFFSET] ^= 1;
+    block
+}
+
+/// Returns the encoded block with one bit of its state root flipped.
+fn with_wrong_state_root(block: &[u8]) -> Vec<u8> {
+    let mut block = block.to_vec();
+    block[STATE_ROOT_OFFSET] ^= 1;
     block
 }
 

@@ -161,6 +161,47 @@ fn corrupt_block_excludes_only_its_own_server() {
     assert_eq!(file.head.hash, block_hash(BLOCK_100));
 }
 
+/// The flipped bit leaves the number and the hashes as they are.
+#[test]
+fn flipped_bit_in_a_block_is_no_rollback() {
+    let child = child_of(BLOCK_100);
+    let log = [bootstrap(ABC), block(2, 5, BLOCK_100), block(3, 5, &child)];
+    for (index, ssz, uncounted) in [(2, BLOCK_100, &[][..]), (3, &child, &["a"])] {
+        let cluster = TestCluster::empty();
+        for id in ABC {
+            cluster.write_server(id, &log, 5, None);
+        }
+        cluster.put_entry("a", &block(index, 5, &with_wrong_state_root(ssz)));
+        let collected = cluster.path().join(".collected.json");
+        let mut servers = collect(&cluster.dir("a")).unwrap();
+        for id in ["b", "c"] {
+            let file = collect(&cluster.dir(id)).unwrap();
+            servers.servers.extend(file.servers);
+        }
+        let from_directories = cluster.compared_inputs();
+        fs::write(&collected, servers.encode()).unwrap();
+
+        for inputs in [from_directories, read_inputs(&[collected]).unwrap().list] {
+            let outcome = default_plan(inputs);
+            assert_eq!(outcome.refused_by, NO_IDS, "index {index}");
+            assert_eq!(uncounted_ids(&outcome.file.coverage), uncounted);
+            assert_eq!(outcome.file.head.hash, block_hash(&child));
+        }
+    }
+}
+
+/// Neither version matches its hash, as after an unknown hard fork, so either may be the real one.
+#[test]
+fn two_invalid_versions_of_a_block_conflict() {
+    let cluster = TestCluster::empty();
+    let invalid = with_wrong_hash(BLOCK_100);
+    for id in ABC {
+        cluster.write_server(id, &[bootstrap(ABC), block(2, 5, &invalid)], 5, None);
+    }
+    cluster.put_entry("a", &block(2, 5, &with_wrong_state_root(&invalid)));
+    assert_rolled_back(&cluster, &["a"], "CLUSTER-001");
+}
+
 /// Applies `change` to the input of server b, compares all inputs, and returns them.
 fn compare_after_changing_b(cluster: &TestCluster, change: fn(&mut Input)) -> Vec<Input> {
     let mut inputs = cluster.inputs(ABC);

@@ -14,6 +14,7 @@ use std::sync::LazyLock;
 use foldhash::quality::RandomState;
 
 use super::reference_server::reference_position;
+use crate::payload::{Envelope, Head};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Index, Log, LogType, Term};
 use crate::report::{Finding, FindingId};
@@ -110,6 +111,27 @@ pub(crate) struct LogMismatch {
     term: Term,
     /// Whether a majority of the servers that have the entry agree on another version.
     pub is_outvoted: bool,
+}
+
+impl LogMismatch {
+    /// Returns whether both servers have the same block, and corruption has changed one copy.
+    ///
+    /// Both versions then state the same hash, and only one matches it. If neither does, the block
+    /// may belong to an unknown hard fork. A change to the stated hash itself is not recognized.
+    pub(crate) fn is_corrupt_block(&self, nodes: &[Node]) -> bool {
+        let read_block = |server: usize| {
+            let data = Entries::read_data(&nodes[server].path, self.index).ok()??;
+            let stated_hash = Head::peek(&data).ok()?.hash;
+            let is_valid = Envelope::decode(&data).is_ok_and(|block| block.check_hash().is_ok());
+            Some((stated_hash, is_valid))
+        };
+        match (read_block(self.server), read_block(self.reference_server)) {
+            (Some((hash, is_valid)), Some((other_hash, is_other_valid))) => {
+                hash == other_hash && is_valid != is_other_valid
+            }
+            _ => false,
+        }
+    }
 }
 
 /// Reports each violation of the Log Matching property.
