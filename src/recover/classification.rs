@@ -214,23 +214,11 @@ impl<'a> Classification<'a> {
         unconfirmed
     }
 
-    /// Returns whether any input has been started, or comes from a recovery.
-    pub(super) fn is_cluster_used(&self) -> bool {
-        self.inputs
-            .iter()
-            .any(|classified| classified.input.facts.is_from_used_cluster())
-    }
-
-    /// Returns whether an input is the disk that the server `id` last ran on, so that the server
-    /// cannot return with other state.
-    pub(super) fn has_survived(&self, id: &str) -> bool {
-        self.inputs_of(id).any(|own| match own.trust.exclusion() {
-            None => true,
-            Some(Exclusion::Empty | Exclusion::Generated | Exclusion::CorruptAndGenerated) => {
-                !self.is_cluster_used()
-            }
-            Some(exclusion) => exclusion.is_last_disk(),
-        })
+    /// Returns whether any input has been started, comes from a recovery, or has lost the log that
+    /// would show it.
+    pub(super) fn may_be_used(&self) -> bool {
+        let mut all_facts = self.inputs.iter().map(|own| &own.input.facts);
+        all_facts.any(|facts| facts.is_from_used_cluster() || facts.may_have_lost_log())
     }
 
     /// Returns whether the inputs show every entry that any member has stored.

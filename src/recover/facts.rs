@@ -204,6 +204,12 @@ impl ServerFacts {
         matches!(self.history, History::Ran | History::Recovered)
     }
 
+    /// Returns whether the state has no entry, and is corrupt or has a term. A new directory has
+    /// neither trait.
+    pub(super) fn may_have_lost_log(&self) -> bool {
+        self.history == History::Empty && (!self.is_intact() || self.current_term > Term(0))
+    }
+
     /// Returns whether both describe the same state. Releases word their messages differently, so
     /// those are ignored.
     pub(super) fn describes_same_state(&self, other: &ServerFacts) -> bool {

@@ -66,6 +66,7 @@ mod snapshot_position;
 mod source_server;
 mod split_brain;
 mod staleness;
+mod survivors;
 #[cfg(test)]
 mod tests;
 mod trust;

@@ -10,7 +10,7 @@ use super::block_lead::find_block_beyond;
 use super::classification::{Classification, ClassifiedInput, Quorum};
 use super::client_checks::ClientComparison;
 use super::clients::ObservedClient;
-use super::facts::{History, Position};
+use super::facts::Position;
 use super::head_choice::{ChosenHead, ExecutionClient, SeenBlocks};
 use super::input::Input;
 use super::lost_blocks::check_blocks_kept;
@@ -75,7 +75,11 @@ impl DraftPlan<'_> {
 
         // The inputs must hold every committed entry, and the lost servers must not return.
         findings.extend(check_quorum(classification, head, self.seen.clients));
-        findings.extend(check_split_brain(classification, spec.configuration()));
+        findings.extend(check_split_brain(
+            classification,
+            inputs,
+            spec.configuration(),
+        ));
         findings.extend(check_any_client_answered(&self.seen));
         // A client that responds shows that the leader's host has survived.
         let clients = ClientComparison::new(&self.seen, head);
@@ -148,7 +152,7 @@ fn check_quorum(
             source.index
         ),
     };
-    let hint = if source.facts().history == History::Generated {
+    let hint = if !classification.may_be_used() {
         "none of this state has been used. To create a new cluster, run `generate` instead"
     } else if source.facts().has_unknown_head() {
         "confirm that no node has a later block than the planned head, and allow this check"
@@ -317,7 +321,7 @@ fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) -> Finding {
 /// The check is skipped for a cluster that has never been used, because nothing was acknowledged.
 fn check_not_rolled_back(draft: &DraftPlan<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if !draft.classification.is_cluster_used() {
+    if !draft.classification.may_be_used() {
         return findings;
     }
     for ClassifiedInput { input, trust, .. } in &draft.classification.inputs {

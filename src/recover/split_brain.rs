@@ -1,6 +1,8 @@
 //! Checks whether lost servers could return and reach the recovered cluster.
 
 use super::classification::Classification;
+use super::input::Input;
+use super::survivors::find_survivors;
 use crate::raft::{Configuration, Server};
 use crate::report::{Finding, FindingId};
 
@@ -10,6 +12,7 @@ use crate::report::{Finding, FindingId};
 /// entries, so that leader could overwrite the recovered log.
 pub(super) fn check_split_brain(
     classification: &Classification<'_>,
+    inputs: &[Input],
     planned: &Configuration,
 ) -> Option<Finding> {
     if classification.has_quorum() {
@@ -17,6 +20,7 @@ pub(super) fn check_split_brain(
     }
     let listed = classification.source.facts().members().unwrap_or_default();
     let unlisted = possible_old_members(classification, planned);
+    let survivors = find_survivors(classification, inputs);
     let mut lost = Vec::new();
     let mut kept_addresses = Vec::new();
     let mut is_any_address_dropped = false;
@@ -27,7 +31,7 @@ pub(super) fn check_split_brain(
         .chain(unlisted.iter().copied())
     {
         let id = server.id.as_str();
-        if !classification.has_survived(id) && !lost.contains(&id) {
+        if !survivors.contains(id) && !lost.contains(&id) {
             lost.push(id);
         }
         let address = server.address.as_str();

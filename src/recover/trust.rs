@@ -88,9 +88,9 @@ impl Exclusion {
         )
     }
 
-    /// Returns whether the input is the disk that its server last ran on. Any other state may stand
-    /// in for a disk that returns later.
-    pub(super) fn is_last_disk(&self) -> bool {
+    /// Returns whether the input may be the disk that its server last ran on. Any other state may
+    /// stand in for a disk that returns later.
+    pub(super) fn may_be_last_disk(&self) -> bool {
         self.shows_whole_log()
             || matches!(
                 self,
@@ -132,9 +132,7 @@ impl Trust {
         if let Some(exclusion) = find_exclusion(input, lineage, source, present) {
             return Trust::Excluded(exclusion);
         }
-        let has_run_chain = input.block_evidence == BlockEvidence::OwnBlock
-            && !has_head_of_restored_peer(input, present);
-        if has_run_chain || input.facts.history == History::Recovered {
+        if is_proven(input, present) {
             Trust::Proven
         } else {
             Trust::Unproven
@@ -148,6 +146,13 @@ impl Trust {
             Trust::Excluded(exclusion) => Some(exclusion),
         }
     }
+}
+
+/// Returns whether the chain has run on `input`, or a recovery has just written it.
+pub(super) fn is_proven(input: &Input, present: &[&Input]) -> bool {
+    let has_run_chain = input.block_evidence == BlockEvidence::OwnBlock
+        && !has_head_of_restored_peer(input, present);
+    has_run_chain || input.facts.history == History::Recovered
 }
 
 /// Returns why an input does not count toward the quorum, or `None` if it does.

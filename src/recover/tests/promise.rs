@@ -495,3 +495,71 @@ fn quorum_is_contradicted_by_its_own_source() {
     assert_eq!(outcome.file.base.path, "backup");
     assert_eq!(Verdict::of(&outcome), STALE);
 }
+
+/// Without a stable store, the state is corrupt, but its log is still readable.
+fn lose_stable_store(cluster: &TestCluster, id: &str) {
+    fs::remove_file(cluster.dir(id).join(STABLE_FILE)).unwrap();
+}
+
+fn destroy_log(cluster: &TestCluster, id: &str) {
+    fs::write(cluster.dir(id).join(LOG_FILE), [0; 4 * PAGE_SIZE]).unwrap();
+}
+
+#[test]
+fn corruption_does_not_hide_that_the_real_disks_may_return() {
+    for (start, last_in_backup) in [
+        (Start::Restored, 100),
+        (Start::Generated, 104),
+        (Start::Own, 104),
+    ] {
+        let lost = TestCluster::empty();
+        lost.write_server("a", &log_with_blocks(5, last_in_backup), 5, None);
+        let head = given_head(&block_number(last_in_backup));
+        for corrupt in [lose_stable_store, destroy_log] {
+            for corrupt_ids in [&ABC[1..], ABC] {
+                let cluster = create_cluster(start, Activity::Election);
+                for id in corrupt_ids {
+                    corrupt(&cluster, id);
+                }
+                let inputs = [cluster.inputs(ABC), vec![backup_of_a(&lost)]].concat();
+                let outcome = plan(inputs, &options_with_head(&head)).unwrap();
+                assert_eq!(Verdict::of(&outcome), STALE, "{start:?}, {corrupt_ids:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn corrupt_directory_has_survived_if_any_disk_has_run_the_chain() {
+    let cluster = create_cluster(Start::Own, Activity::Block);
+    destroy_log(&cluster, "b");
+    destroy_log(&cluster, "c");
+    assert_eq!(cluster.plan(ABC).refused_by, ["RECOVER-001"]);
+    lose_stable_store(&cluster, "a");
+    assert_eq!(cluster.plan(ABC).refused_by, ["RECOVER-001", "RECOVER-005"]);
+}
+
+#[test]
+fn corrupt_copy_has_not_survived_beside_a_disk_that_has_run_the_chain() {
+    let cluster = create_cluster(Start::Restored, Activity::Election);
+    fs::remove_file(cluster.dir("a").join(COPY_MARK_FILE)).unwrap();
+    cluster.write_server("a", &log_with_blocks(8, 101), 8, None);
+    lose_stable_store(&cluster, "b");
+    lose_stable_store(&cluster, "c");
+    assert_eq!(verdict_of(&cluster, ABC), STALE);
+}
+
+/// Automation has generated `a` again, and the other servers have lost their logs.
+#[test]
+fn cluster_whose_logs_are_lost_is_not_called_unused() {
+    let empty_log = |cluster: &TestCluster, id: &str| cluster.write_server(id, &[], 9, None);
+    for lose_log in [destroy_log, empty_log] {
+        let cluster = create_cluster(Start::Generated, Activity::Nothing);
+        lose_log(&cluster, "b");
+        lose_log(&cluster, "c");
+        let outcome = cluster.plan(ABC);
+        assert_eq!(Verdict::of(&outcome), STALE);
+        let finding = first_finding(&outcome.findings, "RECOVER-001").unwrap();
+        assert!(!finding.hint.as_ref().unwrap().contains("`generate`"));
+    }
+}
