@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::classification::Classification;
 use super::input::{Input, LoggedBlock};
 use super::source_server::SourceServer;
 use crate::payload::{Ancestry, Fate};
@@ -32,8 +33,40 @@ pub(super) fn count_holders(block: &LoggedBlock, inputs: &[Input]) -> usize {
     ids.len()
 }
 
+/// Returns whether a quorum of the voters has stored a block of a later leader in the place of
+/// `block`. Copies show that as well as current state does.
+pub(super) fn is_replaced_on_quorum(
+    holder: &Input,
+    block: LoggedBlock,
+    classification: &Classification<'_>,
+) -> bool {
+    let (Some(parent), Some(last)) = (find_parent_entry(holder, block), holder.facts.last) else {
+        return false;
+    };
+    // An entry can be missing from a corrupt log without having been replaced.
+    let has_replacement = |other: &Input| {
+        let mut pairs = other.recent_blocks.windows(2);
+        other.facts.is_intact()
+            && pairs.any(|pair| pair[0].is_same_block(parent) && pair[1].term > last.term)
+    };
+    let votes = classification
+        .voter_ids()
+        .filter(|id| {
+            let mut own_inputs = classification.inputs_of(id);
+            own_inputs.any(|own| has_replacement(own.input))
+        })
+        .count();
+    votes > 0 && votes >= classification.required_votes()
+}
+
+/// Returns the entry in which `holder` stores the parent of `block`.
+fn find_parent_entry(holder: &Input, block: LoggedBlock) -> Option<&LoggedBlock> {
+    let mut entries = holder.recent_blocks.iter();
+    entries.rfind(|parent| parent.hash == block.parent_hash)
+}
+
 /// Decides whether `block`, which the source's log does not have, can have been committed. The
-/// inputs must cover a quorum.
+/// inputs must show that a quorum lacks it.
 ///
 /// A leader that is cut off keeps its last proposal, which the next leader overwrites. Here, block
 /// 8' was never committed:
@@ -68,10 +101,7 @@ pub(super) fn judge_commitment(
 
     // Terms order entries only within one history. A recovery starts another history at a distant
     // term, and state that was generated again has other blocks in the same terms.
-    let shares_parent_entry = input
-        .recent_blocks
-        .iter()
-        .rfind(|parent| parent.hash == block.parent_hash)
+    let shares_parent_entry = find_parent_entry(input, block)
         .is_some_and(|parent| source_blocks.iter().any(|own| own.is_same_block(parent)));
     let is_same_history = (shares_parent_entry || source.term.0 - block.term.0 < TERM_DISTANCE)
         && !source_blocks

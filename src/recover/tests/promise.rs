@@ -563,3 +563,25 @@ fn cluster_whose_logs_are_lost_is_not_called_unused() {
         assert!(!finding.hint.as_ref().unwrap().contains("`generate`"));
     }
 }
+
+/// The backup was made while the old leader `a` was down with a proposal for block 101.
+#[test]
+fn backup_shows_that_a_quorum_has_replaced_a_proposal() {
+    let mut old_log = log_with_blocks(5, 100);
+    let new_log = [&old_log[..], &[noop(4, 6), block(5, 6, &block_number(101))]].concat();
+    old_log.push(block(4, 5, BLOCK_101));
+
+    let backed_up = TestCluster::empty();
+    backed_up.write_server("a", &old_log, 5, None);
+    backed_up.write_server("b", &new_log, 6, None);
+    backed_up.write_server("c", &new_log, 6, None);
+    let backup = ABC.iter().map(|id| {
+        Input::read_in_backup(&StateDir::new(backed_up.dir(id)), Path::new("backup")).unwrap()
+    });
+
+    let cluster = halted_cluster(101);
+    let mut inputs = [cluster.inputs(ABC), backup.collect()].concat();
+    assert_eq!(default_plan(inputs.clone()).refused_by, NO_IDS);
+    inputs.pop();
+    assert_eq!(default_plan(inputs).refused_by, ["RECOVER-003"]);
+}
