@@ -9,7 +9,9 @@ use super::capability::{Absence, Capability};
 use super::follower::UNKNOWN_ID;
 use super::membership::STALE_VERSION;
 use super::proxied_requests::THROTTLE_METHOD;
-use super::refusal::{is_dial_failure, is_http_failure, is_unknown_method, refusal_message};
+use super::refusal::{
+    is_dial_failure, is_http_failure, is_not_served, is_unknown_method, refusal_message,
+};
 use super::{CheckContext, CheckKind, CheckResult, Job, Side, ensure_running, fail};
 use crate::gate::interface::{MetricEvent, ObservedRelease};
 use crate::gate::stub_control::{CallFailure, StubFault};
@@ -77,6 +79,9 @@ impl CheckContext<'_> {
                 Err(error) if refusal_message(&error).is_none() => return Err(error.into()),
                 Err(error) if is_last_attempt => {
                     ensure_running(&self.cluster).await?;
+                    if !is_not_served(&error) && !is_http_failure(&error) {
+                        return Err(error.into());
+                    }
                     let reason = format!(
                         "{id} serves no metrics on --metrics.port: {}",
                         with_sources(&error)

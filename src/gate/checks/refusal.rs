@@ -70,7 +70,43 @@ pub(super) fn is_http_failure(error: &Error) -> bool {
     })
 }
 
+/// Returns whether a stub's HTTP request has shown that the port or the path does not exist. A
+/// timeout or a failed DNS lookup does not show that.
+pub(super) fn is_not_served(error: &Error) -> bool {
+    refusal_message(error).is_some_and(|message| {
+        message.contains("connect: connection refused") || message.contains("HTTP status 404")
+    })
+}
+
 /// Returns whether a server refused a request because it could not connect to another server.
 pub(super) fn is_dial_failure(error: &Error) -> bool {
     refusal_message(error).is_some_and(|message| message.contains("dial tcp"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_closed_port_or_a_missing_path_is_not_served() {
+        for (message, expected) in [
+            (
+                "dial tcp 172.18.0.2:7300: connect: connection refused",
+                true,
+            ),
+            ("HTTP status 404 Not Found", true),
+            ("HTTP status 500 Internal Server Error", false),
+            ("context deadline exceeded", false),
+            ("lookup a on 127.0.0.11:53: read: connection refused", false),
+        ] {
+            let error = Error::Call {
+                node: "a".to_owned(),
+                call: "stub_readMetrics".to_owned(),
+                source: Cause::Refused {
+                    message: message.to_owned(),
+                },
+            };
+            assert_eq!(is_not_served(&error), expected, "{message}");
+        }
+    }
 }
