@@ -17,6 +17,17 @@ block() {
     rpc "$1:8545" eth_getBlockByNumber "[\"$2\",false]" | jq -er 'values | "\(.number) \(.hash)"'
 }
 
+# any_client_has_block NUMBER: succeeds if an execution client has this block.
+any_client_has_block() {
+    local client
+    for client in "${CLIENTS_OF_CHAIN[@]}"; do
+        if block "$client" "$1"; then
+            return 0
+        fi
+    done
+    return 1
+}
+
 # Writes the genesis blocks and rollup.json, and starts the L1 and the execution clients.
 create_chain() {
     local genesis_time client l1_genesis l2_genesis

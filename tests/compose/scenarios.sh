@@ -197,7 +197,7 @@ watchers_replay_the_blocks_after_a_power_cut() {
 
 operator_replays_the_blocks_while_the_watchers_are_stopped() {
     local -x N
-    local containers
+    local containers later_block
     follow_guide "Stop the watchers" 1
     cut_power "${SERVERS[@]}"
     for N in 1 2 3; do
@@ -206,6 +206,12 @@ operator_replays_the_blocks_while_the_watchers_are_stopped() {
     done
     for N in 1 2 3; do
         follow_guide "Replay blocks manually" 1
+    done
+    # The leader posts the last block only to its own op-node, so a follower may need a second replay.
+    later_block=$(printf '0x%x' $((${LOST_BLOCK% *} + 10)))
+    wait_until any_client_has_block "$later_block"
+    for N in 1 2 3; do
+        block "op-reth-$N" "$later_block" || follow_guide "Replay blocks manually" 1
     done
     expect_chain_continues "$LOST_BLOCK"
 
