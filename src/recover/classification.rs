@@ -122,26 +122,8 @@ impl<'a> Classification<'a> {
             .filter(move |classified| classified.input.facts.id == id)
     }
 
-    /// Returns whether the source server's log can show that a block of `holder` was never committed.
-    ///
-    /// That needs a quorum. An unproven one may be a rebuilt cluster, which says nothing about an
-    /// input outside it. A stale source may have won its elections in a trial of a backup.
-    pub(super) fn can_outvote(&self, holder: &Input) -> bool {
-        if matches!(
-            self.exclusion_of(self.source.input),
-            Some(Exclusion::Stale(_))
-        ) {
-            return false;
-        }
-        match self.quorum() {
-            Quorum::Proven => true,
-            Quorum::Unproven => self.exclusion_of(holder).is_none(),
-            Quorum::Missing => false,
-        }
-    }
-
     /// Returns why this very input does not count toward the quorum, or `None` if it does.
-    fn exclusion_of(&self, input: &Input) -> Option<&Exclusion> {
+    pub(super) fn exclusion_of(&self, input: &Input) -> Option<&Exclusion> {
         let mut inputs = self.inputs.iter();
         inputs
             .find(|own| std::ptr::eq(own.input, input))?

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::classification::Classification;
+use super::classification::{Classification, Quorum};
 use super::input::{Input, LoggedBlock};
 use super::source_server::SourceServer;
+use super::trust::Exclusion;
 use crate::payload::{Ancestry, Fate};
 use crate::state::TERM_DISTANCE;
 
@@ -20,9 +21,35 @@ pub(super) enum Commitment {
     Possible,
 }
 
+/// Returns whether the inputs show that a quorum lacks `block`, which `holder` has stored.
+///
+/// An unproven quorum may be a rebuilt cluster, which says nothing about an input outside it. A
+/// stale source may have won its elections in a trial of a backup.
+pub(super) fn is_outvoted(
+    holder: &Input,
+    block: LoggedBlock,
+    classification: &Classification<'_>,
+) -> bool {
+    let source_exclusion = classification.exclusion_of(classification.source.input);
+    if matches!(source_exclusion, Some(Exclusion::Stale(_)))
+        || count_holders(&block, classification) >= classification.required_votes()
+    {
+        return false;
+    }
+    match classification.quorum() {
+        Quorum::Proven => true,
+        Quorum::Unproven => {
+            classification.exclusion_of(holder).is_none()
+                || is_replaced_on_quorum(holder, block, classification)
+        }
+        Quorum::Missing => false,
+    }
+}
+
 /// Returns the number of servers that have stored `block` in any of their inputs.
-pub(super) fn count_holders(block: &LoggedBlock, inputs: &[Input]) -> usize {
-    let holders = inputs.iter().filter(|input| {
+fn count_holders(block: &LoggedBlock, classification: &Classification<'_>) -> usize {
+    let inputs = classification.inputs.iter().map(|own| own.input);
+    let holders = inputs.filter(|input| {
         input
             .recent_blocks
             .iter()
@@ -35,7 +62,7 @@ pub(super) fn count_holders(block: &LoggedBlock, inputs: &[Input]) -> usize {
 
 /// Returns whether a quorum of the voters has stored a block of a later leader in the place of
 /// `block`. Copies show that as well as current state does.
-pub(super) fn is_replaced_on_quorum(
+fn is_replaced_on_quorum(
     holder: &Input,
     block: LoggedBlock,
     classification: &Classification<'_>,
@@ -56,7 +83,7 @@ pub(super) fn is_replaced_on_quorum(
             own_inputs.any(|own| has_replacement(own.input))
         })
         .count();
-    votes > 0 && votes >= classification.required_votes()
+    votes >= classification.required_votes()
 }
 
 /// Returns the entry in which `holder` stores the parent of `block`.
@@ -66,7 +93,7 @@ fn find_parent_entry(holder: &Input, block: LoggedBlock) -> Option<&LoggedBlock>
 }
 
 /// Decides whether `block`, which the source's log does not have, can have been committed. The
-/// inputs must show that a quorum lacks it.
+/// block must be [outvoted](is_outvoted).
 ///
 /// A leader that is cut off keeps its last proposal, which the next leader overwrites. Here, block
 /// 8' was never committed:

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use super::Error;
 use super::classification::{Classification, Quorum};
 use super::clients::ObservedClient;
-use super::commitment::{Commitment, count_holders, is_replaced_on_quorum, judge_commitment};
+use super::commitment::{Commitment, is_outvoted, judge_commitment};
 use super::facts::ServerFacts;
 use super::input::{Input, LoggedBlock, WhichHead};
 use super::source_server::SourceServer;
@@ -299,10 +299,7 @@ impl<'a> SeenBlocks<'a> {
             if source.input.has_entry_of(input, block) {
                 continue;
             }
-            let is_on_minority = count_holders(&block, inputs) < classification.required_votes();
-            let is_outvoted = classification.can_outvote(input)
-                || is_replaced_on_quorum(input, block, classification);
-            let commitment = if is_on_minority && is_outvoted {
+            let commitment = if is_outvoted(input, block, classification) {
                 judge_commitment(input, block, &source, &ancestry)
             } else {
                 Commitment::Possible

@@ -181,6 +181,11 @@ fn backup_of_a(cluster: &TestCluster) -> Input {
     Input::read_in_backup(&StateDir::new(cluster.dir("a")), Path::new("backup")).unwrap()
 }
 
+fn backup_of_all(cluster: &TestCluster) -> Vec<Input> {
+    let read = |id| Input::read_in_backup(&StateDir::new(cluster.dir(id)), Path::new("backup"));
+    ABC.iter().map(|id| read(id).unwrap()).collect()
+}
+
 /// Plans from the three voters and the backup, with a head that keeps all their blocks.
 fn plan_beside(cluster: &TestCluster, backup: Backup) -> PlanOutcome {
     let mut inputs = cluster.inputs(ABC);
@@ -575,13 +580,31 @@ fn backup_shows_that_a_quorum_has_replaced_a_proposal() {
     backed_up.write_server("a", &old_log, 5, None);
     backed_up.write_server("b", &new_log, 6, None);
     backed_up.write_server("c", &new_log, 6, None);
-    let backup = ABC.iter().map(|id| {
-        Input::read_in_backup(&StateDir::new(backed_up.dir(id)), Path::new("backup")).unwrap()
-    });
 
     let cluster = halted_cluster(101);
-    let mut inputs = [cluster.inputs(ABC), backup.collect()].concat();
+    let mut inputs = [cluster.inputs(ABC), backup_of_all(&backed_up)].concat();
     assert_eq!(default_plan(inputs.clone()).refused_by, NO_IDS);
     inputs.pop();
     assert_eq!(default_plan(inputs).refused_by, ["RECOVER-003"]);
+}
+
+/// The survivor `a` has committed block 101. A trial of an earlier backup has built on block 100.
+#[test]
+fn backup_of_a_trial_does_not_show_that_a_block_was_never_committed() {
+    let mut real_log = log_with_blocks(5, 100);
+    let trial_log = [
+        &real_log[..],
+        &[noop(4, 6), block(5, 6, &block_number(101))],
+    ]
+    .concat();
+    real_log.push(block(4, 5, BLOCK_101));
+    let cluster = TestCluster::empty();
+    cluster.write_server("a", &real_log, 5, None);
+    let trial = TestCluster::empty();
+    for id in ABC {
+        trial.write_server(id, &trial_log, 6, None);
+    }
+
+    let outcome = default_plan([cluster.inputs(&["a"]), backup_of_all(&trial)].concat());
+    assert!(outcome.refused_by.contains(&"RECOVER-003"));
 }
