@@ -64,6 +64,18 @@ pub(super) fn check_split_brain(
         "the source server may not list all old members. Allow this check if their state is gone \
          or cannot start, or if every member has an address that they do not know"
     };
+    let mut hint = hint.to_owned();
+    lost.retain(|id| {
+        let mut own_inputs = classification.inputs_of(id);
+        own_inputs.any(|own| !own.input.is_copy() && !own.input.facts.is_intact())
+    });
+    if !lost.is_empty() {
+        hint += &format!(
+            ". Do not delete the corrupt state of {}. It may be an old copy, so check only that no \
+             other disk can return",
+            lost.join(", ")
+        );
+    }
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 
