@@ -67,7 +67,7 @@ pub(super) fn check_split_brain(
     let mut hint = hint.to_owned();
     lost.retain(|id| {
         let mut own_inputs = classification.inputs_of(id);
-        own_inputs.any(|own| !own.input.is_copy() && !own.input.facts.is_intact())
+        own_inputs.any(|own| !own.input.facts.is_intact())
     });
     if !lost.is_empty() {
         hint += &format!(
