@@ -25,11 +25,14 @@ pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
     let mut comparable = present_inputs(inputs);
     comparable.retain(|input| input.facts.history != History::Empty);
 
-    // Only the directories have the bytes of all entries.
+    // Only the directories have the bytes of all entries. Generated state beside used state is
+    // refused in any case, and need not match a cluster that has grown or was generated earlier.
+    let is_cluster_used = comparable.iter().any(|input| input.facts.has_been_used());
     let directories = comparable
         .iter()
         .copied()
-        .filter(|input| input.origin == Origin::Directory);
+        .filter(|input| input.origin == Origin::Directory)
+        .filter(|input| !is_cluster_used || input.facts.history != History::Generated);
     let directories: Vec<StateDir> = newest_restart_states(directories)
         .map(|input| StateDir::new(&input.path))
         .collect();

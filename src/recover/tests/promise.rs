@@ -571,6 +571,31 @@ fn cluster_whose_logs_are_lost_is_not_called_unused() {
     }
 }
 
+/// The cluster has grown from `a`, so its first entry differs from that of generated state.
+#[test]
+fn generated_directory_beside_a_grown_cluster_is_not_another_cluster() {
+    let cluster = TestCluster::empty();
+    let log = [
+        undated(bootstrap(&["a"])),
+        configuration_entry(2, 5, &voters(ABC)),
+        block(3, 5, &block_number(101)),
+    ];
+    cluster.write_server("a", &log, 5, None);
+    cluster.write_server("c", &log, 5, None);
+    let generated = [undated(bootstrap(ABC)), undated(block(2, 1, BLOCK_100))];
+    cluster.write_server("b", &generated, 7, None);
+
+    let outcome = default_plan(cluster.compared_inputs());
+    assert_eq!(outcome.refused_by, ["RECOVER-004"]);
+    assert_eq!(
+        Verdict::of(&outcome),
+        Verdict {
+            skips_epoch: true,
+            ..PROVEN
+        }
+    );
+}
+
 /// The backup was made while the old leader `a` was down with a proposal for block 101.
 #[test]
 fn backup_shows_that_a_quorum_has_replaced_a_proposal() {
