@@ -57,26 +57,34 @@ pub(super) fn check_split_brain(
     if is_any_address_dropped {
         message += &format!(" at {}", kept_addresses.join(", "));
     }
-    let hint = if unlisted.is_empty() {
-        "confirm that this state is gone or cannot start, and allow this check. Otherwise, give \
-         every member a new address"
-    } else {
-        "the source server may not list all old members. Allow this check if their state is gone \
-         or cannot start, or if every member has an address that they do not know"
-    };
-    let mut hint = hint.to_owned();
-    lost.retain(|id| {
+    let mut corrupt = lost;
+    corrupt.retain(|id| {
         let mut own_inputs = classification.inputs_of(id);
         own_inputs.any(|own| !own.input.facts.is_intact())
     });
-    if !lost.is_empty() {
-        hint += &format!(
-            ". Do not delete the corrupt state of {}. It may be an old copy, so check only that no \
-             other disk can return",
-            lost.join(", ")
-        );
-    }
+    let hint = describe_fix(&corrupt, !unlisted.is_empty());
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
+}
+
+/// Returns the hint of RECOVER-002. It ends with the new addresses, because the command line
+/// appends the flag that sets them.
+fn describe_fix(corrupt_ids: &[&str], has_unlisted_members: bool) -> String {
+    if !corrupt_ids.is_empty() {
+        format!(
+            "keep the corrupt state of {}, which may be the only copy of the latest blocks. Allow \
+             this check if no other disk of an old member can return. Otherwise, give every member \
+             a new address",
+            corrupt_ids.join(", ")
+        )
+    } else if has_unlisted_members {
+        "the source server may not list all old members. Allow this check if their state is gone \
+         or cannot start, or if every member has an address that they do not know"
+            .to_owned()
+    } else {
+        "confirm that this state is gone or cannot start, and allow this check. Otherwise, give \
+         every member a new address"
+            .to_owned()
+    }
 }
 
 /// Returns the planned members that may have been members before, although the source server does

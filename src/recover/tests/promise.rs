@@ -530,7 +530,8 @@ fn corruption_does_not_hide_that_the_real_disks_may_return() {
                 let outcome = plan(inputs, &options_with_head(&head)).unwrap();
                 assert_eq!(Verdict::of(&outcome), STALE, "{start:?}, {corrupt_ids:?}");
                 let finding = first_finding(&outcome.findings, "RECOVER-002").unwrap();
-                assert!(finding.hint.as_ref().unwrap().contains("Do not delete"));
+                let hint = finding.hint.as_ref().unwrap();
+                assert!(hint.starts_with("keep the corrupt state of"), "{hint}");
             }
         }
     }
