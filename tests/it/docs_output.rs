@@ -474,10 +474,13 @@ fn backup_guide_leads_back_from_a_failed_upgrade_on_separate_hosts() {
         }
 
         if has_corrupt_logs {
-            first.run_shell(&plan).expect_exit(1);
+            // No log is left to show that these are the disks on which the chain last ran.
+            let allow = "--allow RECOVER-001,RECOVER-002";
             first
-                .run_shell(&format!("{plan} --allow RECOVER-001"))
-                .expect_exit(0);
+                .run_shell(&plan)
+                .expect_exit(1)
+                .expect_in_stdout(allow);
+            first.run_shell(&format!("{plan} {allow}")).expect_exit(0);
         } else {
             first.run_shell(&plan).expect_exit(0);
         }

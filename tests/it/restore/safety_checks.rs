@@ -464,7 +464,8 @@ fn recovery_plan_for_other_state_is_refused_with_the_next_command() {
     let stderr = run_in(dir, &apply).expect_exit(1).stderr;
     assert!(stderr.ends_with("--output plan-2.json\n"), "{stderr}");
 
-    // A new plan that includes the state can replace it.
+    // A new plan that includes the state can replace it. No server has produced a block, so nothing
+    // shows that the unreadable directory is the server's last disk.
     run_in(
         dir,
         &[
@@ -474,7 +475,7 @@ fn recovery_plan_for_other_state_is_refused_with_the_next_command() {
             "--output",
             "plan-2.json",
             "--allow",
-            "RECOVER-001",
+            "RECOVER-001,RECOVER-002",
         ],
     )
     .expect_exit(0);
