@@ -47,6 +47,21 @@ fn server_that_lost_its_own_candidacy_is_rolled_back() {
     assert!(default_plan(inputs).refused_by.contains(&"RECOVER-004"));
 }
 
+/// With exchanged addresses, a candidate can reach itself, and count its own vote twice.
+#[test]
+fn address_conflict_runbook_allows_each_refusal_after_a_lone_election() {
+    let cluster = TestCluster::empty();
+    let log = [bootstrap(ABC), block(2, 5, BLOCK_100)];
+    cluster.write_server("a", &log, 5, None);
+    cluster.write_server("b", &[&log[..], &[noop(3, 9)]].concat(), 9, None);
+    cluster.write_server("c", &log, 5, None);
+
+    let refused_by = default_plan(cluster.compared_inputs()).refused_by;
+    let flag = format!("`--allow {}`", refused_by.join(","));
+    let runbook = include_str!("../../../docs/runbooks/address-conflict.md");
+    assert!(runbook.contains(&flag), "{flag}");
+}
+
 /// A vote in generated or recovered state was never cast.
 #[test]
 fn only_votes_of_used_servers_prove_a_lost_candidacy() {
