@@ -57,24 +57,24 @@ pub(super) fn check_split_brain(
     if is_any_address_dropped {
         message += &format!(" at {}", kept_addresses.join(", "));
     }
-    let mut corrupt = lost;
-    corrupt.retain(|id| {
+    let mut unreadable = lost;
+    unreadable.retain(|id| {
         let mut own_inputs = classification.inputs_of(id);
         own_inputs.any(|own| !own.input.facts.is_intact())
     });
-    let hint = describe_fix(&corrupt, !unlisted.is_empty());
+    let hint = describe_fix(&unreadable, !unlisted.is_empty());
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 
 /// Returns the hint of RECOVER-002. It ends with the new addresses, because the command line
 /// appends the flag that sets them.
-fn describe_fix(corrupt_ids: &[&str], has_unlisted_members: bool) -> String {
-    if !corrupt_ids.is_empty() {
+fn describe_fix(unreadable_ids: &[&str], has_unlisted_members: bool) -> String {
+    if !unreadable_ids.is_empty() {
         format!(
-            "keep the corrupt state of {}, which may be the only copy of the latest blocks. Allow \
-             this check if no other disk of an old member can return. Otherwise, give every member \
-             a new address",
-            corrupt_ids.join(", ")
+            "do not delete the state of {}, because it may have the latest blocks. Allow this check \
+             if no old member can start from a disk that is not an input of this plan. Otherwise, \
+             give every member a new address",
+            unreadable_ids.join(", ")
         )
     } else if has_unlisted_members {
         "the source server may not list all old members. Allow this check if their state is gone \

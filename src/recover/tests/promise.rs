@@ -531,7 +531,7 @@ fn corruption_does_not_hide_that_the_real_disks_may_return() {
                 assert_eq!(Verdict::of(&outcome), STALE, "{start:?}, {corrupt_ids:?}");
                 let finding = first_finding(&outcome.findings, "RECOVER-002").unwrap();
                 let hint = finding.hint.as_ref().unwrap();
-                assert!(hint.starts_with("keep the corrupt state of"), "{hint}");
+                assert!(hint.starts_with("do not delete the state of"), "{hint}");
             }
         }
     }
