@@ -16,6 +16,7 @@ mod concurrent;
 #[cfg(feature = "gate")]
 mod docker;
 mod environment;
+mod executable;
 mod go_oracle;
 pub(crate) mod http_server;
 pub(crate) mod journal;
@@ -38,6 +39,7 @@ pub(crate) use concurrent::for_each_concurrently;
 #[cfg(feature = "gate")]
 pub(crate) use docker::{CLUSTER_SLOTS, assert_no_docker_leftovers, docker, oracle_image_name};
 pub(crate) use environment::{create_unreadable_file, env_number, temp_dir, thread_cpu_time};
+pub(crate) use executable::{copy_executable, write_executable};
 pub(crate) use go_oracle::{oracle_path, query_oracle};
 use op_conductor_init::report::Progress;
 pub(crate) use poll::poll_until;

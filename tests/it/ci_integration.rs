@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::fs::File;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -12,7 +11,7 @@ use tempfile::TempDir;
 use crate::common::command::{THREE_SERVER_FLAGS, command, run_in};
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{launcher, search_path};
-use crate::common::temp_dir;
+use crate::common::{temp_dir, write_executable};
 use crate::fixtures::files::first_path_in;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
@@ -39,8 +38,7 @@ fn shell_with_stubs(dir: &Path, stubs: &[(&str, &str)]) -> Command {
     let bin = dir.join("bin");
     fs::create_dir_all(&bin).unwrap();
     for (name, script) in stubs {
-        fs::write(bin.join(name), format!("#!/bin/sh\n{script}\n")).unwrap();
-        fs::set_permissions(bin.join(name), PermissionsExt::from_mode(0o755)).unwrap();
+        write_executable(bin.join(name), format!("#!/bin/sh\n{script}\n"));
     }
     let mut command = launcher("bash");
     command.current_dir(dir).env("PATH", search_path(&[&bin]));

@@ -1,13 +1,13 @@
 //! `docker/test.sh` checks its prerequisites before it builds anything.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::fs;
+use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use tempfile::TempDir;
 
 use crate::common::output::{Capture, RunOutput};
-use crate::common::temp_dir;
+use crate::common::{temp_dir, write_executable};
 
 /// The commands of a simulated build tool. They report the call and fail, which ends the script.
 const BUILD_TOOL: &str = "echo BUILD STARTED >&2; exit 1";
@@ -31,8 +31,7 @@ impl Host {
 
     fn install(&self, program: &str, commands: &str) {
         let path = self.0.path().join(program);
-        fs::write(&path, format!("#!/bin/sh\n{commands}\n")).unwrap();
-        fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+        write_executable(path, format!("#!/bin/sh\n{commands}\n"));
     }
 
     fn uninstall(&self, program: &str) {

@@ -2,13 +2,11 @@
 //! zsh.
 
 use std::fs;
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::common::command::run;
-use crate::common::temp_dir;
+use crate::common::{temp_dir, write_executable};
 use crate::docs_links::markdown_files;
 
 const OPERATIONS_GUIDE: &str = "docs/guides/operations.md";
@@ -172,8 +170,7 @@ fn write_session_files(dir: &Path, lines: &str) {
     {
         let path = dir.join(script);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(&path, "#!/bin/sh\necho \"[$0]\" $# >>calls\n").unwrap();
-        fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+        write_executable(path, "#!/bin/sh\necho \"[$0]\" $# >>calls\n");
     }
 }
 

@@ -1,4 +1,5 @@
-//! The tests depend neither on the user's environment nor on the op-conductors of the host.
+//! The tests depend neither on the user's environment, nor on the op-conductors of the host, nor on
+//! each other.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -10,7 +11,7 @@ use crate::common::command::command;
 use crate::common::output::Capture;
 use crate::common::program::{HIDE_CONDUCTORS, launcher};
 use crate::common::state::read_file_tree;
-use crate::common::temp_dir;
+use crate::common::{for_each_concurrently, temp_dir, write_executable};
 use crate::fixtures::sample_state::generate_three;
 
 #[test]
@@ -54,4 +55,17 @@ fn program_does_not_see_an_op_conductor_of_the_host() {
     assert!(exposed.stderr.contains(storage_dir), "{exposed}");
     assert_eq!(isolated.exit_code(), 2, "{isolated}");
     assert!(!isolated.stderr.contains(storage_dir), "{isolated}");
+}
+
+#[test]
+fn new_executable_starts_while_other_threads_spawn_processes() {
+    let dir = temp_dir();
+    let paths: Vec<_> = (0..400)
+        .map(|number| dir.path().join(number.to_string()))
+        .collect();
+
+    for_each_concurrently(&paths, 8, |path| {
+        write_executable(path, "#!/bin/sh\n");
+        launcher(path).capture().expect_exit(0);
+    });
 }

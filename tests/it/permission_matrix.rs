@@ -16,6 +16,7 @@ use std::thread;
 
 use tempfile::TempDir;
 
+use crate::common::copy_executable;
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{launcher, program_path};
 use crate::common::state::{V3_PAYLOAD_PATH, create_test_cluster};
@@ -215,7 +216,7 @@ impl Host {
         fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).unwrap();
         create_test_cluster(dir.path());
         // Other users may be unable to reach the build directory.
-        fs::copy(program_path(), dir.path().join("tool")).unwrap();
+        copy_executable(program_path(), dir.path().join("tool"));
         fs::copy(V3_PAYLOAD_PATH, dir.path().join("head")).unwrap();
         let host = Host(dir);
         host.expect_success(

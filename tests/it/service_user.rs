@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use tempfile::TempDir;
 
+use crate::common::copy_executable;
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{V3_PAYLOAD_PATH, create_test_cluster};
@@ -21,7 +22,7 @@ impl Host {
         // The service user may be unable to reach the build directory.
         let tool = dir.path().join("tool");
         if fs::hard_link(PROGRAM, &tool).is_err() {
-            fs::copy(PROGRAM, &tool).unwrap();
+            copy_executable(PROGRAM, &tool);
         }
         fs::copy(V3_PAYLOAD_PATH, dir.path().join("head")).unwrap();
         let host = Host(dir);

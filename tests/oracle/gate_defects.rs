@@ -1,8 +1,7 @@
 //! Tests that every check of `gate` can fail. Each broken release of oracle/broken must be rejected
 //! by the check that is meant for it, or cause the warning that is meant for it.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
 use std::sync::LazyLock;
@@ -11,7 +10,7 @@ use op_conductor_init::gate::Image;
 
 use self::Role::{New, Old, Target};
 use crate::common::output::Capture;
-use crate::common::temp_dir;
+use crate::common::{temp_dir, write_executable};
 use crate::gate_coverage::{Workspace, checks_with_outcome, verdict};
 
 /// The place of a broken release in a run. The other side of an upgrade is the real v0.9.4.
@@ -271,9 +270,7 @@ impl BrokenRelease {
             .unwrap()
             .name;
         let context = temp_dir();
-        let wrapper_path = context.path().join("broken");
-        fs::write(&wrapper_path, &*WRAPPER).unwrap();
-        fs::set_permissions(wrapper_path, Permissions::from_mode(0o755)).unwrap();
+        write_executable(context.path().join("broken"), &*WRAPPER);
         let dockerfile =
             format!("FROM {base}\nCOPY broken /broken\nENTRYPOINT [\"/broken\", \"{defect}\"]\n");
         fs::write(context.path().join("Dockerfile"), dockerfile).unwrap();

@@ -1,8 +1,7 @@
 //! The shell commands that send a backup to another host: those of the hint, the guide and the
 //! systemd unit. Stand-ins for rclone and ssh keep the remote files in a local directory.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 use std::path::Path;
 
 use super::{Verification, set_file_len, verify_backup};
@@ -10,7 +9,7 @@ use crate::common::command::run_in;
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{launcher, search_path};
 use crate::common::state::{create_test_cluster, read_file_tree};
-use crate::common::temp_dir;
+use crate::common::{temp_dir, write_executable};
 
 const RCLONE: &str = r#"#!/bin/sh
 cd remote || exit
@@ -47,9 +46,7 @@ fn assert_uploads_safely(script: &str) {
         ("uname", UNAME),
         ("date", DATE),
     ] {
-        let path = dir.path().join(name);
-        fs::write(&path, content).unwrap();
-        fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+        write_executable(dir.path().join(name), content);
     }
 
     let hosts = ["seq-1", "seq-2"];

@@ -1,7 +1,6 @@
 //! The steps of `verify` stop the systemd service of a directory before they change the directory.
 
-use std::fs::{self, File, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{self, File};
 use std::path::Path;
 
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
@@ -9,7 +8,7 @@ use serde_json::Value;
 
 use crate::common::output::Capture;
 use crate::common::program::program;
-use crate::common::temp_dir;
+use crate::common::{temp_dir, write_executable};
 use crate::fixtures::cluster::{Cluster, block, identical_servers, noop};
 use crate::fixtures::verify_report::{actions, commands};
 
@@ -41,8 +40,7 @@ fn verify_beside_service_with(cluster: &Cluster, storage_dir: &Path, flags: &[&s
          echo 'ExecStart={{ argv[]=op-conductor --raft.server.id=c --raft.storage.dir={} ; }}'\n",
         storage_dir.display()
     );
-    fs::write(&systemctl, script).unwrap();
-    fs::set_permissions(&systemctl, Permissions::from_mode(0o755)).unwrap();
+    write_executable(systemctl, script);
 
     program()
         .args(["verify", ".", "--preflight", "--format", "json"])

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -12,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{HIDE_CONDUCTORS, PROGRAM, launcher, search_path};
+use crate::common::write_executable;
 use crate::devnet::profile::Profile;
 use crate::devnet::{Devnet, SERVERS, rpc, split_flags, wait_for, wait_until};
 
@@ -117,9 +117,8 @@ impl LocalCluster {
     fn create_bin_dir(&self) {
         let bin_dir = self.devnet.path().join("bin");
         fs::create_dir(&bin_dir).unwrap();
-        fs::write(bin_dir.join("systemctl"), FAKE_SYSTEMCTL).unwrap();
+        write_executable(bin_dir.join("systemctl"), FAKE_SYSTEMCTL);
         self.set_systemd_unit("");
-        fs::set_permissions(bin_dir.join("systemctl"), fs::Permissions::from_mode(0o755)).unwrap();
     }
 
     /// Sets the output of `systemctl show`. An empty string means that there is no unit.

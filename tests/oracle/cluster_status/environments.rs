@@ -3,7 +3,6 @@
 use std::fs;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -11,6 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::cluster::{CONDUCTOR_PORT, LocalCluster, wait_for_conductor};
 use super::report::{Viewpoint, assert_no_false_alarm};
 use super::{Followers, Scenario};
+use crate::common::copy_executable;
 use crate::common::output::Capture;
 use crate::common::program::PROGRAM;
 use crate::devnet::{program_path, rpc};
@@ -139,14 +139,7 @@ fn follower_under_tmux(cluster: &mut LocalCluster, [follower, _]: &Followers) {
 fn assert_unprivileged_user_is_advised_to_use_sudo(cluster: &LocalCluster, host: &str) {
     let public_dir = tempfile::tempdir().unwrap();
     fs::set_permissions(&public_dir, fs::Permissions::from_mode(0o755)).unwrap();
-    assert!(
-        Command::new("install")
-            .arg(PROGRAM)
-            .arg(public_dir.path())
-            .status()
-            .unwrap()
-            .success()
-    );
+    copy_executable(PROGRAM, public_dir.path().join("op-conductor-init"));
 
     cluster
         .command_on_host(host, "setpriv")

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -11,6 +10,7 @@ use super::hosts::host_name;
 use super::{Devnet, SERVERS, TIMEOUT, rpc, wait_for};
 use crate::common::output::Capture;
 use crate::common::program::{launcher, search_path};
+use crate::common::write_executable;
 
 pub(crate) const OPERATIONS_GUIDE: &str = include_str!("../../../docs/guides/operations.md");
 const MONITORING_GUIDE: &str = include_str!("../../../docs/guides/monitoring.md");
@@ -143,8 +143,7 @@ impl GuideRunner {
         let bin_dir = devnet.path().join("bin");
         fs::create_dir(&bin_dir).unwrap();
         for program in ["op-node", "op-conductor", "systemctl"] {
-            fs::write(bin_dir.join(program), SHIM_SCRIPT).unwrap();
-            fs::set_permissions(bin_dir.join(program), fs::Permissions::from_mode(0o755)).unwrap();
+            write_executable(bin_dir.join(program), SHIM_SCRIPT);
         }
         let variables = code_blocks(migration_guide, "What you need")[0].commands;
         let preamble = format!("{}{variables}", shell_functions());

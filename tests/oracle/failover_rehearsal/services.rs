@@ -1,12 +1,12 @@
 //! Stands in for systemd on the host of a server.
 
-use std::fs::{self, File, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs::File;
 use std::process::Child;
 
 use super::settings::Settings;
 use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, search_path};
+use crate::common::write_executable;
 use crate::devnet::guide_runner::ShellOutput;
 use crate::devnet::{Devnet, rpc, wait_until};
 
@@ -57,9 +57,7 @@ pub(super) fn install_unit(devnet: &Devnet, host: &str, settings: &Settings) {
         "#!/bin/sh\necho 'Id=op-conductor.service\nLoadState=loaded\n\
          ExecStart={{ path=op-conductor ; argv[]=op-conductor {flags} ; ignore_errors=no }}'\n"
     );
-    let path = devnet.home_dir(host).join("systemctl");
-    fs::write(&path, script).unwrap();
-    fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+    write_executable(devnet.home_dir(host).join("systemctl"), script);
 }
 
 /// Starts a program unless it is running, and waits until it responds. With some slips, the program
