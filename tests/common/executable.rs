@@ -1,8 +1,9 @@
 //! Creates files that a test executes.
 //!
 //! Linux refuses to execute a file that any process has open for writing ("Text file busy"). A
-//! process that another test spawns briefly inherits our file descriptors, so a file that we wrote
-//! can still be open after we have closed it. These functions let a child process write the file.
+//! process that another test spawns holds copies of our file descriptors until it calls `exec`, so
+//! it can keep a file open that we have closed. These functions therefore let a child process write
+//! the file.
 
 use std::fs;
 use std::path::Path;
