@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::input::Input;
+use super::inputs::input::Input;
 use crate::head::{self, Source, fetch_head, time_until_next_block};
 use crate::host::Processes;
 use crate::host::threads::map_concurrently;

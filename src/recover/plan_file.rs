@@ -7,10 +7,10 @@ use std::sync::Arc;
 use const_hex as hex;
 use serde::{Deserialize, Serialize};
 
+use super::classification::quorum_coverage::Coverage;
 use super::error::{Error, FormatError, Inconsistency};
-use super::facts::ServerFacts;
-use super::input::Origin;
-use super::quorum_coverage::Coverage;
+use super::inputs::facts::ServerFacts;
+use super::inputs::input::Origin;
 use crate::cluster::ClusterSpec;
 use crate::durable::sha256;
 use crate::payload::{Envelope, Head};

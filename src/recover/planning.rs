@@ -4,20 +4,20 @@ use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use super::Error;
+use super::checks::client_checks::{ClientComparison, ClientFit};
+use super::checks::foreign_inputs::find_foreign_inputs;
+use super::checks::lost_blocks::{first_replayable_index, keeps_all_blocks};
+use super::checks::safety_checks::{DraftPlan, PlanRemedy, choose_plan_remedy};
+use super::choices::head_choice::{ExecutionClient, HeadChoice, SeenBlocks, choose_head};
+use super::choices::members::{Members, build_cluster_spec, require_member};
+use super::choices::snapshot_position::choose_snapshot_position;
+use super::classification::quorum_coverage::Coverage;
 use super::classification::{Classification, ClassifiedInput};
-use super::client_checks::{ClientComparison, ClientFit};
 use super::clients::{ClientAddress, ClientKind, ObservedClient, observe_clients};
-use super::foreign_inputs::find_foreign_inputs;
-use super::head_choice::{ExecutionClient, HeadChoice, SeenBlocks, choose_head};
-use super::input::Input;
-use super::lost_blocks::{first_replayable_index, keeps_all_blocks};
-use super::members::{Members, build_cluster_spec, require_member};
+use super::inputs::input::Input;
 use super::plan_file::{
     Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, describe_servers,
 };
-use super::quorum_coverage::Coverage;
-use super::safety_checks::{DraftPlan, PlanRemedy, choose_plan_remedy};
-use super::snapshot_position::choose_snapshot_position;
 use crate::live_checks::find_other_leader;
 use crate::payload::Release;
 use crate::plan::Plan;

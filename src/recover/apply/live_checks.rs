@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use super::ApplyOptions;
+use super::applied_state::{AppliedState, applied_state};
 use crate::cluster::find_member_id;
 use crate::durable::{Presence, presence};
 use crate::live_checks::find_other_leader;
 use crate::payload::Head;
 use crate::recover::Error;
-use crate::recover::applied_state::{AppliedState, applied_state};
-use crate::recover::client_checks::check_clients_for_apply;
+use crate::recover::checks::client_checks::check_clients_for_apply;
 use crate::recover::clients::{ObservedClient, find_local_clients, observe_clients_for_apply};
 use crate::recover::plan_file::PlanFile;
 use crate::report::{Finding, FindingId, apply_allow_list};

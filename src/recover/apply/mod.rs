@@ -1,8 +1,11 @@
 //! Writes the state that a recovery plan describes, for all of its servers or for one.
 
+pub(super) mod applied_state;
 mod live_checks;
+pub(super) mod pending_servers;
 mod staging;
 mod target_group;
+pub(super) mod verify_expect;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Writes the planned files to a staging directory, and verifies them before they are committed.
 
+use super::applied_state::{AppliedState, applied_state};
 use super::target_group::TargetGroup;
 use crate::cluster::{CLUSTER_FILE, ClusterFile, have_common_member};
 use crate::plan::{NodePlan, Plan};
 use crate::raft::Configuration;
-use crate::recover::applied_state::{AppliedState, applied_state};
 use crate::recover::plan_file::{PlanFile, build_server_files};
 use crate::recover::{Difference, Error};
 use crate::state::dir::{DIR_MODE, FILE_MODE, SNAPSHOTS_DIR, StateDir};

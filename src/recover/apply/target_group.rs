@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
 
+use super::applied_state::{AppliedState, applied_state};
 use super::{Destination, ServerOutcome};
 use crate::cluster::find_member_id;
 use crate::durable::{self, IoError, Presence, presence};
 use crate::raft::Term;
 use crate::recover::Error;
-use crate::recover::applied_state::{AppliedState, applied_state};
-use crate::recover::input::Input;
+use crate::recover::inputs::input::Input;
 use crate::recover::plan_file::PlanFile;
 use crate::state::{
     CheckLevel, Node, ReplacementTargets, RootKind, StateDir, has_state, is_empty_dir, is_server,

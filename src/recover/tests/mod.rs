@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use super::classification::Classification;
-use super::trust::Exclusion;
+use super::classification::trust::Exclusion;
 use super::*;
 use crate::bolt::Db;
 use crate::payload::{Envelope, Head};

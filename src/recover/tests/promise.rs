@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::*;
 use crate::raft::{META_FILE, STATE_FILE, SnapshotMeta, checksum, encode_meta};
-use crate::recover::rollback_check::mark_rolled_back;
+use crate::recover::inputs::rollback_check::mark_rolled_back;
 use crate::state::{COPY_MARK_FILE, EPOCH_LEN};
 
 /// Where the state of all three voters comes from.

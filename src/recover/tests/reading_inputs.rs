@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 
 use super::*;
-use crate::recover::content_hash::ContentHash;
-use crate::recover::input::read_head;
+use crate::recover::inputs::content_hash::ContentHash;
+use crate::recover::inputs::input::read_head;
 
 fn damage_ids(cluster: &TestCluster, id: &str) -> Vec<String> {
     cluster

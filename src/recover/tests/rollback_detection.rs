@@ -1,7 +1,7 @@
 //! Tests of detecting servers whose state was rolled back.
 
 use super::*;
-use crate::recover::rollback_check::mark_rolled_back;
+use crate::recover::inputs::rollback_check::mark_rolled_back;
 
 /// Copies the databases of server a to a `.replaced-*` directory, and returns their new location.
 fn keep_as_replaced(cluster: &TestCluster, replaced_name: &str) -> PathBuf {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::raft::MAX_INDEX_OR_TERM;
-use crate::recover::snapshot_position::choose_snapshot_position;
+use crate::recover::choices::snapshot_position::choose_snapshot_position;
 use crate::state::{EPOCH_LEN, TERM_DISTANCE};
 
 #[test]

@@ -1,0 +1,7 @@
+//! The safety checks that can refuse a recovery plan.
+
+pub(super) mod client_checks;
+pub(super) mod foreign_inputs;
+pub(super) mod lost_blocks;
+pub(super) mod safety_checks;
+mod split_brain;

@@ -1,0 +1,104 @@
+//! Checks whether lost servers could return and reach the recovered cluster.
+
+use crate::raft::{Configuration, Server};
+use crate::recover::classification::Classification;
+use crate::recover::classification::survivors::find_survivors;
+use crate::recover::inputs::input::Input;
+use crate::report::{Finding, FindingId};
+
+/// Refuses a plan without a quorum that keeps an address which lost servers know (RECOVER-002).
+///
+/// The lost servers may return and elect their own leader. Raft does not authenticate the sender of
+/// entries, so that leader could overwrite the recovered log.
+pub(super) fn check_split_brain(
+    classification: &Classification<'_>,
+    inputs: &[Input],
+    planned: &Configuration,
+) -> Option<Finding> {
+    if classification.has_quorum() {
+        return None;
+    }
+    let listed = classification.source.facts().members().unwrap_or_default();
+    let unlisted = possible_old_members(classification, planned);
+    let survivors = find_survivors(classification, inputs);
+    let mut lost = Vec::new();
+    let mut kept_addresses = Vec::new();
+    let mut is_any_address_dropped = false;
+    for server in listed
+        .servers
+        .iter()
+        .map(AsRef::as_ref)
+        .chain(unlisted.iter().copied())
+    {
+        let id = server.id.as_str();
+        if !survivors.contains(id) && !lost.contains(&id) {
+            lost.push(id);
+        }
+        let address = server.address.as_str();
+        if !planned
+            .servers
+            .iter()
+            .any(|member| member.address == address)
+        {
+            is_any_address_dropped = true;
+        } else if !kept_addresses.contains(&address) {
+            kept_addresses.push(address);
+        }
+    }
+    if lost.is_empty() || kept_addresses.is_empty() {
+        return None;
+    }
+
+    let mut message = format!(
+        "a lost server ({}) that returns with its old state can form a second cluster, or \
+         overwrite the recovered log",
+        lost.join(", ")
+    );
+    if is_any_address_dropped {
+        message += &format!(" at {}", kept_addresses.join(", "));
+    }
+    let mut unreadable = lost;
+    unreadable.retain(|id| {
+        let mut own_inputs = classification.inputs_of(id);
+        own_inputs.any(|own| !own.input.facts.is_intact())
+    });
+    let hint = describe_fix(&unreadable, !unlisted.is_empty());
+    Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
+}
+
+/// Returns the hint of RECOVER-002. It ends with the new addresses, because the command line
+/// appends the flag that sets them.
+fn describe_fix(unreadable_ids: &[&str], has_unlisted_members: bool) -> String {
+    if !unreadable_ids.is_empty() {
+        format!(
+            "do not delete the state of {}, because it may have the latest blocks. Allow this check \
+             if no old member can start from a disk that is not an input of this plan. Otherwise, \
+             give every member a new address",
+            unreadable_ids.join(", ")
+        )
+    } else if has_unlisted_members {
+        "the source server may not list all old members. Allow this check if their state is gone \
+         or cannot start, or if every member has an address that they do not know"
+            .to_owned()
+    } else {
+        "confirm that this state is gone or cannot start, and allow this check. Otherwise, give \
+         every member a new address"
+            .to_owned()
+    }
+}
+
+/// Returns the planned members that may have been members before, although the source server does
+/// not show that. Corruption can destroy the entries that added them.
+fn possible_old_members<'a>(
+    classification: &Classification<'_>,
+    planned: &'a Configuration,
+) -> Vec<&'a Server> {
+    let members = planned.servers.iter().map(AsRef::as_ref);
+    match &classification.members {
+        None => members.collect(),
+        Some(_) if classification.source.facts().is_intact() => Vec::new(),
+        Some(old) => members
+            .filter(|member: &&Server| old.server(&member.id).is_none())
+            .collect(),
+    }
+}

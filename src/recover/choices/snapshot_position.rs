@@ -1,0 +1,62 @@
+//! Chooses the index and the term of the snapshot that a recovered cluster starts from.
+
+use crate::raft::{Index, MAX_INDEX_OR_TERM, Term};
+use crate::recover::Error;
+use crate::recover::classification::Classification;
+use crate::recover::inputs::facts::Position;
+use crate::state::{EPOCH_LEN, TERM_DISTANCE};
+
+/// Distance between the highest known index and the snapshot's index, apart from the skipped epoch,
+/// if the inputs lack the current, intact state of a member.
+///
+/// That member may be a failed leader, whose last entries no other server has received. Those must
+/// not look as if the old cluster had continued after the plan was made.
+const MISSING_MEMBER_INDEX_DISTANCE: u64 = 16;
+
+/// From this index on, no epoch is skipped. A cluster thus stays below 2^53, up to which every JSON
+/// parser reads integers exactly.
+const MAX_SHIFTED_INDEX: u64 = 1 << 52;
+
+/// The lowest stored index or term that is too close to Raft's limit for a recovery. Enough terms
+/// for two recoveries must remain.
+const OVERFLOW_THRESHOLD: u64 = MAX_INDEX_OR_TERM - 2 * TERM_DISTANCE;
+
+/// Returns an index and a term above everything that any input has stored.
+///
+/// If a member's state is missing, the index is also beyond the reach of that member's log. With an
+/// entry at the snapshot's index, the member would reject all later entries. (hashicorp/raft raft.go
+/// appendEntries, state.go getLastEntry)
+///
+/// The position must not depend on the head. README.md gives the reason.
+pub(crate) fn choose_snapshot_position(
+    classification: &Classification<'_>,
+) -> Result<Position, Error> {
+    let mut highest_index = 0;
+    let mut highest_term = 0;
+    for classified in &classification.inputs {
+        let facts = &classified.input.facts;
+        let is_near_overflow = facts.highest_index.0 >= OVERFLOW_THRESHOLD
+            || facts.highest_term.0 >= OVERFLOW_THRESHOLD;
+        if is_near_overflow {
+            return Err(Error::near_overflow(
+                facts.id.clone(),
+                facts.highest_index,
+                facts.highest_term,
+            ));
+        }
+        highest_index = highest_index.max(facts.highest_index.0);
+        highest_term = highest_term.max(facts.highest_term.0);
+    }
+
+    let index_distance = if classification.has_every_log() {
+        1
+    } else if highest_index < MAX_SHIFTED_INDEX {
+        MISSING_MEMBER_INDEX_DISTANCE + EPOCH_LEN
+    } else {
+        MISSING_MEMBER_INDEX_DISTANCE
+    };
+    Ok(Position {
+        term: Term(highest_term + TERM_DISTANCE),
+        index: Index(highest_index + index_distance),
+    })
+}

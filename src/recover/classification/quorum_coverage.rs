@@ -1,0 +1,137 @@
+//! Reports whether the inputs cover a quorum, in which case a recovery loses no committed entry.
+//!
+//! The inputs must include a majority of the voters in the source server's latest configuration,
+//! whether or not that configuration is committed. None of these voters may have been wiped,
+//! restored or generated again, and none may run after its state was read. `classification` decides
+//! which voters count.
+//!
+//! These voters could then have elected the source server by themselves. The recovery is thus
+//! equivalent to one Raft election, and leader completeness holds across all membership changes.
+//! Half of the voters is not enough.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Classification, Quorum};
+use crate::raft::Index;
+
+/// The voters that have usable state among the inputs, and whether they are a quorum.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Coverage {
+    /// Whether the counted voters are a quorum on whose state the chain has run, and the planned head
+    /// provably keeps their blocks, so that no committed entry can be lost.
+    pub covered: bool,
+    /// The index of the source server's latest configuration, or 0 if the members are unknown.
+    pub configuration: Index,
+    /// The number of voters in that configuration.
+    pub voter_count: usize,
+    /// The number of votes that elect a leader.
+    pub quorum: usize,
+    /// The ids of the voters that count toward the quorum.
+    pub counted: Vec<String>,
+    /// The other voters, each with the reason why it does not count.
+    pub uncounted: Vec<Uncounted>,
+    /// A human-readable summary.
+    pub sentence: String,
+}
+
+/// A voter that does not count toward the quorum.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Uncounted {
+    /// The voter's id.
+    pub id: String,
+    /// A human-readable reason.
+    pub reason: String,
+}
+
+impl Coverage {
+    /// Lists the voters of the source server's latest configuration by whether they count.
+    pub(in crate::recover) fn new(classification: &Classification<'_>) -> Coverage {
+        let mut counted = Vec::new();
+        let mut uncounted = Vec::new();
+        for id in classification.voter_ids() {
+            match classification.trust_in(id).exclusion() {
+                None => counted.push(id.to_owned()),
+                Some(exclusion) => uncounted.push(Uncounted {
+                    id: id.to_owned(),
+                    reason: exclusion.to_string(),
+                }),
+            }
+        }
+        let configuration = match classification.source.configuration() {
+            Some(latest) if classification.members.is_some() => latest.index,
+            _ => Index(0),
+        };
+        let mut coverage = Coverage {
+            covered: classification.quorum() == Quorum::Proven,
+            configuration,
+            voter_count: counted.len() + uncounted.len(),
+            quorum: classification.required_votes(),
+            counted,
+            uncounted,
+            sentence: String::new(),
+        };
+        coverage.sentence = coverage.describe(classification);
+        coverage
+    }
+
+    /// Withdraws the promise that nothing can be lost, because the planned head does not keep it.
+    /// `advanced_to` is the number of a later block that a client has received in the meantime.
+    pub(crate) fn withdraw_promise(&mut self, advanced_to: Option<u64>) {
+        if !self.covered {
+            return;
+        }
+        let reason = advanced_to.map_or_else(String::new, |number| {
+            format!(", because a client has advanced to block {number}")
+        });
+        self.covered = false;
+        self.sentence = format!(
+            "The planned head may discard committed blocks{reason}. {}",
+            self.tally()
+        );
+    }
+
+    fn tally(&self) -> String {
+        format!(
+            "Usable state: {} of {} voters, {} required.",
+            self.counted.len(),
+            self.voter_count,
+            self.quorum
+        )
+    }
+
+    /// Returns the text of [`Coverage::sentence`].
+    fn describe(&self, classification: &Classification<'_>) -> String {
+        let tally = self.tally();
+        let source = &classification.source;
+        let loss = format!("Entries after index {} may be lost.", source.index);
+        let unconfirmed = classification.unconfirmed_voters().join(", ");
+        match classification.quorum() {
+            Quorum::Proven if unconfirmed.is_empty() => format!(
+                "No committed entry can be lost, provided that these servers were the last to run \
+                 the chain, and that none has lost state since. {tally}"
+            ),
+            Quorum::Proven => format!(
+                "Committed entries are kept unless the `recover collect` output for {unconfirmed} \
+                 comes from a backup. {tally}"
+            ),
+            Quorum::Unproven => format!(
+                "The logs show no committed block on {}, so the chain may have later blocks. \
+                 {tally}",
+                classification.unproven_voters().join(", ")
+            ),
+            Quorum::Missing if self.voter_count == 0 => format!(
+                "{loss} The voters are unknown, because server {} lacks the latest configuration.",
+                source.id()
+            ),
+            Quorum::Missing
+                if !source.facts().is_intact() && !source.facts().has_only_unknown_head() =>
+            {
+                format!(
+                    "{loss} {tally} Server {} is corrupt, so the cluster may have had other voters.",
+                    source.id()
+                )
+            }
+            Quorum::Missing => format!("{loss} {tally}"),
+        }
+    }
+}

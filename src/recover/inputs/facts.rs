@@ -1,0 +1,264 @@
+//! The summary of one server's state from which a recovery is planned. It holds no log entries.
+
+use serde::{Deserialize, Serialize};
+
+use crate::payload::StoredHead;
+use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term, Vote};
+use crate::report::FindingId;
+use crate::state::Node;
+use crate::verify::VoteRecord;
+
+/// A summary of one server's Raft state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServerFacts {
+    /// The server's id.
+    pub id: String,
+    /// How the state was created, and whether it has been used since.
+    pub history: History,
+    /// The `CurrentTerm` in the stable store.
+    pub current_term: Term,
+    /// The last vote that the server cast.
+    pub vote: Option<Vote>,
+    /// The last entry, as Raft compares it in an election. A snapshot counts if it is ahead of the
+    /// log.
+    pub last: Option<Position>,
+    /// The highest term in the stable store, the log and the snapshots.
+    pub highest_term: Term,
+    /// The highest index in the log and the snapshots.
+    pub highest_index: Index,
+    /// The latest configuration. For unused generated or recovered state, this is the
+    /// configuration of all members.
+    pub configuration: Option<ConfigurationAt>,
+    /// The last entry that the newest snapshot includes.
+    pub snapshot: Option<Position>,
+    /// The stored block with the highest number, which op-conductor treats as its unsafe head.
+    pub head: Option<StoredBlock>,
+    /// The block that was stored last, if it differs from `head`.
+    pub last_head: Option<StoredBlock>,
+    /// The corruption that was found in the state, one item per error. The only warning that is
+    /// included is that the unsafe head is unknown (PAY-003). `head` is then a lower bound.
+    // The crate reads this field with `corruption`.
+    pub damage: Vec<Damage>,
+    /// Whether the server was running when its state was read.
+    pub running: bool,
+    /// Evidence that the state was rolled back, which means that the server once had newer state.
+    /// See [`ServerFacts::rollback_evidence`].
+    pub set_back: Option<String>,
+    /// The hexadecimal SHA-256 of the log entries, the stable store's values and the snapshot
+    /// metadata. Opening a database does not change it.
+    pub sha256: String,
+}
+
+/// How a server's state was created, and whether it has been used since.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum History {
+    /// The state has been used: it has entries that a leader appended.
+    // The crate calls this variant `USED`.
+    Ran,
+    /// The state is still as `generate` or Raft's bootstrap created it.
+    Generated,
+    /// The state is still as `recover apply` created it.
+    Recovered,
+    /// The state has no log entry and no snapshot.
+    Empty,
+}
+
+/// The term and the index of a log entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position {
+    /// The entry's term.
+    pub term: Term,
+    /// The entry's index.
+    pub index: Index,
+}
+
+/// A block in a server's log or snapshot.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StoredBlock {
+    /// The block number.
+    pub number: u64,
+    /// The block hash, as `0x` and 64 hexadecimal digits.
+    pub hash: String,
+    /// The index of the log entry or the snapshot that holds the block.
+    pub index: Index,
+}
+
+/// Corruption that was found in a server's state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Damage {
+    /// The finding's id, such as `BOLT-002`.
+    pub id: String,
+    /// The finding's message.
+    pub message: String,
+}
+
+impl Position {
+    /// Returns the position of the last entry that a snapshot includes.
+    pub(super) fn from_snapshot(meta: &SnapshotMeta) -> Position {
+        Position {
+            term: meta.term,
+            index: meta.index,
+        }
+    }
+
+    /// Returns the key by which Raft compares the ends of two logs: first the term, then the index.
+    pub(super) fn log_id(self) -> (Term, Index) {
+        (self.term, self.index)
+    }
+}
+
+impl History {
+    /// [`History::Ran`], under the name that this crate uses.
+    pub(crate) const USED: History = History::Ran;
+
+    pub(super) fn from_node(node: &Node) -> History {
+        if node.log.count == 0 && node.snapshots.listed.is_empty() {
+            History::Empty
+        } else if node.is_recovered() {
+            History::Recovered
+        } else if node.is_freshly_generated() {
+            History::Generated
+        } else {
+            History::Ran
+        }
+    }
+}
+
+impl ServerFacts {
+    /// Returns the members of the latest configuration, if the server has one.
+    pub fn members(&self) -> Option<Configuration> {
+        self.configuration
+            .as_ref()
+            .map(|latest| latest.configuration.as_ref().clone())
+    }
+
+    /// Returns the term and the index of the last entry. The greater pair belongs to the more
+    /// up-to-date log.
+    pub fn last_log_id(&self) -> Option<(Term, Index)> {
+        self.last.map(Position::log_id)
+    }
+
+    /// Returns the number of the highest stored block.
+    pub(crate) fn head_number(&self) -> Option<u64> {
+        self.head.as_ref().map(|head| head.number)
+    }
+
+    /// Returns the corruption that was found in the state. The released name is
+    /// [`ServerFacts::damage`].
+    pub(crate) fn corruption(&self) -> &[Damage] {
+        &self.damage
+    }
+
+    /// Returns the list of corruption, so that checks outside the server's own files can add to it.
+    pub(super) fn corruption_mut(&mut self) -> &mut Vec<Damage> {
+        &mut self.damage
+    }
+
+    /// Returns whether the state has corruption of this kind.
+    pub(crate) fn has_corruption(&self, id: FindingId) -> bool {
+        self.damage.iter().any(|damage| damage.id == id.code())
+    }
+
+    /// Returns whether the log ends in entries of an unknown format, so that [`ServerFacts::head`]
+    /// is only a lower bound.
+    pub(crate) fn has_unknown_head(&self) -> bool {
+        self.has_corruption(FindingId::CommandNotAPayload)
+    }
+
+    /// Returns whether the log ends in entries of an unknown format, and nothing is corrupt.
+    pub(crate) fn has_only_unknown_head(&self) -> bool {
+        self.damage.len() == 1 && self.has_unknown_head()
+    }
+
+    /// Returns the evidence that the server once had newer state. This method reads
+    /// [`ServerFacts::set_back`].
+    pub fn rollback_evidence(&self) -> Option<&str> {
+        self.set_back.as_deref()
+    }
+
+    /// Records `evidence` that the server once had newer state, unless there is some already.
+    pub(crate) fn mark_rolled_back(&mut self, evidence: &str) {
+        self.set_back.get_or_insert_with(|| evidence.to_owned());
+    }
+
+    /// Returns whether no error was found in the state.
+    pub(crate) fn is_intact(&self) -> bool {
+        self.damage.is_empty()
+    }
+
+    /// Returns whether there is evidence that the server once had newer state.
+    pub(crate) fn is_rolled_back(&self) -> bool {
+        self.set_back.is_some()
+    }
+
+    /// Returns whether the state has entries that a leader appended.
+    pub(crate) fn has_been_used(&self) -> bool {
+        self.history == History::Ran
+    }
+
+    /// Returns whether the state comes from a cluster that has been used, either directly or
+    /// through a recovery.
+    pub(crate) fn is_from_used_cluster(&self) -> bool {
+        matches!(self.history, History::Ran | History::Recovered)
+    }
+
+    /// Returns whether the state has no entry, and is corrupt or has a term. A new directory has
+    /// neither trait.
+    pub(crate) fn may_have_lost_log(&self) -> bool {
+        self.history == History::Empty && (!self.is_intact() || self.current_term > Term(0))
+    }
+
+    /// Returns whether both describe the same state. Releases word their messages differently, so
+    /// those are ignored.
+    pub(crate) fn describes_same_state(&self, other: &ServerFacts) -> bool {
+        self.without_messages() == other.without_messages()
+    }
+
+    fn without_messages(&self) -> ServerFacts {
+        let mut facts = self.clone();
+        for damage in &mut facts.damage {
+            damage.message.clear();
+        }
+        if let Some(evidence) = &mut facts.set_back {
+            evidence.clear();
+        }
+        facts
+    }
+
+    /// Returns the server's term and vote, which can show that a candidate has lost its own term.
+    pub(crate) fn vote_record(&self) -> VoteRecord<'_> {
+        let vote = self
+            .vote
+            .as_ref()
+            .map(|vote| (vote.term, vote.candidate.as_str()));
+        let members = self
+            .configuration
+            .as_ref()
+            .map(|latest| latest.configuration.as_ref());
+        let is_planned = matches!(self.history, History::Recovered | History::Generated);
+        VoteRecord::new(&self.id, self.current_term, vote, members, is_planned)
+    }
+}
+
+impl From<StoredHead> for StoredBlock {
+    fn from(stored: StoredHead) -> StoredBlock {
+        StoredBlock {
+            number: stored.head.number,
+            hash: stored.head.hash.to_string(),
+            index: Index(stored.index),
+        }
+    }
+}
+
+/// Returns the last entry as Raft sees it: a snapshot counts if it is ahead of the log.
+/// (hashicorp/raft state.go getLastEntry)
+pub(crate) fn last_entry(node: &Node) -> Option<Position> {
+    let snapshot_end = node.snapshots.listed.first().map(Position::from_snapshot);
+    let log_end = node.log.last.map(|(index, term)| Position { term, index });
+    snapshot_end
+        .into_iter()
+        .chain(log_end)
+        .max_by_key(|end| end.index)
+}

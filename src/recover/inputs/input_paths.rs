@@ -1,0 +1,268 @@
+//! Turns the paths that a user passes into inputs. A path can name server directories, backups, or
+//! a `recover collect` file.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use super::backup_checksums::{BackupChecksums, add_checksum_mismatches};
+use super::collect::CollectedFile;
+use super::input::{Input, StoredTip};
+use super::rollback_check::mark_rolled_back;
+use crate::backup::{self, Backup, BackupContent, Catalog, SkipCause, Verification};
+use crate::bolt::is_archive;
+use crate::durable::{IoError, Presence, TempDir, open_file, parent, presence, read_input};
+use crate::recover::error::{Error, FormatError};
+use crate::state::dir::{LOG_FILE, STABLE_FILE};
+use crate::state::origin::has_backup_name;
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir, StateOrigin, Validity, is_server};
+use crate::text::TextError;
+
+/// Size limit for a `recover collect` file, which has a block of up to a few MiB for each server.
+const MAX_COLLECTED_LEN: u64 = 1 << 30;
+/// The first bytes of a backup archive.
+const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
+
+/// The inputs of a plan. Backup archives stay unpacked until this value is dropped.
+#[derive(Debug)]
+pub struct Inputs {
+    /// The state of each server that was found.
+    pub list: Vec<Input>,
+    /// Files that were ignored because they hold no server state. A shell's `*` often matches such
+    /// files.
+    pub left_out: Vec<PathBuf>,
+    /// Backups that were skipped in a directory of backups.
+    pub(crate) skipped_backups: Vec<backup::SkippedBackup>,
+    checksums: BackupChecksums,
+    _unpacked_archives: Vec<TempDir>,
+}
+
+/// Reads all server state at `paths` without changing it.
+///
+/// # Errors
+/// Fails if a path cannot be read, or if the directories belong to two clusters. An unrecognized
+/// text file is an error only if no other path has server state. Any other unrecognized file gives
+/// [`Error::UnreadState`].
+pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
+    let mut inputs = Inputs {
+        list: Vec::new(),
+        left_out: Vec::new(),
+        skipped_backups: Vec::new(),
+        checksums: BackupChecksums::default(),
+        _unpacked_archives: Vec::new(),
+    };
+    let mut paths: Vec<&Path> = paths
+        .iter()
+        .map(|path| resolve_database_path(path.as_ref()))
+        .collect();
+    // The two databases of a server resolve to the same directory.
+    paths.dedup();
+
+    let mut first_unrecognized = None;
+    for path in paths {
+        match inputs.add_path(path) {
+            Ok(()) => {}
+            Err(error @ Error::Unknown { .. }) => {
+                inputs.left_out.push(path.to_owned());
+                first_unrecognized.get_or_insert(error);
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    if inputs.list.is_empty()
+        && let Some(error) = first_unrecognized
+    {
+        return Err(error);
+    }
+    if let Some(path) = inputs.left_out.iter().find(|path| may_hold_state(path)) {
+        return Err(Error::UnreadState { path: path.clone() });
+    }
+
+    if !inputs.list.iter().all(Input::is_copy) {
+        inputs.add_backups_with_later_blocks();
+        inputs.record_skipped_tip();
+    }
+    mark_rolled_back(&mut inputs.list)?;
+    Ok(inputs)
+}
+
+impl Inputs {
+    /// Adds the servers at `path`. Returns [`Error::Unknown`] for a file that holds no server
+    /// state.
+    fn add_path(&mut self, path: &Path) -> Result<(), Error> {
+        if may_be_collected_file(path)? {
+            self.list.extend(read_collected_file(path)?);
+            return Ok(());
+        }
+        match Backup::open(path) {
+            Ok(_) if is_in_service(path) => self.add_servers(path),
+            Ok(backup) => self.add_backup(&backup, BackupContent::read(&backup, "recover", &())?),
+            Err(error) if presence(path)? == Presence::Directory => {
+                self.add_directory(path, &error)
+            }
+            Err(backup::Error::NoBackup { .. }) => Err(Error::Unknown {
+                path: path.to_owned(),
+            }),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Adds the servers in a directory that failed to open as a backup with `open_error`.
+    fn add_directory(&mut self, path: &Path, open_error: &backup::Error) -> Result<(), Error> {
+        if matches!(open_error, backup::Error::Parent { .. })
+            && Catalog::read(path)?.has_only_backups()?
+        {
+            return self.add_newest_backups(path);
+        }
+        self.add_servers(path)
+    }
+
+    fn add_servers(&mut self, path: &Path) -> Result<(), Error> {
+        let servers = ServerDirs::find(path)?;
+        self.list.extend(self.checksums.read_servers(&servers)?);
+        Ok(())
+    }
+
+    /// Adds the newest backup of each server from a directory of backups.
+    fn add_newest_backups(&mut self, directory: &Path) -> Result<(), Error> {
+        if let Ok(latest) = backup::select(directory, None, None, Verification::ByCaller)
+            && let Some(backups) = read_if_intact(&latest.backups)
+        {
+            self.skipped_backups.extend(latest.skipped);
+            for (backup, content) in backups {
+                self.add_backup(&backup, content)?;
+            }
+            return Ok(());
+        }
+
+        let selection = backup::select(directory, None, None, Verification::DuringSelection)?;
+        self.skipped_backups.extend(selection.skipped);
+        for path in &selection.backups {
+            self.add_path(path)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the backups that were skipped for their date, although they have later blocks. On a
+    /// rebuilt site, only they show that the servers and the newest backups hold state that was
+    /// generated again. A backup that cannot be read stays skipped.
+    fn add_backups_with_later_blocks(&mut self) {
+        for skipped in std::mem::take(&mut self.skipped_backups) {
+            let has_later_blocks = skipped.cause == SkipCause::EarlierDate
+                && skipped.blocks_lost.is_some_and(|count| count > 0);
+            if !has_later_blocks || self.add_path(&skipped.backup).is_err() {
+                self.skipped_backups.push(skipped);
+            }
+        }
+    }
+
+    /// Sets [`Input::skipped_tip`] of every input that can count toward a quorum.
+    fn record_skipped_tip(&mut self) {
+        let tips = self.skipped_backups.iter().filter_map(|skipped| {
+            Some(StoredTip {
+                number: skipped.head_number?,
+                path: skipped.backup.clone(),
+            })
+        });
+        let highest = tips.max_by_key(|tip| tip.number);
+        for input in self.list.iter_mut().filter(|input| !input.is_copy()) {
+            input.skipped_tip.clone_from(&highest);
+        }
+    }
+
+    /// Adds the servers of a backup. A file that differs from the manifest counts as corruption.
+    fn add_backup(&mut self, backup: &Backup, content: BackupContent) -> Result<(), Error> {
+        for node in &backup.manifest().nodes {
+            let dir = StateDir::new(content.root.join(&node.id));
+            let mut input = Input::read_in_backup(&dir, backup.path())?;
+            add_checksum_mismatches(&mut input.facts, &content.findings, &node.id);
+            self.list.push(input);
+        }
+        self._unpacked_archives.extend(content.unpacked);
+        Ok(())
+    }
+}
+
+/// Reads and verifies backups. Returns `None` if one of them is corrupt or cannot be read.
+fn read_if_intact(paths: &[PathBuf]) -> Option<Vec<(Backup, BackupContent)>> {
+    let mut backups = Vec::new();
+    for path in paths {
+        let backup = Backup::open(path).ok()?;
+        let content = BackupContent::read(&backup, "recover", &()).ok()?;
+        let report = content.verify(&backup, None, &()).ok()?;
+        if !Validity::new(&report.findings).is_intact() {
+            return None;
+        }
+        backups.push((backup, content));
+    }
+    Some(backups)
+}
+
+/// Returns whether the backup at `path` has become a storage directory, on which servers have run.
+fn is_in_service(path: &Path) -> bool {
+    let has_run = |dir: &StateDir| {
+        Node::load(dir, CheckLevel::Content).is_ok_and(|node| !StateOrigin::of(&node).is_copy())
+    };
+    !has_backup_name(path)
+        && ServerDirs::find(path).is_ok_and(|servers| servers.dirs().iter().any(has_run))
+}
+
+/// Reads the servers in a `recover collect` file. Returns [`Error::Unknown`] for any other kind of
+/// file.
+fn read_collected_file(path: &Path) -> Result<Vec<Input>, Error> {
+    let bytes = read_input(path, MAX_COLLECTED_LEN)?;
+    match CollectedFile::decode(&bytes) {
+        Ok(file) => file.into_inputs(path),
+        Err(FormatError::Format { .. } | FormatError::Text(TextError::Encoding { .. })) => {
+            Err(Error::Unknown {
+                path: path.to_owned(),
+            })
+        }
+        Err(cause) => Err(Error::Format {
+            path: path.to_owned(),
+            cause,
+        }),
+    }
+}
+
+/// Returns the server's directory if `path` is one of its databases, and otherwise `path` itself.
+fn resolve_database_path(path: &Path) -> &Path {
+    let is_database = (path.ends_with(LOG_FILE) || path.ends_with(STABLE_FILE))
+        && matches!(presence(path), Ok(Presence::File));
+    if is_database && is_server(parent(path)).unwrap_or(false) {
+        parent(path)
+    } else {
+        path
+    }
+}
+
+/// Returns whether `path` is standard input, a pipe, or a file that is not an archive. These can
+/// only hold collected facts.
+fn may_be_collected_file(path: &Path) -> Result<bool, Error> {
+    if path.as_os_str() == "-" {
+        return Ok(true);
+    }
+    let read_error = IoError::context("reading", path);
+    let metadata = path.metadata().map_err(&read_error)?;
+    if !metadata.is_file() {
+        return Ok(!metadata.is_dir());
+    }
+
+    let mut magic = Vec::new();
+    let file = open_file(path).map_err(&read_error)?;
+    file.take(ZSTD_MAGIC.len() as u64)
+        .read_to_end(&mut magic)
+        .map_err(read_error)?;
+    Ok(magic != ZSTD_MAGIC)
+}
+
+/// Returns whether the file at `path` is anything but text. A pipe has been read already, and counts.
+fn may_hold_state(path: &Path) -> bool {
+    const PREFIX_LEN: u64 = 512;
+    if !matches!(presence(path), Ok(Presence::File)) {
+        return true;
+    }
+    let mut prefix = Vec::new();
+    let read = open_file(path).and_then(|file| file.take(PREFIX_LEN).read_to_end(&mut prefix));
+    let is_utf16 = prefix.starts_with(b"\xff\xfe") || prefix.starts_with(b"\xfe\xff");
+    read.is_err() || prefix.is_empty() || is_archive(&prefix) || (prefix.contains(&0) && !is_utf16)
+}

@@ -1,0 +1,87 @@
+//! Tells the inputs of the cluster's present Raft history from those of another history.
+//!
+//! Terms and indexes order logs only within one history, so the other inputs must not be compared by
+//! them.
+
+use super::facts::History;
+use super::input::Input;
+use crate::raft::Index;
+
+/// The Raft history that an input belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lineage {
+    /// Nothing shows that the input is of another history.
+    Present,
+    /// The server has lost its state, and has started a new history without a block.
+    StartedAnew,
+    /// The input is a copy from before the cluster was generated again.
+    PastCopy,
+}
+
+impl Lineage {
+    /// Compares `input` with all `inputs`.
+    pub(crate) fn of(input: &Input, inputs: &[Input]) -> Lineage {
+        if has_started_anew(input, inputs) {
+            Lineage::StartedAnew
+        } else if is_copy_of_past_history(input, inputs) {
+            Lineage::PastCopy
+        } else {
+            Lineage::Present
+        }
+    }
+}
+
+/// Returns the inputs of the present history.
+pub(crate) fn present_inputs(inputs: &[Input]) -> Vec<&Input> {
+    inputs
+        .iter()
+        .filter(|input| Lineage::of(input, inputs) == Lineage::Present)
+        .collect()
+}
+
+/// Returns whether `input` has no block, and is of another history than one of `inputs` that has
+/// some. That is what a server leaves that has lost its disk and then bootstrapped itself. Each
+/// restart raises its term, so it can outrank the cluster's logs.
+///
+/// Within one history, a log without a block is merely old, or has overwritten a first block that
+/// was never committed.
+fn has_started_anew(input: &Input, inputs: &[Input]) -> bool {
+    let facts = &input.facts;
+    if input.tip().is_some() || !facts.is_intact() || facts.history == History::Empty {
+        return false;
+    }
+    let is_alone = facts
+        .configuration
+        .as_ref()
+        .is_some_and(|latest| latest.index == Index(1) && latest.configuration.servers.len() == 1);
+    let mut with_blocks = inputs.iter().filter(|other| other.tip().is_some());
+    with_blocks.any(|other| {
+        let is_in_other_cluster = is_alone
+            && other.facts.members().is_some_and(|members| {
+                members.servers.len() > 1 && members.server(&facts.id).is_some()
+            });
+        is_in_other_cluster
+            || (facts.last_log_id() > other.facts.last_log_id()
+                && input.outline.lacks_committed_entry_of(&other.outline))
+    })
+}
+
+/// Returns whether `input` is a copy from before the cluster was generated again. Its terms can be
+/// higher than the present ones, although it lacks what a live server proves to be committed.
+fn is_copy_of_past_history(input: &Input, inputs: &[Input]) -> bool {
+    if !input.is_copy() || !input.facts.is_intact() {
+        return false;
+    }
+    let own_number = input.tip().map_or(0, |tip| tip.number);
+    inputs.iter().any(|live| {
+        // Only the last block of a log can be uncommitted.
+        let has_later_blocks = live
+            .tip()
+            .is_some_and(|tip| tip.number.saturating_sub(1) > own_number);
+        !live.is_copy()
+            && live.facts.has_been_used()
+            && live.facts.is_intact()
+            && input.facts.last_log_id() > live.facts.last_log_id()
+            && has_later_blocks
+    })
+}
