@@ -14,12 +14,12 @@ use super::server_files::read_state;
 use super::start::describe_difference;
 use super::{CheckContext, CheckResult, SavedState, Side, ensure_running, fail};
 use crate::durable::temp_dir;
-use crate::gate::conductor_cluster::ConductorCluster;
-use crate::gate::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
+use crate::gate::cluster::conductor_cluster::ConductorCluster;
+use crate::gate::cluster::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
+use crate::gate::cluster::node_spec::{NodeCommand, NodeSpec, RaftAddress};
+use crate::gate::cluster::sequencer_containers::{ChainHead, SequencerUrls};
 use crate::gate::container::Storage;
-use crate::gate::network::Network;
-use crate::gate::node_spec::{NodeCommand, NodeSpec, RaftAddress};
-use crate::gate::sequencer_containers::{ChainHead, SequencerUrls};
+use crate::gate::docker::network::Network;
 use crate::gate::settings::Phase;
 use crate::gate::{Error, Image, poll_until};
 

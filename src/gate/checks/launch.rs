@@ -6,10 +6,10 @@ use tokio::time::Instant;
 
 use super::{CheckContext, CheckResult, DetailSuffix, Side};
 use crate::durable::temp_dir;
-use crate::gate::conductor_cluster::ConductorCluster;
-use crate::gate::conductor_image::{ConductorImage, parse_flag_name};
+use crate::gate::cluster::conductor_cluster::ConductorCluster;
+use crate::gate::cluster::conductor_image::{ConductorImage, parse_flag_name};
+use crate::gate::cluster::node_spec::NodeSpec;
 use crate::gate::container::Storage;
-use crate::gate::node_spec::NodeSpec;
 use crate::gate::settings::Phase;
 use crate::gate::{Error, Job, SampleBlock, Target};
 

@@ -12,7 +12,7 @@ use super::refusal::{
 };
 use super::{CheckContext, CheckResult, fail, skip};
 use crate::durable::{IoError, temp_dir};
-use crate::gate::reported_member::Member;
+use crate::gate::cluster::reported_member::Member;
 use crate::gate::{Error, POLL_INTERVAL};
 
 /// The configuration version that makes a change unconditional. (hashicorp/raft api.go `AddVoter`)

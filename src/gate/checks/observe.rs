@@ -13,8 +13,8 @@ use super::refusal::{
     is_dial_failure, is_http_failure, is_not_served, is_unknown_method, refusal_message,
 };
 use super::{CheckContext, CheckKind, CheckResult, Job, Side, ensure_running, fail};
+use crate::gate::cluster::stub_control::{CallFailure, StubFault};
 use crate::gate::interface::{MetricEvent, ObservedRelease};
-use crate::gate::stub_control::{CallFailure, StubFault};
 use crate::gate::{POLL_INTERVAL, lock, poll_until};
 use crate::report::with_sources;
 

@@ -3,9 +3,9 @@
 use serde_json::json;
 
 use super::{CheckContext, CheckResult, ServerId, ensure_running, fail, repeat};
-use crate::gate::conductor_cluster::ConductorCluster;
+use crate::gate::cluster::conductor_cluster::ConductorCluster;
+use crate::gate::cluster::stub_control::StubFault;
 use crate::gate::poll_until;
-use crate::gate::stub_control::StubFault;
 
 impl CheckContext<'_> {
     /// Checks that a paused op-conductor leads without starting its sequencer, and starts it when

@@ -8,7 +8,7 @@ use super::capability::{Absence, Capability};
 use super::proxied_requests::{Request, THROTTLE_METHOD, proxied_requests};
 use super::refusal::{refusal_code, refusal_message};
 use super::{CheckContext, CheckResult, SETTLE_TIME, Side, fail, skip};
-use crate::gate::stub_control::{CallFailure, FAILURE_CODE};
+use crate::gate::cluster::stub_control::{CallFailure, FAILURE_CODE};
 use crate::report::with_sources;
 
 pub(in crate::gate) const PROXY_FLAG: &str = "rpc.enable-proxy";

@@ -12,9 +12,9 @@ use super::{
 };
 use crate::backup::{self, BackupFormat};
 use crate::durable::temp_dir;
-use crate::gate::exit::Shutdown;
-use crate::gate::sequencer_containers::START_SEQUENCER;
-use crate::gate::stub_control::CallFailure;
+use crate::gate::cluster::exit::Shutdown;
+use crate::gate::cluster::sequencer_containers::START_SEQUENCER;
+use crate::gate::cluster::stub_control::CallFailure;
 use crate::gate::{Error, poll_until};
 use crate::report::{FindingId, with_sources};
 use crate::restore;

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::{CheckContext, CheckError, CheckResult, fail};
 use crate::durable::temp_dir;
 use crate::gate::Error;
-use crate::gate::node_spec::STORAGE_DIR;
+use crate::gate::cluster::node_spec::STORAGE_DIR;
 use crate::gate::state_copy::describe_finding;
 use crate::payload::has_longer_layout;
 use crate::report::{Finding, FindingId, Severity, with_sources};

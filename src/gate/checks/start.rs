@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep_until};
 use super::launch::Profile;
 use super::state::membership_warning;
 use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail, skip};
-use crate::gate::reported_member::Member;
+use crate::gate::cluster::reported_member::Member;
 use crate::raft::Configuration;
 
 impl CheckContext<'_> {

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::capability::{Absence, Capability};
 use super::refusal::{is_http_failure, refusal_message};
 use super::{CheckContext, CheckResult, fail};
+use crate::gate::cluster::node_spec::RaftAddress;
+use crate::gate::cluster::reported_member::Member;
 use crate::gate::interface::MetricEvent;
-use crate::gate::node_spec::RaftAddress;
-use crate::gate::reported_member::Member;
 use crate::report::with_sources;
 
 const LEADER_METHOD: &str = "conductor_leaderWithID";

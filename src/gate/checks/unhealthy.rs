@@ -3,9 +3,9 @@
 use tokio::time::sleep;
 
 use super::{CheckContext, CheckResult, SETTLE_TIME, repeat};
+use crate::gate::cluster::sequencer_containers::{START_SEQUENCER, STOP_SEQUENCER};
+use crate::gate::cluster::stub_control::{CallFailure, StubFault};
 use crate::gate::interface::MetricEvent;
-use crate::gate::sequencer_containers::{START_SEQUENCER, STOP_SEQUENCER};
-use crate::gate::stub_control::{CallFailure, StubFault};
 use crate::payload::Feature;
 
 /// A failure that op-conductor's health check must detect.

@@ -10,10 +10,10 @@ use testcontainers::bollard::query_parameters::{
 use testcontainers::bollard::{Docker, body_try_stream};
 
 use super::spec::{ContainerSpec, DataDir, Storage};
-use crate::gate::archive::{ArchiveBuilder, FileOwner};
+use crate::gate::docker::archive::{ArchiveBuilder, FileOwner};
+use crate::gate::docker::network::Network;
 use crate::gate::docker::{is_not_found, remove_container};
 use crate::gate::image::Image;
-use crate::gate::network::Network;
 use crate::gate::{Cause, Error};
 
 /// The maximum length of the archive that contains an image's `/etc/passwd`.

@@ -26,11 +26,11 @@ pub(super) use self::logs::{LogLine, OutputStream, format_log_section};
 use self::logs::{append_frame, parse_log_lines};
 use self::spec::port_key;
 pub(super) use self::spec::{ContainerSpec, DataDir, Storage};
-use super::archive::{FileOwner, InMemoryFiles, unpack};
+use super::docker::archive::{FileOwner, InMemoryFiles, unpack};
+use super::docker::docker_endpoint::daemon_host;
+use super::docker::network::Network;
 use super::docker::remove_container;
-use super::docker_endpoint::daemon_host;
 use super::image::Image;
-use super::network::Network;
 use super::timeline::parse_raft_state_change;
 use super::{Error, lock};
 

@@ -10,8 +10,8 @@ use testcontainers::bollard::models::{
 };
 
 use crate::durable::IoError;
-use crate::gate::archive::InMemoryFiles;
-use crate::gate::docker_endpoint::{LOOPBACK, daemon_host};
+use crate::gate::docker::archive::InMemoryFiles;
+use crate::gate::docker::docker_endpoint::{LOOPBACK, daemon_host};
 use crate::gate::image::Image;
 use crate::gate::{Error, LABEL};
 

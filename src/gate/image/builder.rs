@@ -16,7 +16,7 @@ use tokio::process::{Child, Command};
 use super::proxies::proxy_arguments;
 use super::recipe::Recipe;
 use crate::durable::{IoError, temp_dir};
-use crate::gate::archive::{ArchiveBuilder, FileOwner};
+use crate::gate::docker::archive::{ArchiveBuilder, FileOwner};
 use crate::gate::{Cause, Error, OnProgress};
 use crate::text::redact_urls;
 

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use crate::gate::docker_endpoint::{config_dir, read_string};
+use crate::gate::docker::docker_endpoint::{config_dir, read_string};
 
 /// Each proxy variable that Go reads, with its key in Docker's config.json.
 const PROXY_SETTINGS: [(&str, &str); 3] = [

@@ -1,6 +1,6 @@
 //! The user that a container runs as, and the lookup of its name in the image's `/etc/passwd`.
 
-use crate::gate::archive::FileOwner;
+use crate::gate::docker::archive::FileOwner;
 
 /// A user and an optional group in Docker's notation, `USER[:GROUP]`. Each is a name or a number.
 /// An empty user is root.

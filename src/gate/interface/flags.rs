@@ -2,7 +2,7 @@
 
 use super::change::{Change, ChangeStatus};
 use super::name::ChangeKind;
-use crate::gate::conductor_help::{ChangedDefault, FlagChanges, FlagVariables};
+use crate::gate::interface::conductor_help::{ChangedDefault, FlagChanges, FlagVariables};
 
 /// Returns the changes that can break a deployment. `old` and `new` are the variables of the two
 /// releases. `is_set_for_every_server` gets a flag and its variables.
@@ -70,8 +70,8 @@ mod tests {
     use insta::assert_snapshot;
 
     use super::*;
-    use crate::gate::conductor_help::{parse_flag_defaults, parse_flag_variables};
     use crate::gate::interface::change::summarize;
+    use crate::gate::interface::conductor_help::{parse_flag_defaults, parse_flag_variables};
     use crate::gate::settings::Settings;
 
     const OLD_HELP: &str = "\

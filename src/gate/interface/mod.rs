@@ -6,6 +6,7 @@
 
 mod accepted;
 mod change;
+pub(super) mod conductor_help;
 mod flags;
 mod metrics;
 mod name;

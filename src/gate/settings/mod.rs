@@ -19,7 +19,7 @@ use self::release_settings::{BOOTSTRAP, DEFAULTS, parse_number};
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
 use self::words::VARIABLE_PREFIX;
 use super::RPC_PORT;
-use super::conductor_help::FlagVariables;
+use super::interface::conductor_help::FlagVariables;
 use super::interface::{AcceptedNames, Change, ChangeKind};
 use crate::host::SWITCHES;
 

@@ -5,7 +5,7 @@ use super::server::Server;
 use crate::gate::Error;
 use crate::gate::checks::capability::Capability;
 use crate::gate::checks::{CheckResult, fail};
-use crate::gate::stub_control::{CallFailure, Readings};
+use crate::gate::cluster::stub_control::{CallFailure, Readings};
 
 /// The event that the stub records for each unhealthy report of rollup-boost.
 const BUILDER_REPORT: &str = "builder-unhealthy";

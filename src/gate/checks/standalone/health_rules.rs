@@ -4,7 +4,7 @@
 //! Every limit differs from its default and from the other limits, so that a release fails if it
 //! ignores a setting, or compares a reading with the wrong one.
 
-use crate::gate::stub_control::Readings;
+use crate::gate::cluster::stub_control::Readings;
 
 /// The number of reports of a missing builder that [`OTHER_RULES`] tolerates.
 pub(super) const TOLERATED_REPORT_COUNT: usize = 2;

@@ -7,10 +7,10 @@ use crate::gate::checks::capability::{Absence, Capability};
 use crate::gate::checks::refusal::{is_unknown_method, refusal_message};
 use crate::gate::checks::start::describe_difference;
 use crate::gate::checks::{CheckResult, fail};
-use crate::gate::exit::has_panicked;
+use crate::gate::cluster::exit::has_panicked;
+use crate::gate::cluster::reported_member::Member;
+use crate::gate::cluster::stub_control::StubFault;
 use crate::gate::poll_until;
-use crate::gate::reported_member::Member;
-use crate::gate::stub_control::StubFault;
 use crate::report::with_sources;
 
 /// The text of Raft's error for a bootstrap on existing state.

@@ -21,10 +21,10 @@ use self::health_rules::{DEFAULT_RULES, OTHER_RULES};
 use self::server::{Role, Server, start_server, untestable_flags};
 use super::capability::Absence;
 use super::{CheckContext, CheckError, CheckResult, UntestedCheck, excuse_host_fault};
-use crate::gate::conductor_cluster::ConductorCluster;
-use crate::gate::conductor_image::ConductorImage;
-use crate::gate::daemon_monitor::DaemonMonitor;
-use crate::gate::network::Network;
+use crate::gate::cluster::conductor_cluster::ConductorCluster;
+use crate::gate::cluster::conductor_image::ConductorImage;
+use crate::gate::docker::daemon_monitor::DaemonMonitor;
+use crate::gate::docker::network::Network;
 use crate::gate::{Error, lock};
 
 const UNTESTABLE_FLAG_REASON: &str = "standalone found no such flag, or not all that it requires";

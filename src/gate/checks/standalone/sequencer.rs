@@ -7,9 +7,9 @@ use tokio::time::sleep;
 
 use super::server::Server;
 use crate::gate::checks::{CheckResult, SETTLE_TIME, fail};
+use crate::gate::cluster::sequencer_containers::START_SEQUENCER;
+use crate::gate::cluster::stub_control::{CallFailure, Readings};
 use crate::gate::poll_until;
-use crate::gate::sequencer_containers::START_SEQUENCER;
-use crate::gate::stub_control::{CallFailure, Readings};
 use crate::payload::Envelope;
 
 const ACTIVE_METHOD: &str = "admin_sequencerActive";

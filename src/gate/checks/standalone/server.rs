@@ -11,12 +11,12 @@ use super::health_rules::{
 };
 use crate::durable::temp_dir;
 use crate::gate::checks::{CheckError, CheckResult, PAUSED_FLAG, call_error, fail};
-use crate::gate::conductor_cluster::ConductorCluster;
-use crate::gate::conductor_image::{ConductorImage, parse_flag_name};
+use crate::gate::cluster::conductor_cluster::ConductorCluster;
+use crate::gate::cluster::conductor_image::{ConductorImage, parse_flag_name};
+use crate::gate::cluster::node_spec::{NodeSpec, RaftAddress, STORAGE_DIR};
+use crate::gate::cluster::reported_member::Member;
+use crate::gate::cluster::sequencer_containers::{ChainHead, Sequencer};
 use crate::gate::container::Storage;
-use crate::gate::node_spec::{NodeSpec, RaftAddress, STORAGE_DIR};
-use crate::gate::reported_member::Member;
-use crate::gate::sequencer_containers::{ChainHead, Sequencer};
 use crate::gate::{Error, Image, poll_until};
 
 /// The ports of the servers. They differ from the defaults, which the other checks may use.

@@ -1,0 +1,683 @@
+//! Runs one job on one state: starts the clusters, runs the checks, and builds the report.
+
+mod cluster_run;
+mod cluster_start;
+mod hidden_flags;
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::Mutex;
+
+use futures_util::future::{join, join_all, try_join_all};
+use tokio::time::Instant;
+
+use super::boot_or_upgrade::Job;
+use super::checks::{
+    CheckContext, CheckError, CheckKind, Plan, PlannedCheck, UntestedCheck, assign_to_clusters,
+    check_state, has_large_state,
+};
+use super::cluster::conductor_cluster::ConductorCluster;
+use super::cluster::conductor_image::ConductorImage;
+use super::docker::check_docker;
+use super::docker::daemon_monitor::DaemonMonitor;
+use super::docker::labels::Retention;
+use super::docker::network::Network;
+use super::image::{Image, ensure_buildable};
+use super::interface::conductor_help::FlagChanges;
+use super::interface::{ChangeStatus, Observations, compare_flags, review};
+use super::options::{GateOptions, Stack};
+use super::report::{BootedImage, Check, Fault, Status, TargetReport};
+use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings};
+use super::stack::TestChain;
+use super::state_copy::StateCopy;
+use super::timeline::{CheckStart, ClusterRole, longest_uptime, record_removal};
+use super::{Error, OnProgress, SampleBlock, lock};
+use crate::report::with_sources;
+use cluster_run::{
+    ClusterResults, FinishedCheck, receive_result, run_beside, run_checks, seconds_since,
+};
+use cluster_start::{start_cluster, start_on_stubs};
+use hidden_flags::probe_unlisted_flags;
+
+/// The reason why an interrupted job is inconclusive.
+const INTERRUPTED: &str = "the run was interrupted";
+
+/// Runs a job on a copy of the state. Containers and networks are removed unless
+/// [`GateOptions::keep`] is set.
+///
+/// The job needs Docker and a Tokio runtime. If it cannot be run, its outcome is
+/// [`Status::Unknown`], so accept only [`Status::Passed`].
+///
+/// # Examples
+///
+/// ```no_run
+/// use std::path::Path;
+///
+/// use op_conductor_init::gate::{self, GateOptions, Job, StateCopy, Status};
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let state = StateCopy::copy(Path::new("raft-state"))?;
+/// let job = Job::Upgrade("v0.9.3..v0.9.4".parse()?);
+/// let report = gate::run(&state, &job, GateOptions::default(), &|step| eprintln!("{step}")).await;
+///
+/// if report.outcome != Status::Passed {
+///     println!("do not deploy: {}", report.failure_reason().unwrap_or_default());
+/// }
+/// # Ok(())
+/// # }
+/// ```
+pub async fn run(
+    state: &StateCopy,
+    job: &Job,
+    options: GateOptions,
+    progress: OnProgress<'_>,
+) -> TargetReport {
+    let observer = Observer {
+        on_check: &|check, count| progress(&describe_check(job, check, count)),
+        on_interim_report: &|_| (),
+    };
+    run_with_settings(
+        state,
+        job,
+        options,
+        &Settings::default(),
+        progress,
+        observer,
+    )
+    .await
+}
+
+/// Formats a finished check as a progress message.
+fn describe_check(job: &Job, check: &Check, count: CheckCount) -> String {
+    format!(
+        "{job}: {}: {}: {} ({count})",
+        check.name,
+        check.outcome.as_str(),
+        check.detail
+    )
+}
+
+/// Runs a job with the user's op-conductor settings.
+pub(crate) async fn run_with_settings(
+    state: &StateCopy,
+    job: &Job,
+    options: GateOptions,
+    settings: &Settings,
+    progress: OnProgress<'_>,
+    observer: Observer<'_>,
+) -> TargetReport {
+    let start = Instant::now();
+    let plan = Plan::new(job, options, state.nodes.len());
+    let observations = Mutex::default();
+    let mut runner = Runner {
+        state: state.for_sample(SampleBlock::for_job(job)),
+        job,
+        options,
+        settings,
+        progress,
+        observer,
+        report: TargetReport::new(job, state),
+        pending: plan.checks.into(),
+        observations: &observations,
+        start,
+    };
+    runner.report.not_tested = plan.omitted;
+    runner.report.accepted = settings.accepted.clone();
+    runner.record_settings(&settings.select(&[]));
+    if let Err(error) = runner.run().await {
+        runner.report.reason = Some(with_sources(&error));
+    }
+    runner.record_observations();
+    TargetReport {
+        seconds: seconds_since(start),
+        ..conclude(runner.report, runner.pending)
+    }
+}
+
+/// Returns the report of a job that is interrupted before it starts.
+pub(crate) fn report_before_start(
+    state: &StateCopy,
+    job: &Job,
+    options: GateOptions,
+) -> TargetReport {
+    let mut report = TargetReport::new(job, state);
+    report.reason = Some(INTERRUPTED.to_owned());
+    let plan = Plan::new(job, options, state.nodes.len());
+    conclude(report, plan.checks.into())
+}
+
+/// The progress of a job. Its `Display` form is like "14 of 25".
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CheckCount {
+    finished: usize,
+    total: usize,
+}
+
+impl fmt::Display for CheckCount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.finished, self.total)
+    }
+}
+
+/// Receives the results of a job while it runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Observer<'a> {
+    /// Receives each check as soon as it has finished.
+    pub on_check: &'a (dyn Fn(&Check, CheckCount) + Sync),
+    /// Receives the report that applies if the job is interrupted before its next result.
+    pub on_interim_report: &'a (dyn Fn(TargetReport) + Sync),
+}
+
+/// The state of a job while it runs.
+struct Runner<'a> {
+    state: &'a StateCopy,
+    job: &'a Job,
+    options: GateOptions,
+    settings: &'a Settings,
+    progress: OnProgress<'a>,
+    observer: Observer<'a>,
+    report: TargetReport,
+    /// The checks whose results are not yet in the report.
+    pending: VecDeque<PlannedCheck>,
+    /// The observations of the releases, which the checks collect.
+    observations: &'a Mutex<Observations>,
+    start: Instant,
+}
+
+impl Runner<'_> {
+    /// Runs the pending checks until one fails. An error means that the job is inconclusive.
+    async fn run(&mut self) -> Result<(), Error> {
+        // The state is checked first, because building an image can take minutes.
+        self.record(FinishedCheck::new(
+            check_state(self.state, self.job),
+            self.start,
+        ))?;
+        if self.has_failed() {
+            return Ok(());
+        }
+
+        for target in self.job.targets() {
+            ensure_buildable(target)?;
+        }
+        let monitor = DaemonMonitor::start().await?;
+        monitor
+            .cancel_on_hang(self.options.timeout, self.run_in_containers(&monitor))
+            .await
+    }
+
+    /// Runs the checks that need Docker.
+    async fn run_in_containers(&mut self, monitor: &DaemonMonitor) -> Result<(), Error> {
+        check_docker().await?;
+        let network = self.create_network().await?;
+        let mut programs = self.prepare_programs(&network).await?;
+        let sample = SampleBlock::for_programs(&programs);
+        self.state = self.state.for_sample(sample);
+        self.report.block_version = self.state.block_version(sample);
+        self.record_programs(&programs);
+        if let Some(reason) = self.find_unsupported_flag(&programs) {
+            return self.record(FinishedCheck::new(
+                Err(CheckError::Failed(reason)),
+                self.start,
+            ));
+        }
+        self.apply_settings(&mut programs);
+
+        let assignments = self.assign_stub_checks();
+        let mut networks = vec![network];
+        while networks.len() < assignments.len() {
+            networks.push(self.create_network().await?);
+        }
+        (self.progress)(&format!("{}: starting the servers", self.job));
+        let starts = networks
+            .into_iter()
+            .map(|network| start_on_stubs(self.state, network, &programs[0], sample));
+        let clusters = try_join_all(starts).await?;
+        self.run_clusters(self.state, &programs, clusters, assignments, monitor)
+            .await?;
+        if self.is_finished() {
+            return Ok(());
+        }
+
+        if let Some(end) = self.report.timeline_end {
+            record_removal(&mut self.report.timeline, &self.state.nodes, end);
+        }
+        self.run_on_real_stack(&programs, monitor).await
+    }
+
+    /// Starts a test chain, reseeds the state with its head, and runs the remaining checks on a new
+    /// cluster.
+    async fn run_on_real_stack(
+        &mut self,
+        programs: &[ConductorImage],
+        monitor: &DaemonMonitor,
+    ) -> Result<(), Error> {
+        let network = self.create_network().await?;
+        let mut hosts = Vec::new();
+        for id in &self.state.nodes {
+            hosts.push(self.state.address(id)?.host);
+        }
+        let TestChain {
+            sequencers,
+            head,
+            images,
+        } = TestChain::start(&network, &hosts, self.progress).await?;
+        self.report
+            .images
+            .push(BootedImage::new(&images.op_geth, None));
+        self.report
+            .images
+            .push(BootedImage::new(&images.op_node, None));
+        self.report.chain = Some(head.head);
+
+        let reseeded = self.state.reseed(&head)?;
+        (self.progress)(&format!("{}: starting the servers", self.job));
+        let cluster = start_cluster(network, sequencers, &reseeded, &programs[0]).await?;
+        let checks = Vec::from(self.pending.clone());
+        self.run_clusters(&reseeded, programs, vec![cluster], vec![checks], monitor)
+            .await
+    }
+
+    /// Creates a network. If the user asked to keep the containers, later runs do not remove it.
+    async fn create_network(&self) -> Result<Network, Error> {
+        let retention = if self.options.keep {
+            Retention::Keep
+        } else {
+            Retention::Temporary
+        };
+        Network::create_with_retention(retention).await
+    }
+
+    /// Builds every image that the job needs, and returns one program per target.
+    ///
+    /// All builds come first, because a build uses every processor and would make a container time
+    /// out.
+    async fn prepare_programs(&mut self, network: &Network) -> Result<Vec<ConductorImage>, Error> {
+        let mut images = Vec::new();
+        for target in self.job.targets() {
+            let image = Image::for_target(target, self.progress).await?;
+            // The report identifies the image even if it cannot be run.
+            self.report.images.push(BootedImage::new(&image, None));
+            images.push((target, image));
+        }
+        if self.job.initial_target().has_conductor() {
+            Image::stub(self.progress).await?;
+        }
+        if self.options.stack == Stack::Real {
+            Image::real_stack(self.progress).await?;
+        }
+        let mut programs = try_join_all(
+            images
+                .into_iter()
+                .map(|(target, image)| ConductorImage::for_target(target, image, network)),
+        )
+        .await?;
+        probe_unlisted_flags(&mut programs, self.settings, network).await?;
+        // The help is read without these settings, so that an image which cannot run with them
+        // fails a check.
+        for program in &mut programs {
+            program.image.apply_deployment(&self.settings.deployment);
+        }
+        Ok(programs)
+    }
+
+    /// Adds the images to the report, and for an upgrade also their differences.
+    fn record_programs(&mut self, programs: &[ConductorImage]) {
+        self.report.images = programs
+            .iter()
+            .map(|program| BootedImage::new(&program.image, program.version.clone()))
+            .collect();
+        self.report.hidden_flags = programs
+            .iter()
+            .flat_map(|program| &program.hidden_flags)
+            .map(|flag| format!("--{flag}"))
+            .collect();
+        if let [old, new] = programs
+            && !old.is_raft_only()
+        {
+            let help = FlagChanges::between(&old.flag_defaults, &new.flag_defaults)
+                .without_hidden(&new.hidden_flags)
+                .with_variables(&old.variables, &new.variables);
+            let changes = compare_flags(&help, &old.variables, &new.variables, |names| {
+                self.settings.sets_for_every_server(names)
+            });
+            self.report.changes = review(changes, &self.settings.accepted);
+            self.report.flag_changes = Some(help);
+            if self.settings.deployment.user.is_none() && old.uid != new.uid {
+                self.report.warnings.push(describe_user_change(old, new));
+            }
+        }
+        self.publish_interim_report();
+    }
+
+    /// Adds the results of the checks' observations to the report.
+    fn record_observations(&mut self) {
+        let observations = lock(self.observations);
+        let changes = review(observations.changes(), &self.settings.accepted);
+        self.report.changes.extend(changes);
+        self.report
+            .absent_capabilities
+            .clone_from(&observations.absent_capabilities);
+    }
+
+    /// Describes the first flag of the settings file that one of the releases would exit on.
+    fn find_unsupported_flag(&self, programs: &[ConductorImage]) -> Option<String> {
+        let interfaces: Vec<_> = programs.iter().map(interface).collect();
+        programs
+            .iter()
+            .zip(self.job.targets())
+            .filter(|(program, _)| !program.is_raft_only())
+            .find_map(|(program, target)| {
+                let flag = self
+                    .settings
+                    .find_unsupported_flag(interface(program), &interfaces)?;
+                Some(format!("{target} has no flag {flag} and would exit on it"))
+            })
+    }
+
+    /// Gives each program the user's settings that it supports, and records the selection in the
+    /// report.
+    fn apply_settings(&mut self, programs: &mut [ConductorImage]) {
+        let interfaces: Vec<_> = programs.iter().map(interface).collect();
+        let selection = self.settings.select(&interfaces);
+        self.record_settings(&selection);
+        if selection.hides_metrics() {
+            self.report.not_tested.push(UntestedCheck {
+                name: "metrics".to_owned(),
+                reason: "your settings disable them, or put them out of reach".to_owned(),
+            });
+        }
+        self.report.warnings.extend(selection.warnings);
+        let differences = review(selection.differences, &self.settings.accepted);
+        self.report.changes.extend(differences);
+
+        let has_bootstrap_flag = selection
+            .releases
+            .last()
+            .is_some_and(ReleaseSettings::bootstraps);
+        if has_bootstrap_flag && self.options.stack == Stack::Real {
+            self.report.not_tested.push(UntestedCheck {
+                name: "--raft.bootstrap".to_owned(),
+                reason: "use --stack stub".to_owned(),
+            });
+        }
+
+        let last_phase = match self.options.stack {
+            Stack::Stub => Phase::Checks,
+            Stack::Real => Phase::RealStack,
+        };
+        for (program, settings) in programs.iter_mut().zip(selection.releases) {
+            self.report
+                .overridden_settings
+                .extend(settings.overridden(last_phase));
+            program.image.variables.clone_from(&settings.variables);
+            program.settings = settings;
+            if let Some(rollup) = &self.settings.rollup {
+                program.rollup_config.clone_from(rollup);
+            }
+        }
+    }
+
+    /// Copies the lists of applied and ignored settings into the report.
+    fn record_settings(&mut self, selection: &Selection) {
+        self.report.applied_settings.clone_from(&selection.applied);
+        self.report.ignored_settings.clone_from(&selection.ignored);
+        self.report.unused_settings = selection
+            .ignored
+            .iter()
+            .map(|setting| setting.name.clone())
+            .collect();
+        self.report.ignored_lines = self.settings.other_lines().to_vec();
+    }
+
+    /// Returns the checks of each cluster that runs on stubs.
+    fn assign_stub_checks(&self) -> Vec<Vec<PlannedCheck>> {
+        let checks = self
+            .pending
+            .iter()
+            .copied()
+            .take_while(|check| check.kind != CheckKind::Chain);
+        let checks = Vec::from_iter(checks);
+        // The real stack brings its own second cluster, and a user who keeps the containers wants to
+        // inspect the one cluster on which everything has happened.
+        if self.options.stack == Stack::Real || self.options.keep || has_large_state(self.state) {
+            return vec![checks];
+        }
+        assign_to_clusters(&checks, self.job)
+    }
+
+    /// Runs the checks of each cluster at the same time, and then removes or keeps the clusters.
+    async fn run_clusters(
+        &mut self,
+        state: &StateCopy,
+        programs: &[ConductorImage],
+        clusters: Vec<ConductorCluster>,
+        assignments: Vec<Vec<PlannedCheck>>,
+        monitor: &DaemonMonitor,
+    ) -> Result<(), Error> {
+        // A job has one target, or two for an upgrade.
+        let old_program = &programs[0];
+        let new_program = programs.last().unwrap_or(old_program);
+        let mut contexts = Vec::new();
+        for cluster in clusters {
+            contexts.push(CheckContext::new(
+                state,
+                self.job,
+                programs,
+                self.options,
+                &self.settings.accepted,
+                cluster,
+                self.observations,
+            ));
+        }
+
+        let mut workers = Vec::new();
+        let mut standalone_workers = Vec::new();
+        let mut results = Vec::new();
+        for (context, checks) in contexts.iter_mut().zip(assignments) {
+            if checks.contains(&CheckKind::Standalone.into()) {
+                standalone_workers.push(context.prepare_standalone(monitor));
+            }
+            let (worker, cluster_results) =
+                run_checks(context, checks, &old_program.image, monitor);
+            workers.push(worker);
+            results.push(cluster_results);
+        }
+        let work = join(join_all(workers), join_all(standalone_workers));
+        let result = run_beside(self.record_results(&mut results), work).await;
+
+        let has_problem = result.is_err() || self.has_failed();
+        let mut clusters = Vec::new();
+        for context in contexts {
+            let role = if context.cluster.has_real_stack() {
+                ClusterRole::RealStack
+            } else if clusters.is_empty() {
+                ClusterRole::First
+            } else {
+                ClusterRole::Second
+            };
+            self.record_cluster(&context, role, new_program, has_problem)
+                .await;
+            clusters.push(context.cluster);
+        }
+        if self.options.keep && (result.is_err() || self.is_finished()) {
+            for cluster in clusters {
+                self.report.kept = Some(cluster.network().name().to_owned());
+                cluster.cluster.network.keep();
+            }
+            return result;
+        }
+        let removals = join_all(clusters.into_iter().map(ConductorCluster::tear_down)).await;
+        result.and(removals.into_iter().collect())
+    }
+
+    /// Records the results of the pending checks, until one fails or is inconclusive, or until the
+    /// next one belongs to a later cluster.
+    async fn record_results(&mut self, clusters: &mut [ClusterResults]) -> Result<(), Error> {
+        while !self.has_failed()
+            && let Some(&check) = self.pending.front()
+            && let Some(finished) = receive_result(clusters, check).await
+        {
+            self.record(finished)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the warnings and the events of a cluster to the report, and its logs after a problem.
+    async fn record_cluster(
+        &mut self,
+        context: &CheckContext<'_>,
+        role: ClusterRole,
+        tested_program: &ConductorImage,
+        has_problem: bool,
+    ) {
+        let report = &mut self.report;
+        report.compacted |= context.has_compacted_state;
+        for untested in &context.not_tested {
+            if !report.not_tested.contains(untested) {
+                report.not_tested.push(untested.clone());
+            }
+        }
+        for warning in &context.warnings {
+            if !report.warnings.contains(warning) {
+                report.warnings.push(warning.clone());
+            }
+        }
+
+        // The timeline does not affect the verdict, so an error only leaves it empty.
+        let timeline = context.cluster.timeline().await.unwrap_or_default();
+        let now = jiff::Timestamp::now();
+        let uptime = longest_uptime(&timeline, &tested_program.image.name, now);
+        report.observed_seconds = report.observed_seconds.max(uptime);
+        report.timeline_end = Some(now);
+        match role {
+            ClusterRole::First | ClusterRole::RealStack => report.timeline.extend(timeline),
+            ClusterRole::Second => report.second_timeline = timeline,
+        }
+        for (check, time) in &context.started_checks {
+            report.check_starts.push(CheckStart {
+                name: check.to_string(),
+                cluster: role,
+                time: *time,
+            });
+        }
+
+        if has_problem {
+            let logs = report.logs.get_or_insert_default();
+            if role == ClusterRole::Second {
+                *logs += "==== second cluster\n";
+            }
+            *logs += &context.cluster.logs().await;
+            *logs += &context.isolated_logs;
+        }
+    }
+
+    /// Records the result of the first pending check. An inconclusive result is returned as the error.
+    fn record(&mut self, finished: FinishedCheck) -> Result<(), Error> {
+        let FinishedCheck { result, seconds } = finished;
+        let is_warning = matches!(result, Err(CheckError::Skipped(_)));
+        let (outcome, detail) = match result {
+            Ok(detail) => (Status::Passed, detail),
+            Err(CheckError::Skipped(reason) | CheckError::HostLimit(reason)) => {
+                (Status::Skipped, reason)
+            }
+            Err(CheckError::Failed(reason)) => {
+                self.report.fault = Some(Fault::Release);
+                (Status::Failed, reason)
+            }
+            Err(CheckError::InvalidState(reason)) => {
+                self.report.fault = Some(Fault::State);
+                (Status::Failed, reason)
+            }
+            Err(CheckError::Disturbed(failure)) => {
+                let fault = "an election disturbed every attempt".to_owned();
+                return Err(Error::HostFault { fault, failure });
+            }
+            Err(CheckError::Inconclusive(error)) => return Err(error),
+        };
+        if let Some(planned) = self.pending.pop_front() {
+            let check = Check {
+                is_warning,
+                ..Check::new(planned, outcome, detail, seconds)
+            };
+            if outcome == Status::Skipped {
+                self.report.not_tested.push(UntestedCheck {
+                    name: planned.to_string(),
+                    reason: check.detail.clone(),
+                });
+            }
+            self.report.checks.push(check.clone());
+            self.publish_interim_report();
+            let finished = self.report.checks.len();
+            let total = finished + self.pending.len();
+            (self.observer.on_check)(&check, CheckCount { finished, total });
+        }
+        Ok(())
+    }
+
+    /// Gives the observer the report that applies if the job is interrupted now.
+    fn publish_interim_report(&self) {
+        let mut report = self.report.clone();
+        report.seconds = seconds_since(self.start);
+        if !self.has_failed() {
+            report.reason = Some(INTERRUPTED.to_owned());
+        }
+        (self.observer.on_interim_report)(conclude(report, self.pending.clone()));
+    }
+
+    fn has_failed(&self) -> bool {
+        self.report.fault.is_some()
+    }
+
+    fn is_finished(&self) -> bool {
+        self.pending.is_empty() || self.has_failed()
+    }
+}
+
+/// Sets the outcome, and adds the warnings about changes. It also adds the checks that did not run,
+/// so that every report of a job lists the same checks.
+fn conclude(mut report: TargetReport, mut pending: VecDeque<PlannedCheck>) -> TargetReport {
+    let change_warnings = report.explain_changes(&[ChangeStatus::Warning]);
+    report.warnings.extend(change_warnings);
+    if report.fault.is_some() {
+        report.outcome = Status::Failed;
+    } else if let Some(reason) = report.reason.clone() {
+        report.outcome = Status::Unknown;
+        // If no check is pending, the error occurred while the containers were removed.
+        let planned = pending.pop_front().unwrap_or(CheckKind::CleanUp.into());
+        report
+            .checks
+            .push(Check::new(planned, Status::Unknown, reason, 0.0));
+    } else {
+        report.outcome = Status::Passed;
+    }
+    for planned in pending {
+        report.checks.push(Check::new(
+            planned,
+            Status::Skipped,
+            "an earlier check did not pass".to_owned(),
+            0.0,
+        ));
+    }
+    report
+}
+
+fn interface(program: &ConductorImage) -> Interface<'_> {
+    Interface {
+        flags: &program.flags,
+        hidden_flags: &program.hidden_flags,
+        variables: &program.variables,
+    }
+}
+
+/// Returns the warning for an upgrade between images that run as different users. No check can
+/// fail for this reason, because each server gets a copy of the state that its user owns.
+fn describe_user_change(old: &ConductorImage, new: &ConductorImage) -> String {
+    format!(
+        "the old image runs as {} and the new image as {}, so one may be unable to open the \
+         other's files. Change the owner of the state together with the image, or pass --user if \
+         your deployment sets the user",
+        old.image.user.describe(old.uid),
+        new.image.user.describe(new.uid)
+    )
+}
