@@ -10,7 +10,7 @@ use super::situation::Situation;
 use crate::durable::{IoError, ReadError, read_file};
 use crate::payload::Hash;
 use crate::rpc::responses::BlockInfo;
-use crate::state::saved_blocks::write_durably;
+use crate::state::watcher::saved_blocks::write_durably;
 
 const FILE_NAME: &str = "watcher.json";
 const MAX_FILE_LEN: u64 = 64 << 10;

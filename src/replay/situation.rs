@@ -8,7 +8,7 @@ use super::{BlockRange, Obstacle, Replay};
 use crate::payload::{Block, EnvelopeError, Head};
 use crate::rpc::responses::BlockInfo;
 use crate::state::raft_chain::{BlockReader, Error, Position, RaftChain, Trace};
-use crate::state::saved_blocks::Amount;
+use crate::state::watcher::saved_blocks::Amount;
 use crate::status::observe::{Survey, survey_cluster};
 
 /// The time for which a difference between op-node and its client must last. During any import, they

@@ -6,8 +6,8 @@ use std::path::Path;
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
+use super::database::store::read_committed;
 use super::node::Node;
-use super::store::read_committed;
 use crate::durable::open_file;
 use crate::payload::Head;
 use crate::raft::LOG_FILE;

@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 
-use super::appended_entry::AppendedEntry;
 use super::corruption::REJOIN_HINT;
-use super::path_kind::SALVAGE_FILE;
+use super::dir::path_kind::SALVAGE_FILE;
+use super::entries::appended_entry::AppendedEntry;
 use crate::durable::{IoError, ReadError, read_file};
 use crate::raft::{Index, LogSummary, Term};
 use crate::report::{Finding, FindingId, with_sources};

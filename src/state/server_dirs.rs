@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::cluster_file::{StoredClusterFile, read_cluster_file};
+use super::dir::foreign_store::{ForeignStore, has_named_store, is_named_store};
+use super::dir::path_kind::{LOST_FOUND, is_empty_dir, readable_entries};
 use super::dir::{self, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, StateDir, parent_and_name};
 use super::entries::Entries;
-use super::foreign_store::{ForeignStore, has_named_store, is_named_store};
-use super::path_kind::{LOST_FOUND, is_empty_dir, readable_entries};
 use super::{CheckLevel, Error, Node, snapshots};
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{IoError, Presence, presence};

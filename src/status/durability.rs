@@ -9,8 +9,8 @@ use jiff::Timestamp;
 
 use super::cluster_status::{BlockProduction, ClusterStatus};
 use crate::host::FileError;
-use crate::state::log_tail::{ReplacedBlocks, ReplacementSearch};
-use crate::state::watcher_record::{Activity, Protection, Reason, WatcherRecord};
+use crate::state::entries::log_tail::{ReplacedBlocks, ReplacementSearch};
+use crate::state::watcher::watcher_record::{Activity, Protection, Reason, WatcherRecord};
 
 /// The time for which replaced blocks are reported.
 const MAX_REPLACEMENT_AGE: Duration = Duration::from_secs(15 * 60);

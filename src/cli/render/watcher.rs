@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::state::watcher_record::{Activity, Reason};
+use crate::state::watcher::watcher_record::{Activity, Reason};
 use crate::status::durability::{ASSUMPTIONS, WatcherState, WatcherStatus};
 
 /// The [`ASSUMPTIONS`] in words.

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::raft::{Index, Log, LogType};
-use crate::state::copy_mark::CopyMark;
+use crate::state::origin::copy_mark::CopyMark;
 use crate::state::origin::real_locations;
 use crate::state::snapshots::parse_snapshot_name;
 use crate::state::{AppendedEntry, Node, StateDir, precedes_salvage};

@@ -6,7 +6,7 @@ use super::*;
 use crate::replay::node::tests::{MockReplay, NO_HEAD, POST};
 use crate::replay::tests::{info, replay_to};
 use crate::state::raft_chain::tests::block;
-use crate::state::saved_blocks::Amount;
+use crate::state::watcher::saved_blocks::Amount;
 
 fn with_posting(client: u64, op_node: u64, test: impl FnOnce(Posting<'_>)) {
     let dir = tempfile::tempdir().unwrap();

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::gossip::BlockSupply;
 use crate::replay::{BlockRange, Obstacle};
 use crate::rpc::responses::BlockInfo;
-use crate::state::watcher_record::{Activity, Protection, Reason};
+use crate::state::watcher::watcher_record::{Activity, Protection, Reason};
 
 /// The time after a replay in which the leader is expected to start its sequencer.
 const START_DELAY: Duration = Duration::from_secs(30);

@@ -41,7 +41,7 @@ use super::situation::{Examination, Situation, find_newer_format};
 use super::{Obstacle, Replay};
 use crate::rpc::responses::BlockInfo;
 use crate::state::raft_chain::{RaftChain, Trace};
-use crate::state::watcher_record::{Activity, Protection, watched_server_id};
+use crate::state::watcher::watcher_record::{Activity, Protection, watched_server_id};
 use crate::status::observe::{Survey, survey_cluster};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use super::event::{Event, Reporter, Update};
 use super::self_check::{SelfCheck, WRONG_HASH_ID, unwritable};
 use crate::replay::Obstacle;
-use crate::state::watcher_record::{Activity, CHECK_INTERVAL, Protection, WatcherRecord};
+use crate::state::watcher::watcher_record::{Activity, CHECK_INTERVAL, Protection, WatcherRecord};
 
 /// The first pause after a failed check, which then doubles. At a boot, most faults end soon.
 const MIN_RETRY_INTERVAL: Duration = Duration::from_secs(4);

@@ -7,7 +7,7 @@ use crate::durable::IoError;
 use crate::replay::BlockRange;
 use crate::rpc::responses::BlockInfo;
 use crate::state::raft_chain::{BlockReader, Error, RaftChain};
-use crate::state::saved_blocks::{Addition, COPY_LIMIT, SavedBlocks, UNFLUSHED_BLOCKS};
+use crate::state::watcher::saved_blocks::{Addition, COPY_LIMIT, SavedBlocks, UNFLUSHED_BLOCKS};
 
 /// Saves the blocks that a client with this head lacks or can lose. Returns those that are new.
 pub(super) fn save(

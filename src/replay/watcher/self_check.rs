@@ -11,10 +11,10 @@ use crate::replay::decision::{find_doubt, find_intervention, find_unseen_member}
 use crate::replay::history::History;
 use crate::replay::situation::find_newer_format;
 use crate::replay::{Obstacle, Replay};
-use crate::state::log_tail::tail_start;
+use crate::state::entries::log_tail::tail_start;
 use crate::state::raft_chain::{self, BlockReader, RaftChain};
-use crate::state::saved_blocks::{Amount, COPY_LIMIT, SavedBlocks, UNFLUSHED_BLOCKS};
-use crate::state::watcher_record::{Protection, Reason};
+use crate::state::watcher::saved_blocks::{Amount, COPY_LIMIT, SavedBlocks, UNFLUSHED_BLOCKS};
+use crate::state::watcher::watcher_record::{Protection, Reason};
 use crate::status::observe::{Rehearsal, Survey};
 
 /// The id of the one reason that does not keep the watcher from attempting a replay.

@@ -8,8 +8,8 @@ use crate::replay::BlockRange;
 use crate::replay::node::tests::{MockReplay, NO_HEAD};
 use crate::replay::tests::{info, power_failure, replay_to};
 use crate::state::raft_chain::tests::block;
-use crate::state::saved_blocks::Amount;
-use crate::state::watcher_record::{RECORD_FILE, WatcherRecord};
+use crate::state::watcher::saved_blocks::Amount;
+use crate::state::watcher::watcher_record::{RECORD_FILE, WatcherRecord};
 use crate::status::observation::NoResponse;
 
 /// Passes a watcher to `test` whose polls make no pass, however long the test takes.

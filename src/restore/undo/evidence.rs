@@ -3,8 +3,10 @@
 use super::{KeptState, Provenance, legacy};
 use crate::durable::{Root, list_replaced_dirs};
 use crate::restore::safety_checks::{UndoDefect, UndoEvidence, UndoStatus};
-use crate::state::fingerprint::StateFingerprint;
-use crate::state::replacement_record::{ReplacementRecord, ServerRecord, is_replaced_by};
+use crate::state::replacement::fingerprint::StateFingerprint;
+use crate::state::replacement::replacement_record::{
+    ReplacementRecord, ServerRecord, is_replaced_by,
+};
 use crate::state::{PathKind, ReplacementTargets};
 
 /// Compares the current state and the kept state with the record. `targets` are the servers that

@@ -18,8 +18,10 @@ use crate::raft::{Index, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, Term};
 use crate::restore::Error;
 use crate::restore::safety_checks::UndoStatus;
 use crate::state::entries::Entries;
-use crate::state::fingerprint::STATE_PARTS;
-use crate::state::replacement_record::{Attributes, OldEntry, ReplacedEntry, is_replaced_by};
+use crate::state::replacement::fingerprint::STATE_PARTS;
+use crate::state::replacement::replacement_record::{
+    Attributes, OldEntry, ReplacedEntry, is_replaced_by,
+};
 use crate::state::{
     CLUSTER_FILE, CheckLevel, Node, PathKind, ReplacementTargets, RootKind, StateDir,
 };

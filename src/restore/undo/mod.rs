@@ -31,9 +31,11 @@ use crate::backup::NodeEntry;
 use crate::cluster::find_member_id;
 use crate::durable::{IoError, Presence, RECORD_FILE, parent, presence, read_file};
 use crate::report::{Progress, with_sources};
-use crate::state::copy_mark::mark_as_copy;
 use crate::state::dir::parent_and_name;
-use crate::state::replacement_record::{ReplacedEntry, ReplacementRecord, ServerRecord};
+use crate::state::origin::copy_mark::mark_as_copy;
+use crate::state::replacement::replacement_record::{
+    ReplacedEntry, ReplacementRecord, ServerRecord,
+};
 use crate::state::{
     CLUSTER_FILE, COPY_MARK_FILE, Operation, Replacement, RootKind, ServerDirs, Stage,
 };

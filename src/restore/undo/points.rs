@@ -16,7 +16,7 @@ use crate::raft::{LOG_FILE, SNAPSHOTS_DIR};
 use crate::report::with_sources;
 use crate::restore::Error;
 use crate::state::dir::parent_and_name;
-use crate::state::replacement_record::is_replaced_by;
+use crate::state::replacement::replacement_record::is_replaced_by;
 use crate::state::{CheckLevel, Node, ReplacementTargets, StateDir, heads_of_snapshots, snapshots};
 
 /// A `.replaced-<time>` directory that a user can choose to restore.

@@ -15,8 +15,8 @@ use crate::restore::Error;
 use crate::restore::plan::{self, RestoredFile};
 use crate::restore::stage::WRITABLE_DIR_MODE;
 use crate::state::dir::DIR_MODE;
-use crate::state::fingerprint::{STATE_PARTS, StateFingerprint};
-use crate::state::replacement_record::{Attributes, OldEntry, is_replaced_by};
+use crate::state::replacement::fingerprint::{STATE_PARTS, StateFingerprint};
+use crate::state::replacement::replacement_record::{Attributes, OldEntry, is_replaced_by};
 use crate::state::{PathKind, ReplacementTargets, RootKind, Stage};
 
 /// Maximum number of components in the path of an entry that is copied.

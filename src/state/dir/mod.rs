@@ -1,6 +1,9 @@
 //! The directory of one server, which contains raft-log.db, raft-stable.db and snapshots/.
 
 mod error;
+pub(super) mod foreign_store;
+pub(super) mod lock;
+pub(super) mod path_kind;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -9,10 +12,10 @@ use std::{fs, io};
 use rustix::fs::{Access, access};
 
 pub use self::error::Error;
-use super::foreign_store::ForeignStore;
-use super::path_kind::readable_entries;
 use crate::durable::{self, IoError};
 pub use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use foreign_store::ForeignStore;
+use path_kind::readable_entries;
 
 /// Maximum depth to which subdirectories are listed.
 const MAX_DIRECTORY_DEPTH: u32 = 64;

@@ -5,9 +5,12 @@
 //! entry of the previous chunk still has the same term. By Raft's log matching property, all chunks
 //! together are then a prefix of one consistent log.
 
+pub(super) mod appended_entry;
 mod block_lookup;
 mod compare;
 mod filter;
+pub(super) mod log_segments;
+pub(crate) mod log_tail;
 mod statistics;
 
 use std::fs::File;

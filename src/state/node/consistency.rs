@@ -11,10 +11,12 @@ use crate::durable::{Presence, parent, presence};
 use crate::raft::{Index, check_stable};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::corruption::REJOIN_HINT;
+use crate::state::database::swapped_databases;
+use crate::state::dir::foreign_store;
+use crate::state::dir::path_kind::readable_entries;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::state::path_kind::readable_entries;
 use crate::state::snapshots::{Ignored, MAX_CHECKED_SNAPSHOTS};
-use crate::state::{CheckLevel, foreign_store, salvage_mark, swapped_databases};
+use crate::state::{CheckLevel, salvage_mark};
 
 /// An unfinished snapshot that is older than this has been abandoned.
 const MAX_SNAPSHOT_DURATION: Duration = Duration::from_mins(10);

@@ -11,9 +11,9 @@ use crate::raft::{Index, STATE_FILE};
 use crate::report::{Finding, FindingId};
 use crate::state::CheckLevel;
 use crate::state::corruption::REJOIN_HINT;
+use crate::state::database::log_store::read_log_store;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
 use crate::state::entries::Entries;
-use crate::state::log_store::read_log_store;
 use crate::state::snapshots::{BlockDefect, MAX_STATE_LEN, find_block_defect};
 
 impl Node {

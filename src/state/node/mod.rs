@@ -5,6 +5,7 @@ mod growth;
 mod head_format;
 mod read;
 mod readability;
+pub(super) mod unknown_head;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,9 +17,9 @@ pub(crate) use self::read::is_not_regular_file;
 use crate::payload::{StoredHead, Version};
 use crate::raft::{ConfigurationAt, Index, LogSummary, SnapshotMeta, StableState, Suffrage, Term};
 use crate::report::Finding;
+use crate::state::database::store::Store;
 use crate::state::recovery_position::TERM_DISTANCE;
 use crate::state::snapshots::{Snapshots, newest_snapshot_head};
-use crate::state::store::Store;
 
 /// The Raft state that was read from one server directory.
 ///

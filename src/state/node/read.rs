@@ -9,10 +9,10 @@ use crate::durable::{IoError, Presence, presence};
 use crate::payload::StoredHead;
 use crate::raft::Log;
 use crate::report::{Finding, FindingId};
+use crate::state::database::log_store::read_log_store;
+use crate::state::database::stable_store::read_stable_store;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::log_store::read_log_store;
 use crate::state::snapshots::{self, Snapshots, newest_snapshot_head};
-use crate::state::stable_store::read_stable_store;
 use crate::state::{CheckLevel, Error, ForeignStore, StateDir};
 
 /// Returns whether `error` reports that a path is not a regular file. Unlike `EINVAL`, which has

@@ -17,10 +17,10 @@ pub(crate) use reader::{BlockReader, EncodedBlock};
 use reverse_scan::{LoggedBlock, ReverseScan};
 
 use super::dir::SNAPSHOTS_DIR;
+use super::entries::log_segments::LogSegments;
 use super::entries::{self, Entries, block_head};
-use super::log_segments::LogSegments;
-use super::saved_blocks::{Amount, BlockFile, SavedBlocks};
 use super::snapshots;
+use super::watcher::saved_blocks::{Amount, BlockFile, SavedBlocks};
 use crate::durable::{IoError, ReadError, is_volume_failure, list_replaced_dirs, parent};
 use crate::payload::{BlockRef, Hash, Head, UndecodableTail};
 use crate::raft::{Index, LogType, STATE_FILE};

@@ -5,7 +5,7 @@ use crate::durable::read_file;
 use crate::payload::{BlockRef, Head};
 use crate::raft::Index;
 use crate::state::entries::{Entries, block_head};
-use crate::state::saved_blocks::Amount;
+use crate::state::watcher::saved_blocks::Amount;
 
 /// The longest file that is read as a block. op-node gossips at most 10 MiB.
 const MAX_BLOCK_LEN: u64 = 64 << 20;

@@ -23,7 +23,7 @@ use crate::raft::{self, META_FILE, STATE_FILE, SnapshotMeta, decode_meta};
 use crate::report::{Finding, FindingId};
 use crate::state::Error;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::path_kind::LOST_FOUND;
+use crate::state::dir::path_kind::LOST_FOUND;
 
 /// Maximum length of meta.json. A file for 100,000 servers is shorter.
 const MAX_META_LEN: u64 = 16 << 20;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::{Ignored, Snapshots, is_unfinished, list, list_once};
 use crate::durable::{IoError, Presence, presence};
 use crate::raft::STATE_FILE;
-use crate::state::path_kind::readable_entries;
+use crate::state::dir::path_kind::readable_entries;
 
 /// The maximum number of times that the snapshots are read if the server keeps replacing them.
 const MAX_ATTEMPTS: u32 = 10;

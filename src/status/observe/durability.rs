@@ -8,9 +8,9 @@ use jiff::Timestamp;
 use super::state_probe::{ProbeError, ProbeRequest};
 use crate::host::threads::{join, map_concurrently};
 use crate::host::{FileError, list_directory_with_timeout, read_file_with_timeout};
-use crate::state::log_tail::ReplacementSearch;
-use crate::state::saved_blocks::SavedBlocks;
-use crate::state::watcher_record::{Activity, RECORD_FILE, WatcherRecord};
+use crate::state::entries::log_tail::ReplacementSearch;
+use crate::state::watcher::saved_blocks::SavedBlocks;
+use crate::state::watcher::watcher_record::{Activity, RECORD_FILE, WatcherRecord};
 use crate::status::durability::{
     Durability, NoRecord, RecentReplacement, WatcherObservation, WatcherStatus,
 };

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::payload::Head;
 use crate::raft::Index;
-use crate::state::log_tail::tail_start;
+use crate::state::entries::log_tail::tail_start;
 use crate::state::raft_chain::{Error, Position, RaftChain};
-use crate::state::saved_blocks::SavedBlocks;
+use crate::state::watcher::saved_blocks::SavedBlocks;
 use crate::status::observation::{BlockRef, LogComparison, LogObservation, LogRelation};
 
 /// How much of a log is read.

@@ -19,7 +19,7 @@ use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, Index, LogType, Server};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::entries::Entries;
-use crate::state::log_tail::{ReplacementSearch, find_replaced_blocks};
+use crate::state::entries::log_tail::{ReplacementSearch, find_replaced_blocks};
 use crate::state::snapshots::{self, Ignored, Snapshots};
 use crate::state::{CheckLevel, Node, StateDir, has_state, raft_chain, read_stable_state};
 use crate::status::observation::{BlockRef, LogObservation, StateCondition};

@@ -9,8 +9,8 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::text::{ResultWord, result_line};
 use crate::cli::render::watcher::{WatcherJson, describe_watcher};
-use crate::state::saved_blocks::SavedBlocks;
-use crate::state::watcher_record::watched_server_id;
+use crate::state::watcher::saved_blocks::SavedBlocks;
+use crate::state::watcher::watcher_record::watched_server_id;
 use crate::status::durability::{WatcherState, WatcherStatus};
 use crate::status::observe::{SavedBlocksPath, StatusTimeouts, observe_watcher};
 

@@ -23,7 +23,7 @@ use crate::cli::render::prompt::{confirm, report_cancellation};
 use crate::replay::manual::{self, Report};
 use crate::replay::{ClusterSource, Obstacle, Replay};
 use crate::state::raft_chain;
-use crate::state::saved_blocks::SavedBlocks;
+use crate::state::watcher::saved_blocks::SavedBlocks;
 
 const HELP: &str = "\
 Examples:

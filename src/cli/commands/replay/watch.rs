@@ -19,7 +19,7 @@ use crate::cli::render::watcher::describe_reason;
 use crate::replay::watcher::{self, Event, Task, is_part_of_startup};
 use crate::replay::{Obstacle, Replay};
 use crate::state::ServerDirs;
-use crate::state::watcher_record::{Protection, Reason};
+use crate::state::watcher::watcher_record::{Protection, Reason};
 use crate::text::one_line;
 
 /// Runs the watcher. This returns only if the arguments cannot work.

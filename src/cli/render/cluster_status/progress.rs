@@ -2,7 +2,7 @@
 
 use super::text::state_word;
 use super::{CheckOutcome, ClusterReport};
-use crate::state::log_tail::ReplacedBlocks;
+use crate::state::entries::log_tail::ReplacedBlocks;
 use crate::status::cluster_status::{ClassifiedServer, ClusterStatus, NotChecked, State};
 use crate::status::durability::WatcherStatus;
 use crate::status::observation::ServerKey;

@@ -4,7 +4,7 @@ use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::wrap;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cli::render::watcher::{ASSUMPTIONS_TEXT, describe_reason, state_words};
-use crate::state::watcher_record::{Activity, Reason};
+use crate::state::watcher::watcher_record::{Activity, Reason};
 use crate::status::cluster_status::ClusterStatus;
 use crate::status::durability::{Durability, HaltOutlook, WatcherState, WatcherStatus};
 

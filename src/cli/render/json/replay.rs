@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::replay::manual::Report;
 use crate::replay::watcher::Event;
 use crate::replay::{BlockRange, Obstacle};
-use crate::state::watcher_record::Reason;
+use crate::state::watcher::watcher_record::Reason;
 
 /// The output of `replay`.
 #[derive(Serialize)]

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::*;
-use crate::state::watcher_record::{Activity, Protection, Reason, WatcherRecord};
+use crate::state::watcher::watcher_record::{Activity, Protection, Reason, WatcherRecord};
 use crate::status::durability::{NoRecord, WatcherObservation, WatcherStatus};
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];

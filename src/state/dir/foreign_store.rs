@@ -91,7 +91,7 @@ impl fmt::Display for ForeignStore {
 impl ForeignStore {
     /// Returns the foreign store that is in use in the server directory `directory`. Unreadable and
     /// abandoned stores are ignored.
-    pub(super) fn find(directory: &Path) -> Option<ForeignStore> {
+    pub(crate) fn find(directory: &Path) -> Option<ForeignStore> {
         ForeignStore::find_all(directory)
             .into_iter()
             .find(|store| !store.is_abandoned(directory))
@@ -108,7 +108,7 @@ impl ForeignStore {
     }
 
     /// Returns whether raft-log.db has not been written since this store was.
-    pub(super) fn is_at_least_as_new_as_log(&self, directory: &Path) -> bool {
+    pub(crate) fn is_at_least_as_new_as_log(&self, directory: &Path) -> bool {
         last_modified(&self.path) >= last_modified(&directory.join(LOG_FILE))
     }
 
@@ -133,7 +133,7 @@ impl ForeignStore {
 }
 
 /// Reports abandoned foreign stores, and unknown files that may be a store in use.
-pub(super) fn check(directory: &Path) -> Vec<Finding> {
+pub(crate) fn check(directory: &Path) -> Vec<Finding> {
     let stores = ForeignStore::find_all(directory);
     let mut findings = Vec::new();
     for name in list_names(directory) {
@@ -235,14 +235,14 @@ fn file_modified(path: &Path) -> Option<SystemTime> {
 }
 
 /// Returns whether the directory `path` contains a store with one of the [`FOREIGN_STORE_NAMES`].
-pub(super) fn has_named_store(path: &Path) -> bool {
+pub(crate) fn has_named_store(path: &Path) -> bool {
     FOREIGN_STORE_NAMES
         .iter()
         .any(|name| is_named_store(&path.join(name)))
 }
 
 /// Returns whether `path` is a store with one of the [`FOREIGN_STORE_NAMES`].
-pub(super) fn is_named_store(path: &Path) -> bool {
+pub(crate) fn is_named_store(path: &Path) -> bool {
     let has_store_name = path
         .file_name()
         .is_some_and(|name| PathKind::from_path(name) == PathKind::OtherStore);

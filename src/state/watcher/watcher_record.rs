@@ -10,8 +10,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::StateDir;
 use crate::durable::IoError;
+use crate::state::StateDir;
 
 pub(crate) const RECORD_FILE: &str = "check.json";
 /// This name lacks the prefix of a partial block, because the watcher removes those at any time.

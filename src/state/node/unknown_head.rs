@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use super::entries::Entries;
-use super::snapshots::heads_of_snapshots;
 use crate::payload::UndecodableTail;
 use crate::raft::{Index, LogType};
+use crate::state::entries::Entries;
+use crate::state::snapshots::heads_of_snapshots;
 
 /// The numbers of last entries that are examined in turn. The first suffices for a readable log. If
 /// none of those entries is a command, the head is taken to be known.

@@ -6,14 +6,14 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use super::corruption::describe_corruption;
-use super::dir::StateDir;
 use super::store::read_between_commits;
-use super::{Error, dir, snapshots};
 use crate::bolt::{self, Check, LeafContent, Problem, ReadAt, Reader};
 use crate::durable::IoError;
 use crate::raft::{Index, LOGS_BUCKET};
 use crate::report::FindingId;
+use crate::state::corruption::describe_corruption;
+use crate::state::dir::StateDir;
+use crate::state::{Error, dir, snapshots};
 
 /// Every possible index.
 pub(crate) const ALL_INDEXES: RangeInclusive<Index> = Index(0)..=Index(u64::MAX);

@@ -3,31 +3,31 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use super::Error;
-use super::log_segments::LogSegments;
 use super::running_log::{LogSink, read_log};
 use super::store::{CheckLevel, CheckedStore, Store};
 use crate::payload::{PayloadChecker, StoredHead, UndecodableTail, Version, unknown_head_warning};
 use crate::raft::{Index, Log, LogChecker, LogSummary, LogType, Term};
 use crate::report::{Finding, FindingId};
+use crate::state::Error;
+use crate::state::entries::log_segments::LogSegments;
 
 /// The result of reading a log store.
 #[derive(Debug, Default)]
-pub(super) struct LogStoreReport {
-    pub(super) store: Store,
-    pub(super) summary: LogSummary,
+pub(crate) struct LogStoreReport {
+    pub(crate) store: Store,
+    pub(crate) summary: LogSummary,
     segments: LogSegments,
     /// The highest block of each segment.
     segment_heads: Vec<StoredHead>,
-    pub(super) payload_versions: Vec<Version>,
+    pub(crate) payload_versions: Vec<Version>,
     undecodable_tail: UndecodableTail,
-    pub(super) findings: Vec<Finding>,
+    pub(crate) findings: Vec<Finding>,
 }
 
 impl LogStoreReport {
     /// Forgets the blocks that the snapshot at `snapshot_index` has superseded, and the findings
     /// about their order. Their corruption still counts, because a leader may read them.
-    pub(super) fn discard_superseded_blocks(&mut self, snapshot_index: Index) {
+    pub(crate) fn discard_superseded_blocks(&mut self, snapshot_index: Index) {
         let Index(start) = self.segments.current_start(snapshot_index);
         self.segment_heads.retain(|stored| stored.index >= start);
         self.findings.retain(|finding| {
@@ -42,7 +42,7 @@ impl LogStoreReport {
 
     /// Returns a warning if the log ends in entries that make the unsafe head unknown, and removes
     /// the warnings about each of those entries. `snapshot_head` is the newest snapshot's block.
-    pub(super) fn take_unknown_head_warning(
+    pub(crate) fn take_unknown_head_warning(
         &mut self,
         snapshot_head: Option<StoredHead>,
     ) -> Option<Finding> {
@@ -56,7 +56,7 @@ impl LogStoreReport {
     }
 
     /// Returns the first block that has the highest number.
-    pub(super) fn head(&self) -> Option<StoredHead> {
+    pub(crate) fn head(&self) -> Option<StoredHead> {
         let heads = self.segment_heads.iter().copied();
         heads.min_by_key(|stored| Reverse(stored.head.number))
     }
@@ -151,7 +151,7 @@ impl LogSink for AnalyzerSink<'_> {
 }
 
 /// Reads the log store at `path`, and calls `visit` for every entry that can be decoded.
-pub(super) fn read_log_store(
+pub(crate) fn read_log_store(
     path: &Path,
     level: CheckLevel,
     visit: LogVisitor<'_>,

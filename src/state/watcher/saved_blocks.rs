@@ -43,21 +43,21 @@ impl Amount {
     };
 
     /// Returns the amount with one more block of `len` bytes.
-    pub(super) fn plus(self, len: u64) -> Amount {
+    pub(crate) fn plus(self, len: u64) -> Amount {
         Amount {
             block_count: self.block_count.saturating_add(1),
             len: self.len.saturating_add(len),
         }
     }
 
-    pub(super) fn exceeds(self, limit: Amount) -> bool {
+    pub(crate) fn exceeds(self, limit: Amount) -> bool {
         self.block_count > limit.block_count || self.len > limit.len
     }
 }
 
 /// A file that holds one payload envelope.
 #[derive(Debug, Clone)]
-pub(super) struct BlockFile {
+pub(crate) struct BlockFile {
     pub head: Head,
     pub path: PathBuf,
     pub len: u64,
@@ -66,7 +66,7 @@ pub(super) struct BlockFile {
 impl BlockFile {
     /// Reads the identity of the block in `path`. Returns `None` if the file is gone or holds no
     /// block.
-    pub(super) fn read(path: PathBuf) -> Result<Option<BlockFile>, IoError> {
+    pub(crate) fn read(path: PathBuf) -> Result<Option<BlockFile>, IoError> {
         let peek = || -> io::Result<(u64, Vec<u8>)> {
             let file = open_file(&path)?;
             let len = file.metadata()?.len();
@@ -91,11 +91,11 @@ impl BlockFile {
 pub(crate) struct SavedBlocks {
     dir: PathBuf,
     /// The blocks, from the oldest to the newest.
-    pub(super) files: Vec<BlockFile>,
+    pub(crate) files: Vec<BlockFile>,
     /// The files that an interrupted write has left behind.
     partial_files: Vec<PathBuf>,
     /// The error of a file that could not be read. It does not keep other blocks from being saved.
-    pub(super) unreadable: Option<IoError>,
+    pub(crate) unreadable: Option<IoError>,
     capacity: Amount,
 }
 

@@ -7,17 +7,17 @@
 
 use std::path::Path;
 
-use super::dir::{LOG_FILE, STABLE_FILE, StateDir};
-use super::read_committed;
 use crate::bolt;
 use crate::raft::{CONF_BUCKET, LOGS_BUCKET, LogSummary, StableState};
 use crate::report::{Finding, FindingId};
+use crate::state::dir::{LOG_FILE, STABLE_FILE, StateDir};
+use crate::state::read_committed;
 
 /// Counting the pairs of a bucket stops at this number.
 const MAX_COUNTED_PAIRS: usize = 100_000;
 
 /// Reports data that is stored in the wrong database of the server directory `directory`.
-pub(super) fn check(directory: &Path, log: &LogSummary, stable: &StableState) -> Vec<Finding> {
+pub(crate) fn check(directory: &Path, log: &LogSummary, stable: &StableState) -> Vec<Finding> {
     let keys_in_log = count_pairs(directory, LOG_FILE, CONF_BUCKET);
     let entries_in_stable = count_pairs(directory, STABLE_FILE, LOGS_BUCKET);
     let has_entries = log.count > 0;

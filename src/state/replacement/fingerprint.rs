@@ -23,10 +23,10 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::path_kind::{PathKind, SALVAGE_FILE};
 use crate::bolt::Reader;
 use crate::durable::{open_file, sha256};
 use crate::raft::{LOG_FILE, LOGS_BUCKET, META_FILE, SNAPSHOTS_DIR, STABLE_FILE, STATE_FILE};
+use crate::state::dir::path_kind::{PathKind, SALVAGE_FILE};
 
 /// The entries of a server's directory that make up its state.
 pub(crate) const STATE_PARTS: [&str; 4] = [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR, SALVAGE_FILE];

@@ -26,12 +26,12 @@ use std::path::Path;
 
 use rustix::process::{getegid, geteuid, getgroups};
 
-use super::dir::StateDir;
 use super::owner::read_metadata;
-use super::server_dirs::possible_servers;
 use crate::durable::{self, FileAccess, IoError, Owner, Root, Staging};
 use crate::host::UserAccount;
 use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use crate::state::dir::StateDir;
+use crate::state::server_dirs::possible_servers;
 
 const OWNER_BITS: u32 = 0o700;
 const GROUP_BITS: u32 = 0o070;
@@ -96,7 +96,7 @@ pub(super) struct ServerAccess {
 }
 
 impl ServerAccess {
-    pub(super) fn read(dir: &StateDir) -> Result<ServerAccess, IoError> {
+    pub(crate) fn read(dir: &StateDir) -> Result<ServerAccess, IoError> {
         let database = match read_access(&dir.log_path())? {
             Some(log) => Some(log),
             None => read_access(&dir.stable_path())?,
@@ -110,7 +110,7 @@ impl ServerAccess {
     /// Returns the access of the first server in `root` that has a database. A server that cannot be
     /// inspected is skipped, because its failed disk must not block the command. The entries of a
     /// sticky directory, such as /tmp, belong to unrelated users, and are ignored.
-    pub(super) fn find_in(root: &Path) -> Option<ServerAccess> {
+    pub(crate) fn find_in(root: &Path) -> Option<ServerAccess> {
         if read_access(root).ok()??.mode & STICKY != 0 {
             return None;
         }
@@ -122,7 +122,7 @@ impl ServerAccess {
             .find(ServerAccess::has_database)
     }
 
-    pub(super) fn has_database(&self) -> bool {
+    pub(crate) fn has_database(&self) -> bool {
         self.database.is_some()
     }
 
@@ -190,7 +190,7 @@ impl AccessPlan {
     /// # Errors
     /// Fails if the owner of the existing databases could not open the new ones, or cannot be
     /// determined.
-    pub(super) fn new(
+    pub(crate) fn new(
         staging: &Staging,
         dir: &StateDir,
         own: &ServerAccess,
@@ -444,7 +444,7 @@ pub(super) enum LostAttribute {
 
 impl LostAttribute {
     /// Logs the warning for the server whose directory is `server_dir`.
-    pub(super) fn warn(self, server_dir: &Path) {
+    pub(crate) fn warn(self, server_dir: &Path) {
         let attribute = match self {
             LostAttribute::Owner => "owner",
             LostAttribute::Group => "group",

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 
-use super::Error;
-use super::dir::STABLE_FILE;
 use super::store::{CheckLevel, CheckedStore, ReadEvent, Store, read_store};
 use crate::bolt::{self, BulkWriter};
 use crate::raft::{
     CONF_BUCKET, CURRENT_TERM, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, StableState,
 };
 use crate::report::{Finding, FindingId, Findings};
+use crate::state::Error;
+use crate::state::dir::STABLE_FILE;
 
 /// The result of reading a stable store.
 #[derive(Debug)]
-pub(super) struct StableStoreReport {
-    pub(super) store: Store,
-    pub(super) state: StableState,
-    pub(super) findings: Vec<Finding>,
+pub(crate) struct StableStoreReport {
+    pub(crate) store: Store,
+    pub(crate) state: StableState,
+    pub(crate) findings: Vec<Finding>,
 }
 
 /// Reads the current term and vote of the server whose directory is `directory`.
@@ -30,7 +30,7 @@ pub fn read_stable_state(directory: &Path) -> Result<StableState, Error> {
 }
 
 /// Reads the stable store at `path`, and reports every key whose value cannot be decoded.
-pub(super) fn read_stable_store(
+pub(crate) fn read_stable_store(
     path: &Path,
     level: CheckLevel,
 ) -> Result<StableStoreReport, Error> {

@@ -7,17 +7,19 @@
 //! The origin depends on where the files really are, not on the path by which they were named, and
 //! not on whether the backup around them is intact. A plain copy has no mark, and passes as live.
 
+pub(crate) mod copy_mark;
+
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::copy_mark::is_unused_copy;
 use super::dir::{BACKUP_MARKER_FILES, StateDir};
 use super::node::Node;
 use super::salvage_mark::is_unused_salvage;
 use crate::durable::{Presence, is_internal_name, parse_time_prefix, presence, read_file};
 use crate::payload::Hash;
+use copy_mark::is_unused_copy;
 
 /// The prefix of the name of a backup of this tool or of the Go tool.
 pub(crate) const BACKUP_NAME_PREFIX: &str = "raft-backup-";

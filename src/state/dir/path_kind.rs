@@ -113,7 +113,7 @@ pub(crate) fn is_empty_dir(directory: &Path) -> bool {
 }
 
 /// Returns the entries of `directory`, and ignores all errors.
-pub(super) fn readable_entries(directory: &Path) -> impl Iterator<Item = DirEntry> + use<> {
+pub(crate) fn readable_entries(directory: &Path) -> impl Iterator<Item = DirEntry> + use<> {
     fs::read_dir(directory).into_iter().flatten().flatten()
 }
 

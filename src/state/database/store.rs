@@ -7,8 +7,6 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::corruption::{REJOIN_HINT, corruption_finding};
-use super::{Error, Validity};
 use crate::bolt::{
     self, LeafContent, LiveSource, Metas, PageCounts, PageId, ReadAt, Reader, Retry, RetryPolicy,
     TxId,
@@ -16,6 +14,8 @@ use crate::bolt::{
 use crate::durable::{IoError, open_file};
 use crate::raft::{CONF_BUCKET, LOGS_BUCKET};
 use crate::report::{Finding, FindingId, Severity};
+use crate::state::corruption::{REJOIN_HINT, corruption_finding};
+use crate::state::{Error, Validity};
 
 /// The largest unused tail that is attributed to bbolt, which grows a file by at most 16 MiB more
 /// than it needs. (bbolt db.go grow, `DefaultAllocSize`)
@@ -179,12 +179,12 @@ pub(super) enum ReadEvent<'a> {
 /// The facts and the findings about one database.
 #[derive(Debug, Default)]
 pub(crate) struct CheckedStore {
-    pub(super) store: Store,
+    pub(crate) store: Store,
     pub(crate) findings: Vec<Finding>,
 }
 
 impl CheckedStore {
-    pub(super) fn new(mut store: Store, defects: StoreDefects) -> CheckedStore {
+    pub(in crate::state) fn new(mut store: Store, defects: StoreDefects) -> CheckedStore {
         store.pages = defects.check.pages;
         let mut findings = defects.shadowed_buckets;
         findings.extend(page_findings(&defects.check));
@@ -198,9 +198,9 @@ impl CheckedStore {
 
 /// What a read of one database has found so far.
 #[derive(Debug, Default)]
-pub(super) struct StoreDefects {
+pub(crate) struct StoreDefects {
     shadowed_buckets: Vec<Finding>,
-    pub(super) check: bolt::Check,
+    pub(crate) check: bolt::Check,
     /// The finding for a bucket that is missing, or cannot be read to its end.
     bucket_failure: Option<Finding>,
 }

@@ -16,14 +16,14 @@ use std::path::Path;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::appended_entry::AppendedEntry;
-use super::node::Node;
-use super::path_kind::COPY_MARK_FILE;
-use super::replacement::Stage;
-use super::salvage_mark::modified_at;
 use crate::durable::{self, Presence, presence, read_file, utc_now};
 use crate::payload::{Hash, Head};
 use crate::raft::{Index, Term};
+use crate::state::dir::path_kind::COPY_MARK_FILE;
+use crate::state::entries::appended_entry::AppendedEntry;
+use crate::state::node::Node;
+use crate::state::replacement::Stage;
+use crate::state::salvage_mark::modified_at;
 use crate::text::check_version;
 
 const FORMAT_VERSION: u32 = 1;

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::entries::{Entries, Error, block_head};
+use super::{Entries, Error, block_head};
 use crate::payload::{Hash, Head, MIN_HARD_FORK_BLOCKS, may_be_block};
 use crate::raft::{Index, Log, LogType};
 

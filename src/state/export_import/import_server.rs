@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::BufRead;
 use std::path::Path;
 
-use super::dir::{self, FILE_MODE, LOG_FILE, STABLE_FILE};
-use super::export_import::{self, Imported};
-use super::{Operation, Replacement, ReplacementTargets, RootKind, Stage};
+use super::{Error, Imported, import, write_term_only_store};
 use crate::bolt;
 use crate::durable::{self, LOCK_TIMEOUT, Recovery, find_interrupted_stage};
 use crate::report::Progress;
+use crate::state::dir::{self, FILE_MODE, LOG_FILE, STABLE_FILE};
+use crate::state::{Operation, Replacement, ReplacementTargets, RootKind, Stage};
 
 /// The server directory to create, and how to write it.
 #[derive(Debug, Clone, Copy)]
@@ -38,7 +38,7 @@ pub(crate) enum ServerImportError {
     AlreadyExists,
     /// The lines could not be imported.
     #[error(transparent)]
-    Log(export_import::Error),
+    Log(Error),
     #[error(transparent)]
     StableStore(bolt::Error),
     #[error(transparent)]
@@ -67,13 +67,12 @@ impl ServerImport<'_> {
 
         let progress = start_progress();
         let log_file = self.create_staged_file(&mut stage, LOG_FILE)?;
-        let log =
-            export_import::import(lines, self.payload_dir, log_file, self.page_size, &progress)
-                .map_err(ServerImportError::Log)?;
+        let log = import(lines, self.payload_dir, log_file, self.page_size, &progress)
+            .map_err(ServerImportError::Log)?;
         drop(progress);
 
         let stable_file = self.create_staged_file(&mut stage, STABLE_FILE)?;
-        export_import::write_term_only_store(log.last_term, stable_file, self.page_size)
+        write_term_only_store(log.last_term, stable_file, self.page_size)
             .map_err(ServerImportError::StableStore)?;
 
         let recovered = stage.commit(Operation::LogImport)?.recovered;

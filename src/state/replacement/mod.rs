@@ -4,6 +4,14 @@
 //! 2. [`Replacement`] locks them, and recovers any interrupted replacement.
 //! 3. [`Stage`] collects the new files and commits them atomically. Dropping it discards them.
 
+mod access;
+pub(super) mod delete_replaced;
+pub(super) mod destination;
+pub(crate) mod fingerprint;
+mod owner;
+pub(super) mod replaced_state;
+pub(crate) mod replacement_record;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -13,16 +21,10 @@ use std::time::{Duration, Instant};
 
 use rustix::process::geteuid;
 
-use super::access::{AccessPlan, ServerAccess, read_replaced_access};
 use super::copy::{CopiedAs, visit_state_files};
+use super::dir::lock::{StateLock, lock};
+use super::dir::path_kind::{PathKind, SALVAGE_FILE, is_raft_storage};
 use super::dir::{self, StateDir, is_backup, parent_and_name};
-use super::fingerprint::StateFingerprint;
-use super::lock::{StateLock, lock};
-use super::owner::{cluster_owner, restored_owner, server_owner};
-use super::path_kind::{PathKind, SALVAGE_FILE, is_raft_storage};
-use super::replacement_record::{
-    OldEntry, Operation, ReplacedEntry, ReplacementRecord, RootKind, ServerRecord, is_replaced_by,
-};
 use super::server_dirs::refuse_inside_server;
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{
@@ -30,6 +32,12 @@ use crate::durable::{
     open_file_no_follow, presence,
 };
 use crate::host::Processes;
+use access::{AccessPlan, ServerAccess, read_replaced_access};
+use fingerprint::StateFingerprint;
+use owner::{cluster_owner, restored_owner, server_owner};
+use replacement_record::{
+    OldEntry, Operation, ReplacedEntry, ReplacementRecord, RootKind, ServerRecord, is_replaced_by,
+};
 
 /// The interval between checks for a process that has a database open.
 const WRITER_POLL_INTERVAL: Duration = Duration::from_millis(50);

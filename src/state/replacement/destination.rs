@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::dir::{self, StateDir};
-use super::replacement::{Replacement, ReplacementTargets, RunMode};
 use super::replacement_record::RootKind;
-use super::server_dirs::ServerDirs;
+use super::{Replacement, ReplacementTargets, RunMode};
 use crate::durable::{self, IoError, Presence, Root, presence};
+use crate::state::dir::{self, StateDir};
+use crate::state::server_dirs::ServerDirs;
 
 /// The location to which the new databases of servers are written.
 #[derive(Debug, Clone, Copy)]

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
-use super::dir::{Error, StateDir};
 use super::path_kind::PathKind;
+use super::{Error, StateDir};
 use crate::durable::{
     FileId, Flock, IoError, LockKind, LockRequest, flock_until, is_lock_unsupported, open_file,
     try_flock,

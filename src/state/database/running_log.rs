@@ -10,7 +10,6 @@
 
 use std::path::Path;
 
-use super::Error;
 use super::store::{
     CheckLevel, CheckedStore, Database, OpenedStore, Store, StoreDefects, bucket_failure,
     check_log_pages, open_store, read_bucket,
@@ -20,6 +19,7 @@ use crate::durable::open_file;
 use crate::raft::codec::decode_log;
 use crate::raft::{LOGS_BUCKET, Term};
 use crate::report::{Finding, FindingId};
+use crate::state::Error;
 
 /// Maximum number of times that a pass starts again from the first entry.
 const MAX_RESTARTS: u32 = 10;

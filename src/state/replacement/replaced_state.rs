@@ -7,16 +7,16 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 
-use super::entries::{Entries, block_head};
-use super::log_segments::LogSegments;
 use super::replacement_record::ReplacementRecord;
-use super::server_dirs::has_state;
-use super::snapshots::heads_of_snapshots;
-use super::{CheckLevel, Node, Operation, StateDir};
 use crate::durable::{REPLACED_PREFIX, list_replaced_dirs, open_file, parent, parse_time_prefix};
 use crate::payload::Head;
 use crate::raft::{Index, LOG_FILE, STABLE_FILE, Term};
 use crate::report::{Finding, FindingId, with_sources};
+use crate::state::entries::log_segments::LogSegments;
+use crate::state::entries::{Entries, block_head};
+use crate::state::server_dirs::has_state;
+use crate::state::snapshots::heads_of_snapshots;
+use crate::state::{CheckLevel, Node, Operation, StateDir};
 
 /// The last block is almost always among this many of a log's last entries.
 const SHORT_SEARCH_LEN: u64 = 10;

@@ -139,7 +139,7 @@ pub(crate) enum RecordError {
 }
 
 impl ReplacementRecord {
-    pub(super) fn new(
+    pub(crate) fn new(
         operation: Operation,
         root_kind: RootKind,
         entries: Vec<ReplacedEntry>,
@@ -180,7 +180,7 @@ impl ReplacementRecord {
         }
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         serde_json::to_vec_pretty(self).expect("a record has only strings, numbers and booleans")
     }
 
@@ -217,7 +217,7 @@ impl ReplacementRecord {
 
 impl OldEntry {
     /// Classifies the entry at `path`, which is about to be replaced.
-    pub(super) fn read(path: &Path) -> io::Result<OldEntry> {
+    pub(crate) fn read(path: &Path) -> io::Result<OldEntry> {
         let metadata = match path.symlink_metadata() {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(OldEntry::Absent),
             metadata => metadata?,

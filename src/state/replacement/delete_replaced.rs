@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::FileType;
 
-use super::path_kind::{COPY_MARK_FILE, PathKind};
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{self, Directory, IoError, RECORD_FILE};
+use crate::state::dir::path_kind::{COPY_MARK_FILE, PathKind};
 
 /// The action that [`sweep_directory`] takes on the files of Raft and of this tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -17,9 +17,9 @@ use std::fs::Metadata;
 use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::path::Path;
 
-use super::dir::StateDir;
-use super::server_dirs::possible_servers;
 use crate::durable::{IoError, Owner, Root};
+use crate::state::dir::StateDir;
+use crate::state::server_dirs::possible_servers;
 
 /// Returns the owner of the existing state in `dir`, or `None` if nothing there shows one.
 pub(super) fn server_owner(dir: &StateDir) -> Result<Option<Owner>, IoError> {
@@ -77,7 +77,7 @@ fn read_owner(path: &Path) -> Result<Option<Owner>, IoError> {
 }
 
 /// Returns the metadata of `path`, or `None` if it is known to be absent.
-pub(super) fn read_metadata(path: &Path) -> Result<Option<Metadata>, IoError> {
+pub(crate) fn read_metadata(path: &Path) -> Result<Option<Metadata>, IoError> {
     match path.metadata() {
         Ok(metadata) => Ok(Some(metadata)),
         Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
