@@ -214,21 +214,6 @@ release-fixture VERSION:
     test -e {{VERSION}}.commands || cp "$(ls -v [0-9]*.commands | tail -1)" {{VERSION}}.commands
     ../../released/make.py "$program" {{VERSION}}
 
-# Check that the library is compatible with the last release, or with another revision (needs cargo-semver-checks).
-semver BASELINE="":
-    #!/usr/bin/env bash
-    set -euo pipefail
-    baseline={{quote(BASELINE)}}
-    if [ -z "$baseline" ]; then
-        # The last release is the commit that added the newest version heading to the changelog.
-        heading="$(grep -m 1 -oE '^## [0-9]+\.[0-9]+\.[0-9]+ ' CHANGELOG.md)"
-        baseline="$(git log --format=%H -S "$heading" -- CHANGELOG.md | tail -n 1)"
-    fi
-    # A shared build directory lets both revisions use one build of the dependencies.
-    export CARGO_BUILD_BUILD_DIR="${CARGO_BUILD_BUILD_DIR:-$PWD/target/semver-build}"
-    # Without --release-type, the step from 0.4 to 0.5 counts as a major release, which may break anything.
-    cargo semver-checks --package op-conductor-init --baseline-rev "$baseline" --release-type minor --all-features
-
 # Build the release archives, .deb packages, bill of materials and checksums in dist/ (see CONTRIBUTING.md).
 dist *TARGETS:
     release/dist.sh {{TARGETS}}

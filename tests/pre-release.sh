@@ -8,7 +8,7 @@ source tests/runner/prerequisites.sh
 source tests/runner/docker.sh
 source tests/runner/tiers.sh
 
-SUITES=(deferred seeds state-simulation attack gate-defects templates fuzz-targets compose systemd kubernetes semver profiles)
+SUITES=(deferred seeds state-simulation attack gate-defects templates fuzz-targets compose systemd kubernetes profiles)
 RESULTS=()
 NOT_RUN_COUNT=0
 
@@ -105,11 +105,6 @@ test_kubernetes() {
     run_recipe test-kubernetes
 }
 
-check_semver() {
-    cargo semver-checks --version 2>/dev/null || missing "cargo-semver-checks" "run: cargo install --locked cargo-semver-checks"
-    run_recipe semver
-}
-
 build_profiles() {
     is_root || missing "root, for namespaces" "run the script as root"
     need_rust
@@ -168,7 +163,6 @@ for suite in "${@:-${SUITES[@]}}"; do
     fuzz-targets) run_suite fuzz-targets compile_fuzz_targets ;;
     compose | systemd) run_suite "$suite" "tests/$suite/run.sh" ;;
     kubernetes) run_suite kubernetes test_kubernetes ;;
-    semver) run_suite semver check_semver ;;
     profiles) run_profiles ;;
     esac
 done

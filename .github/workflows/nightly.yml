@@ -1,5 +1,5 @@
 # Runs the suites of `just pre-release`, which take too long for every pull request. It omits `profiles`, which needs op-reth and
-# rollup-boost, and `semver`, which has a workflow of its own.
+# rollup-boost.
 # The cluster simulation also draws new seeds, so the failure of that job need not be caused by the latest change.
 name: nightly
 on:

@@ -1,5 +1,5 @@
 //! Compares the documented items of the library with the listing in `snapshots/`, so that a review
-//! sees every addition. cargo-semver-checks reports only removals.
+//! sees every change.
 
 use std::env;
 use std::path::Path;

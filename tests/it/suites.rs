@@ -16,7 +16,7 @@ fn nightly_workflow_runs_each_suite_that_needs_no_outside_program() {
         .filter_map(|line| line.trim().strip_prefix("- pre-release "))
         .collect();
     let mut expected = suites();
-    expected.retain(|suite| !["semver", "profiles"].contains(suite));
+    expected.retain(|suite| *suite != "profiles");
     assert_eq!(nightly_suites, expected);
 }
 
