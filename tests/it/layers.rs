@@ -211,9 +211,7 @@ fn layer_violations(sources: &Sources) -> Vec<String> {
         ]
         .concat()
         {
-            // A module may re-export an item that has moved to a higher layer, under its old path.
-            let is_legacy_export = path.get(1).is_some_and(|module| module == "compat");
-            if layer_of(&path[0]).is_some_and(|layer| layer > own_layer) && !is_legacy_export {
+            if layer_of(&path[0]).is_some_and(|layer| layer > own_layer) {
                 violations.insert(format!(
                     "{} uses the higher layer {}",
                     file.display(),

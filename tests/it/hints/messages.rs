@@ -2,8 +2,8 @@
 
 use std::str::Chars;
 
-/// Returns the string literals of `source` that have several words. Comments, raw strings, tests
-/// and the notes of deprecated items are left out.
+/// Returns the string literals of `source` that have several words. Comments, raw strings and tests
+/// are left out.
 pub(crate) fn messages_in(source: &str) -> Vec<String> {
     let mut messages = Vec::new();
     let production = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
@@ -25,14 +25,13 @@ pub(crate) fn messages_in(source: &str) -> Vec<String> {
 
 /// Returns the text after a leading token that may contain a quote, but is no message.
 fn skip_other_token(source: &str) -> Option<&str> {
-    if !source.starts_with(['/', 'r', '#', '\'']) {
+    if !source.starts_with(['/', 'r', '\'']) {
         return None;
     }
     let delimiters = [
         ("//", "\n"),
         ("r#\"", "\"#"),
         ("r\"", "\""),
-        ("#[deprecated(", ")]"),
         ("'\"", "'"),
         ("'\\\"", "'"),
     ];
