@@ -14,8 +14,6 @@ use crate::payload::Release;
 pub(crate) fn report(mut failure: Failure, argv: &Argv<'_>) -> ExitCode {
     if let Some(hint) = suggestions::backup_command_hint(argv) {
         failure = failure.hint(hint);
-    } else if let Some(hint) = suggestions::host_name_hint(argv) {
-        failure = failure.hint(hint);
     } else if let Some(hint) = suggestions::release_name_hint(argv) {
         failure = failure.hint(hint);
     }

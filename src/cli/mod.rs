@@ -134,7 +134,7 @@ impl Subcommand {
             Subcommand::Generate(options) => options.run().map(|()| Verdict::Passed),
             Subcommand::Info(options) => options.run(),
             Subcommand::Verify(options) => options.run(argv),
-            Subcommand::Status(options) => options.run(argv),
+            Subcommand::Status(options) => options.run(),
             Subcommand::Explain(options) => options.run(reference_definition),
             Subcommand::Log(options) => options.run(),
             Subcommand::Pages(options) => options.run(),
@@ -299,7 +299,6 @@ fn resolve(
     let normalized = normalize::normalize_values(argv);
     argv.check_output_paths()?;
     files_read.and(positionals_assigned).and(normalized)?;
-    argv.set_inherited_state_dirs_aside();
 
     let processes = Processes::for_discovery();
     default_directory::add_if_missing(argv, || processes.discover(), "./raft-state".as_ref())

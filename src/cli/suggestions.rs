@@ -122,14 +122,15 @@ fn backups_hint(argv: &Argv<'_>) -> Option<String> {
     ))
 }
 
-/// Returns a hint if `status` has failed for a missing directory that may be meant as a host name.
-pub(super) fn host_name_hint(argv: &Argv<'_>) -> Option<&'static str> {
-    let typed = argv.first_typed_directory()?.to_str()?;
-    let may_be_host = argv.subcommand_name() == Some("status")
-        && typed.starts_with(char::is_alphabetic)
-        && !typed.contains(['/', ':'])
-        && Path::new(typed).symlink_metadata().is_err();
-    may_be_host.then_some("give an existing state directory, or a URL such as http://HOST:8547")
+/// Returns a tip if the `flag` of `status` that clap has rejected is one of `verify`.
+pub(super) fn verify_tip(flag: &str, argv: &Argv<'_>) -> Option<String> {
+    let long = flag.strip_prefix("--")?;
+    let verify = argv.root_command().find_subcommand("verify")?;
+    let is_flag_of_verify = verify
+        .get_arguments()
+        .any(|arg| arg.get_long() == Some(long));
+    (argv.subcommand_name() == Some("status") && is_flag_of_verify)
+        .then(|| "to check state files, run `op-conductor-init verify DIR`".to_owned())
 }
 
 /// Returns a tip if the `argument` that clap has rejected is a URL that lacks its flag.

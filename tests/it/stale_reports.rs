@@ -94,7 +94,7 @@ fn reports_that_variables_name_are_replaced() {
         ("OP_CONDUCTOR_INIT_VERIFY_JUNIT", REPORT_FILES[0]),
         ("OP_CONDUCTOR_INIT_VERIFY_HTML", REPORT_FILES[1]),
     ];
-    for line in ["status missing", "verify state --unknown", "verfiy state"] {
+    for line in ["verify missing", "verify state --unknown", "verfiy state"] {
         job.assert_fails(job.command(line).envs(variables));
     }
 }

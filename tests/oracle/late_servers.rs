@@ -302,7 +302,6 @@ impl Cluster {
         let output_dir = output_dir.display();
         let mut commands = vec![
             "verify state".to_owned(),
-            "status state".to_owned(),
             format!("backup state {output_dir}/backups"),
             format!("restore {output_dir}/backups state --dry-run"),
             format!("restore {output_dir}/backups {output_dir}/restored --force"),

@@ -39,10 +39,6 @@ pub(crate) struct Argv<'a> {
     pub(crate) requests_help: bool,
     /// Whether `--members` comes from the setting that names the cluster for all commands.
     pub(crate) uses_default_cluster: bool,
-    /// Describes the setting that gave `--state-dir`, if it applies to other commands too.
-    pub(crate) shared_state_dir_origin: Option<String>,
-    /// The directories of that setting, if `status` checks them only in addition to a cluster.
-    pub(crate) inherited_state_dirs: Vec<PathBuf>,
     unknown_flags: Vec<UnknownFlag>,
     /// The values that were given with `-o`.
     output_paths: Vec<OsString>,
@@ -81,8 +77,6 @@ impl<'a> Argv<'a> {
             tokens: vec![program],
             requests_help: false,
             uses_default_cluster: false,
-            shared_state_dir_origin: None,
-            inherited_state_dirs: Vec::new(),
             unknown_flags: Vec::new(),
             output_paths: Vec::new(),
         };

@@ -45,7 +45,7 @@ impl ClusterSelector {
     }
 }
 
-/// A [`ClusterSelector`] with `--rpc-header`. `status` has that flag among those of `verify`.
+/// A [`ClusterSelector`] with `--rpc-header`.
 #[derive(Debug, Args)]
 pub(crate) struct ClusterRpcOptions {
     #[command(flatten)]

@@ -8,13 +8,12 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 
 use super::argv::Argv;
-use super::special_flags::STATE_FILE_FLAGS;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::text::shell_quote_path;
 use crate::host::{Discovery, VisibilityGap};
 use crate::state::{CheckLevel, Node, ServerDirs};
 
-const READ_ONLY_SUBCOMMANDS: [&str; 4] = ["info", "verify", "status", "snapshot"];
+const READ_ONLY_SUBCOMMANDS: [&str; 3] = ["info", "verify", "snapshot"];
 /// `log` itself, and those of its subcommands that do not modify state.
 const READ_ONLY_LOG_COMMANDS: [&str; 5] = ["log", "search", "diff", "stats", "export"];
 
@@ -41,7 +40,7 @@ pub(crate) fn add_if_missing(
     let Some(flag) = argv.flag("--state-dir") else {
         return Ok(None);
     };
-    if argv.has(flag) || !is_read_only(argv) || requires_running_cluster(argv) {
+    if argv.has(flag) || !is_read_only(argv) {
         return Ok(None);
     }
 
@@ -49,8 +48,8 @@ pub(crate) fn add_if_missing(
     let default = if conductors.is_empty() {
         check_services_were_inspected(&gaps)?;
         DefaultDirectory::from_fallback(fallback, gaps.first())
-    } else if matches!(argv.subcommand_name(), Some("verify" | "status")) {
-        // Without a directory, these subcommands query the running op-conductors.
+    } else if argv.subcommand_name() == Some("verify") {
+        // Without a directory, `verify` queries the running op-conductors.
         None
     } else {
         let dirs: Vec<PathBuf> = conductors
@@ -83,21 +82,6 @@ fn is_read_only(argv: &Argv<'_>) -> bool {
         Some(name) => READ_ONLY_SUBCOMMANDS.contains(&name),
         None => false,
     }
-}
-
-/// Returns whether the flags ask for something that state files cannot provide.
-fn requires_running_cluster(argv: &Argv<'_>) -> bool {
-    let wants_gauges = argv
-        .values_of("--format")
-        .iter()
-        .any(|format| format == "prometheus");
-    // Intact files are no answer to the question whether the cluster is healthy.
-    let asks_for_health = argv.subcommand_name() == Some("status")
-        && !STATE_FILE_FLAGS.into_iter().any(|flag| argv.is_typed(flag));
-    let names_cluster = ["--members", "--conductor-rpc"]
-        .into_iter()
-        .any(|flag| !argv.values_of(flag).is_empty());
-    asks_for_health || wants_gauges || names_cluster
 }
 
 impl DefaultDirectory {
@@ -235,14 +219,7 @@ mod tests {
     #[test]
     fn only_read_only_subcommands_have_a_default() {
         let host = TestHost::with_generated_state();
-        for typed in [
-            "info",
-            "verify",
-            "status --preflight",
-            "log 5",
-            "log stats",
-            "snapshot list",
-        ] {
+        for typed in ["info", "verify", "log 5", "log stats", "snapshot list"] {
             assert_eq!(
                 host.default_for(typed),
                 Some((host.fallback_flag(), 0)),
@@ -258,8 +235,6 @@ mod tests {
             "recover apply",
             "info --state-dir=a",
             "status",
-            "status --members=config.toml",
-            "status --format=prometheus",
         ] {
             assert_eq!(host.default_for(typed), None, "{typed}");
         }

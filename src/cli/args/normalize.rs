@@ -91,7 +91,7 @@ impl Normalizer {
             subcommand: argv.full_subcommand_name(),
             allows_placeholders: SUBCOMMANDS_WITH_EXISTING_IDS
                 .contains(&argv.invoked_command().get_name()),
-            state_dir_may_be_url: matches!(argv.subcommand_name(), Some("verify" | "status")),
+            state_dir_may_be_url: argv.subcommand_name() == Some("verify"),
         }
     }
 
@@ -250,7 +250,7 @@ pub(super) fn split_flag_value<'a>(arg: &Arg, text: &'a str) -> Vec<&'a str> {
     }
 }
 
-/// Normalizes an argument of `verify` or `status`, which is a path or the URL of an op-conductor.
+/// Normalizes an argument of `verify`, which is a path or the URL of an op-conductor.
 /// The subcommand validates the rest of an HTTP URL, and reports a missing scheme, so that its
 /// error can name that URL.
 fn normalize_path_or_rpc_url(text: &str) -> Result<String, InvalidValue> {

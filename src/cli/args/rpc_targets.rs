@@ -134,6 +134,43 @@ fn complete_bare_address(text: &str) -> Option<String> {
     is_address.then(|| format!("http://{text}"))
 }
 
+/// Validates the `arguments` of `status`, each of which is a list of URLs.
+pub(crate) fn from_arguments(
+    arguments: &[String],
+    headers: &[Secret],
+) -> Result<RpcTargets, Failure> {
+    let mut urls = Vec::new();
+    for argument in arguments {
+        if !is_http_url(argument) {
+            return Err(non_url_failure(argument));
+        }
+        urls.extend(split_urls(argument));
+    }
+    from_urls(&urls, headers)
+}
+
+/// Returns the failure for an `argument` of `status` that is not an HTTP URL. Only an address or an
+/// existing path is repeated, because other text may be a secret.
+fn non_url_failure(argument: &str) -> Failure {
+    let path = Path::new(argument);
+    if let Some(urls) = complete_bare_addresses(path) {
+        let error = anyhow!("{argument} is not a URL");
+        return Failure::new(error).hint(format!("to query an op-conductor, give {urls}"));
+    }
+    if path.exists() {
+        let error = anyhow!("{argument} is a path, but `status` checks only a running cluster");
+        return Failure::new(error).hint(format!(
+            "to check state files, run `op-conductor-init verify {}`",
+            shell_quote_path(path)
+        ));
+    }
+    let error = anyhow!("an argument is not a URL that starts with http:// or https://");
+    Failure::new(error).hint(
+        "give the URL of an op-conductor, such as http://HOST:8547. To check state files, run \
+         `op-conductor-init verify DIR`",
+    )
+}
+
 /// Validates the `urls` of the command line, and the `headers` that are sent to them.
 pub(crate) fn from_urls(urls: &[&str], headers: &[Secret]) -> Result<RpcTargets, Failure> {
     let header_lines = resolve_headers(headers)?;

@@ -31,8 +31,6 @@ pub(super) const MEMBERS_FILE_FLAG: &str = "members";
 /// The flags that list the members on the command line.
 pub(super) const MEMBER_LIST_FLAGS: [&str; 2] = ["nodes", "server-ids"];
 
-/// The flags with which `status` checks state files instead of a running cluster.
-pub(crate) const STATE_FILE_FLAGS: [&str; 3] = ["--for", "--preflight", "--execution-rpc"];
 /// The flags that filter the findings of state files. They are often set once for all invocations,
 /// so for a running cluster they are refused only if they are on the command line.
 pub(crate) const FINDING_FILTER_FLAGS: [&str; 2] = ["--ignore", "--fail-on"];

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use serde::Serialize;
 
+use crate::cli::args::expected::ExpectedCluster;
 use crate::cli::args::members_file;
 use crate::cli::args::rpc_targets::RpcTargets;
 use crate::cli::failure::{ErrorJson, Failure, Verdict};
@@ -30,8 +31,6 @@ use crate::verify::Report;
 
 /// The situation in the JSON output, if it describes only running clusters.
 pub(super) const NO_FILES_CHECKED: &str = "No state files were checked. See `live`.";
-/// The situation in the JSON output, if files have passed and the verdict is that of the clusters.
-pub(super) const FILES_HAVE_NO_ERRORS: &str = "The state files have no errors. See `live`.";
 
 /// The output format for a running cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -61,8 +60,6 @@ pub(crate) struct RunningClusterCheck<'a> {
     /// The file of `--expect`, and its path.
     pub(super) expected: Option<(MembersFile, PathBuf)>,
     pub(super) saved_blocks: Option<&'a Path>,
-    /// The report on state files that were checked too and have passed, and their path.
-    pub(super) files: Option<(Report, PathBuf)>,
     pub(super) format: Format,
     pub(super) verbosity: Verbosity,
     pub(super) junit: Option<&'a Path>,
@@ -188,7 +185,7 @@ impl RunningClusterCheck<'_> {
         let text = cluster_status::render_text(reports, self.verbosity);
         match self.format {
             Format::Text => print(&text)?,
-            Format::Json => print_as_json(reports, self.files.as_ref(), verdict)?,
+            Format::Json => print_as_json(reports, verdict)?,
             Format::Prometheus => print(&cluster_status::render_gauges(
                 reports,
                 jiff::Timestamp::now(),
@@ -197,6 +194,28 @@ impl RunningClusterCheck<'_> {
         }
         Ok(verdict)
     }
+}
+
+/// Reads the members in the file of `--expect`, if one was given, and returns them with its path.
+///
+/// # Errors
+/// Refuses a recovery plan, because only the state files show whether a plan has been applied.
+pub(super) fn read_expected_members(
+    path: Option<&Path>,
+) -> Result<Option<(MembersFile, PathBuf)>, Failure> {
+    match path.map(ExpectedCluster::read).transpose()? {
+        None => Ok(None),
+        Some(ExpectedCluster::Members(members, path)) => Ok(Some((members, path))),
+        Some(ExpectedCluster::Plan(_)) => {
+            Err(requires_state_files("--expect with a recovery plan"))
+        }
+    }
+}
+
+/// Returns the failure for a flag that cannot be used with a running cluster.
+pub(super) fn requires_state_files(flag: &str) -> Failure {
+    let error = anyhow!("{flag} applies only to state files, and not to a running cluster");
+    Failure::new(error).hint("remove the flag, or run `op-conductor-init verify DIR`")
 }
 
 /// Checks the clusters of the local `conductors`. The cluster in the worst state comes first.
@@ -265,21 +284,14 @@ struct OutputWithError<T> {
     error: Option<ErrorJson>,
 }
 
-/// Prints the JSON output of `verify`, with the report on `files` if any were checked.
-fn print_as_json(
-    clusters: &[ClusterReport],
-    files: Option<&(Report, PathBuf)>,
-    verdict: Verdict,
-) -> Result<(), Failure> {
+/// Prints the `clusters` in the JSON format of `verify`, whose keys for state files are empty.
+fn print_as_json(clusters: &[ClusterReport], verdict: Verdict) -> Result<(), Failure> {
     let empty_report = Report::from_findings(Vec::new());
-    let (report, path, situation) = match files {
-        Some((report, path)) => (report, path.as_path(), FILES_HAVE_NO_ERRORS),
-        None => (&empty_report, Path::new(""), NO_FILES_CHECKED),
-    };
-    let plan = RenderedPlan::without_steps(situation);
+    let plan = RenderedPlan::without_steps(NO_FILES_CHECKED);
     let live = cluster_status::to_json(clusters);
-    let mut output = json::verify_output(path, report, None, 0, &plan, &live, verdict)
-        .with_forecast(empty_report.forecast());
+    let mut output =
+        json::verify_output(Path::new(""), &empty_report, None, 0, &plan, &live, verdict)
+            .with_forecast(empty_report.forecast());
     if let Some(status) = clusters.first().and_then(ClusterReport::status) {
         output = output.with_running_outlook(status);
     }

@@ -75,17 +75,14 @@ fn default_cluster_ranks_below_the_flags_variables_and_settings_of_a_command() {
 
 #[test]
 fn default_cluster_does_not_affect_state_files_or_a_membership() {
-    for (line, settings) in [
-        ("status state", ""),
-        ("status", "[status]\nstate-dir = 'state'"),
-        ("status --preflight", ""),
-        ("status http://127.0.0.1:0", ""),
-        ("verify state", ""),
-        ("generate --initial-leader a --dry-run", ""),
-        ("recover plan state", ""),
+    for line in [
+        "status http://127.0.0.1:0",
+        "verify state",
+        "generate --initial-leader a --dry-run",
+        "recover plan state",
     ] {
-        let output = run_with(line, &[DEFAULT_CLUSTER], settings);
-        let expected = run_with(line, &[], settings);
+        let output = run_with(line, &[DEFAULT_CLUSTER], "");
+        let expected = run_with(line, &[], "");
         assert_eq!(output.stderr, expected.stderr, "{output}");
         assert_eq!(output.exit_code(), expected.exit_code(), "{output}");
     }
@@ -93,11 +90,15 @@ fn default_cluster_does_not_affect_state_files_or_a_membership() {
 
 #[test]
 fn other_ways_to_name_the_file_lead_to_the_variable() {
-    for variable in ["MEMBERS", "CONFIG"] {
-        run_with("status state", &[(variable, "networks.toml")], "")
-            .expect_in_stderr("OP_CONDUCTOR_INIT_CLUSTER");
+    // The header is refused before `status` would query the op-conductors of this host.
+    let line = "status --rpc-header A:b";
+    for output in [
+        run_with(line, &[("MEMBERS", "networks.toml")], ""),
+        run_with(line, &[("CONFIG", "networks.toml")], ""),
+        run_with(line, &[], "members = 'a'"),
+    ] {
+        output.expect_in_stderr("OP_CONDUCTOR_INIT_CLUSTER");
     }
-    run_with("status state", &[], "members = 'a'").expect_in_stderr("mean cluster?");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::fixtures::command_line::file_names;
 fn variables_set_flags() {
     let dir = temp_dir();
     let variables = [
-        // Variables of the Go tool and of harmless flags do not need the subcommand prefix.
+        // The variables of `generate` work with and without the name of the command.
         ("NODES", "a:1,b:2\n"),
         ("SERVER_IDS", "a,b"),
         ("INITIAL_LEADER", "a\n"),
@@ -23,7 +23,7 @@ fn variables_set_flags() {
         ("LOCK_TIMEOUT", "2s"),
         ("GENERATE_NONVOTERS", "b"),
         ("GENERATE_ELECTION", " open"),
-        ("GENERATE_ONLY", "a"),
+        ("ONLY", "a"),
         ("GENERATE_PAGE_SIZE", "1024"),
         ("GENERATE_DRY_RUN", "false"),
     ];

@@ -38,6 +38,7 @@ const MODULES: &[(&str, Printers)] = &[
     ("recover", OneOf(RECOVER)),
     ("replay", All(&["replay"])),
     ("restore", All(&["restore"])),
+    ("running_cluster", All(&["status", "verify"])),
     ("salvage", All(&["salvage"])),
     ("state/dir", All(&["compact", "salvage"])),
     ("status", All(&["status"])),

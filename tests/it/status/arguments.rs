@@ -38,9 +38,10 @@ fn invalid_and_inapplicable_arguments_are_refused_before_any_request() {
         "status ws://127.0.0.1/secret",
         "status URL state",
         "status 127.0.0.1:8547",
-        "status URL --for v0.9.4",
-        "status URL --preflight",
-        "status URL --execution-rpc URL",
+        "verify URL state",
+        "verify URL --for v0.9.4",
+        "verify URL --preflight",
+        "verify URL --execution-rpc URL",
         "verify URL --ignore PAY-002",
         "status --members config.toml --fail-on warning",
         "status URL --expect missing.json",
@@ -49,8 +50,8 @@ fn invalid_and_inapplicable_arguments_are_refused_before_any_request() {
         "status --members config.toml --network other",
         "status --members bad-port.toml",
         "status --members peers.json",
-        "status state --format prometheus",
-        "status state --rpc-header X-Key:secret",
+        "status --rpc-header X-Key:secret",
+        "verify state --rpc-header X-Key:secret",
     ] {
         let output = run_line(dir.path(), &line.replace("URL", url)).expect_exit(2);
         assert!(!output.transcript().contains("secret"), "{output}");
@@ -76,48 +77,12 @@ fn url_without_a_scheme_is_refused_without_its_query() {
 }
 
 #[test]
-fn directory_is_checked_as_by_verify() {
-    let dir = temp_dir();
-    create_test_cluster(dir.path());
-    for flags in [
-        "",
-        "--verbose",
-        "--for v0.9.4 --format json",
-        "--fail-on warning --ignore CLUSTER-006",
-        "--expect state/missing.json",
-    ] {
-        let [status, verify] = ["status", "verify"].map(|subcommand| {
-            run_line(dir.path(), &format!("{subcommand} state {flags}")).transcript()
-        });
-        assert_eq!(status, verify, "{flags}");
-    }
-}
-
-#[test]
-fn settings_of_verify_apply_unless_status_has_its_own() {
-    let dir = temp_dir();
-    create_test_cluster(dir.path());
-    let mut status = command(dir.path(), &["status"]);
-    status.envs([
-        ("OP_CONDUCTOR_INIT_VERIFY_STATE_DIR", "state"),
-        ("OP_CONDUCTOR_INIT_VERIFY_FORMAT", "json"),
-        ("OP_CONDUCTOR_INIT_FOR", "v0.9.4"),
-    ]);
-    assert_eq!(status.capture().json()["checked_for"]["release"], "v0.9.4");
-
-    status
-        .env("OP_CONDUCTOR_INIT_STATUS_FORMAT", "text")
-        .capture()
-        .expect_in_stdout("servers checked");
-}
-
-#[test]
 fn settings_for_findings_do_not_prevent_a_check_by_url() {
     let servers = TestCluster::start();
     let dir = temp_dir();
     command(
         dir.path(),
-        &split_args(&format!("status {}", servers.urls())),
+        &split_args(&format!("verify {}", servers.urls())),
     )
     .envs([
         ("OP_CONDUCTOR_INIT_VERIFY_IGNORE", "PAY-002"),

@@ -1,12 +1,12 @@
 //! Tests of `status` against a simulated cluster.
 //!
-//! Every test names a URL, a members file or a directory. Without one, `status` would query the
+//! Every test names a URL or a members file. Without one, `status` would query the
 //! op-conductors that happen to run on this host. tests/oracle/cluster_status covers that form.
 
 mod arguments;
 mod output;
 mod repetition;
-mod shared_state_dir;
+mod state_files;
 mod states;
 mod takeover;
 mod test_cluster;

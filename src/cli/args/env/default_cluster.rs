@@ -3,11 +3,13 @@
 //! It is not a general name of `--members`, for two reasons. In `generate` and `recover plan`, that
 //! flag sets the membership. And a general variable would override a command's own config key.
 
-use super::{Environment, overrides, overriding_args, split_setting};
+use super::{Environment, given_args, overrides, split_setting};
 use crate::cli::args::argv::Argv;
 
 pub(super) const CLUSTER_ENV_VAR: &str = "OP_CONDUCTOR_INIT_CLUSTER";
 const NETWORK_ENV_VAR: &str = "OP_CONDUCTOR_INIT_CLUSTER_NETWORK";
+/// The variable that is easily taken for [`CLUSTER_ENV_VAR`].
+const MEMBERS_ENV_VAR: &str = "OP_CONDUCTOR_INIT_MEMBERS";
 /// The config keys that correspond to the two variables.
 pub(super) const CLUSTER_KEYS: [&str; 2] = ["cluster", "cluster-network"];
 
@@ -34,6 +36,20 @@ impl Environment {
         ))
     }
 
+    /// Returns a note if `argv` still names no cluster, and the setting for the members of
+    /// `generate` may have been meant to name it.
+    pub(super) fn ignored_members_note(&self, argv: &Argv<'_>) -> Option<String> {
+        let setting = self.get(MEMBERS_ENV_VAR)?;
+        if !lacks_cluster(argv) {
+            return None;
+        }
+        Some(format!(
+            "note: {} is ignored, because it applies only to `generate`. To name the cluster, set \
+             {CLUSTER_ENV_VAR}",
+            setting.origin
+        ))
+    }
+
     /// Gives `flag` the value of the setting `env_var`, unless it has one.
     fn add_if_missing(&self, argv: &mut Argv<'_>, flag: &str, env_var: &str) {
         if let Some(arg) = argv.flag(flag)
@@ -49,14 +65,10 @@ impl Environment {
 
 /// Returns whether the command works on a running cluster, and has no argument that names one.
 fn lacks_cluster(argv: &Argv<'_>) -> bool {
-    let needs_cluster = match argv.subcommand_name() {
-        Some("member" | "replay") => true,
-        Some("status") => !argv.has_state_file_flag(),
-        _ => false,
-    };
+    let needs_cluster = matches!(argv.subcommand_name(), Some("status" | "member" | "replay"));
     let Some(members) = argv.flag("--members") else {
         return false;
     };
-    let mut given_args = overriding_args(argv).into_iter();
+    let mut given_args = given_args(argv).into_iter();
     needs_cluster && !given_args.any(|given| overrides(argv.invoked_command(), given, members))
 }

@@ -12,7 +12,6 @@
 mod clap_adapter;
 mod default_cluster;
 mod names;
-mod shared_state_dir;
 mod suggest;
 #[cfg(test)]
 mod tests;
@@ -26,7 +25,7 @@ use anyhow::anyhow;
 use clap::{Arg, ArgGroup, Command};
 pub(crate) use clap_adapter::{add_env_vars_to_help, allow_switch_values};
 use default_cluster::{CLUSTER_ENV_VAR, CLUSTER_KEYS};
-use names::{ENV_PREFIX, FlagNames, all_flag_names, env_var_for_key, flag_names, to_env_case};
+use names::{ENV_PREFIX, all_flag_names, env_var_for_key, flag_names, to_env_case};
 
 use super::argv::{Argv, is_repeatable};
 use super::config::{self, ConfigEntry};
@@ -154,14 +153,15 @@ impl Environment {
             .any(|name| self.get(name).is_some())
     }
 
-    /// Adds the values of the flags that `argv` lacks. Returns a note for each variable that has
-    /// been renamed or is ignored, and for the default cluster.
+    /// Adds the values of the flags that `argv` lacks. Returns a note for each variable that is
+    /// ignored, and for the default cluster.
     pub(crate) fn apply(&self, argv: &mut Argv<'_>) -> Vec<String> {
-        let mut notes = Vec::new();
         for settings in self.sources().filter(|settings| !settings.is_empty()) {
-            notes.extend(apply_settings(settings, argv));
+            apply_settings(settings, argv);
         }
+        let mut notes = Vec::new();
         notes.extend(self.apply_default_cluster(argv));
+        notes.extend(self.ignored_members_note(argv));
         notes.extend(self.ignored_force_note(argv));
         notes
     }
@@ -197,7 +197,6 @@ impl Environment {
         known.insert(TRACE_ENV_VAR.to_owned());
         for flag in all_flag_names(root) {
             known.extend(flag.env_vars);
-            known.extend(flag.legacy_env_var);
         }
         known.extend(CLUSTER_KEYS.map(env_var_for_key));
 
@@ -252,16 +251,14 @@ fn unknown_key_failure(path: &Path, key: &str, known_keys: &[String]) -> Failure
     .optional_hint(hint)
 }
 
-/// Adds the settings of one source to `argv`, except those that its flags override. Returns a note
-/// for each renamed variable that was used.
-fn apply_settings(settings: &Settings, argv: &mut Argv<'_>) -> Vec<String> {
+/// Adds the settings of one source to `argv`, except those that its flags override.
+fn apply_settings(settings: &Settings, argv: &mut Argv<'_>) {
     // Settings of the same source do not override each other. If they conflict, clap reports it.
-    let given_args = overriding_args(argv);
+    let given_args = given_args(argv);
     let command = argv.invoked_command();
 
-    let mut notes = Vec::new();
     for flag in flag_names(argv.commands()) {
-        let Some((name, setting)) = find_setting(settings, &flag) else {
+        let Some(setting) = flag.env_vars.iter().find_map(|name| settings.get(name)) else {
             continue;
         };
         if argv.has(flag.arg)
@@ -274,37 +271,12 @@ fn apply_settings(settings: &Settings, argv: &mut Argv<'_>) -> Vec<String> {
         for value in split_setting(flag.arg, setting) {
             argv.add(flag.arg, value, Some(setting.origin.clone()));
         }
-        if shared_state_dir::SHARED_ENV_VARS.contains(&name.as_str()) {
-            argv.shared_state_dir_origin = Some(setting.origin.clone());
-        }
-        if flag.legacy_env_var.as_ref() == Some(name) {
-            notes.push(format!(
-                "note: the environment variable {name} still works, but its new name is {}",
-                flag.env_vars[0]
-            ));
-        }
     }
-    notes
 }
 
-/// Returns the arguments of `argv` that take the place of settings for their alternatives.
-fn overriding_args<'a>(argv: &Argv<'a>) -> Vec<&'a Arg> {
-    let mut args: Vec<&Arg> = argv.declared_args().filter(|arg| argv.has(arg)).collect();
-    if argv.inherits_state_dirs() {
-        args.retain(|arg| arg.get_long() != Some("state-dir"));
-    }
-    args
-}
-
-/// Returns the most specific setting for a flag, with its name.
-fn find_setting<'a>(
-    settings: &'a Settings,
-    flag: &FlagNames<'_>,
-) -> Option<(&'a String, &'a Setting)> {
-    flag.env_vars
-        .iter()
-        .chain(&flag.legacy_env_var)
-        .find_map(|name| settings.get_key_value(name))
+/// Returns the definitions of the arguments that `argv` has.
+fn given_args<'a>(argv: &Argv<'a>) -> Vec<&'a Arg> {
+    argv.declared_args().filter(|arg| argv.has(arg)).collect()
 }
 
 /// Returns whether the `given` flag overrides a setting for `other`, because it is the same flag or

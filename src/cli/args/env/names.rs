@@ -5,39 +5,21 @@ use clap::{Arg, Command};
 pub(super) const ENV_PREFIX: &str = "OP_CONDUCTOR_INIT_";
 /// The flags whose variable also works without the name of a subcommand. They are harmless, and
 /// have the same meaning everywhere.
-pub(super) const SHARED_FLAGS: [&str; 6] = [
+pub(super) const SHARED_FLAGS: [&str; 10] = [
     "STATE_DIR",
     "BACKUP_DIR",
     "FORMAT",
     "OWNER",
     "LOCK_TIMEOUT",
     "EXPECT",
-];
-/// The flags of `generate` whose variable also works without `GENERATE_`, as in the Go tool of the
-/// same name.
-pub(super) const GO_TOOL_FLAGS: [&str; 7] = [
-    "NODES",
-    "SERVER_IDS",
-    "INITIAL_LEADER",
-    "OUTPUT_DIR",
-    "INITIAL_TERM",
-    "NETWORK",
-    "FORCE",
+    "ENTRIES",
+    "FOR",
+    "FAIL_ON",
+    "ARCHIVE",
 ];
 /// The flags that override a safety check. They have no variable, because a forgotten one would
 /// disable the check permanently.
 pub(super) const SAFETY_OVERRIDE_FLAGS: [&str; 3] = ["ALLOW", "NO_HASH_CHECK", "YES"];
-
-/// The flags of `status` that `verify` does not have.
-const STATUS_ONLY_FLAGS: [&str; 7] = [
-    "CONDUCTOR_RPC",
-    "MEMBERS",
-    "NETWORK",
-    "SAVED_BLOCKS",
-    "WAIT",
-    "WATCH",
-    "TIMEOUT",
-];
 
 /// The names by which the environment can set a flag.
 pub(super) struct FlagNames<'a> {
@@ -47,8 +29,6 @@ pub(super) struct FlagNames<'a> {
     pub(super) env_vars: Vec<String>,
     /// The config keys that correspond to `env_vars`, such as `gate.target`.
     pub(super) config_keys: Vec<String>,
-    /// The variable of release 0.1.0, if it has been renamed. It has the lowest precedence.
-    pub(super) legacy_env_var: Option<String>,
 }
 
 impl<'a> FlagNames<'a> {
@@ -60,8 +40,8 @@ impl<'a> FlagNames<'a> {
             return None;
         }
 
-        let is_go_tool_flag = path == ["generate"] && GO_TOOL_FLAGS.contains(&name.as_str());
-        let has_general_names = is_go_tool_flag || SHARED_FLAGS.contains(&name.as_str());
+        // The variables of the Go tool of the same name do not contain `GENERATE_`.
+        let has_general_names = path == ["generate"] || SHARED_FLAGS.contains(&name.as_str());
         let min_depth = if has_general_names { 0 } else { path.len() };
 
         let key = name.to_ascii_lowercase().replace('_', "-");
@@ -69,16 +49,10 @@ impl<'a> FlagNames<'a> {
         for depth in (min_depth..=path.len()).rev() {
             config_keys.push([&path[..depth], &[&key]].concat().join("."));
         }
-        // `status` was an alias of `verify` up to release 0.5.0, so the names of `verify` apply
-        // too.
-        if path == ["status"] && !STATUS_ONLY_FLAGS.contains(&name.as_str()) {
-            config_keys.insert(1, format!("verify.{key}"));
-        }
         Some(FlagNames {
             arg,
             env_vars: config_keys.iter().map(|key| env_var_for_key(key)).collect(),
             config_keys,
-            legacy_env_var: legacy_env_var(path, &name),
         })
     }
 }
@@ -134,28 +108,4 @@ fn flag_env_name(arg: &Arg) -> Option<String> {
     }
     let name = to_env_case(arg.get_id().as_str());
     SHARED_FLAGS.contains(&name.as_str()).then_some(name)
-}
-
-/// Returns the variable without the name of the subcommand that release 0.1.0 had for a flag.
-fn legacy_env_var(path: &[&str], flag: &str) -> Option<String> {
-    let legacy_flags: &[&str] = match path {
-        ["generate"] => &[
-            "NONVOTERS",
-            "ELECTION",
-            "ONLY",
-            "PAGE_SIZE",
-            "DRY_RUN",
-            "UNSAFE_HEAD",
-            "EXECUTION_RPC",
-            "BLOCK",
-            "RPC_HEADER",
-        ],
-        ["info"] => &["ENTRIES"],
-        ["verify" | "status"] => &["FOR", "FAIL_ON"],
-        ["backup"] => &["ARCHIVE"],
-        _ => &[],
-    };
-    legacy_flags
-        .contains(&flag)
-        .then(|| format!("{ENV_PREFIX}{flag}"))
 }

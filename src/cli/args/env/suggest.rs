@@ -2,7 +2,6 @@
 
 use strsim::jaro_winkler;
 
-use super::default_cluster::CLUSTER_ENV_VAR;
 use super::names::ENV_PREFIX;
 
 /// The lowest Jaro-Winkler similarity at which a name is suggested.
@@ -15,9 +14,6 @@ pub(super) fn similar_env_var<'a>(
     name: &str,
     known: impl IntoIterator<Item = &'a String>,
 ) -> Option<&'a String> {
-    if without_prefix(name) == "MEMBERS" {
-        return known.into_iter().find(|known| *known == CLUSTER_ENV_VAR);
-    }
     most_similar(known, |candidate| {
         jaro_winkler(without_prefix(name), without_prefix(candidate))
     })
@@ -25,9 +21,6 @@ pub(super) fn similar_env_var<'a>(
 
 /// Returns the known key that is most similar to `key`. It may be in another table.
 pub(super) fn similar_config_key<'a>(key: &str, known: &'a [String]) -> Option<&'a String> {
-    if key == "members" {
-        return known.iter().find(|known| *known == "cluster");
-    }
     most_similar(known, |candidate| {
         let ignoring_tables = jaro_winkler(without_tables(key), without_tables(candidate));
         jaro_winkler(key, candidate).max(ignoring_tables * OTHER_TABLE_WEIGHT)

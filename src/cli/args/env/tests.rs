@@ -1,6 +1,6 @@
 //! Tests the names, the precedence and the syntax of environment variables and config keys.
 
-use super::names::{GO_TOOL_FLAGS, SAFETY_OVERRIDE_FLAGS, SHARED_FLAGS};
+use super::names::{FlagNames, SAFETY_OVERRIDE_FLAGS, SHARED_FLAGS};
 use super::*;
 
 /// Creates an environment from variables whose names lack the common prefix.
@@ -80,13 +80,13 @@ fn every_flag_has_an_env_var_except_safety_overrides() {
 }
 
 #[test]
-fn only_shared_and_go_tool_flags_have_an_env_var_without_the_subcommand() {
+fn only_shared_flags_and_those_of_generate_have_an_env_var_without_the_subcommand() {
     for flag in declared_flags() {
         let name = to_env_case(&flag.long);
         let has_general_name = flag.env_vars.contains(&format!("{ENV_PREFIX}{name}"));
         let should_have_general_name = flag.subcommand.is_empty()
             || SHARED_FLAGS.contains(&name.as_str())
-            || (flag.subcommand == "GENERATE_" && GO_TOOL_FLAGS.contains(&name.as_str()));
+            || (flag.subcommand == "GENERATE_" && !SAFETY_OVERRIDE_FLAGS.contains(&name.as_str()));
         assert_eq!(has_general_name, should_have_general_name, "{flag:?}");
     }
 }
@@ -217,21 +217,50 @@ fn general_force_env_var_is_reported_only_where_it_is_ignored() {
 }
 
 #[test]
-fn legacy_env_var_has_lowest_precedence_and_prints_a_note() {
-    let (args, notes) = apply_with_notes(&[("DRY_RUN", "1")], &["generate"]);
-    assert_eq!(args[1], "--dry-run=1");
+fn env_var_without_the_subcommand_applies_without_a_note() {
+    for (name, subcommand) in [
+        ("NONVOTERS", "generate"),
+        ("ELECTION", "generate"),
+        ("ONLY", "generate"),
+        ("PAGE_SIZE", "generate"),
+        ("DRY_RUN", "generate"),
+        ("UNSAFE_HEAD", "generate"),
+        ("EXECUTION_RPC", "generate"),
+        ("BLOCK", "generate"),
+        ("RPC_HEADER", "generate"),
+        ("MEMBERS", "generate"),
+        ("ENTRIES", "info"),
+        ("FOR", "verify"),
+        ("FAIL_ON", "verify"),
+        ("ARCHIVE", "backup"),
+    ] {
+        let (args, notes) = apply_with_notes(&[(name, "1")], &[subcommand]);
+        let flag = format!("--{}=1", name.to_lowercase().replace('_', "-"));
+        assert_eq!(args, [subcommand, flag.as_str()]);
+        assert_eq!(notes, Vec::<String>::new(), "{name}");
+        assert_eq!(warnings_for(name), Vec::<String>::new(), "{name}");
+    }
+}
+
+#[test]
+fn general_env_var_of_generate_has_lowest_precedence_and_affects_no_other_command() {
+    let both = [("DRY_RUN", "1"), ("GENERATE_DRY_RUN", "0")];
+    assert_eq!(apply(&both, &["generate"]), ["generate", "--dry-run=0"]);
+    assert_eq!(apply(&[("DRY_RUN", "1")], &["restore"]), ["restore"]);
+}
+
+#[test]
+fn general_members_env_var_is_reported_only_if_no_cluster_is_named() {
+    let members = ("MEMBERS", "a.toml");
+    let (args, notes) = apply_with_notes(&[members], &["status"]);
+    assert_eq!(args, ["status"]);
     assert!(
-        matches!(&notes[..], [note] if note.ends_with("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN")),
+        matches!(&notes[..], [note] if note.ends_with(CLUSTER_ENV_VAR)),
         "{notes:?}"
     );
-    let (args, notes) = apply_with_notes(
-        &[("DRY_RUN", "1"), ("GENERATE_DRY_RUN", "0")],
-        &["generate"],
-    );
-    assert_eq!(args[1], "--dry-run=0");
-    assert_eq!(notes, Vec::<String>::new());
-    // Only `generate` had this variable.
-    assert_eq!(apply(&[("DRY_RUN", "1")], &["restore"]), ["restore"]);
+    for args in [&["status", "http://a"][..], &["generate"], &["info"]] {
+        assert_eq!(apply_with_notes(&[members], args).1, Vec::<String>::new());
+    }
 }
 
 #[test]

@@ -6,22 +6,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use clap::Arg;
 use repeat::RepeatedCheck;
 
-use super::running_cluster::{Format, worst_verdict};
-use super::verify::{CheckOptions, WriteOutput, check_state_files};
-use crate::cli::args::argv::Argv;
-use crate::cli::args::cluster::ClusterSelector;
-use crate::cli::args::expected::ExpectedCluster;
+use super::running_cluster::{Format, RunningClusterCheck, read_expected_members};
+use crate::cli::args::cluster::ClusterRpcOptions;
 use crate::cli::args::rpc_targets::{self, RpcTargets};
-use crate::cli::args::special_flags::STATE_FILE_FLAGS;
-use crate::cli::args::values::{parse_duration, parse_timeout};
+use crate::cli::args::values::{parse_duration, parse_timeout, report_path_in_existing_dir};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::github::CiFormat;
-use crate::cli::render::output::{notice, print_error};
 use crate::cli::render::output_file::check_distinct_reports;
-use crate::host::Processes;
+use crate::cli::render::verbosity::Verbosity;
 use crate::status::observe::StatusTimeouts;
 use crate::status::timeline::{Goal, Wait};
 
@@ -46,8 +39,7 @@ SSL_CERT_FILE names the trusted certificates. Proxy variables are not used.
 prints. In the table, * marks a server on this host, and ? is a value that is
 not known from here.
 
-With a state directory instead of URLs, `status` does the same as `verify`, and
-accepts all of its flags. The environment variables of `verify` also apply.
+To check state files for corruption, run `verify`.
 
 Exit status:
   0  HEALTHY: blocks are produced, there is one leader, every voter is up, and
@@ -58,34 +50,20 @@ Exit status:
      STANDBY: all conductors are paused, and another sequencer is active
   2  UNKNOWN: too little is visible from here, or the arguments are invalid";
 
-/// The flags that cannot be combined with a check of state files alone.
-const RUNNING_CLUSTER_FLAGS: [&str; 5] = [
-    "--wait",
-    "--watch",
-    "--timeout",
-    "--allow-standby",
-    "--saved-blocks",
-];
-
 /// Show the health of a running cluster, and the next step if there is a problem
 #[derive(Debug, clap::Args)]
-#[command(
-    after_help = HELP,
-    override_usage = "op-conductor-init status [OPTIONS] [URL]...",
-    mut_args = adapt_shared_flag
-)]
+#[command(after_help = HELP)]
 pub(crate) struct Options {
-    /// RPC URL of an op-conductor, or a state directory. Repeatable
+    /// RPC URL of an op-conductor of the cluster
     #[arg(
-        long,
+        id = "url",
         value_name = "URL",
-        hide = true,
         conflicts_with_all = ["members", "network", "conductor_rpc"]
     )]
-    state_dir: Vec<PathBuf>,
+    urls: Vec<String>,
 
     #[command(flatten)]
-    cluster: ClusterSelector,
+    cluster: ClusterRpcOptions,
 
     /// Directory in which the watcher keeps its blocks and its record, or one that has such a
     /// directory for each server id [default: <raft.storage.dir>-replay]
@@ -121,80 +99,35 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = Format::Text)]
     format: Format,
 
-    #[command(flatten)]
-    checks: CheckOptions,
-}
+    /// Compare the running membership with this file. It can be cluster.json, the config.toml of
+    /// op-conductor-ops, Raft's peers.json, or a response of conductor_clusterMembership
+    #[allow(clippy::doc_markdown, reason = "this comment is help text")]
+    #[arg(long, value_name = "FILE")]
+    expect: Option<PathBuf>,
 
-/// Describes a flag of `verify` in terms of a running cluster, or hides it if it applies only to
-/// state files.
-fn adapt_shared_flag(arg: Arg) -> Arg {
-    let help = match arg.get_long() {
-        Some("for" | "preflight" | "user" | "execution-rpc" | "ignore" | "fail-on") => {
-            return arg.hide(true);
-        }
-        Some("expect") => {
-            "Compare the running membership with this file. It can be cluster.json, the \
-             config.toml of op-conductor-ops, Raft's peers.json, or a response of \
-             conductor_clusterMembership"
-        }
-        Some("rpc-header") => {
-            "HTTP header for the given URLs and those of --members. Pass 'Name: value', or @FILE \
-             with one header per line. Repeatable"
-        }
-        Some("verbose") => "Also show the Raft addresses and all problems",
-        Some("junit") => "Also write the result to this file, as JUnit XML",
-        Some("html") => "Also write the result to this file, as HTML",
-        _ => return arg,
-    };
-    arg.help(help).long_help(None)
+    /// Also show the Raft addresses and all problems
+    #[arg(long)]
+    verbose: bool,
+
+    /// Also write the result to this file, as JUnit XML
+    #[arg(long, value_name = "FILE", value_parser = report_path_in_existing_dir())]
+    junit: Option<PathBuf>,
+
+    /// Also write the result to this file, as HTML
+    #[arg(long, value_name = "FILE", value_parser = report_path_in_existing_dir())]
+    html: Option<PathBuf>,
 }
 
 impl Options {
-    /// Checks the cluster at the given URLs or, without any, the clusters of this host.
-    pub(crate) fn run(&self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
-        let targets = self.targets()?;
-        let is_local = targets.is_local();
-        if is_local && (!self.state_dir.is_empty() || self.checks.state_file_flag().is_some()) {
-            if let Some(origin) = &argv.shared_state_dir_origin
-                && !STATE_FILE_FLAGS.into_iter().any(|flag| argv.is_typed(flag))
-            {
-                notice(format_args!(
-                    "warning: only the state files in {origin} are checked, because an option \
-                     that applies to files is set"
-                ));
-            }
-            return self.check_state_files(argv);
-        }
-
-        let expected = self.checks.read_expected()?;
-        // Only the state files show whether a recovery plan has been applied.
-        let expects_plan = matches!(expected, Some(ExpectedCluster::Plan(_)));
-        if expects_plan && (is_local || argv.uses_default_cluster) {
-            return self.check_state_files(argv);
-        }
-        if is_local && let Some(origin) = self.origin_of_only_target(argv) {
-            notice(format_args!(
-                "warning: only the state files in {origin} are checked, because no cluster is \
-                 named and no op-conductor was found on this host"
-            ));
-            return self.check_state_files(argv);
-        }
-        if is_local {
-            self.checks.refuse_unused_headers()?;
-        }
-        let timeouts = self.timeout.map_or_else(
-            StatusTimeouts::default,
-            StatusTimeouts::from_request_timeout,
-        );
-        let mut check = self
-            .checks
-            .for_running_cluster(argv, expected, self.format)?;
-        check.saved_blocks = self.saved_blocks.as_deref();
-        check_distinct_reports(check.junit, check.html)?;
+    /// Checks the cluster that the arguments name or, without any, the clusters of this host.
+    pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let check = RepeatedCheck {
-            check,
-            targets,
-            timeouts,
+            targets: self.targets()?,
+            check: self.single_check()?,
+            timeouts: self.timeout.map_or_else(
+                StatusTimeouts::default,
+                StatusTimeouts::from_request_timeout,
+            ),
             goal: Goal {
                 allows_standby: self.allow_standby,
                 ..Goal::default()
@@ -206,95 +139,39 @@ impl Options {
                 healthy_for: self.healthy_for,
             }),
             None if self.watch => check.watch(),
-            None => self.run_once(check, &argv.inherited_state_dirs),
+            None => check.once(),
         }
-    }
-
-    /// Describes the setting with the inherited directories, if this host has nothing else to check
-    /// and the flags do not ask for a running cluster.
-    fn origin_of_only_target<'a>(&self, argv: &'a Argv<'_>) -> Option<&'a str> {
-        let asks_for_cluster = self.wait.is_some()
-            || self.watch
-            || self.file_format().is_none()
-            || running_cluster_flag(argv).is_some();
-        if argv.inherited_state_dirs.is_empty()
-            || asks_for_cluster
-            || !Processes::for_discovery().discover().conductors.is_empty()
-        {
-            return None;
-        }
-        argv.shared_state_dir_origin.as_deref()
-    }
-
-    /// Checks the cluster once, unless the files in the `inherited` directories have an error.
-    fn run_once(
-        &self,
-        mut cluster: RepeatedCheck<'_>,
-        inherited: &[PathBuf],
-    ) -> Result<Verdict, Failure> {
-        let mut files_failure = None;
-        if let Some(format) = self.file_format()
-            && !inherited.is_empty()
-        {
-            match check_state_files(&self.checks, inherited, format, WriteOutput::OnFailure) {
-                Ok(files) if files.verdict != Verdict::Passed => return Ok(files.verdict),
-                Ok(files) => cluster.check.files = Some((files.report, files.displayed_path)),
-                Err(failure) => files_failure = Some(failure),
-            }
-        }
-
-        let reports = cluster.query_once()?;
-        if let Some(failure) = files_failure {
-            if worst_verdict(&reports) == Verdict::Passed {
-                return Err(failure);
-            }
-            // After the loss of a disk, the cluster's status has the next step.
-            print_error(failure);
-        }
-        cluster.check.write(&reports)
     }
 
     /// Returns the op-conductors that the arguments name.
     fn targets(&self) -> Result<RpcTargets, Failure> {
-        let headers = self.checks.rpc_headers();
-        match rpc_targets::as_urls(&self.state_dir)? {
-            Some(urls) => rpc_targets::from_urls(&urls, headers),
-            None => self.cluster.resolve(headers),
+        let headers = &self.cluster.rpc_header;
+        if !self.urls.is_empty() {
+            return rpc_targets::from_arguments(&self.urls, headers);
         }
+        let targets = self.cluster.resolve()?;
+        if targets.is_local() && !headers.is_empty() {
+            return Err(Failure::new(anyhow!(
+                "--rpc-header requires --members, or the URL of an op-conductor"
+            )));
+        }
+        Ok(targets)
     }
 
-    /// Checks state files, as `verify` does.
-    fn check_state_files(&self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
-        if let Some(flag) = running_cluster_flag(argv) {
-            return Err(requires_running_cluster(flag));
-        }
-        let Some(format) = self.file_format() else {
-            return Err(requires_running_cluster("--format prometheus"));
-        };
-        let dirs = [self.state_dir.as_slice(), &argv.inherited_state_dirs].concat();
-        Ok(check_state_files(&self.checks, &dirs, format, WriteOutput::Always)?.verdict)
+    /// Returns the settings that apply to each check.
+    fn single_check(&self) -> Result<RunningClusterCheck<'_>, Failure> {
+        check_distinct_reports(self.junit.as_deref(), self.html.as_deref())?;
+        Ok(RunningClusterCheck {
+            expected: read_expected_members(self.expect.as_deref())?,
+            saved_blocks: self.saved_blocks.as_deref(),
+            format: self.format,
+            verbosity: if self.verbose {
+                Verbosity::Verbose
+            } else {
+                Verbosity::Normal
+            },
+            junit: self.junit.as_deref(),
+            html: self.html.as_deref(),
+        })
     }
-
-    /// Returns the format for a report on state files, which have no metrics.
-    fn file_format(&self) -> Option<CiFormat> {
-        match self.format {
-            Format::Text => Some(CiFormat::Text),
-            Format::Json => Some(CiFormat::Json),
-            Format::Github => Some(CiFormat::Github),
-            Format::Prometheus => None,
-        }
-    }
-}
-
-fn running_cluster_flag(argv: &Argv<'_>) -> Option<&'static str> {
-    RUNNING_CLUSTER_FLAGS
-        .into_iter()
-        .find(|flag| argv.is_typed(flag))
-}
-
-fn requires_running_cluster(flag: &str) -> Failure {
-    Failure::new(anyhow!(
-        "{flag} applies only to a running cluster, and not to state files"
-    ))
-    .hint("run `status` without a directory, or give the op-conductor URLs")
 }

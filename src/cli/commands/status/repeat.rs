@@ -30,8 +30,9 @@ pub(super) struct RepeatedCheck<'a> {
 }
 
 impl RepeatedCheck<'_> {
-    pub(super) fn query_once(&self) -> Result<Vec<ClusterReport>, Failure> {
-        self.query(self.goal, &|_| {})
+    /// Checks once, and prints the result.
+    pub(super) fn once(&self) -> Result<Verdict, Failure> {
+        self.check.write(&self.query(self.goal, &|_| {})?)
     }
 
     /// Checks until all clusters pass, or the time of `wait` is over. Only the last result is

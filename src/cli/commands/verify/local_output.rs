@@ -8,9 +8,7 @@ use serde::Serialize;
 use super::local_host::{HostOutcome, UncheckedFiles};
 use super::output::StateCheckOutcome;
 use super::text::{join_sections, set_quiet_report};
-use crate::cli::commands::running_cluster::{
-    FILES_HAVE_NO_ERRORS, NO_FILES_CHECKED, worst_verdict,
-};
+use crate::cli::commands::running_cluster::{NO_FILES_CHECKED, worst_verdict};
 use crate::cli::failure::{ErrorJson, Failure, Verdict};
 use crate::cli::render::actions::RenderedPlan;
 use crate::cli::render::cluster_status::{self, ClusterReport};
@@ -23,6 +21,9 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::report::{FindingId, Severity};
 use crate::text::one_line;
 use crate::verify::Report;
+
+/// The situation in the JSON output, if files have passed and the verdict is that of the clusters.
+const FILES_HAVE_NO_ERRORS: &str = "The state files have no errors. See `live`.";
 
 /// Prints the result as text or JSON.
 pub(super) fn print_outcome(

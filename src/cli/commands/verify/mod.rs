@@ -16,11 +16,10 @@ mod text;
 
 use std::path::PathBuf;
 
-pub(super) use options::CheckOptions;
-pub(super) use state_files::WriteOutput;
 pub(crate) use summary::result_word;
 
-use self::state_files::{CheckedFiles, LocalConductors};
+use self::options::CheckOptions;
+use self::state_files::LocalConductors;
 use super::running_cluster::query_local_clusters;
 use crate::cli::args::argv::Argv;
 use crate::cli::args::rpc_targets::{self, RpcTargets};
@@ -91,11 +90,9 @@ impl Options {
     pub(crate) fn run(&self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
         let format = self.format.get();
         let targets = match rpc_targets::as_urls(&self.state_dir)? {
-            Some(urls) => rpc_targets::from_urls(&urls, self.checks.rpc_headers())?,
+            Some(urls) => rpc_targets::from_urls(&urls, self.checks.clients.headers())?,
             None if !self.state_dir.is_empty() || self.requires_state_files() => {
-                let files =
-                    check_state_files(&self.checks, &self.state_dir, format, WriteOutput::Always)?;
-                return Ok(files.verdict);
+                return check_state_files(&self.checks, &self.state_dir, format);
             }
             None => {
                 self.checks.refuse_unused_headers()?;
@@ -108,9 +105,8 @@ impl Options {
                 RpcTargets::default()
             }
         };
-        let expected = self.checks.read_expected()?;
         self.checks
-            .for_running_cluster(argv, expected, format.into())?
+            .for_running_cluster(argv, format.into())?
             .run(&targets)
     }
 
@@ -143,15 +139,12 @@ fn check_local_host(
 }
 
 /// Checks the state files in `dirs` or, if that is empty, those of the op-conductors of this host.
-pub(super) fn check_state_files(
+fn check_state_files(
     options: &CheckOptions,
     dirs: &[PathBuf],
     format: CiFormat,
-    write: WriteOutput,
-) -> Result<CheckedFiles, Failure> {
-    if write == WriteOutput::Always {
-        options.refuse_unused_headers()?;
-    }
+) -> Result<Verdict, Failure> {
+    options.refuse_unused_headers()?;
     let processes = Processes::for_discovery();
     let Discovery { conductors, gaps } = processes.discover();
     // The steps cannot stop a service that was overlooked.
@@ -176,5 +169,5 @@ pub(super) fn check_state_files(
         all: &conductors,
         processes: &processes,
     };
-    state_files::check(options, format, &dirs, local, write)
+    state_files::check(options, format, &dirs, local)
 }

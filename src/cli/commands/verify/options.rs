@@ -1,4 +1,4 @@
-//! The flags that `verify` and `status` share, and the rules for where each of them applies.
+//! The flags of `verify`, and the rules for where each of them applies.
 
 use std::path::PathBuf;
 
@@ -6,13 +6,14 @@ use anyhow::anyhow;
 
 use crate::cli::args::argv::Argv;
 use crate::cli::args::expected::ExpectedCluster;
-use crate::cli::args::secret::Secret;
 use crate::cli::args::special_flags::FINDING_FILTER_FLAGS;
 use crate::cli::args::unsafe_head::ClientListOptions;
 use crate::cli::args::values;
 use crate::cli::args::values::FailOn;
 use crate::cli::commands::explain::parse_error_code;
-use crate::cli::commands::running_cluster::{self, RunningClusterCheck};
+use crate::cli::commands::running_cluster::{
+    self, RunningClusterCheck, read_expected_members, requires_state_files,
+};
 use crate::cli::failure::Failure;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cli::repair::VerifyCommand;
@@ -23,7 +24,7 @@ use crate::verify::User;
 
 /// The flags that select the checks and the reports.
 #[derive(Debug, clap::Args)]
-pub(crate) struct CheckOptions {
+pub(super) struct CheckOptions {
     /// Compare the state with a list of members or a recovery plan. The file can be cluster.json,
     /// the config.toml of op-conductor-ops, Raft's peers.json, a response of
     /// conductor_clusterMembership, or the output of `recover plan`
@@ -72,7 +73,7 @@ pub(crate) struct CheckOptions {
 
 impl CheckOptions {
     /// Returns the first of the given flags that request a check of state files.
-    pub(crate) fn state_file_flag(&self) -> Option<&'static str> {
+    pub(super) fn state_file_flag(&self) -> Option<&'static str> {
         if self.release.is_some() {
             Some("--for")
         } else if self.preflight {
@@ -84,15 +85,10 @@ impl CheckOptions {
         }
     }
 
-    /// Returns the values of `--rpc-header`.
-    pub(crate) fn rpc_headers(&self) -> &[Secret] {
-        self.clients.headers()
-    }
-
     /// Refuses `--rpc-header` in an invocation that has no op-conductor URL, unless it applies to
     /// an execution client.
-    pub(crate) fn refuse_unused_headers(&self) -> Result<(), Failure> {
-        if self.rpc_headers().is_empty() || self.clients.is_given() {
+    pub(super) fn refuse_unused_headers(&self) -> Result<(), Failure> {
+        if self.clients.headers().is_empty() || self.clients.is_given() {
             return Ok(());
         }
         Err(Failure::new(anyhow!(
@@ -101,7 +97,7 @@ impl CheckOptions {
     }
 
     /// Reads the file of `--expect`, if one was given.
-    pub(crate) fn read_expected(&self) -> Result<Option<ExpectedCluster>, Failure> {
+    pub(super) fn read_expected(&self) -> Result<Option<ExpectedCluster>, Failure> {
         self.expect
             .as_deref()
             .map(ExpectedCluster::read)
@@ -112,10 +108,9 @@ impl CheckOptions {
     ///
     /// # Errors
     /// Fails if a flag applies only to state files.
-    pub(crate) fn for_running_cluster(
+    pub(super) fn for_running_cluster(
         &self,
         argv: &Argv<'_>,
-        expected: Option<ExpectedCluster>,
         format: running_cluster::Format,
     ) -> Result<RunningClusterCheck<'_>, Failure> {
         let typed_filter = FINDING_FILTER_FLAGS
@@ -124,17 +119,9 @@ impl CheckOptions {
         if let Some(flag) = self.state_file_flag().or(typed_filter) {
             return Err(requires_state_files(flag));
         }
-        let expected = match expected {
-            None => None,
-            Some(ExpectedCluster::Members(members, path)) => Some((members, path)),
-            Some(ExpectedCluster::Plan(_)) => {
-                return Err(requires_state_files("--expect with a recovery plan"));
-            }
-        };
         Ok(RunningClusterCheck {
-            expected,
+            expected: read_expected_members(self.expect.as_deref())?,
             saved_blocks: None,
-            files: None,
             format,
             verbosity: self.verbosity(),
             junit: self.junit.as_deref(),
@@ -174,10 +161,4 @@ impl CheckOptions {
                 .collect(),
         }
     }
-}
-
-/// Returns the failure for a flag that cannot be used with a running cluster.
-fn requires_state_files(flag: &str) -> Failure {
-    let error = anyhow!("{flag} applies only to state files, and not to a running cluster");
-    Failure::new(error).hint("remove the flag, or run `op-conductor-init verify DIR`")
 }

@@ -86,29 +86,13 @@ pub(super) struct LocalConductors<'a> {
     pub processes: &'a Processes,
 }
 
-/// The cases in which a check of state files writes its output.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum WriteOutput {
-    Always,
-    /// Only if the files fail. Otherwise the caller reports on the running cluster.
-    OnFailure,
-}
-
-/// The result of a check of state files.
-pub(crate) struct CheckedFiles {
-    pub verdict: Verdict,
-    pub report: Report,
-    pub displayed_path: PathBuf,
-}
-
 /// Checks the state in `dirs`, and writes all requested output.
 pub(super) fn check(
     options: &CheckOptions,
     format: CiFormat,
     dirs: &[PathBuf],
     local: LocalConductors<'_>,
-    write: WriteOutput,
-) -> Result<CheckedFiles, Failure> {
+) -> Result<Verdict, Failure> {
     check_distinct_reports(options.junit.as_deref(), options.html.as_deref())?;
     let expected = options.read_expected()?;
     let clients_before = query_clients(&options.clients)?;
@@ -119,7 +103,7 @@ pub(super) fn check(
     let mut files = match read_state(options, &sources) {
         Ok(files) => files,
         Err(failure) => {
-            if write == WriteOutput::Always && format == CiFormat::Text {
+            if format == CiFormat::Text {
                 print_running_clusters(local)?;
             }
             return Err(failure);
@@ -163,7 +147,7 @@ pub(super) fn check(
     // queries them, because the start of op-conductor waits for it.
     let mut queried = local.checked.to_vec();
     if state.report.counts().errors == 0 || options.preflight {
-        queried.retain(|conductor| conductor.pid.is_some() && write == WriteOutput::Always);
+        queried.retain(|conductor| conductor.pid.is_some());
     }
     let clusters = query_local_clusters(&queried, local.processes);
     let state_dirs = sources
@@ -174,14 +158,8 @@ pub(super) fn check(
         other_backup_count,
         ..conclude(options, state, state_dirs, local, &clusters)
     };
-    if write == WriteOutput::Always || outcome.verdict != Verdict::Passed {
-        write_outcome(options, format, &outcome)?;
-    }
-    Ok(CheckedFiles {
-        verdict: outcome.verdict,
-        displayed_path: outcome.displayed_path(),
-        report: outcome.report,
-    })
+    write_outcome(options, format, &outcome)?;
+    Ok(outcome.verdict)
 }
 
 /// Returns the outcome for the verified `files` of local op-conductors, whose `clusters` have
