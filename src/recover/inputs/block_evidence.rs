@@ -51,15 +51,19 @@ impl BlockEvidence {
         let is_salvaged_since = locations
             .iter()
             .any(|location| precedes_salvage(location, last_block));
-        let new_block =
-            last_block.filter(|&block| mark.as_ref().is_none_or(|mark| mark.precedes(block)));
+        let new_block = last_block.filter(|&block| {
+            mark.as_ref()
+                .is_none_or(|mark| mark.proves_stored_later(block))
+        });
         match (new_block, mark) {
             (None, Some(mark)) if has_copied_head(node, history, &mark) => {
                 BlockEvidence::UnchangedCopy
             }
             (None, _) => BlockEvidence::NoBlock,
             (Some(_), _) if is_salvaged_since => BlockEvidence::NoBlock,
-            (Some(block), Some(mark)) if !mark.is_older_than(block) => BlockEvidence::CaughtUp,
+            (Some(block), Some(mark)) if !mark.proves_created_later(block) => {
+                BlockEvidence::CaughtUp
+            }
             (Some(_), _) => BlockEvidence::OwnBlock,
         }
     }

@@ -121,7 +121,7 @@ impl CopyMark {
     }
 
     /// Returns whether `entry` is known to have been stored after the copy was made.
-    pub(crate) fn precedes(&self, entry: AppendedEntry) -> bool {
+    pub(crate) fn proves_stored_later(&self, entry: AppendedEntry) -> bool {
         // The position is independent of clocks. The time is needed if the databases were deleted and
         // the directory now serves a new cluster, whose terms are lower.
         let has_later_position = self
@@ -134,7 +134,7 @@ impl CopyMark {
     /// server can receive an earlier entry from a peer.
     ///
     /// The two times come from the clocks of different hosts. A missing time proves nothing.
-    pub(crate) fn is_older_than(&self, entry: AppendedEntry) -> bool {
+    pub(crate) fn proves_created_later(&self, entry: AppendedEntry) -> bool {
         self.copied_at
             .is_some_and(|copied_at| entry.appended_at > Some(copied_at))
     }
@@ -150,7 +150,7 @@ impl CopyMark {
     /// Returns whether the log of `node` is known to have grown since it was marked.
     fn has_expired(&self, node: &Node) -> bool {
         node.known_last().is_some_and(|(index, term)| {
-            self.precedes(AppendedEntry {
+            self.proves_stored_later(AppendedEntry {
                 term,
                 index,
                 appended_at: node.log.times.map(|(_, last)| last),
