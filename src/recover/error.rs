@@ -42,7 +42,7 @@ pub enum Error {
     File(#[from] ReadError),
     /// A path is not a server directory, a storage directory, a backup or a `recover collect` file.
     #[error("{}: expected a server directory, a storage directory, a backup, or a file written by `recover collect`", path.display())]
-    Unknown { path: PathBuf },
+    UnrecognizedInput { path: PathBuf },
     /// A plan or a `recover collect` file is invalid.
     #[error("{}: invalid file: {cause}", path.display())]
     Format { path: PathBuf, cause: FormatError },
@@ -56,12 +56,11 @@ pub enum Error {
     #[error("the members are unknown, because the source server lacks the latest configuration")]
     NoConfiguration,
     /// A stored index or term is too close to 2^64.
-    // The crate creates this variant with `near_overflow`.
     #[error(
         "server {id} has index {index} and term {term}, which is too close to 2^64 for the \
          cluster to continue"
     )]
-    NoRoom {
+    NearOverflow {
         id: String,
         index: Index,
         term: Term,
@@ -78,13 +77,12 @@ pub enum Error {
     /// The members do not form a valid cluster.
     #[error("{0}")]
     Members(SpecErrors),
-    /// No initial leader was named, and no voter has an input. `base` is the id of the source
+    /// No initial leader was named, and no voter has an input. `source_id` is the id of the source
     /// server.
-    // The crate creates this variant with `initial_leader_required`.
     #[error(
-        "an initial leader is required, because the source server {base:?} will not be a voter"
+        "an initial leader is required, because the source server {source_id:?} will not be a voter"
     )]
-    NoLeader { base: String },
+    InitialLeaderRequired { source_id: String },
     /// The source server has no block, and none was given.
     #[error("no unsafe head: the source server has stored no block, and none was given")]
     NoHead,
@@ -93,7 +91,7 @@ pub enum Error {
         "the unsafe head is ambiguous: block {last} was stored last, but block {highest} is the \
          highest"
     )]
-    UnclearHead { highest: u64, last: u64 },
+    AmbiguousHead { highest: u64, last: u64 },
     /// The source server's log ends in entries of an unknown format, and no head was given.
     #[error(
         "the unsafe head is unknown, because the log of {id} ends in entries of an unknown format \
@@ -110,27 +108,24 @@ pub enum Error {
     #[error("{id:?} is not in the plan (servers: {})", known.join(", "))]
     UnknownServer { id: String, known: Vec<String> },
     /// The destination is one server's directory, but several servers are selected.
-    #[error("{} is the directory of one server, but the plan has {servers} servers", path.display())]
-    OneDirectory { path: PathBuf, servers: usize },
+    #[error("{} is the directory of one server, but the plan has {server_count} servers", path.display())]
+    SingleServerDirectory { path: PathBuf, server_count: usize },
     /// The server's state has changed since the plan was created.
-    // The crate creates this variant with `changed_since_plan`.
     #[error("{id}: the state in {} has changed since the plan was created (the server has run, another plan was applied, or the files are corrupt or belong to another server)", path.display())]
-    RanAgain { id: String, path: PathBuf },
-    /// The server `id` has no state, although the server `other` has been used since the plan was
+    ChangedSincePlan { id: String, path: PathBuf },
+    /// The server `id` has no state, although the server `used_id` has been used since the plan was
     /// applied.
-    // The crate creates this variant with `state_lost`.
     #[error(
-        "server {id} has no state, but server {other} has run since the plan was applied, so {id} \
+        "server {id} has no state, but server {used_id} has run since the plan was applied, so {id} \
          may have lost entries that it acknowledged"
     )]
-    Forgotten { id: String, other: String },
+    StateLost { id: String, used_id: String },
     /// The server has state that was not an input of the plan.
-    // The crate creates this variant with `not_an_input`.
     #[error("{id}: {} has state that was not an input of the plan", path.display())]
-    Unseen { id: String, path: PathBuf },
+    NotAnInput { id: String, path: PathBuf },
     /// The directory for new state already holds other state.
     #[error("{} already holds other state", path.display())]
-    Existing { path: PathBuf },
+    DestinationHasState { path: PathBuf },
     /// The staged state differs from the planned one.
     #[error("{id}: the written state differs from the plan: {difference}")]
     Staged { id: String, difference: Difference },
@@ -167,7 +162,7 @@ pub enum FormatError {
     Json(#[from] serde_json::Error),
     /// The file is truncated.
     #[error("the file is truncated; copy it again")]
-    CutOff,
+    Truncated,
     /// The file is not text.
     #[error(transparent)]
     Text(#[from] TextError),
@@ -189,7 +184,7 @@ pub enum FormatError {
 pub enum Inconsistency {
     /// The unsafe head is not valid hexadecimal.
     #[error("the unsafe head is not hexadecimal: {0}")]
-    Digits(#[from] FromHexError),
+    InvalidHex(#[from] FromHexError),
     /// The head's bytes are not a block.
     #[error("invalid unsafe head: {0}")]
     Head(#[from] EnvelopeError),
@@ -214,7 +209,7 @@ pub enum Inconsistency {
 impl FormatError {
     pub(super) fn from_json_error(error: serde_json::Error) -> FormatError {
         if error.is_eof() {
-            FormatError::CutOff
+            FormatError::Truncated
         } else {
             FormatError::Json(error)
         }
@@ -252,40 +247,11 @@ pub enum Difference {
     Unproven,
 }
 
-/// Constructors for the variants whose released names do not say what has happened.
-impl Error {
-    /// Returns [`Error::NoRoom`], for an index or term that is too close to 2^64.
-    pub(super) fn near_overflow(id: String, index: Index, term: Term) -> Error {
-        Error::NoRoom { id, index, term }
-    }
-
-    /// Returns [`Error::NoLeader`], for a plan that cannot choose its initial leader.
-    pub(super) fn initial_leader_required(source_id: String) -> Error {
-        Error::NoLeader { base: source_id }
-    }
-
-    /// Returns [`Error::RanAgain`], for state that differs from the input of the plan.
-    pub(super) fn changed_since_plan(id: String, path: PathBuf) -> Error {
-        Error::RanAgain { id, path }
-    }
-
-    /// Returns [`Error::Unseen`], for state that the plan does not account for.
-    pub(super) fn not_an_input(id: String, path: PathBuf) -> Error {
-        Error::Unseen { id, path }
-    }
-
-    /// Returns [`Error::Forgotten`], for an empty server in a cluster that has been used since the
-    /// plan.
-    pub(super) fn state_lost(id: String, used_id: String) -> Error {
-        Error::Forgotten { id, other: used_id }
-    }
-}
-
 impl Error {
     /// Returns the id of a server whose state the plan has not seen, if that is the error.
     pub(crate) fn unseen_server(&self) -> Option<&str> {
         match self {
-            Error::RanAgain { id, .. } | Error::Unseen { id, .. } => Some(id),
+            Error::ChangedSincePlan { id, .. } | Error::NotAnInput { id, .. } => Some(id),
             _ => None,
         }
     }
@@ -309,11 +275,11 @@ impl Error {
                  directories away, and run `generate` with --execution-rpc to continue from an \
                  execution client's latest block"
             }
-            Error::UnclearHead { .. } => {
+            Error::AmbiguousHead { .. } => {
                 "pass --head highest (op-conductor's default), --head last (if reorg recovery is \
                  enabled), or --execution-rpc URL"
             }
-            Error::NoLeader { .. } => {
+            Error::InitialLeaderRequired { .. } => {
                 "pass --initial-leader ID with a voter that can start. To choose other voters, list \
                  all members with --members FILE"
             }
@@ -332,21 +298,21 @@ impl Error {
                 "check the id. If the server has joined after a backup was made, add it with --add \
                  ID=HOST:PORT, or list all members with --members FILE"
             }
-            Error::Forgotten { .. } => {
+            Error::StateLost { .. } => {
                 "replace the server with `member remove` and `member add`. If it has not run since \
                  the plan was created, apply the plan to it with --only ID"
             }
-            Error::RanAgain { .. } | Error::Unseen { .. } => {
+            Error::ChangedSincePlan { .. } | Error::NotAnInput { .. } => {
                 "this state may have newer blocks, so create a new plan that includes it, and apply \
                  that to all servers. If the recovered cluster is already running, follow `explain \
                  runbooks/replace-server` instead"
             }
-            Error::Existing { .. } => {
+            Error::DestinationHasState { .. } => {
                 "pass a new directory, or omit --output-dir to replace the state that the plan was \
                  created from"
             }
             Error::Unverified { .. } => "do not start this server, and run `verify --expect PLAN`",
-            Error::OneDirectory { .. } => "select the server with --only ID",
+            Error::SingleServerDirectory { .. } => "select the server with --only ID",
             Error::Read(state::Error::Bolt { .. }) => "run `verify` to diagnose the file",
             Error::Backup(error) => return error.hint(),
             Error::State(error) => return error.hint(),
@@ -371,10 +337,10 @@ impl Error {
         match self {
             Error::TwoClusters { .. }
             | Error::Backup(backup::Error::AmbiguousCluster { .. })
-            | Error::Forgotten { .. }
-            | Error::RanAgain { .. }
-            | Error::Unseen { .. }
-            | Error::Existing { .. }
+            | Error::StateLost { .. }
+            | Error::ChangedSincePlan { .. }
+            | Error::NotAnInput { .. }
+            | Error::DestinationHasState { .. }
             | Error::UnknownHead { .. }
             | Error::Head {
                 source: EnvelopeError::NewerLayout { .. },
@@ -388,23 +354,23 @@ impl Error {
             | Error::Backup(_)
             | Error::Io(_)
             | Error::File(_)
-            | Error::Unknown { .. }
+            | Error::UnrecognizedInput { .. }
             | Error::UnreadState { .. }
             | Error::Format { .. }
             | Error::NoEntries
             | Error::NoConfiguration
-            | Error::NoRoom { .. }
+            | Error::NearOverflow { .. }
             | Error::Plan(_)
             | Error::UnknownMember { .. }
             | Error::ChangedTwice { .. }
             | Error::Members(_)
-            | Error::NoLeader { .. }
+            | Error::InitialLeaderRequired { .. }
             | Error::NoHead
-            | Error::UnclearHead { .. }
+            | Error::AmbiguousHead { .. }
             | Error::Head { .. }
             | Error::Inconsistent(_)
             | Error::UnknownServer { .. }
-            | Error::OneDirectory { .. }
+            | Error::SingleServerDirectory { .. }
             | Error::Staged { .. }
             | Error::Unverified { .. }
             | Error::Bolt { .. }

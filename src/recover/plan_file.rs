@@ -20,73 +20,75 @@ use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::text::{check_version, decode_text};
 
 /// A recovery plan: the state that each server will start from, and the evidence for it.
+///
+/// `docs/schema/recover-plan-file.json` in the repository describes the encoded form.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanFile {
     /// Always [`PlanFile::FORMAT`].
-    pub format: String,
+    pub(crate) format: String,
     /// The version of the file format, currently [`PlanFile::VERSION`].
-    pub format_version: u32,
+    pub(crate) format_version: u32,
     /// The version of the tool that wrote the file.
-    pub tool_version: String,
+    pub(crate) tool_version: String,
     /// The inputs, with the most up-to-date log first.
-    pub inputs: Vec<PlannedInput>,
+    pub(crate) inputs: Vec<PlannedInput>,
     /// The source server, on whose log the plan is based.
-    // The crate reads this field with `source_server`.
-    pub base: PlannedBase,
+    #[serde(rename = "base")]
+    pub(crate) source_server: PlannedSource,
     /// Whether the inputs cover a quorum, so that no committed entry can be lost.
-    pub coverage: Coverage,
+    pub(crate) coverage: Coverage,
     /// The members in the source server's latest configuration.
-    pub members_before: Vec<Arc<Server>>,
+    pub(crate) members_before: Vec<Arc<Server>>,
     /// The members of the recovered cluster.
-    pub members: Vec<Arc<Server>>,
+    pub(crate) members: Vec<Arc<Server>>,
     /// The id of the initial leader.
-    pub leader: String,
+    pub(crate) leader: String,
     /// The unsafe head.
-    pub head: PlannedHead,
+    pub(crate) head: PlannedHead,
     /// The index of the new snapshot, which is above every index of the inputs.
-    pub index: Index,
+    pub(crate) index: Index,
     /// The term of the new snapshot, which is above every term of the inputs.
-    pub term: Term,
+    pub(crate) term: Term,
     /// The page size of the databases, in bytes.
-    pub page_size: usize,
+    pub(crate) page_size: usize,
     /// The release of op-conductor that the plan was checked against, if one was named.
-    pub release: Option<String>,
+    pub(crate) release: Option<String>,
     /// The safety checks that were overridden.
-    pub overrides: Vec<Override>,
+    pub(crate) overrides: Vec<Override>,
     /// Each server's state, in the order of the members.
-    pub servers: Vec<PlannedServer>,
+    pub(crate) servers: Vec<PlannedServer>,
 }
 
 /// An input of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlannedInput {
+pub(crate) struct PlannedInput {
     /// Where the input was read from.
-    pub origin: Origin,
+    pub(crate) origin: Origin,
     /// The path as the caller passed it. Bytes that are not UTF-8 are replaced with U+FFFD.
-    pub path: String,
+    pub(crate) path: String,
     /// The reason why the input does not count toward the quorum, or `None` if it counts.
-    pub uncounted: Option<String>,
+    pub(crate) uncounted: Option<String>,
     /// The summary of the server's state.
     #[serde(flatten)]
-    pub facts: ServerFacts,
+    pub(crate) facts: ServerFacts,
 }
 
 /// The source server, on whose log a plan is based.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct PlannedBase {
+pub(crate) struct PlannedSource {
     /// The server's id.
-    pub id: String,
+    pub(crate) id: String,
     /// The path of its input.
-    pub path: String,
+    pub(crate) path: String,
     /// The term of its last entry.
-    pub term: Term,
+    pub(crate) term: Term,
     /// The index of its last entry.
-    pub index: Index,
+    pub(crate) index: Index,
 }
 
 /// The unsafe head that all servers start from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct PlannedHead {
     /// A description of the block's origin.
     pub source: String,
@@ -99,32 +101,32 @@ pub struct PlannedHead {
     /// The block's time, in seconds since the Unix epoch.
     pub timestamp: u64,
     /// The payload version, such as `V3` or `V4`.
-    pub form: String,
+    #[serde(rename = "form")]
+    pub payload_version: String,
     /// The SSZ-encoded execution payload envelope, in hexadecimal with `0x`.
     pub ssz: String,
 }
 
 /// The finding of a safety check that was overridden.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Override {
+pub(crate) struct Override {
     /// The finding's id.
-    pub id: String,
+    pub(crate) id: String,
     /// The finding's message.
-    pub message: String,
+    pub(crate) message: String,
 }
 
 /// The state that a plan writes for one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlannedServer {
+pub(crate) struct PlannedServer {
     /// The server's id, which is also the name of its directory.
-    pub id: String,
+    pub(crate) id: String,
     /// `leader`, `follower` or `nonvoter`.
-    pub role: String,
+    pub(crate) role: String,
     /// A description of each log entry, in the form `index/term type`.
-    pub entries: Vec<String>,
+    pub(crate) entries: Vec<String>,
     /// The SHA-256 of each file, by its path in the server's directory.
-    pub files: BTreeMap<String, String>,
+    pub(crate) files: BTreeMap<String, String>,
 }
 
 impl PlannedHead {
@@ -135,7 +137,7 @@ impl PlannedHead {
             hash: head.hash.to_string(),
             parent_hash: head.parent_hash.to_string(),
             timestamp: head.timestamp,
-            form: head.version.to_string(),
+            payload_version: head.version.to_string(),
             ssz: hex::encode_prefixed(bytes),
         }
     }
@@ -167,12 +169,12 @@ impl PlannedHead {
 
 impl PlanFile {
     /// The value of the `format` field, which identifies the file.
-    pub const FORMAT: &'static str = "op-conductor-init recover plan";
+    pub(crate) const FORMAT: &'static str = "op-conductor-init recover plan";
     /// The format version that this release writes.
-    pub const VERSION: u32 = 1;
+    pub(crate) const VERSION: u32 = 1;
     /// The page size of the databases, in bytes. It is fixed so that all hosts write the same
     /// files.
-    pub const PAGE_SIZE: usize = 4096;
+    pub(crate) const PAGE_SIZE: usize = 4096;
 
     /// Decodes a plan.
     ///
@@ -190,7 +192,7 @@ impl PlanFile {
     }
 
     /// Returns whether `bytes` identify themselves as a plan, even if they are truncated or malformed.
-    pub fn is_plan(bytes: &[u8]) -> bool {
+    pub(crate) fn is_plan(bytes: &[u8]) -> bool {
         #[derive(Deserialize)]
         struct Header {
             format: String,
@@ -221,10 +223,9 @@ impl PlanFile {
         ClusterSpec::from_members(&members, &self.leader, self.term).map_err(Error::Members)
     }
 
-    /// Returns the source server, on whose log the plan is based. The released name is
-    /// [`PlanFile::base`].
-    pub(crate) fn source_server(&self) -> &PlannedBase {
-        &self.base
+    /// Returns the unsafe head that all servers start from.
+    pub fn head(&self) -> &PlannedHead {
+        &self.head
     }
 
     /// Returns the ids of the planned members.

@@ -16,7 +16,7 @@ use super::classification::{Classification, ClassifiedInput};
 use super::clients::{ClientAddress, ClientKind, ObservedClient, observe_clients};
 use super::inputs::input::Input;
 use super::plan_file::{
-    Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, describe_servers,
+    Override, PlanFile, PlannedHead, PlannedInput, PlannedSource, describe_servers,
 };
 use crate::live_checks::find_other_leader;
 use crate::payload::Release;
@@ -64,15 +64,19 @@ impl<'a> PlanOptions<'a> {
     }
 }
 
-/// A recovery plan and the results of its safety checks.
+/// The results of a plan's safety checks. [`PlanOutcome::accepted_file`] returns the plan itself.
 #[derive(Debug)]
 pub struct PlanOutcome {
     /// The plan, even if it is refused. To apply or store it, use [`PlanOutcome::accepted_file`].
-    pub file: PlanFile,
+    pub(crate) file: PlanFile,
     /// The findings of the safety checks, most severe first. An overridden check is a warning.
     pub findings: Vec<Finding>,
     /// The ids of the safety checks that refuse the plan.
     pub refused_by: Vec<&'static str>,
+    /// The next step, if the plan is refused.
+    pub(crate) remedy: Option<PlanRemedy>,
+    /// Each client that was queried, and how it compares with the planned head.
+    pub(crate) clients: Vec<(ObservedClient, ClientFit)>,
 }
 
 impl PlanOutcome {
@@ -91,22 +95,12 @@ impl PlanOutcome {
     }
 }
 
-/// A plan, with the details that the command line needs to choose a next step.
-#[derive(Debug)]
-pub(crate) struct Assessment {
-    pub(crate) planned: PlanOutcome,
-    /// The next step, if the plan is refused.
-    pub(crate) remedy: Option<PlanRemedy>,
-    /// Each client that was queried, and where it stands.
-    pub(crate) clients: Vec<(ObservedClient, ClientFit)>,
-}
-
 /// Plans the recovery of a cluster. The same inputs, options and answers of the clients always
 /// give the same plan.
 ///
 /// # Errors
-/// Fails if no plan is possible. A plan that the safety checks refuse is returned, so that it can
-/// be shown. [`PlanOutcome::accepted_file`] turns the refusal into an error.
+/// Fails if no plan is possible. If the safety checks refuse the plan, their findings are
+/// returned, and [`PlanOutcome::accepted_file`] fails.
 ///
 /// # Example
 /// This recovers the state in `state_dir` without the member `n3`.
@@ -141,15 +135,7 @@ pub(crate) struct Assessment {
 /// assert_eq!(applied.servers.len(), 2);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-pub fn plan(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<PlanOutcome, Error> {
-    Ok(assess(inputs, options)?.planned)
-}
-
-/// Plans a recovery as [`plan()`] does, and returns further details.
-pub(crate) fn assess(
-    mut inputs: Vec<Input>,
-    options: &PlanOptions<'_>,
-) -> Result<Assessment, Error> {
+pub fn plan(mut inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<PlanOutcome, Error> {
     let leader_dirs: Vec<&Path> = options
         .check_leader_of
         .iter()
@@ -200,12 +186,10 @@ pub(crate) fn assess(
         warning.severity = Severity::Warning;
         findings.insert(0, warning);
     }
-    Ok(Assessment {
-        planned: PlanOutcome {
-            file,
-            findings,
-            refused_by,
-        },
+    Ok(PlanOutcome {
+        file,
+        findings,
+        refused_by,
         remedy,
         clients: client_fits,
     })
@@ -286,7 +270,7 @@ fn build_plan_file(
         format_version: PlanFile::VERSION,
         tool_version: env!("CARGO_PKG_VERSION").to_owned(),
         inputs: classification.inputs.iter().map(describe_input).collect(),
-        base: PlannedBase {
+        source_server: PlannedSource {
             id: source.id().to_owned(),
             path: source.input.path.display().to_string(),
             term: source.term,

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules, from the lowest layer to the highest. Each may use only those before it.
-const LAYERS: [&str; 25] = [
+const LAYERS: [&str; 26] = [
     "text",
     "report",
     "bolt",
@@ -37,6 +37,7 @@ const LAYERS: [&str; 25] = [
     "member",
     "gate",
     "cli",
+    "testing",
 ];
 
 /// Rust source text by file path, relative to the repository.

@@ -15,24 +15,18 @@ use crate::state::{Node, StateDir};
 
 /// State of a server compared with a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AppliedState {
+pub(crate) enum AppliedState {
     /// The server has exactly the planned state.
     Planned,
     /// The server started from the planned state, or received it from the leader, and has been used
     /// since.
-    // The crate calls this variant `USED_SINCE_PLAN`.
-    GoneOn,
+    UsedSincePlan,
     /// The server has other state, or state whose origin cannot be established.
     Other(Difference),
 }
 
-impl AppliedState {
-    /// [`AppliedState::GoneOn`], under the name that this crate uses.
-    pub(super) const USED_SINCE_PLAN: AppliedState = AppliedState::GoneOn;
-}
-
 /// Compares one server's state with a plan.
-pub fn applied_state(file: &PlanFile, node: &Node) -> Result<AppliedState, Error> {
+pub(crate) fn applied_state(file: &PlanFile, node: &Node) -> Result<AppliedState, Error> {
     let spec = file.cluster()?;
     let head_bytes = file.head.bytes()?;
     let plan = Plan::recovered(&spec, file.index, &head_bytes)?;
@@ -167,7 +161,7 @@ impl ExpectedState<'_> {
             return Ok(AppliedState::Other(Difference::Unreadable));
         }
         Ok(match self.check_descent(node, snapshot_kind, &log) {
-            Ok(()) => AppliedState::USED_SINCE_PLAN,
+            Ok(()) => AppliedState::UsedSincePlan,
             Err(difference) => AppliedState::Other(difference),
         })
     }

@@ -135,7 +135,7 @@ fn is_plan_applied(plan: &PlanFile, id: &str, directory: &Path) -> bool {
     node.id = id.to_owned();
     matches!(
         applied_state(plan, &node),
-        Ok(AppliedState::Planned | AppliedState::USED_SINCE_PLAN)
+        Ok(AppliedState::Planned | AppliedState::UsedSincePlan)
     )
 }
 

@@ -83,39 +83,24 @@ pub enum ServerOutcome {
     /// The server already had the planned state.
     Unchanged,
     /// The server started from the planned state and has been used since, so its state was kept.
-    // The crate calls this variant `USED_SINCE_PLAN`.
-    GoneOn,
-}
-
-impl ServerOutcome {
-    /// [`ServerOutcome::GoneOn`], under the name that this crate uses.
-    pub(crate) const USED_SINCE_PLAN: ServerOutcome = ServerOutcome::GoneOn;
+    #[serde(rename = "gone_on")]
+    UsedSincePlan,
 }
 
 /// The result of applying a plan.
 #[derive(Debug)]
+#[non_exhaustive]
 pub struct ApplyOutcome {
     /// The id and the outcome of each selected server.
     pub servers: Vec<(String, ServerOutcome)>,
     /// The value of `--raft.storage.dir` with which op-conductor finds the state. It is `None` if
     /// the server's directory is not named after its id.
     pub storage_dir: Option<PathBuf>,
-    /// The directory that keeps the replaced state. Each mount point keeps its own, and only the
-    /// first such directory is given here.
-    pub replaced: Option<PathBuf>,
+    /// The directories that keep the replaced state, at most one per volume.
+    pub replaced_dirs: Vec<PathBuf>,
     /// The crash recovery that preceded the write: interrupted replacements of earlier commands,
     /// which were finished or rolled back. This is unrelated to the recovery plan.
     pub recovered: Vec<Recovery>,
-}
-
-/// The result of [`apply_with_details`].
-#[derive(Debug)]
-#[non_exhaustive]
-pub struct ApplyDetails {
-    /// The result that [`apply()`] returns.
-    pub outcome: ApplyOutcome,
-    /// All directories that keep replaced state, at most one per volume.
-    pub replaced_dirs: Vec<PathBuf>,
     /// The warnings and notes of the checks that use the network, such as a client that was not
     /// checked, or a check that was overridden.
     pub findings: Vec<Finding>,
@@ -131,8 +116,8 @@ pub struct ApplyDetails {
 /// If server directories are mount points, all new state is staged first, and then the contents of
 /// each volume are replaced in turn. If that is interrupted, repeating the call completes it.
 ///
-/// The cluster and its clients are queried only if `options` ask for that. Use
-/// [`apply_with_details`] to learn what those checks could not confirm. [`super::plan()`] has an
+/// The cluster and its clients are queried only if `options` ask for that.
+/// [`ApplyOutcome::findings`] reports what those checks could not confirm. [`super::plan()`] has an
 /// example.
 ///
 /// # Errors
@@ -145,25 +130,16 @@ pub fn apply(
     destination: Destination<'_>,
     options: &ApplyOptions<'_>,
 ) -> Result<ApplyOutcome, Error> {
-    Ok(apply_with_details(file, destination, options)?.outcome)
-}
-
-/// Applies a plan as [`apply()`] does, and returns further details.
-pub fn apply_with_details(
-    file: &PlanFile,
-    destination: Destination<'_>,
-    options: &ApplyOptions<'_>,
-) -> Result<ApplyDetails, Error> {
     apply_with_mount_points(file, destination, options, &is_mount_point)
 }
 
-/// Implements [`apply_with_details`]. Tests pass their own `is_mount_point` to simulate volumes.
+/// Implements [`apply()`]. Tests pass their own `is_mount_point` to simulate volumes.
 pub(super) fn apply_with_mount_points(
     file: &PlanFile,
     destination: Destination<'_>,
     options: &ApplyOptions<'_>,
     is_mount_point: &dyn Fn(&Path) -> Result<bool, Error>,
-) -> Result<ApplyDetails, Error> {
+) -> Result<ApplyOutcome, Error> {
     let (Destination::New(directory) | Destination::InPlace(directory)) = destination;
     let findings = run_live_checks(file, directory, options)?;
 
@@ -209,18 +185,14 @@ pub(super) fn apply_with_mount_points(
 
     // Splitting by volume changed the order of the servers.
     servers.sort_by_key(|server| selection.ids().iter().position(|id| *id == server.id));
-    let outcome = ApplyOutcome {
+    Ok(ApplyOutcome {
         servers: servers
             .into_iter()
             .map(|server| (server.id, server.outcome))
             .collect(),
         storage_dir: selection.storage_dir(),
-        replaced: replaced_dirs.first().cloned(),
-        recovered: crash_recoveries,
-    };
-    Ok(ApplyDetails {
-        outcome,
         replaced_dirs,
+        recovered: crash_recoveries,
         findings,
     })
 }
@@ -342,7 +314,10 @@ fn refuse_lost_state(servers: &[TargetServer]) -> Result<(), Error> {
     let used = servers.iter().find(|server| server.was_used_since_plan());
     let empty = servers.iter().find(|server| !server.has_state);
     match (used, empty) {
-        (Some(used), Some(empty)) => Err(Error::state_lost(empty.id.clone(), used.id.clone())),
+        (Some(used), Some(empty)) => Err(Error::StateLost {
+            id: empty.id.clone(),
+            used_id: used.id.clone(),
+        }),
         _ => Ok(()),
     }
 }

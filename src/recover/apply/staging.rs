@@ -125,7 +125,7 @@ pub(super) fn find_difference(
         ..Node::load(dir, CheckLevel::Pages)?
     };
     Ok(match applied_state(file, &node)? {
-        AppliedState::Planned | AppliedState::USED_SINCE_PLAN => None,
+        AppliedState::Planned | AppliedState::UsedSincePlan => None,
         AppliedState::Other(difference) => Some(difference),
     })
 }

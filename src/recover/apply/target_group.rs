@@ -40,7 +40,7 @@ impl TargetServer {
 
     /// Returns whether the server has started from the planned state, and has been used since.
     pub(super) fn was_used_since_plan(&self) -> bool {
-        self.outcome == ServerOutcome::USED_SINCE_PLAN
+        self.outcome == ServerOutcome::UsedSincePlan
     }
 }
 
@@ -68,14 +68,14 @@ impl TargetGroup {
         let is_server_dir =
             is_named_after_server || (presence(path)? != Presence::Absent && is_server(path)?);
         if is_server_dir && is_new_destination {
-            return Err(Error::Existing {
+            return Err(Error::DestinationHasState {
                 path: path.to_owned(),
             });
         }
         if is_server_dir && ids.len() > 1 {
-            return Err(Error::OneDirectory {
+            return Err(Error::SingleServerDirectory {
                 path: path.to_owned(),
-                servers: ids.len(),
+                server_count: ids.len(),
             });
         }
 
@@ -206,13 +206,13 @@ impl TargetGroup {
         };
         match applied_state(file, &node)? {
             AppliedState::Planned => return Ok(ServerOutcome::Unchanged),
-            AppliedState::USED_SINCE_PLAN => return Ok(ServerOutcome::USED_SINCE_PLAN),
+            AppliedState::UsedSincePlan => return Ok(ServerOutcome::UsedSincePlan),
             AppliedState::Other(_) => {}
         }
 
         let path = self.targets.dir(id).path().to_owned();
         if self.is_new_destination {
-            return Err(Error::Existing { path });
+            return Err(Error::DestinationHasState { path });
         }
         let input_hashes: Vec<&String> = file
             .inputs
@@ -222,10 +222,16 @@ impl TargetGroup {
             .collect();
         // State that the plan has not seen may hold blocks that it would discard without a word.
         if input_hashes.is_empty() {
-            return Err(Error::not_an_input(id.to_owned(), path));
+            return Err(Error::NotAnInput {
+                id: id.to_owned(),
+                path,
+            });
         }
         if !input_hashes.contains(&&current_hash) {
-            return Err(Error::changed_since_plan(id.to_owned(), path));
+            return Err(Error::ChangedSincePlan {
+                id: id.to_owned(),
+                path,
+            });
         }
         Ok(ServerOutcome::Written)
     }

@@ -18,7 +18,7 @@ pub fn compare_with_plan(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>
     for node in nodes {
         let finding = match applied_state(plan, node)? {
             AppliedState::Planned => continue,
-            AppliedState::USED_SINCE_PLAN => Finding::note(
+            AppliedState::UsedSincePlan => Finding::note(
                 FindingId::StateUsedSincePlan,
                 "the server has been used, and its state is consistent with the plan. The planned \
                  head cannot be checked after Raft has compacted the block that follows it",
@@ -42,7 +42,7 @@ pub fn compare_with_plan(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>
 /// Returns whether the server's log is newer than the source's log, and than its own log when the
 /// plan was created.
 fn has_advanced_without_plan(plan: &PlanFile, node: &Node) -> bool {
-    let source = plan.source_server();
+    let source = &plan.source_server;
     let newest_known = plan
         .inputs
         .iter()
@@ -72,7 +72,7 @@ fn matches_any_planned_server(plan: &PlanFile, node: &Node) -> Result<bool, Erro
 }
 
 fn advanced_finding(plan: &PlanFile, node: &Node) -> Finding {
-    let source = plan.source_server();
+    let source = &plan.source_server;
     let (index, term) = node.last();
     let message = format!(
         "the log has advanced to index {index} in term {term}, but the plan was created from a \

@@ -26,7 +26,7 @@ use crate::report::{Finding, FindingId};
 use crate::text::flag_with_value;
 
 /// The ids of the safety checks that refuse a plan unless they are overridden.
-pub const SAFETY_CHECKS: &[&str] = &[
+pub(crate) const SAFETY_CHECKS: &[&str] = &[
     FindingId::RecoveryMayLoseEntries.code(),
     FindingId::RecoveryRisksSplitBrain.code(),
     FindingId::RecoveryChangesHead.code(),
@@ -386,7 +386,7 @@ fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Findi
     const ID: FindingId = FindingId::RecoverySourceCorrupt;
     let mut findings = Vec::new();
     for input in inputs {
-        let Some(first) = input.facts.corruption().first() else {
+        let Some(first) = input.facts.corruption.first() else {
             continue;
         };
         let cause = format!("{} ({})", first.message, first.id);

@@ -41,11 +41,6 @@ pub enum HeadChoice {
 }
 
 impl HeadChoice {
-    /// Returns the choice of a block that the inputs have stored. See [`HeadChoice::Base`].
-    pub(crate) fn stored(which: Option<WhichHead>) -> HeadChoice {
-        HeadChoice::Base(which)
-    }
-
     /// Returns the block that the caller provides. Invalid bytes are reported when the head is
     /// chosen.
     pub(crate) fn given_block(&self) -> Option<Head> {
@@ -161,7 +156,7 @@ fn choose_default_head(seen: &SeenBlocks<'_>) -> Result<ChosenHead, Error> {
 fn refuse_ambiguous_head(facts: &ServerFacts) -> Result<(), Error> {
     // `last_head` is set only if it differs from `head`.
     match (&facts.head, &facts.last_head) {
-        (Some(highest), Some(last)) => Err(Error::UnclearHead {
+        (Some(highest), Some(last)) => Err(Error::AmbiguousHead {
             highest: highest.number,
             last: last.number,
         }),

@@ -191,7 +191,9 @@ fn choose_leader<'a>(
     }
     best_surviving_voter(&candidates, inputs)
         .or(ready_voters.first().copied())
-        .ok_or_else(|| Error::initial_leader_required(source.id().to_owned()))
+        .ok_or_else(|| Error::InitialLeaderRequired {
+            source_id: source.id().to_owned(),
+        })
 }
 
 /// The sort key of candidates for the initial leader. The greatest wins, and earlier fields take

@@ -38,11 +38,11 @@ pub(crate) fn choose_snapshot_position(
         let is_near_overflow = facts.highest_index.0 >= OVERFLOW_THRESHOLD
             || facts.highest_term.0 >= OVERFLOW_THRESHOLD;
         if is_near_overflow {
-            return Err(Error::near_overflow(
-                facts.id.clone(),
-                facts.highest_index,
-                facts.highest_term,
-            ));
+            return Err(Error::NearOverflow {
+                id: facts.id.clone(),
+                index: facts.highest_index,
+                term: facts.highest_term,
+            });
         }
         highest_index = highest_index.max(facts.highest_index.0);
         highest_term = highest_term.max(facts.highest_term.0);

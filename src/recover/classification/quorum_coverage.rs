@@ -16,31 +16,32 @@ use crate::raft::Index;
 
 /// The voters that have usable state among the inputs, and whether they are a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Coverage {
+pub(crate) struct Coverage {
     /// Whether the counted voters are a quorum on whose state the chain has run, and the planned head
     /// provably keeps their blocks, so that no committed entry can be lost.
-    pub covered: bool,
+    pub(crate) covered: bool,
     /// The index of the source server's latest configuration, or 0 if the members are unknown.
-    pub configuration: Index,
+    pub(crate) configuration: Index,
     /// The number of voters in that configuration.
-    pub voter_count: usize,
+    pub(crate) voter_count: usize,
     /// The number of votes that elect a leader.
-    pub quorum: usize,
+    pub(crate) quorum: usize,
     /// The ids of the voters that count toward the quorum.
-    pub counted: Vec<String>,
+    pub(crate) counted: Vec<String>,
     /// The other voters, each with the reason why it does not count.
-    pub uncounted: Vec<Uncounted>,
+    pub(crate) uncounted: Vec<Uncounted>,
     /// A human-readable summary.
-    pub sentence: String,
+    #[serde(rename = "sentence")]
+    pub(crate) summary: String,
 }
 
 /// A voter that does not count toward the quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Uncounted {
+pub(crate) struct Uncounted {
     /// The voter's id.
-    pub id: String,
+    pub(crate) id: String,
     /// A human-readable reason.
-    pub reason: String,
+    pub(crate) reason: String,
 }
 
 impl Coverage {
@@ -68,9 +69,9 @@ impl Coverage {
             quorum: classification.required_votes(),
             counted,
             uncounted,
-            sentence: String::new(),
+            summary: String::new(),
         };
-        coverage.sentence = coverage.describe(classification);
+        coverage.summary = coverage.describe(classification);
         coverage
     }
 
@@ -84,7 +85,7 @@ impl Coverage {
             format!(", because a client has advanced to block {number}")
         });
         self.covered = false;
-        self.sentence = format!(
+        self.summary = format!(
             "The planned head may discard committed blocks{reason}. {}",
             self.tally()
         );
@@ -99,7 +100,7 @@ impl Coverage {
         )
     }
 
-    /// Returns the text of [`Coverage::sentence`].
+    /// Returns the text of [`Coverage::summary`].
     fn describe(&self, classification: &Classification<'_>) -> String {
         let tally = self.tally();
         let source = &classification.source;
@@ -119,7 +120,7 @@ impl Coverage {
                  {tally}",
                 classification.unproven_voters().join(", ")
             ),
-            Quorum::Missing if self.voter_count == 0 => format!(
+            Quorum::Missing if classification.members.is_none() => format!(
                 "{loss} The voters are unknown, because server {} lacks the latest configuration.",
                 source.id()
             ),

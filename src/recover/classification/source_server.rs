@@ -6,21 +6,20 @@ use crate::raft::{ConfigurationAt, Index, Suffrage, Term};
 use crate::recover::Error;
 use crate::recover::inputs::facts::{History, ServerFacts};
 use crate::recover::inputs::input::Input;
-use crate::recover::inputs::lineage::present_inputs;
 use crate::state::is_ahead_of_recovery;
 
 /// The input with the most up-to-date log. As in Raft, the last entries are compared by term and
 /// then by index.
 ///
-/// Plan files and some public fields call this server the "base".
+/// Plan files call this server the "base".
 #[derive(Debug, Clone, Copy)]
-pub struct SourceServer<'a> {
+pub(crate) struct SourceServer<'a> {
     /// The server's state.
-    pub input: &'a Input,
+    pub(crate) input: &'a Input,
     /// The term of the last entry.
-    pub term: Term,
+    pub(crate) term: Term,
     /// The index of the last entry.
-    pub index: Index,
+    pub(crate) index: Index,
 }
 
 /// The sort key of candidates for the source server. The greatest wins, and earlier fields take
@@ -67,15 +66,11 @@ impl<'a> SourceServer<'a> {
         Ok(most_up_to_date)
     }
 
-    /// Finds the source server. Freshly generated state is a candidate only if no server has been
-    /// used. State of another history is none if it has no block, or is an old copy.
+    /// Finds the most up-to-date log. Freshly generated state is a candidate only if no server has
+    /// been used.
     ///
     /// # Errors
     /// Fails if no input has a log entry or a snapshot.
-    pub fn find(inputs: &'a [Input]) -> Result<SourceServer<'a>, Error> {
-        SourceServer::find_among(&present_inputs(inputs))
-    }
-
     fn find_among(present: &[&'a Input]) -> Result<SourceServer<'a>, Error> {
         let is_cluster_used = present
             .iter()
@@ -88,7 +83,7 @@ impl<'a> SourceServer<'a> {
     }
 
     /// Returns the server's latest configuration.
-    pub fn configuration(&self) -> Option<&'a ConfigurationAt> {
+    pub(crate) fn configuration(&self) -> Option<&'a ConfigurationAt> {
         self.facts().configuration.as_ref()
     }
 

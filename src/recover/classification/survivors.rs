@@ -8,7 +8,7 @@ use super::staleness::{Staleness, find_staleness};
 use super::trust::{Exclusion, is_proven};
 use super::{Classification, ClassifiedInput};
 use crate::recover::inputs::input::Input;
-use crate::recover::inputs::lineage::present_inputs;
+use crate::recover::inputs::lineage::Lineage;
 
 /// Returns the ids of the servers whose last disk is among `inputs`.
 ///
@@ -18,7 +18,12 @@ pub(crate) fn find_survivors<'a>(
     classification: &Classification<'a>,
     inputs: &[Input],
 ) -> BTreeSet<&'a str> {
-    let present = present_inputs(inputs);
+    let present: Vec<&Input> = classification
+        .inputs
+        .iter()
+        .filter(|own| own.lineage == Lineage::Present)
+        .map(|own| own.input)
+        .collect();
     let is_cluster_current = classification.inputs.iter().any(|own| {
         own.trust
             .exclusion()

@@ -189,23 +189,23 @@ fn find_exclusion(
     match (facts.history, source.facts().history) {
         (History::Empty, _) => return Some(Exclusion::Empty),
         (History::Generated, _) => return Some(Exclusion::Generated),
-        (History::Recovered, History::USED) => {
+        (History::Recovered, History::Used) => {
             return Some(Exclusion::RecoveredButUnused {
                 source_id: source.id().to_owned(),
             });
         }
-        (History::USED, History::Recovered) => {
+        (History::Used, History::Recovered) => {
             let not_recovered = Exclusion::NotRecovered {
                 source_id: source.id().to_owned(),
             };
             return Some(find_staleness(input, present).map_or(not_recovered, Exclusion::Stale));
         }
-        (History::USED, History::USED | History::Generated | History::Empty)
+        (History::Used, History::Used | History::Generated | History::Empty)
         | (History::Recovered, History::Recovered | History::Generated | History::Empty) => {}
     }
-    if let Some(evidence) = facts.rollback_evidence() {
+    if let Some(evidence) = &facts.rollback_evidence {
         return Some(Exclusion::RolledBack {
-            evidence: evidence.to_owned(),
+            evidence: evidence.clone(),
         });
     }
     if is_superseded(input, present) {

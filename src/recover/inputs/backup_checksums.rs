@@ -4,7 +4,7 @@
 use std::collections::hash_map::{Entry, HashMap};
 use std::path::{Path, PathBuf};
 
-use super::facts::{Damage, ServerFacts};
+use super::facts::{Corruption, ServerFacts};
 use super::input::Input;
 use crate::backup::{self, Backup, BackupContent, MANIFEST_FILE};
 use crate::durable::{Presence, parent, presence};
@@ -68,11 +68,11 @@ pub(super) fn add_checksum_mismatches(facts: &mut ServerFacts, findings: &[Findi
     let mismatches = findings
         .iter()
         .filter(|finding| affects_server(finding, id))
-        .map(|finding| Damage {
+        .map(|finding| Corruption {
             id: finding.id.to_owned(),
             message: format!("{}: {}", finding.place, finding.message),
         });
-    facts.corruption_mut().splice(0..0, mismatches);
+    facts.corruption.splice(0..0, mismatches);
 }
 
 /// Returns whether a finding about a backup affects this server: one of its files is changed or

@@ -26,29 +26,29 @@ const MAX_COLLECTED_BLOCKS: usize = 1000;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectedFile {
     /// Always [`CollectedFile::FORMAT`].
-    pub format: String,
+    pub(crate) format: String,
     /// The version of the file format, currently [`CollectedFile::VERSION`].
-    pub format_version: u32,
+    pub(crate) format_version: u32,
     /// The version of the tool that wrote the file.
-    pub tool_version: String,
+    pub(crate) tool_version: String,
     /// The servers that were found.
-    pub servers: Vec<CollectedServer>,
+    pub(crate) servers: Vec<CollectedServer>,
 }
 
 /// The facts and the heads of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CollectedServer {
+pub(crate) struct CollectedServer {
     /// Whether the facts were read from the server's own directory or from a copy. Releases up to
     /// 0.4.0 did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     origin: Option<Origin>,
     /// The summary of the server's state.
     #[serde(flatten)]
-    pub facts: ServerFacts,
+    pub(crate) facts: ServerFacts,
     /// The SSZ-encoded envelope of the highest block, in hexadecimal with `0x`.
-    pub head_ssz: Option<String>,
+    pub(crate) head_ssz: Option<String>,
     /// The envelope of the block that was stored last, if it differs from the highest.
-    pub last_head_ssz: Option<String>,
+    pub(crate) last_head_ssz: Option<String>,
     /// The identities of the newest blocks. Releases up to 0.5.0 did not record them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     recent_blocks: Vec<LoggedBlock>,
@@ -176,7 +176,7 @@ impl CollectedServer {
         if has_empty_log && facts.snapshot.is_some() {
             return BlockEvidence::EmptyLog;
         }
-        let (Some(last), History::USED) = (facts.last, facts.history) else {
+        let (Some(last), History::Used) = (facts.last, facts.history) else {
             return BlockEvidence::NoBlock;
         };
         // Releases up to 0.5.0 recorded only the index of the head.
@@ -266,9 +266,9 @@ fn decode_block(hex_digits: String) -> Result<Vec<u8>, FormatError> {
 
 impl CollectedFile {
     /// The value of the `format` field, which identifies the file.
-    pub const FORMAT: &'static str = "op-conductor-init recover facts";
+    pub(crate) const FORMAT: &'static str = "op-conductor-init recover facts";
     /// The format version that this release writes.
-    pub const VERSION: u32 = 1;
+    const VERSION: u32 = 1;
 
     /// Decodes the output of `recover collect`.
     ///

@@ -1,4 +1,7 @@
 //! The summary of one server's state from which a recovery is planned. It holds no log entries.
+//!
+//! Plans and collected files store these types. A field that is renamed must keep its stored key,
+//! because a missing key of an `Option` is read as `None` without an error.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,52 +13,52 @@ use crate::verify::VoteRecord;
 
 /// A summary of one server's Raft state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServerFacts {
+pub(crate) struct ServerFacts {
     /// The server's id.
-    pub id: String,
+    pub(crate) id: String,
     /// How the state was created, and whether it has been used since.
-    pub history: History,
+    pub(crate) history: History,
     /// The `CurrentTerm` in the stable store.
-    pub current_term: Term,
+    pub(crate) current_term: Term,
     /// The last vote that the server cast.
-    pub vote: Option<Vote>,
+    pub(crate) vote: Option<Vote>,
     /// The last entry, as Raft compares it in an election. A snapshot counts if it is ahead of the
     /// log.
-    pub last: Option<Position>,
+    pub(crate) last: Option<Position>,
     /// The highest term in the stable store, the log and the snapshots.
-    pub highest_term: Term,
+    pub(crate) highest_term: Term,
     /// The highest index in the log and the snapshots.
-    pub highest_index: Index,
+    pub(crate) highest_index: Index,
     /// The latest configuration. For unused generated or recovered state, this is the
     /// configuration of all members.
-    pub configuration: Option<ConfigurationAt>,
+    pub(crate) configuration: Option<ConfigurationAt>,
     /// The last entry that the newest snapshot includes.
-    pub snapshot: Option<Position>,
+    pub(crate) snapshot: Option<Position>,
     /// The stored block with the highest number, which op-conductor treats as its unsafe head.
-    pub head: Option<StoredBlock>,
+    pub(crate) head: Option<StoredBlock>,
     /// The block that was stored last, if it differs from `head`.
-    pub last_head: Option<StoredBlock>,
+    pub(crate) last_head: Option<StoredBlock>,
     /// The corruption that was found in the state, one item per error. The only warning that is
     /// included is that the unsafe head is unknown (PAY-003). `head` is then a lower bound.
-    // The crate reads this field with `corruption`.
-    pub damage: Vec<Damage>,
+    #[serde(rename = "damage")]
+    pub(crate) corruption: Vec<Corruption>,
     /// Whether the server was running when its state was read.
-    pub running: bool,
+    pub(crate) running: bool,
     /// Evidence that the state was rolled back, which means that the server once had newer state.
-    /// See [`ServerFacts::rollback_evidence`].
-    pub set_back: Option<String>,
+    #[serde(rename = "set_back")]
+    pub(crate) rollback_evidence: Option<String>,
     /// The hexadecimal SHA-256 of the log entries, the stable store's values and the snapshot
     /// metadata. Opening a database does not change it.
-    pub sha256: String,
+    pub(crate) sha256: String,
 }
 
 /// How a server's state was created, and whether it has been used since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum History {
+pub(crate) enum History {
     /// The state has been used: it has entries that a leader appended.
-    // The crate calls this variant `USED`.
-    Ran,
+    #[serde(rename = "ran")]
+    Used,
     /// The state is still as `generate` or Raft's bootstrap created it.
     Generated,
     /// The state is still as `recover apply` created it.
@@ -66,32 +69,31 @@ pub enum History {
 
 /// The term and the index of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Position {
+pub(crate) struct Position {
     /// The entry's term.
-    pub term: Term,
+    pub(crate) term: Term,
     /// The entry's index.
-    pub index: Index,
+    pub(crate) index: Index,
 }
 
 /// A block in a server's log or snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct StoredBlock {
+pub(crate) struct StoredBlock {
     /// The block number.
-    pub number: u64,
+    pub(crate) number: u64,
     /// The block hash, as `0x` and 64 hexadecimal digits.
-    pub hash: String,
+    pub(crate) hash: String,
     /// The index of the log entry or the snapshot that holds the block.
-    pub index: Index,
+    pub(crate) index: Index,
 }
 
 /// Corruption that was found in a server's state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Damage {
+pub(crate) struct Corruption {
     /// The finding's id, such as `BOLT-002`.
-    pub id: String,
+    pub(crate) id: String,
     /// The finding's message.
-    pub message: String,
+    pub(crate) message: String,
 }
 
 impl Position {
@@ -110,9 +112,6 @@ impl Position {
 }
 
 impl History {
-    /// [`History::Ran`], under the name that this crate uses.
-    pub(crate) const USED: History = History::Ran;
-
     pub(super) fn from_node(node: &Node) -> History {
         if node.log.count == 0 && node.snapshots.listed.is_empty() {
             History::Empty
@@ -121,14 +120,14 @@ impl History {
         } else if node.is_freshly_generated() {
             History::Generated
         } else {
-            History::Ran
+            History::Used
         }
     }
 }
 
 impl ServerFacts {
     /// Returns the members of the latest configuration, if the server has one.
-    pub fn members(&self) -> Option<Configuration> {
+    pub(crate) fn members(&self) -> Option<Configuration> {
         self.configuration
             .as_ref()
             .map(|latest| latest.configuration.as_ref().clone())
@@ -136,7 +135,7 @@ impl ServerFacts {
 
     /// Returns the term and the index of the last entry. The greater pair belongs to the more
     /// up-to-date log.
-    pub fn last_log_id(&self) -> Option<(Term, Index)> {
+    pub(crate) fn last_log_id(&self) -> Option<(Term, Index)> {
         self.last.map(Position::log_id)
     }
 
@@ -145,20 +144,9 @@ impl ServerFacts {
         self.head.as_ref().map(|head| head.number)
     }
 
-    /// Returns the corruption that was found in the state. The released name is
-    /// [`ServerFacts::damage`].
-    pub(crate) fn corruption(&self) -> &[Damage] {
-        &self.damage
-    }
-
-    /// Returns the list of corruption, so that checks outside the server's own files can add to it.
-    pub(super) fn corruption_mut(&mut self) -> &mut Vec<Damage> {
-        &mut self.damage
-    }
-
     /// Returns whether the state has corruption of this kind.
     pub(crate) fn has_corruption(&self, id: FindingId) -> bool {
-        self.damage.iter().any(|damage| damage.id == id.code())
+        self.corruption.iter().any(|found| found.id == id.code())
     }
 
     /// Returns whether the log ends in entries of an unknown format, so that [`ServerFacts::head`]
@@ -169,39 +157,34 @@ impl ServerFacts {
 
     /// Returns whether the log ends in entries of an unknown format, and nothing is corrupt.
     pub(crate) fn has_only_unknown_head(&self) -> bool {
-        self.damage.len() == 1 && self.has_unknown_head()
-    }
-
-    /// Returns the evidence that the server once had newer state. This method reads
-    /// [`ServerFacts::set_back`].
-    pub fn rollback_evidence(&self) -> Option<&str> {
-        self.set_back.as_deref()
+        self.corruption.len() == 1 && self.has_unknown_head()
     }
 
     /// Records `evidence` that the server once had newer state, unless there is some already.
     pub(crate) fn mark_rolled_back(&mut self, evidence: &str) {
-        self.set_back.get_or_insert_with(|| evidence.to_owned());
+        self.rollback_evidence
+            .get_or_insert_with(|| evidence.to_owned());
     }
 
     /// Returns whether no error was found in the state.
     pub(crate) fn is_intact(&self) -> bool {
-        self.damage.is_empty()
+        self.corruption.is_empty()
     }
 
     /// Returns whether there is evidence that the server once had newer state.
     pub(crate) fn is_rolled_back(&self) -> bool {
-        self.set_back.is_some()
+        self.rollback_evidence.is_some()
     }
 
     /// Returns whether the state has entries that a leader appended.
     pub(crate) fn has_been_used(&self) -> bool {
-        self.history == History::Ran
+        self.history == History::Used
     }
 
     /// Returns whether the state comes from a cluster that has been used, either directly or
     /// through a recovery.
     pub(crate) fn is_from_used_cluster(&self) -> bool {
-        matches!(self.history, History::Ran | History::Recovered)
+        matches!(self.history, History::Used | History::Recovered)
     }
 
     /// Returns whether the state has no entry, and is corrupt or has a term. A new directory has
@@ -218,10 +201,10 @@ impl ServerFacts {
 
     fn without_messages(&self) -> ServerFacts {
         let mut facts = self.clone();
-        for damage in &mut facts.damage {
-            damage.message.clear();
+        for corruption in &mut facts.corruption {
+            corruption.message.clear();
         }
-        if let Some(evidence) = &mut facts.set_back {
+        if let Some(evidence) = &mut facts.rollback_evidence {
             evidence.clear();
         }
         facts

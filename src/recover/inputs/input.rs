@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::block_evidence::{BlockEvidence, appended_block};
 use super::content_hash::ContentHash;
-use super::facts::{Damage, History, Position, ServerFacts, StoredBlock, last_entry};
+use super::facts::{Corruption, History, Position, ServerFacts, StoredBlock, last_entry};
 use super::replacement_traces::{ReplacementTraces, rollback_evidence};
 use crate::durable::{self, read_file};
 use crate::payload::{
@@ -33,7 +33,7 @@ const MAX_RECENT_BLOCKS: usize = 50_000;
 /// Where an input was read from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Origin {
+pub(crate) enum Origin {
     /// The server's own directory.
     Directory,
     /// Any copy of the state: a backup, replaced state or salvaged state, or facts collected from
@@ -44,14 +44,17 @@ pub enum Origin {
 }
 
 /// The parts of one server's state that a recovery plan needs.
+///
+/// [`read_inputs`](crate::recover::read_inputs) returns these values, and
+/// [`plan()`](crate::recover::plan()) takes them.
 #[derive(Debug, Clone)]
 pub struct Input {
     /// Where the state was read from.
-    pub origin: Origin,
+    pub(crate) origin: Origin,
     /// The path of the directory, backup or file, as the caller passed it.
-    pub path: PathBuf,
+    pub(crate) path: PathBuf,
     /// The summary of the state.
-    pub facts: ServerFacts,
+    pub(crate) facts: ServerFacts,
     pub(in crate::recover) blocks: BlockLocation,
     /// The newest blocks of the log in its order, after the snapshot's block. They include the
     /// highest block.
@@ -174,7 +177,7 @@ impl From<LoggedBlock> for BlockRef {
 
 impl Input {
     /// Reads a server's directory without changing it. The server may be running.
-    pub fn read(dir: &StateDir) -> Result<Input, Error> {
+    pub(crate) fn read(dir: &StateDir) -> Result<Input, Error> {
         let traces = ReplacementTraces::read(durable::parent(dir.path()))?;
         Input::read_with_traces(dir, &traces)
     }
@@ -202,7 +205,7 @@ impl Input {
         input.facts.running = lock.is_none();
         input
             .facts
-            .corruption_mut()
+            .corruption
             .extend(traces.check_interrupted(dir)?);
 
         let replaced = ReplacedState::find(dir.path(), dir.id());
@@ -264,7 +267,7 @@ impl Input {
         if let Some(index) = undecodable_index
             && node.known_head().is_some()
         {
-            input.facts.corruption_mut().push(Damage {
+            input.facts.corruption.push(Corruption {
                 id: FindingId::BlockHashMismatch.code().to_owned(),
                 message: format!("the block at index {index} cannot be decoded"),
             });
@@ -446,9 +449,9 @@ impl FactsBuilder {
             snapshot: newest_snapshot.map(Position::from_snapshot),
             head: heads.highest.map(StoredBlock::from),
             last_head: heads.last_if_different().map(StoredBlock::from),
-            damage: list_corruption(node),
+            corruption: list_corruption(node),
             running: false,
-            set_back: None,
+            rollback_evidence: None,
             sha256: self.hash.finish(node),
         }
     }
@@ -577,11 +580,11 @@ fn find_hidden_tip(dir: &StateDir, node: &Node) -> Option<BlockRef> {
 }
 
 /// Returns the findings of `node` that are errors, and the warning about an unknown head.
-fn list_corruption(node: &Node) -> Vec<Damage> {
+fn list_corruption(node: &Node) -> Vec<Corruption> {
     node.findings
         .iter()
         .filter(|finding| finding.severity == Severity::Error || reports_unknown_head(finding))
-        .map(|finding| Damage {
+        .map(|finding| Corruption {
             id: finding.id.to_owned(),
             message: finding.message.clone(),
         })

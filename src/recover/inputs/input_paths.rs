@@ -29,7 +29,7 @@ pub struct Inputs {
     pub list: Vec<Input>,
     /// Files that were ignored because they hold no server state. A shell's `*` often matches such
     /// files.
-    pub left_out: Vec<PathBuf>,
+    pub ignored_files: Vec<PathBuf>,
     /// Backups that were skipped in a directory of backups.
     pub(crate) skipped_backups: Vec<backup::SkippedBackup>,
     checksums: BackupChecksums,
@@ -45,7 +45,7 @@ pub struct Inputs {
 pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
     let mut inputs = Inputs {
         list: Vec::new(),
-        left_out: Vec::new(),
+        ignored_files: Vec::new(),
         skipped_backups: Vec::new(),
         checksums: BackupChecksums::default(),
         _unpacked_archives: Vec::new(),
@@ -61,8 +61,8 @@ pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
     for path in paths {
         match inputs.add_path(path) {
             Ok(()) => {}
-            Err(error @ Error::Unknown { .. }) => {
-                inputs.left_out.push(path.to_owned());
+            Err(error @ Error::UnrecognizedInput { .. }) => {
+                inputs.ignored_files.push(path.to_owned());
                 first_unrecognized.get_or_insert(error);
             }
             Err(error) => return Err(error),
@@ -73,7 +73,11 @@ pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
     {
         return Err(error);
     }
-    if let Some(path) = inputs.left_out.iter().find(|path| may_hold_state(path)) {
+    if let Some(path) = inputs
+        .ignored_files
+        .iter()
+        .find(|path| may_hold_state(path))
+    {
         return Err(Error::UnreadState { path: path.clone() });
     }
 
@@ -86,7 +90,7 @@ pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
 }
 
 impl Inputs {
-    /// Adds the servers at `path`. Returns [`Error::Unknown`] for a file that holds no server
+    /// Adds the servers at `path`. Returns [`Error::UnrecognizedInput`] for a file that holds no server
     /// state.
     fn add_path(&mut self, path: &Path) -> Result<(), Error> {
         if may_be_collected_file(path)? {
@@ -99,7 +103,7 @@ impl Inputs {
             Err(error) if presence(path)? == Presence::Directory => {
                 self.add_directory(path, &error)
             }
-            Err(backup::Error::NoBackup { .. }) => Err(Error::Unknown {
+            Err(backup::Error::NoBackup { .. }) => Err(Error::UnrecognizedInput {
                 path: path.to_owned(),
             }),
             Err(error) => Err(error.into()),
@@ -206,14 +210,14 @@ fn is_in_service(path: &Path) -> bool {
         && ServerDirs::find(path).is_ok_and(|servers| servers.dirs().iter().any(has_run))
 }
 
-/// Reads the servers in a `recover collect` file. Returns [`Error::Unknown`] for any other kind of
+/// Reads the servers in a `recover collect` file. Returns [`Error::UnrecognizedInput`] for any other kind of
 /// file.
 fn read_collected_file(path: &Path) -> Result<Vec<Input>, Error> {
     let bytes = read_input(path, MAX_COLLECTED_LEN)?;
     match CollectedFile::decode(&bytes) {
         Ok(file) => file.into_inputs(path),
         Err(FormatError::Format { .. } | FormatError::Text(TextError::Encoding { .. })) => {
-            Err(Error::Unknown {
+            Err(Error::UnrecognizedInput {
                 path: path.to_owned(),
             })
         }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use jiff::Timestamp;
 
-use super::facts::Damage;
+use super::facts::Corruption;
 use crate::durable::{self, PendingReplacement};
 use crate::payload::Head;
 use crate::recover::Error;
@@ -28,11 +28,11 @@ impl ReplacementTraces {
 
     /// Reports corruption if a replacement of `dir` was interrupted, because `dir` may then hold
     /// either the old or the new state.
-    pub(super) fn check_interrupted(&self, dir: &StateDir) -> Result<Option<Damage>, Error> {
+    pub(super) fn check_interrupted(&self, dir: &StateDir) -> Result<Option<Corruption>, Error> {
         if !self.may_be_half_replaced(dir)? {
             return Ok(None);
         }
-        Ok(Some(Damage {
+        Ok(Some(Corruption {
             id: FindingId::ReplacementInterrupted.code().to_owned(),
             message: "a command that was replacing this directory was interrupted, and must be \
                       run again"

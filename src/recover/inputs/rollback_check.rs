@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::facts::{Damage, History};
+use super::facts::{Corruption, History};
 use super::input::{Input, LoggedBlock, Origin};
 use super::lineage::present_inputs;
 use crate::payload::Hash;
@@ -71,7 +71,7 @@ fn mark_corrupt_heads(inputs: &mut [Input]) {
         if input.read_valid_head(tip).is_none()
             && inputs.iter().any(|other| has_other_version(other, tip))
         {
-            inputs[position].facts.corruption_mut().push(Damage {
+            inputs[position].facts.corruption.push(Corruption {
                 id: FindingId::BlockHashMismatch.code().to_owned(),
                 message: format!("the block at index {} does not match its hash", tip.index),
             });

@@ -27,7 +27,7 @@ fn with_later_snapshot(cluster: &TestCluster, file: &PlanFile, entries: &[Log<'s
 /// Returns how modified state differs from the plan, or `None` if it descends from the plan.
 fn difference(file: &PlanFile, node: &Node) -> Option<Difference> {
     match applied_state(file, node).unwrap() {
-        AppliedState::GoneOn => None,
+        AppliedState::UsedSincePlan => None,
         AppliedState::Other(difference) => Some(difference),
         AppliedState::Planned => panic!("the state has been changed"),
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::*;
 use crate::cluster::CLUSTER_FILE;
-use crate::recover::ServerOutcome::{GoneOn, Unchanged, Written};
-use crate::recover::apply::{ApplyDetails, apply_with_mount_points};
+use crate::recover::ServerOutcome::{Unchanged, UsedSincePlan, Written};
+use crate::recover::apply::apply_with_mount_points;
 use crate::state::dir::{self, SNAPSHOTS_DIR};
 use crate::state::lock;
 use crate::verify::Advice;
@@ -29,7 +29,7 @@ fn applying_again_keeps_planned_and_used_state() {
     let applied = cluster.apply(&file).unwrap();
     assert_eq!(outcomes(&applied), [Written; 3]);
     assert!(
-        applied.replaced.unwrap().join("a").join(LOG_FILE).exists(),
+        applied.replaced_dirs[0].join("a").join(LOG_FILE).exists(),
         "the old state is kept"
     );
     for id in ABC {
@@ -50,7 +50,7 @@ fn applying_again_keeps_planned_and_used_state() {
     cluster.simulate_first_election("a", &file);
     assert_eq!(
         outcomes(&cluster.apply(&file).unwrap()),
-        [GoneOn, Unchanged, Unchanged]
+        [UsedSincePlan, Unchanged, Unchanged]
     );
 }
 
@@ -89,7 +89,7 @@ fn changed_state_is_refused_but_state_that_was_only_opened_is_not() {
     cluster.set_current_term("b", 6);
     let error = cluster.apply_only(&file, "b").unwrap_err();
     assert!(
-        matches!(&error, Error::RanAgain { id, .. } if id == "b"),
+        matches!(&error, Error::ChangedSincePlan { id, .. } if id == "b"),
         "{error}"
     );
     assert!(error.is_refusal());
@@ -132,7 +132,13 @@ fn several_servers_cannot_be_written_to_one_server_directory() {
     )
     .unwrap_err();
     assert!(
-        matches!(&error, Error::OneDirectory { servers: 3, .. }),
+        matches!(
+            &error,
+            Error::SingleServerDirectory {
+                server_count: 3,
+                ..
+            }
+        ),
         "{error}"
     );
 }
@@ -155,7 +161,7 @@ fn state_that_was_not_an_input_is_refused() {
 
     let error = cluster.apply(&file).unwrap_err();
     assert!(
-        matches!(&error, Error::Unseen { id, .. } if id == "c"),
+        matches!(&error, Error::NotAnInput { id, .. } if id == "c"),
         "{error}"
     );
     assert!(
@@ -217,7 +223,10 @@ fn new_destination_must_not_hold_other_state() {
         &ApplyOptions::default(),
     )
     .unwrap_err();
-    assert!(matches!(error, Error::Existing { .. }), "{error}");
+    assert!(
+        matches!(error, Error::DestinationHasState { .. }),
+        "{error}"
+    );
 }
 
 #[test]
@@ -228,14 +237,14 @@ fn server_without_state_is_refused_once_another_server_is_used() {
     fs::remove_dir_all(cluster.dir("c")).unwrap();
     let error = cluster.apply(&file).unwrap_err();
     assert!(
-        matches!(&error, Error::Forgotten { id, .. } if id == "c"),
+        matches!(&error, Error::StateLost { id, .. } if id == "c"),
         "{error}"
     );
     assert!(error.is_refusal());
 
     fs::create_dir(cluster.dir("c")).unwrap();
     assert!(
-        matches!(cluster.apply(&file), Err(Error::Forgotten { .. })),
+        matches!(cluster.apply(&file), Err(Error::StateLost { .. })),
         "an empty directory has no state either"
     );
 
@@ -279,7 +288,10 @@ fn server_directory_gets_the_same_checks_as_a_cluster_directory() {
     };
 
     let error = apply(&file, Destination::New(&server_dir), &options).unwrap_err();
-    assert!(matches!(error, Error::Existing { .. }), "{error}");
+    assert!(
+        matches!(error, Error::DestinationHasState { .. }),
+        "{error}"
+    );
 
     let held_lock = lock(&[StateDir::new(&server_dir)], Duration::ZERO).unwrap();
     let error = apply(&file, in_place, &options).unwrap_err();
@@ -305,7 +317,7 @@ fn server_directory_gets_the_same_checks_as_a_cluster_directory() {
     cluster.simulate_first_election("b", &file);
     assert_eq!(
         outcomes(&apply(&file, in_place, &options).unwrap()),
-        [GoneOn]
+        [UsedSincePlan]
     );
 }
 
@@ -347,7 +359,7 @@ fn apply_with_volumes(
     cluster: &TestCluster,
     file: &PlanFile,
     options: &ApplyOptions<'_>,
-) -> ApplyDetails {
+) -> ApplyOutcome {
     apply_with_mount_points(
         file,
         Destination::InPlace(cluster.path()),
@@ -366,20 +378,15 @@ fn mount_point_stays_and_its_contents_are_replaced() {
     let (cluster, file) = TestCluster::with_plan();
     let inodes_before = volume_inodes(&cluster);
 
-    let applied = apply_with_volumes(&cluster, &file, &only_server("b")).outcome;
+    let applied = apply_with_volumes(&cluster, &file, &only_server("b"));
     assert_eq!(applied.servers, [("b".to_owned(), Written)]);
 
-    let ApplyDetails {
-        outcome: applied,
-        replaced_dirs,
-        ..
-    } = apply_with_volumes(&cluster, &file, &ApplyOptions::default());
+    let applied = apply_with_volumes(&cluster, &file, &ApplyOptions::default());
     assert_eq!(outcomes(&applied), [Written, Unchanged, Written]);
     assert_eq!(volume_inodes(&cluster), inodes_before);
-    let [replaced_in_root, replaced_in_c] = replaced_dirs.as_slice() else {
+    let [replaced_in_root, replaced_in_c] = applied.replaced_dirs.as_slice() else {
         panic!("only a and the volume of c were written")
     };
-    assert_eq!(applied.replaced.as_ref(), Some(replaced_in_root));
     assert!(replaced_in_root.join("a").join(LOG_FILE).exists());
     assert!(replaced_in_c.starts_with(cluster.dir("c")));
     assert!(replaced_in_c.join(LOG_FILE).exists());

@@ -24,12 +24,12 @@ fn pack_archive(directory: &Path) -> NamedTempFile {
     archive
 }
 
-/// Reads a backup as inputs, and returns each damage in the form `SERVER: FINDING`.
+/// Reads a backup as inputs, and returns each corruption in the form `SERVER: FINDING`.
 fn list_damage(backup: &Path) -> Vec<String> {
     let mut list = Vec::new();
     for input in read_inputs(&[backup]).unwrap().list {
-        for damage in &input.facts.damage {
-            list.push(format!("{}: {}", input.facts.id, damage.id));
+        for corruption in &input.facts.corruption {
+            list.push(format!("{}: {}", input.facts.id, corruption.id));
         }
     }
     list
@@ -38,7 +38,7 @@ fn list_damage(backup: &Path) -> Vec<String> {
 fn count_manifest_damage(backup: &Path) -> usize {
     list_damage(backup)
         .iter()
-        .filter(|damage| damage.ends_with("BACKUP-004"))
+        .filter(|corruption| corruption.ends_with("BACKUP-004"))
         .count()
 }
 
@@ -51,7 +51,7 @@ fn backup_can_be_the_source_but_does_not_count_toward_the_quorum() {
         let inputs = read_inputs(&[&created.path]).unwrap();
 
         let outcome = default_plan(inputs.list);
-        assert_eq!(outcome.file.base.id, "a");
+        assert_eq!(outcome.file.source_server.id, "a");
         assert_eq!(outcome.file.head.number, 100);
         assert_eq!(outcome.refused_by, ["RECOVER-001", "RECOVER-002"]);
         assert_eq!(outcome.file.coverage.counted, NO_IDS);

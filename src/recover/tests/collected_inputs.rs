@@ -31,7 +31,7 @@ fn collected_file_round_trips_and_invalid_files_are_detected() {
     assert_eq!(CollectedFile::decode(&bytes).unwrap(), collected);
     assert!(matches!(
         CollectedFile::decode(&bytes[..bytes.len() / 2]),
-        Err(FormatError::CutOff)
+        Err(FormatError::Truncated)
     ));
 
     let other_format = String::from_utf8(bytes)

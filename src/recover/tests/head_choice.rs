@@ -40,7 +40,7 @@ fn head_is_ambiguous_if_the_highest_block_is_not_the_last() {
     assert!(
         matches!(
             error,
-            Error::UnclearHead {
+            Error::AmbiguousHead {
                 highest: 101,
                 last: 100
             }
@@ -88,13 +88,13 @@ fn head_is_found_despite_a_corrupt_entry() {
     cluster.corrupt_entry("a", 2);
 
     let file = cluster.plan(ABC).file;
-    assert_eq!(file.base.id, "b", "an intact server is preferred");
+    assert_eq!(file.source_server.id, "b", "an intact server is preferred");
     assert_eq!(file.head.number, 100);
 
     let PlanOutcome {
         file, refused_by, ..
     } = cluster.plan(&["a", "c"]);
-    assert_eq!(file.base.id, "a");
+    assert_eq!(file.source_server.id, "a");
     assert_eq!(file.head.number, 100);
     assert!(refused_by.contains(&"RECOVER-005"), "{refused_by:?}");
 }
@@ -113,7 +113,7 @@ fn corrupt_source_keeps_its_head_if_no_other_server_has_a_higher_block() {
     mark_lagging(&mut inputs[1]);
 
     let file = default_plan(inputs).file;
-    assert_eq!(file.base.id, "a");
+    assert_eq!(file.source_server.id, "a");
     assert_eq!(file.head.hash, block_hash(BLOCK_100));
 }
 

@@ -95,7 +95,7 @@ fn best_voter_is_the_leader_if_the_source_is_a_nonvoter() {
 
     let survivors = ["a", "b", "c"];
     let file = cluster.plan(&survivors).file;
-    assert_eq!(file.base.id, "a");
+    assert_eq!(file.source_server.id, "a");
     assert_eq!(file.head.number, 101);
     assert_eq!(
         file.leader, "c",
@@ -120,7 +120,7 @@ fn removing_the_source_requires_another_voter_or_a_named_leader() {
         "c"
     );
     assert!(
-        matches!(plan(cluster.inputs(&["a"]), &options), Err(Error::NoLeader { base }) if base == "a")
+        matches!(plan(cluster.inputs(&["a"]), &options), Err(Error::InitialLeaderRequired { source_id }) if source_id == "a")
     );
 
     options.leader = Some("c");

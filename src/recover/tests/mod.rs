@@ -19,8 +19,11 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
+use super::apply::applied_state::{AppliedState, applied_state};
 use super::classification::Classification;
+use super::classification::quorum_coverage::Coverage;
 use super::classification::trust::Exclusion;
+use super::inputs::facts::{Corruption, History, Position, ServerFacts};
 use super::*;
 use crate::bolt::Db;
 use crate::payload::{Envelope, Head};
@@ -330,9 +333,9 @@ fn mark_lagging(input: &mut Input) {
 }
 
 fn mark_corrupt(input: &mut Input) {
-    input.facts.damage = vec![Damage {
+    input.facts.corruption = vec![Corruption {
         id: "BOLT-002".to_owned(),
-        message: "test damage".to_owned(),
+        message: "test corruption".to_owned(),
     }];
 }
 
@@ -353,7 +356,7 @@ fn uncounted_ids(coverage: &Coverage) -> Vec<&str> {
 fn rolled_back_ids(inputs: &[Input]) -> Vec<&str> {
     inputs
         .iter()
-        .filter(|input| input.facts.set_back.is_some())
+        .filter(|input| input.facts.rollback_evidence.is_some())
         .map(|input| input.facts.id.as_str())
         .collect()
 }

@@ -19,7 +19,7 @@ fn plan_round_trips_and_truncation_is_detected() {
     for len in [bytes.len() / 2, bytes.len() - 3] {
         assert!(matches!(
             PlanFile::decode(&bytes[..len]),
-            Err(FormatError::CutOff)
+            Err(FormatError::Truncated)
         ));
     }
 }

@@ -172,7 +172,7 @@ fn create_cluster(start: Start, activity: Activity) -> TestCluster {
             Start::EmptiedLog => write_snapshot(&cluster, id, 3, 5, BLOCK_100),
             Start::Own | Start::Generated | Start::Bootstrapped => {}
         }
-        assert_eq!(cluster.input(id).facts.damage, []);
+        assert_eq!(cluster.input(id).facts.corruption, []);
     }
     cluster
 }
@@ -472,7 +472,7 @@ fn emptied_log_of_a_recovered_cluster_outranks_the_old_quorum() {
     cluster.write_server("a", &[], first_election_term(&file), None);
 
     let outcome = cluster.plan(ABC);
-    assert_eq!(outcome.file.base.id, "a");
+    assert_eq!(outcome.file.source_server.id, "a");
     assert_eq!(Verdict::of(&outcome), STALE);
 }
 
@@ -497,7 +497,7 @@ fn quorum_is_contradicted_by_its_own_source() {
     lost.write_server("a", &log, 9, None);
 
     let outcome = default_plan([cluster.inputs(&["b", "c"]), vec![backup_of_a(&lost)]].concat());
-    assert_eq!(outcome.file.base.path, "backup");
+    assert_eq!(outcome.file.source_server.path, "backup");
     assert_eq!(Verdict::of(&outcome), STALE);
 }
 

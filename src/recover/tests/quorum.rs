@@ -192,8 +192,9 @@ fn generated_state_is_not_counted_and_is_not_the_source() {
         file,
         findings,
         refused_by,
+        ..
     } = cluster.plan(&["a", "c"]);
-    assert_eq!(file.base.id, "a");
+    assert_eq!(file.source_server.id, "a");
     assert_eq!(file.coverage.counted, ["a"]);
     assert_eq!(
         refused_by,
@@ -283,7 +284,7 @@ fn quorum_promises_nothing_if_a_backup_is_two_blocks_ahead() {
     let outcome = plan_beside_backup(2);
     assert_eq!(outcome.refused_by, ["RECOVER-001", "RECOVER-002"]);
     assert!(!outcome.file.coverage.covered);
-    assert_eq!(outcome.file.base.term, Term(9));
+    assert_eq!(outcome.file.source_server.term, Term(9));
     assert_counts(&outcome.file.coverage, &[], ABC, 2);
 
     let mut messages = outcome.findings.iter().map(|finding| &finding.message);

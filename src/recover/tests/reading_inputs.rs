@@ -11,9 +11,9 @@ fn damage_ids(cluster: &TestCluster, id: &str) -> Vec<String> {
     cluster
         .input(id)
         .facts
-        .damage
+        .corruption
         .into_iter()
-        .map(|damage| damage.id)
+        .map(|corruption| corruption.id)
         .collect()
 }
 
@@ -125,7 +125,10 @@ fn unrecognized_file_is_an_error() {
     let cluster = TestCluster::with_three_voters();
     let path = cluster.path().join("file");
     fs::write(&path, "x").unwrap();
-    assert!(matches!(read_inputs(&[&path]), Err(Error::Unknown { .. })));
+    assert!(matches!(
+        read_inputs(&[&path]),
+        Err(Error::UnrecognizedInput { .. })
+    ));
 }
 
 #[test]

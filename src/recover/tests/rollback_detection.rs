@@ -14,7 +14,7 @@ fn keep_as_replaced(cluster: &TestCluster, replaced_name: &str) -> PathBuf {
 }
 
 fn is_rolled_back(cluster: &TestCluster, id: &str) -> bool {
-    cluster.input(id).facts.set_back.is_some()
+    cluster.input(id).facts.rollback_evidence.is_some()
 }
 
 /// Asserts that exactly the servers `ids` are rolled back, and that the evidence cites
@@ -25,7 +25,7 @@ fn assert_rolled_back(cluster: &TestCluster, ids: &[&str], finding_id: &str) {
     assert_eq!(rolled_back_ids(&inputs), ids);
     for evidence in inputs
         .iter()
-        .filter_map(|input| input.facts.set_back.as_ref())
+        .filter_map(|input| input.facts.rollback_evidence.as_ref())
     {
         assert!(evidence.contains(finding_id), "{evidence}");
     }
@@ -72,7 +72,7 @@ fn only_votes_of_used_servers_prove_a_lost_candidacy() {
         candidate: voter("a").address,
     });
     for (history, is_excluded) in [
-        (History::Ran, true),
+        (History::Used, true),
         (History::Generated, false),
         (History::Recovered, false),
     ] {
@@ -120,7 +120,7 @@ fn only_the_newest_disk_of_a_server_is_compared_with_its_peers() {
         .unwrap()
         .list;
     assert!(
-        inputs[0].facts.set_back.is_some(),
+        inputs[0].facts.rollback_evidence.is_some(),
         "without the newer disk, the old one contradicts b and c"
     );
 }
@@ -172,7 +172,7 @@ fn corrupt_block_excludes_only_its_own_server() {
     // Server a would otherwise be the source, because it has the lowest id.
     let cluster = cluster_with_corrupt_block("a");
     let file = default_plan(cluster.compared_inputs()).file;
-    assert_eq!(file.base.id, "b");
+    assert_eq!(file.source_server.id, "b");
     assert_eq!(file.head.hash, block_hash(BLOCK_100));
 }
 

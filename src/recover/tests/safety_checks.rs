@@ -45,7 +45,7 @@ fn incomplete_salvage_asks_for_its_original_unless_that_is_an_input() {
     {
         let mut salvaged = cluster.input("a");
         salvaged.origin = Origin::Backup;
-        salvaged.facts.damage = vec![Damage {
+        salvaged.facts.corruption = vec![Corruption {
             id: FindingId::SalvagedState.code().to_owned(),
             message: String::new(),
         }];
@@ -147,13 +147,13 @@ fn blocks_above_a_lower_head_can_be_replayed_only_on_the_same_fork() {
     let other_fork = with_wrong_hash(BLOCK_100);
     for (ssz, replay_from) in [(BLOCK_100, Some(Index(3))), (&other_fork, None)] {
         let head = given_head(ssz);
-        let assessment = assess(cluster.inputs(&["a"]), &options_with_head(&head)).unwrap();
-        let suggested = match assessment.remedy {
+        let outcome = plan(cluster.inputs(&["a"]), &options_with_head(&head)).unwrap();
+        let suggested = match outcome.remedy {
             Some(PlanRemedy::ReplayBlocks { from }) => Some(from),
             _ => None,
         };
         assert_eq!(suggested, replay_from);
-        assert_eq!(assessment.planned.refused_by, ["RECOVER-003"]);
+        assert_eq!(outcome.refused_by, ["RECOVER-003"]);
     }
 }
 

@@ -22,8 +22,11 @@ fn source_has_the_highest_last_term_rather_than_the_highest_index() {
     );
 
     let file = cluster.plan(&["c", "b", "a"]).file;
-    assert_eq!(file.base.id, "a");
-    assert_eq!((file.base.term, file.base.index), (Term(5), Index(3)));
+    assert_eq!(file.source_server.id, "a");
+    assert_eq!(
+        (file.source_server.term, file.source_server.index),
+        (Term(5), Index(3))
+    );
     assert_eq!(
         (file.index, file.term),
         (Index(6), Term(5 + TERM_DISTANCE)),
@@ -63,11 +66,14 @@ fn snapshot_index_stays_exact_in_json() {
     assert!((highest + 1..1 << 53).contains(&position.index.0));
 }
 
-/// Returns whether planning fails with [`Error::NoRoom`] after `change` is applied to one input.
+/// Returns whether planning fails with [`Error::NearOverflow`] after `change` is applied to one input.
 fn overflows(change: fn(&mut ServerFacts)) -> bool {
     let mut inputs = TestCluster::with_three_voters().inputs(ABC);
     change(&mut inputs[1].facts);
-    matches!(plan(inputs, &default_options()), Err(Error::NoRoom { .. }))
+    matches!(
+        plan(inputs, &default_options()),
+        Err(Error::NearOverflow { .. })
+    )
 }
 
 #[test]
@@ -100,7 +106,10 @@ fn directory_is_preferred_to_its_backup() {
         cluster.input("c"),
     ];
 
-    assert_eq!(default_plan(inputs).file.base.path, cluster.dir("a"));
+    assert_eq!(
+        default_plan(inputs).file.source_server.path,
+        cluster.dir("a")
+    );
 }
 
 #[test]
@@ -112,7 +121,7 @@ fn equal_log_with_a_configuration_is_preferred_even_as_a_copy() {
     backup_of_b.origin = Origin::Backup;
 
     let outcome = default_plan(vec![without_configuration, backup_of_b]);
-    assert_eq!(outcome.file.base.id, "b");
+    assert_eq!(outcome.file.source_server.id, "b");
 }
 
 #[test]
@@ -128,7 +137,7 @@ fn voter_is_preferred_to_nonvoter_with_an_equal_log() {
     cluster.write_server("c", &log, 2, Some("b"));
 
     let outcome = cluster.plan(ABC);
-    assert_eq!(outcome.file.base.id, "b");
+    assert_eq!(outcome.file.source_server.id, "b");
     assert_eq!(outcome.file.leader, "b");
     assert_eq!(outcome.refused_by, NO_IDS);
 }
@@ -159,7 +168,7 @@ fn one_new_entry_shows_that_a_server_overtook_a_recovery() {
     let cluster = TestCluster::with_three_voters();
     let file = cluster.plan(&["a", "c"]).file;
     cluster.apply_only(&file, "a").unwrap();
-    assert_eq!(cluster.plan(&["a", "b"]).file.base.id, "a");
+    assert_eq!(cluster.plan(&["a", "b"]).file.source_server.id, "a");
 
     cluster.write_server(
         "b",
@@ -172,7 +181,7 @@ fn one_new_entry_shows_that_a_server_overtook_a_recovery() {
         7,
         Some("b"),
     );
-    assert_eq!(cluster.plan(&["a", "b"]).file.base.id, "b");
+    assert_eq!(cluster.plan(&["a", "b"]).file.source_server.id, "b");
 }
 
 /// The plan was applied only to a, and the other servers were restarted on their old state.
@@ -191,7 +200,7 @@ fn servers_that_advanced_without_a_recovery_are_preferred_to_it() {
     cluster.write_server("c", &log, 7, Some("b"));
 
     let outcome = cluster.plan(ABC);
-    assert_eq!(outcome.file.base.id, "b");
+    assert_eq!(outcome.file.source_server.id, "b");
     assert_eq!(outcome.file.head.number, 101);
     assert_eq!(outcome.refused_by, NO_IDS);
     assert_eq!(outcome.file.coverage.counted, ["b", "c"]);
@@ -202,7 +211,7 @@ fn servers_that_advanced_without_a_recovery_are_preferred_to_it() {
 
     // One advanced server is still the source, although it is not a quorum.
     let outcome = cluster.plan(&["a", "b"]);
-    assert_eq!(outcome.file.base.id, "b");
+    assert_eq!(outcome.file.source_server.id, "b");
     assert_eq!(outcome.file.head.number, 101);
     assert_eq!(
         outcome.refused_by,
@@ -228,14 +237,14 @@ fn healthy_quorum_is_preferred_to_a_corrupt_longer_log() {
     cluster.corrupt_entry("a", 4);
 
     let outcome = cluster.plan(ABC);
-    assert_eq!(outcome.file.base.id, "b");
+    assert_eq!(outcome.file.source_server.id, "b");
     assert_eq!(outcome.file.head.number, 101);
     assert_eq!(outcome.refused_by, NO_IDS);
 
     let PlanOutcome {
         file, refused_by, ..
     } = cluster.plan(&["a", "c"]);
-    assert_eq!(file.base.id, "a");
+    assert_eq!(file.source_server.id, "a");
     assert_eq!(
         file.head.number, 101,
         "c has the block that is corrupt in a"

@@ -35,7 +35,7 @@ fn plan_with_clients(state: &Path, clients: &[ClientAddress]) -> PlanOutcome {
 fn only_a_plan_that_is_not_refused_has_an_accepted_file() {
     let cluster = StoppedCluster::new();
     let accepted = plan_with_clients(&cluster.state, &[]);
-    assert_eq!(accepted.accepted_file().unwrap().head.number, 101);
+    assert_eq!(accepted.accepted_file().unwrap().head().number, 101);
 
     let refused = plan_with_clients(&cluster.state.join("a"), &[]);
     let Err(Error::Refused {
@@ -111,9 +111,20 @@ fn salvage_that_may_have_lost_data_is_not_lossless() {
 fn plan_keeps_the_blocks_of_its_clients() {
     let cluster = StoppedCluster::new();
     let clients = [ClientAddress::execution_client("a", client_at(103))];
-    assert_eq!(plan_with_clients(&cluster.state, &[]).file.head.number, 101);
     assert_eq!(
-        plan_with_clients(&cluster.state, &clients).file.head.number,
+        plan_with_clients(&cluster.state, &[])
+            .accepted_file()
+            .unwrap()
+            .head()
+            .number,
+        101
+    );
+    assert_eq!(
+        plan_with_clients(&cluster.state, &clients)
+            .accepted_file()
+            .unwrap()
+            .head()
+            .number,
         103
     );
 }
@@ -121,14 +132,15 @@ fn plan_keeps_the_blocks_of_its_clients() {
 #[test]
 fn apply_refuses_to_discard_the_blocks_of_a_client_unless_that_is_allowed() {
     let cluster = StoppedCluster::new();
-    let plan = plan_with_clients(&cluster.state, &[]).file;
+    let planned = plan_with_clients(&cluster.state, &[]);
+    let plan = planned.accepted_file().unwrap();
     let destination = Destination::InPlace(&cluster.state);
     let before = read_file_tree(&cluster.state);
     let clients = [ClientAddress::execution_client("a", client_at(103))];
     let mut options = ApplyOptions::default();
     options.clients = &clients;
 
-    let error = recover::apply(&plan, destination, &options).unwrap_err();
+    let error = recover::apply(plan, destination, &options).unwrap_err();
     assert!(error.is_refusal());
     let Error::Refused { refused_by, .. } = error else {
         panic!("{error}");
@@ -138,8 +150,8 @@ fn apply_refuses_to_discard_the_blocks_of_a_client_unless_that_is_allowed() {
 
     let allow = [CLIENT_BLOCKS_DISCARDED.to_owned()];
     options.allow = &allow;
-    let applied = recover::apply_with_details(&plan, destination, &options).unwrap();
-    assert!(applied.outcome.replaced.is_some());
+    let applied = recover::apply(plan, destination, &options).unwrap();
+    assert_eq!(applied.replaced_dirs.len(), 1);
     assert_eq!(applied.findings[0].id, CLIENT_BLOCKS_DISCARDED);
     assert_eq!(applied.findings[0].severity, Severity::Warning);
 }

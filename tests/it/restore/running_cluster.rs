@@ -10,6 +10,7 @@ use op_conductor_init::recover::{
     self, ApplyOptions, Destination, HeadChoice, MemberChanges, Members, PlanOptions,
 };
 use op_conductor_init::restore::{self, RestoreOptions};
+use op_conductor_init::testing::recover::unchecked_file;
 use serde_json::{Value, json};
 
 use super::ABC;
@@ -261,6 +262,10 @@ fn call_library(enabled_option: &str) {
     let mut options = ApplyOptions::default();
     options.check_leader |= enabled_option == "apply check_leader";
     options.check_local_clients |= enabled_option == "apply check_local_clients";
-    let applied = recover::apply(&planned.file, Destination::InPlace(&state), &options);
+    let applied = recover::apply(
+        &unchecked_file(planned),
+        Destination::InPlace(&state),
+        &options,
+    );
     assert_eq!(applied.is_err(), options.check_leader, "{applied:?}");
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use op_conductor_init::testing::recover::corruption_ids;
 use op_conductor_init::{recover, state, verify};
 
 use crate::fixtures::cluster::{block_chain, identical_servers, patched};
@@ -33,5 +34,5 @@ fn recovery_counts_a_last_block_with_a_damaged_header_as_corruption() {
     *block = patched(block, FIXED_LEN_OFFSET, &[0; 4]);
     let cluster = identical_servers(&entries);
     let inputs = recover::read_inputs(&[cluster.path()]).unwrap();
-    assert_eq!(inputs.list[0].facts.damage[0].id, "PAY-001");
+    assert_eq!(corruption_ids(&inputs.list[0])[0], "PAY-001");
 }

@@ -5,6 +5,7 @@ use std::fs;
 use op_conductor_init::raft::{Index, LogType, Suffrage, Term};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use op_conductor_init::testing::recover::{is_rolled_back, server_id};
 use op_conductor_init::verify::Advice;
 use serde_json::Value;
 
@@ -301,13 +302,13 @@ fn rolled_back_servers_are_marked_as_recovery_inputs() {
         .server("b", 2, ABC, &noops(2, 3))
         .server("c", 2, ABC, &noops(2, 3));
     let inputs = op_conductor_init::recover::read_inputs(&[cluster.path()]).unwrap();
-    let is_rolled_back = ["a", "b", "c"].map(|id| {
+    let rolled_back = ["a", "b", "c"].map(|id| {
         inputs
             .list
             .iter()
-            .any(|input| input.facts.id == id && input.facts.set_back.is_some())
+            .any(|input| server_id(input) == id && is_rolled_back(input))
     });
-    assert_eq!(is_rolled_back, [false, true, true]);
+    assert_eq!(rolled_back, [false, true, true]);
 }
 
 /// Operators pass whatever they find: the same directory twice, or older disks of the same servers.
@@ -330,12 +331,7 @@ fn older_disks_of_the_same_servers_are_not_a_rollback() {
     ] {
         let inputs = op_conductor_init::recover::read_inputs(paths).unwrap();
         assert_eq!(inputs.list.len(), count);
-        assert!(
-            inputs
-                .list
-                .iter()
-                .all(|input| input.facts.set_back.is_none())
-        );
+        assert!(inputs.list.iter().all(|input| !is_rolled_back(input)));
     }
 }
 

@@ -9,10 +9,10 @@ use op_conductor_init::gate::{Image, Target, check_docker};
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::{Configuration, Server, Suffrage};
 use op_conductor_init::recover::{
-    AppliedState, HeadChoice, Input, MemberChanges, Members, PlanFile, PlanOptions, applied_state,
-    plan,
+    HeadChoice, MemberChanges, Members, PlanFile, PlanOptions, compare_with_plan, plan,
 };
 use op_conductor_init::state::{CheckLevel, Node, StateDir};
+use op_conductor_init::testing::recover::read_input;
 use tempfile::TempDir;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
@@ -244,7 +244,7 @@ impl Recovery<'_> {
         let inputs = self
             .source_dirs
             .iter()
-            .map(|path| Input::read(&StateDir::resolve(path).unwrap()).unwrap())
+            .map(|path| read_input(&StateDir::resolve(path).unwrap()).unwrap())
             .collect();
         let allow = ["RECOVER-003".to_owned()];
         let mut options = PlanOptions::new(&self.members, &self.head);
@@ -256,7 +256,7 @@ impl Recovery<'_> {
             "{}: {:?}",
             self.label, planned.findings
         );
-        planned.file
+        planned.accepted_file().unwrap().clone()
     }
 
     /// Plans, applies and boots the recovery, and asserts that the cluster commits a block before
@@ -271,7 +271,7 @@ impl Recovery<'_> {
         apply_plan(&plan, &recovered_dir);
 
         // The planned leader sequences on the planned head.
-        let head = plan.head.bytes().unwrap();
+        let head = plan.head().bytes().unwrap();
         let mut cluster = BootedCluster::start(self.release, &recovered_dir, &ids, &head).await;
         cluster
             .assert_leader_sequences(self.label, self.leader, &head)
@@ -289,9 +289,10 @@ impl Recovery<'_> {
         for id in ids {
             let server_dir = StateDir::resolve(&final_dir.join(&id)).unwrap();
             let node = Node::read(server_dir, CheckLevel::Pages, &mut |_| {}).unwrap();
+            let findings = compare_with_plan(&plan, std::slice::from_ref(&node)).unwrap();
             assert_eq!(
-                applied_state(&plan, &node).unwrap(),
-                AppliedState::GoneOn,
+                Vec::from_iter(findings.iter().map(|finding| finding.id)),
+                ["RECOVER-010"],
                 "{}: {id}",
                 self.label
             );
@@ -367,7 +368,7 @@ async fn v1_19_0_sequences_after_each_kind_of_recovery() {
         head: HeadChoice::Base(None),
     };
     assert_eq!(
-        base.plan().head.hash,
+        base.plan().head().hash,
         block_hash(&used.last_block),
         "no block may be lost"
     );
@@ -415,7 +416,7 @@ async fn assert_recovers_with_same_members(release: &str, head: &[u8]) {
         leader: "s1",
         head: HeadChoice::Base(None),
     };
-    assert_eq!(recovery.plan().head.hash, block_hash(&used.last_block));
+    assert_eq!(recovery.plan().head().hash, block_hash(&used.last_block));
     recovery.run().await;
 }
 

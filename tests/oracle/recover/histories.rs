@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::recover::{Error, PlanFile};
+use op_conductor_init::testing::recover::{coverage_summary, is_covered};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -333,12 +334,14 @@ impl History {
         let mut covered_plans = Vec::new();
         for subset in nonempty_subsets(&server_dirs) {
             let plan = match plan_recovery(&subset, None) {
-                Ok(planned) => planned.file,
+                Ok(plan) => plan,
                 // The source server cannot be the leader if it was removed from the cluster.
-                Err(Error::NoLeader { .. }) => match self.plan_with_any_leader(&subset) {
-                    Some(plan) => plan,
-                    None => continue,
-                },
+                Err(Error::InitialLeaderRequired { .. }) => {
+                    match self.plan_with_any_leader(&subset) {
+                        Some(plan) => plan,
+                        None => continue,
+                    }
+                }
                 // For example, a server that was just added may have an empty log.
                 Err(_) => {
                     counts.unplanned += 1;
@@ -346,12 +349,12 @@ impl History {
                 }
             };
 
-            let keeps_last_block = self.includes_last_acknowledged_block(&plan.head.hash);
-            if plan.coverage.covered {
+            let keeps_last_block = self.includes_last_acknowledged_block(&plan.head().hash);
+            if is_covered(&plan) {
                 assert!(
                     keeps_last_block,
                     "seed {seed}: a block is lost, although {}",
-                    plan.coverage.sentence
+                    coverage_summary(&plan)
                 );
                 counts.covered += 1;
                 covered_plans.push(plan);
@@ -369,7 +372,6 @@ impl History {
         self.nodes
             .iter()
             .find_map(|node| plan_recovery(server_dirs, Some(&node.id)).ok())
-            .map(|planned| planned.file)
     }
 
     /// One time in three, picks a follower that keeps its old state. It is behind, so the leader
@@ -378,7 +380,8 @@ impl History {
         if self.random.index(3) != 0 {
             return None;
         }
-        let position = self.pick_node(|node| node.id != plan.leader)?;
+        let cluster = plan.cluster().unwrap();
+        let position = self.pick_node(|node| node.id != cluster.leader().id)?;
         Some(StaleMember {
             id: self.nodes[position].id.clone(),
             state_dir: self.state_dir(),
@@ -393,7 +396,7 @@ impl History {
         let mut cluster =
             RecoveredCluster::start(label, plan, self.dir.path(), raft_version, stale_member);
         cluster.assert_planned_leader_wins();
-        let block = cluster.commit_child(&plan.head.bytes().unwrap());
+        let block = cluster.commit_child(&plan.head().bytes().unwrap());
         cluster.assert_verify_accepts();
 
         cluster.assert_restart_keeps(&block);

@@ -13,26 +13,28 @@ use std::path::{Path, PathBuf};
 use op_conductor_init::payload::Head;
 use op_conductor_init::recover::{
     self, ApplyOptions, ApplyOutcome, Destination, HeadChoice, Input, MemberChanges, Members,
-    PlanFile, PlanOptions, PlanOutcome, WhichHead,
+    PlanFile, PlanOptions, WhichHead,
 };
 use op_conductor_init::state::StateDir;
+use op_conductor_init::testing::recover::{read_input, unchecked_file};
 
 const BLOCK_100: &[u8] = include_bytes!("../../vectors/payload/v3.ssz");
 
 /// Plans a recovery from `server_dirs` that keeps the members and the highest stored unsafe head.
+/// The plan is returned even if a safety check refuses it.
 fn plan_recovery(
     server_dirs: &[PathBuf],
     leader: Option<&str>,
-) -> Result<PlanOutcome, recover::Error> {
+) -> Result<PlanFile, recover::Error> {
     let inputs: Vec<Input> = server_dirs
         .iter()
-        .map(|path| Input::read(&StateDir::resolve(path).unwrap()))
+        .map(|path| read_input(&StateDir::resolve(path).unwrap()))
         .collect::<Result<_, _>>()?;
     let members = Members::Changed(MemberChanges::default());
     let head = HeadChoice::Base(Some(WhichHead::Highest));
     let mut options = PlanOptions::new(&members, &head);
     options.leader = leader;
-    recover::plan(inputs, &options)
+    recover::plan(inputs, &options).map(unchecked_file)
 }
 
 /// Writes the state of all members of `plan` into the new directory `output_dir`.

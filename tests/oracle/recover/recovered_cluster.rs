@@ -56,7 +56,7 @@ impl<'a> RecoveredCluster<'a> {
         std::fs::write(&plan_path, plan.encode()).unwrap();
 
         let mut members = Vec::new();
-        for server in &plan.members {
+        for server in &plan.cluster().unwrap().configuration().servers {
             let mut node = LoopbackNode::new(&server.id, &events_dir);
             node.raft_address.clone_from(&server.address);
             let state_dir = match &stale_member {
@@ -122,18 +122,16 @@ impl<'a> RecoveredCluster<'a> {
         let Some(campaigns) = wait_for(WAIT_TIMEOUT, || self.first_election()) else {
             self.fail("no leader was elected")
         };
+        let leader = self.plan.cluster().unwrap().leader().id.clone();
         let (winner, earlier_campaigns) = campaigns.split_last().unwrap();
-        if winner.server_id != self.plan.leader {
-            self.fail(&format!(
-                "{} did not win the first election",
-                self.plan.leader
-            ));
+        if winner.server_id != leader {
+            self.fail(&format!("{leader} did not win the first election"));
         }
 
         // The stale member may request votes, but receives none.
         for campaign in earlier_campaigns {
             let is_stale = self.stale_member_id.as_ref() == Some(&campaign.server_id);
-            if campaign.server_id != self.plan.leader && !is_stale {
+            if campaign.server_id != leader && !is_stale {
                 self.fail("another member requested votes first");
             }
         }

@@ -12,7 +12,7 @@ fn verify_accepts_the_running_recovered_cluster_and_rejects_the_old_one() {
     history.commit_blocks_and_snapshot(4);
     history.kill_all();
     let old_dirs = history.server_dirs();
-    let plan = plan_recovery(&old_dirs, None).unwrap().file;
+    let plan = plan_recovery(&old_dirs, None).unwrap();
 
     // The recovered cluster is accepted before and after its first block.
     let recovered = RecoveredCluster::start(
@@ -24,7 +24,7 @@ fn verify_accepts_the_running_recovered_cluster_and_rejects_the_old_one() {
     );
     recovered.assert_planned_leader_wins();
     recovered.assert_verify_accepts();
-    let block = recovered.commit_child(&plan.head.bytes().unwrap());
+    let block = recovered.commit_child(&plan.head().bytes().unwrap());
     recovered.assert_verify_accepts();
 
     // It is still accepted after snapshots have replaced the entries that the plan wrote.

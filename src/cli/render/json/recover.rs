@@ -34,21 +34,16 @@ pub(crate) struct PlanOutput<'a> {
 }
 
 impl<'a> PlanOutput<'a> {
-    pub(crate) fn new(
-        planned: &'a PlanOutcome,
-        clients: &'a [(ObservedClient, ClientFit)],
-        inputs: &'a Inputs,
-        output: Option<&Path>,
-    ) -> Self {
+    pub(crate) fn new(planned: &'a PlanOutcome, inputs: &'a Inputs, output: Option<&Path>) -> Self {
         let is_refused = !planned.refused_by.is_empty();
         PlanOutput {
             status: if is_refused { "refused" } else { "planned" },
             refused_by: &planned.refused_by,
             findings: &planned.findings,
-            clients: clients.iter().map(ClientOutput::new).collect(),
+            clients: planned.clients.iter().map(ClientOutput::new).collect(),
             skipped: &inputs.skipped_backups,
             ignored_files: inputs
-                .left_out
+                .ignored_files
                 .iter()
                 .map(|path| path_string(path))
                 .collect(),
@@ -105,12 +100,11 @@ impl<'a> ApplyOutput<'a> {
         plan: &'a PlanFile,
         applied: &'a ApplyOutcome,
         directory: &Path,
-        findings: &'a [Finding],
         mode: RunMode,
     ) -> Self {
         ApplyOutput {
             dry_run: mode == RunMode::DryRun,
-            findings,
+            findings: &applied.findings,
             directory: path_string(directory),
             leader: &plan.leader,
             servers: applied
@@ -121,7 +115,7 @@ impl<'a> ApplyOutput<'a> {
                     change: *change,
                 })
                 .collect(),
-            replaced: applied.replaced.as_deref().map(path_string),
+            replaced: applied.replaced_dirs.first().map(|dir| path_string(dir)),
             warnings: logged_warnings(),
         }
     }

@@ -169,7 +169,7 @@ impl DryRun<'_> {
     fn resolve_error(&mut self, error: &Error) -> Attempt {
         match error {
             // The last stored block is not the highest one, so the planner needs a choice.
-            Error::UnclearHead { .. } if self.chosen_head.is_none() => {
+            Error::AmbiguousHead { .. } if self.chosen_head.is_none() => {
                 self.chosen_head = Some(WhichHead::Highest);
                 // With a head from an execution client, the real plan does not face this choice.
                 self.flags.uses_highest_block = self.head_source == RecoveryHead::Stored;
@@ -186,7 +186,9 @@ impl DryRun<'_> {
                 });
                 Attempt::Retry
             }
-            Error::NoLeader { .. } if self.flags.initial_leader.is_none() => self.choose_leader(),
+            Error::InitialLeaderRequired { .. } if self.flags.initial_leader.is_none() => {
+                self.choose_leader()
+            }
             Error::NoHead | Error::UnknownHead { .. } | Error::Head { .. } => {
                 self.finish_without_head()
             }

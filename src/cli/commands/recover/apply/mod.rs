@@ -24,7 +24,7 @@ use crate::durable::{Presence, presence, read_input};
 use crate::recover::{
     self, APPLY_GUARDS, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile,
 };
-use crate::report::{Finding, FindingId};
+use crate::report::FindingId;
 use crate::state::RunMode;
 
 /// The maximum size of a plan file. The unsafe head takes a few MiB, and twice that in hexadecimal.
@@ -117,10 +117,6 @@ struct ApplyReport<'a> {
     applied: &'a ApplyOutcome,
     /// The value of `--state-dir` or `--output-dir`.
     directory: &'a Path,
-    /// The directories that hold the old state. Servers on separate volumes each have their own.
-    replaced: Vec<&'a PathBuf>,
-    /// The warnings of the safety checks, including those that `--allow` has overridden.
-    findings: &'a [Finding],
 }
 
 impl Options {
@@ -150,27 +146,24 @@ impl Options {
             allow: &self.allow,
         };
         let applied = with_spinner("checking and applying the plan", || {
-            recover::apply_with_details(&plan, destination, &options)
+            recover::apply(&plan, destination, &options)
         })
         .map_err(|error| apply_failure(error, directory, &plan, &options))?;
 
         let outcome = ApplyReport {
             plan: &plan,
-            applied: &applied.outcome,
+            applied: &applied,
             directory,
-            replaced: applied.replaced_dirs.iter().collect(),
-            findings: &applied.findings,
         };
-        set_quiet_findings(outcome.findings, "");
+        set_quiet_findings(&applied.findings, "");
         self.print_notices(&outcome);
         self.format.print(
             || text::render(self, &outcome),
             || {
                 ApplyOutput::new(
                     &plan,
-                    &applied.outcome,
+                    &applied,
                     directory,
-                    outcome.findings,
                     RunMode::from_dry_run(self.dry_run),
                 )
             },
@@ -206,7 +199,11 @@ impl Options {
         }
 
         if let Some(id) = &self.only {
-            let kept = outcome.replaced.iter().map(|replaced| replaced.join(id));
+            let kept = outcome
+                .applied
+                .replaced_dirs
+                .iter()
+                .map(|replaced| replaced.join(id));
             let mut old_dirs = kept.chain(self.dry_run.then(|| outcome.directory.join(id)));
             let had_state = old_dirs.any(|dir| !matches!(presence(&dir), Ok(Presence::Absent)));
             if !had_state && outcome.applied.storage_dir.as_deref() == Some(outcome.directory) {
@@ -219,7 +216,7 @@ impl Options {
             );
         }
 
-        for replaced in &outcome.replaced {
+        for replaced in &outcome.applied.replaced_dirs {
             report_moved_files(replaced);
         }
     }
@@ -231,7 +228,7 @@ fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
         read_input(path, MAX_PLAN_LEN).map_err(|error| Failure::new(error).context("the plan"))?;
     PlanFile::decode(&bytes).map_err(|reason| {
         let problem = match reason {
-            FormatError::CutOff => "not a complete recovery plan",
+            FormatError::Truncated => "not a complete recovery plan",
             FormatError::Json(_) => "not a valid recovery plan",
             _ => "not a recovery plan",
         };

@@ -33,6 +33,7 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
         .iter()
         .map(|(id, change)| vec![id.clone(), describe_change(*change, options).to_owned()]);
     let has_warnings = outcome
+        .applied
         .findings
         .iter()
         .any(|finding| finding.severity >= Severity::Warning);
@@ -45,13 +46,13 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
         result_line(result_word, &summary),
         narrow_table(&["SERVER", "STATE"], rows),
     ];
-    if !outcome.findings.is_empty() {
-        let findings = findings_with_accepted_risks(outcome.findings, &options.allow);
+    if !outcome.applied.findings.is_empty() {
+        let findings = findings_with_accepted_risks(&outcome.applied.findings, &options.allow);
         sections.push(format!("{}\n", findings.trim_end()));
     }
-    if !outcome.replaced.is_empty() {
+    if !outcome.applied.replaced_dirs.is_empty() {
         let mut section = "The old state is kept. To undo this:\n".to_owned();
-        for replaced in &outcome.replaced {
+        for replaced in &outcome.applied.replaced_dirs {
             section += &format!("  {}\n", undo_command(replaced));
         }
         section += "Never start a server on the old state while recovered servers are running.\n";
@@ -60,7 +61,7 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
 
     if servers
         .iter()
-        .any(|(_, change)| *change == ServerOutcome::USED_SINCE_PLAN)
+        .any(|(_, change)| *change == ServerOutcome::UsedSincePlan)
     {
         sections.push(paragraph(
             "The planned head cannot be checked after Raft has compacted the block that follows \
@@ -78,13 +79,13 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
     // If every server has already been started on the recovered state, no steps remain.
     if servers
         .iter()
-        .all(|(_, change)| *change == ServerOutcome::USED_SINCE_PLAN)
+        .all(|(_, change)| *change == ServerOutcome::UsedSincePlan)
     {
         return sections.join("\n");
     }
     if let Some(id) = &options.only
         && written_count > 0
-        && outcome.applied.replaced.is_none()
+        && outcome.applied.replaced_dirs.is_empty()
     {
         sections.push(paragraph(&format!(
             "Use this state only if the recovered cluster has not started yet. If that cluster \
@@ -100,7 +101,7 @@ fn describe_change(change: ServerOutcome, options: &Options) -> &'static str {
         ServerOutcome::Written if options.dry_run => "would be written",
         ServerOutcome::Written => "written and verified",
         ServerOutcome::Unchanged => "unchanged (already has the planned state)",
-        ServerOutcome::USED_SINCE_PLAN => {
+        ServerOutcome::UsedSincePlan => {
             "unchanged (has been used, and is consistent with this plan)"
         }
     }

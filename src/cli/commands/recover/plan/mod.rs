@@ -31,7 +31,7 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::durable::{Presence, presence};
 use crate::payload::Release;
 use crate::recover::{
-    self, Assessment, ExecutionClient, HeadChoice, Inputs, PlanOptions, PlanRemedy, SAFETY_CHECKS,
+    self, ExecutionClient, HeadChoice, Inputs, PlanOptions, PlanOutcome, PlanRemedy, SAFETY_CHECKS,
     WhichHead,
 };
 
@@ -170,11 +170,7 @@ impl Options {
         report_skipped(&inputs.skipped_backups);
         self.report_ignored_files(&inputs);
 
-        let Assessment {
-            planned,
-            remedy,
-            clients,
-        } = with_spinner("planning", || self.create_plan(&inputs))?;
+        let planned = with_spinner("planning", || self.create_plan(&inputs))?;
         let output = self.output.as_deref();
         if let Ok(file) = planned.accepted_file()
             && let Some(path) = output
@@ -186,15 +182,14 @@ impl Options {
         let report = text::PlanReport {
             planned: &planned,
             inputs: &inputs.list,
-            clients: &clients,
             output,
             allowed_ids: &self.allow,
         };
         self.format.print(
             || report.render(self.verbosity()),
-            || PlanOutput::new(&planned, &clients, &inputs, output),
+            || PlanOutput::new(&planned, &inputs, output),
         )?;
-        let Some(remedy) = remedy else {
+        let Some(remedy) = &planned.remedy else {
             return Ok(Verdict::Passed);
         };
 
@@ -203,7 +198,7 @@ impl Options {
             planned.refused_by.join(", ")
         );
         Err(Failure::refused(error)
-            .hint(remedy_hint(&remedy))
+            .hint(remedy_hint(remedy))
             .after_printed_result())
     }
 
@@ -217,9 +212,9 @@ impl Options {
 
     /// Prints notes about the files among the inputs that are not Raft state.
     fn report_ignored_files(&self, inputs: &Inputs) {
-        if !inputs.left_out.is_empty() {
+        if !inputs.ignored_files.is_empty() {
             let names: Vec<String> = inputs
-                .left_out
+                .ignored_files
                 .iter()
                 .map(|path| path.display().to_string())
                 .collect();
@@ -238,7 +233,7 @@ impl Options {
     }
 
     /// Creates the plan that the flags describe, and runs its safety checks.
-    fn create_plan(&self, inputs: &Inputs) -> Result<Assessment, Failure> {
+    fn create_plan(&self, inputs: &Inputs) -> Result<PlanOutcome, Failure> {
         let members_file = self.members.read_file()?;
         let members = self
             .members
@@ -261,7 +256,7 @@ impl Options {
         options.check_leader_of = &self.inputs;
         options.release = self.release;
         options.allow = &self.allow;
-        Ok(recover::assess(inputs.list.clone(), &options)?)
+        Ok(recover::plan(inputs.list.clone(), &options)?)
     }
 
     /// Returns the choice of unsafe head, and the execution client's latest block if one was given.
@@ -287,14 +282,14 @@ impl Options {
             .fetch_latest()?
             .map(|head| ExecutionClient { head });
         if let Some(block) = self.head {
-            return Ok((HeadChoice::stored(Some(block.into())), client));
+            return Ok((HeadChoice::Base(Some(block.into())), client));
         }
         let choice = match head_options.load()? {
             Some(given) => HeadChoice::Given {
                 bytes: given.bytes,
                 source,
             },
-            None => HeadChoice::stored(None),
+            None => HeadChoice::Base(None),
         };
         Ok((choice, client))
     }

@@ -10,7 +10,7 @@ pub(super) fn inputs_summary(file: &PlanFile) -> String {
         let head = match &input.facts.head {
             _ if input.facts.has_unknown_head() => "unknown head".to_owned(),
             Some(head) => format!("block {}", head.number),
-            None if !input.facts.damage.is_empty() => "no readable block".to_owned(),
+            None if !input.facts.corruption.is_empty() => "no readable block".to_owned(),
             None => "no block".to_owned(),
         };
         (input.facts.id.clone(), head)

@@ -38,7 +38,7 @@ fn input_row(input: &PlannedInput, inputs: &[Input]) -> Vec<String> {
     };
     let head = match &facts.head {
         _ if facts.has_unknown_head() => "unknown".to_owned(),
-        None if !facts.damage.is_empty() => "unreadable".to_owned(),
+        None if !facts.corruption.is_empty() => "unreadable".to_owned(),
         head => head_or_none(head.as_ref().map(|head| head.number)),
     };
     vec![

@@ -9,14 +9,13 @@ use crate::cli::render::findings::{findings_text, findings_with_accepted_risks};
 use crate::cli::render::next_steps::next_steps;
 use crate::cli::render::text::{ResultWord, name_list, paragraph, result_line, wrap};
 use crate::cli::render::verbosity::Verbosity;
-use crate::recover::{ClientFit, Input, ObservedClient, PlanFile, PlanOutcome, PlannedHead};
+use crate::recover::{Input, PlanFile, PlanOutcome, PlannedHead};
 use crate::report::Severity;
 
 /// Everything that the text shows about a plan.
 pub(super) struct PlanReport<'a> {
     pub planned: &'a PlanOutcome,
     pub inputs: &'a [Input],
-    pub clients: &'a [(ObservedClient, ClientFit)],
     /// The file that an accepted plan was written to.
     pub output: Option<&'a Path>,
     /// The values of `--allow`.
@@ -32,7 +31,7 @@ impl PlanReport<'_> {
         } = *self;
         let file = &planned.file;
         let mut text = headline(planned, output);
-        text += &paragraph(&file.coverage.sentence);
+        text += &paragraph(&file.coverage.summary);
         text += &wrap("", 2, &source_line(file));
         text += &match verbosity {
             Verbosity::Normal => {
@@ -42,7 +41,7 @@ impl PlanReport<'_> {
             Verbosity::Verbose => self.tables() + &findings_text(&planned.findings),
         };
         if self.is_accepted() {
-            text += &next_steps(&plan_steps(file, self.clients, output, verbosity));
+            text += &next_steps(&plan_steps(file, &planned.clients, output, verbosity));
         }
         text
     }
@@ -53,7 +52,7 @@ impl PlanReport<'_> {
 
     fn summaries(&self) -> String {
         let file = &self.planned.file;
-        let mut text = inputs_summary(file) + &clients_summary(self.clients);
+        let mut text = inputs_summary(file) + &clients_summary(&self.planned.clients);
         text += &head_text(&file.head);
         if self.is_accepted() {
             text += &members_summary(file);
@@ -66,8 +65,8 @@ impl PlanReport<'_> {
     fn tables(&self) -> String {
         let file = &self.planned.file;
         let mut text = format!("\n{}\n", inputs_table(file, self.inputs));
-        if !self.clients.is_empty() {
-            text += &format!("{}\n", clients_table(self.clients));
+        if !self.planned.clients.is_empty() {
+            text += &format!("{}\n", clients_table(&self.planned.clients));
         }
         text += &format!("{}\n", head_text(&file.head));
         if self.is_accepted() {
@@ -107,7 +106,7 @@ fn headline(planned: &PlanOutcome, output: Option<&Path>) -> String {
 /// Names the source server and the missing members, and explains if a more recent log was passed
 /// over.
 fn source_line(file: &PlanFile) -> String {
-    let source = file.source_server();
+    let source = &file.source_server;
     let mut line = format!(
         "Source: {} (last index {} in term {}).",
         source.id, source.index, source.term
@@ -137,7 +136,7 @@ fn source_line(file: &PlanFile) -> String {
 fn head_text(head: &PlannedHead) -> String {
     let description = format!(
         "Planned unsafe head: block {} ({}), from {}",
-        head.number, head.form, head.source
+        head.number, head.payload_version, head.source
     );
     format!("{}  {}\n", wrap("", 2, &description), head.hash)
 }
