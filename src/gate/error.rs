@@ -34,26 +34,21 @@ pub enum Error {
     /// No directory contains a configuration.
     #[error("{}: no directory contains a configuration, so Raft would start without members", path.display())]
     NoMembers { path: PathBuf },
-    /// No leader can be elected, because only `here` of the `voters` have a directory in `path`,
-    /// which is less than the `quorum`.
-    // The crate creates this variant with `quorum_missing`.
-    #[error("{}: found state for {here} of {voters} voters ({quorum} required), so no leader can be elected", path.display())]
-    TooFew {
+    /// No leader can be elected, because only `present_count` of the voters have a directory in
+    /// `path`, which is less than the `quorum`.
+    #[error("{}: found state for {present_count} of {voter_count} voters ({quorum} required), so no leader can be elected", path.display())]
+    QuorumMissing {
         path: PathBuf,
-        here: usize,
-        voters: usize,
+        present_count: usize,
+        voter_count: usize,
         quorum: usize,
     },
-    /// Never returned: such a state is booted with `--paused`.
-    #[error("the state has no unsafe head, so the leader cannot start sequencing")]
-    NoHead,
     /// No server can win an election.
     #[error("no server can win an election with this state")]
     NoWinner,
     /// No server directory is named after a member.
-    // The crate creates this variant with `no_member_directory`.
     #[error("{}: no directory is named after a member ({members})", path.display())]
-    NoNode { path: PathBuf, members: String },
+    NoMemberDirectory { path: PathBuf, members: String },
     /// The Docker daemon is unreachable.
     #[error("cannot connect to Docker ({cause}); start dockerd or set DOCKER_HOST")]
     NoDocker {
@@ -78,27 +73,23 @@ pub enum Error {
     /// A node with this id was never started.
     #[error("{node} was not started")]
     NotStarted { node: String },
-    /// A node exited because the host lacks memory, disk space or a port. `said` is the log line
+    /// A node exited because the host lacks memory, disk space or a port. `log_line` is the line
     /// that best explains the exit.
-    // The crate creates this variant with `host_exhausted`.
-    #[error("{node} exited because the host lacks memory, disk space or a port: {said}")]
-    NoRoom { node: String, said: String },
+    #[error("{node} exited because the host lacks memory, disk space or a port: {log_line}")]
+    HostExhausted { node: String, log_line: String },
     /// A container has no published port because it has exited.
-    // The crate creates this variant with `exited`.
     #[error("{node} has exited")]
-    Ended { node: String },
-    /// A program of the real stack does not respond. `last` is its last log line.
-    // The crate creates this variant with `not_serving`.
-    #[error("{program} did not start; last log line: {last}")]
-    NoStart {
+    Exited { node: String },
+    /// A program of the real stack does not respond.
+    #[error("{program} did not start; last log line: {last_log_line}")]
+    NotServing {
         program: String,
-        last: String,
+        last_log_line: String,
         cause: Box<Error>,
     },
     /// The state cannot be moved to the test chain.
-    // The crate creates this variant with `reseed_failed`.
     #[error("cannot move the state to the test chain: {cause}")]
-    NotFit {
+    ReseedFailed {
         cause: Box<dyn std::error::Error + Send + Sync>,
     },
     /// A member has no address that can be dialled.
@@ -159,20 +150,23 @@ impl Error {
     pub fn is_refusal(&self) -> bool {
         matches!(
             self,
-            Error::NoMembers { .. } | Error::TooFew { .. } | Error::NoNode { .. } | Error::NoWinner
+            Error::NoMembers { .. }
+                | Error::QuorumMissing { .. }
+                | Error::NoMemberDirectory { .. }
+                | Error::NoWinner
         )
     }
 
-    /// Returns whether a call to a node failed, as [`Error::Call`] and [`Error::Ended`] report.
+    /// Returns whether a call to a node failed, as [`Error::Call`] and [`Error::Exited`] report.
     pub(super) fn is_failed_call(&self) -> bool {
-        matches!(self, Error::Call { .. } | Error::Ended { .. })
+        matches!(self, Error::Call { .. } | Error::Exited { .. })
     }
 
     /// Returns the user's next step, if one is known.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Error::InUse { .. } => Some("stop the servers first, or pass a backup of the state"),
-            Error::TooFew { .. } => Some(
+            Error::QuorumMissing { .. } => Some(
                 "pass the directories of all servers, or a backup of one server. If the other \
                  servers are lost, recover the cluster first with `recover plan`",
             ),
@@ -219,65 +213,57 @@ impl Error {
             source,
         }
     }
-}
 
-/// Constructors for the variants whose released names do not say what has happened.
-impl Error {
-    /// Returns [`Error::TooFew`], for a state that has only `present_count` of the voters.
+    /// Returns [`Error::QuorumMissing`], for a state that has only `present_count` of the voters.
     pub(super) fn quorum_missing(
         path: &Path,
         members: &Configuration,
         present_count: usize,
     ) -> Error {
-        Error::TooFew {
+        Error::QuorumMissing {
             path: path.to_owned(),
-            here: present_count,
-            voters: members.voters().count(),
+            present_count,
+            voter_count: members.voters().count(),
             quorum: members.quorum(),
         }
     }
 
-    /// Returns [`Error::NoNode`], for a state in which no member has a directory.
+    /// Returns [`Error::NoMemberDirectory`], for a state in which no member has a directory.
     pub(super) fn no_member_directory(path: &Path, members: &Configuration) -> Error {
         let ids: Vec<&str> = members
             .servers
             .iter()
             .map(|server| server.id.as_str())
             .collect();
-        Error::NoNode {
+        Error::NoMemberDirectory {
             path: path.to_owned(),
             members: ids.join(", "),
         }
     }
 
-    /// Returns [`Error::NoRoom`], for a node that exited for lack of memory, disk space or a port.
+    /// Returns [`Error::HostExhausted`], for a node that exited for lack of memory, disk space or a port.
     pub(super) fn host_exhausted(node: &str, log_line: String) -> Error {
-        Error::NoRoom {
+        Error::HostExhausted {
             node: node.to_owned(),
-            said: log_line,
+            log_line,
         }
     }
 
-    /// Returns [`Error::Ended`], for a node whose container is no longer running.
+    /// Returns [`Error::Exited`], for a node whose container is no longer running.
     pub(super) fn exited(node: &str) -> Error {
-        Error::Ended {
+        Error::Exited {
             node: node.to_owned(),
         }
     }
 
-    /// Returns [`Error::NoStart`], for a program of the real stack that does not respond after its
+    /// Returns [`Error::NotServing`], for a program of the real stack that does not respond after its
     /// start.
     pub(super) fn not_serving(program: &str, last_log_line: String, cause: Error) -> Error {
-        Error::NoStart {
+        Error::NotServing {
             program: program.to_owned(),
-            last: last_log_line,
+            last_log_line,
             cause: cause.into(),
         }
-    }
-
-    /// Returns [`Error::NotFit`], for a state that cannot be moved to the test chain.
-    pub(super) fn reseed_failed(cause: Box<dyn std::error::Error + Send + Sync>) -> Error {
-        Error::NotFit { cause }
     }
 }
 
@@ -294,12 +280,11 @@ pub enum Cause {
     Pull(DockerError),
     /// The `release` cannot be built from source. `image` is upstream's image of it, and `nearest`
     /// is the closest release that can be built.
-    // The crate creates this variant with `not_buildable`.
     #[error(
         "{release} cannot be built from source; use its image {image}, or the closest buildable \
          release, {nearest}"
     )]
-    NotServed {
+    NotBuildable {
         release: &'static str,
         nearest: &'static str,
         image: String,
@@ -343,11 +328,11 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// Returns [`Cause::NotServed`], for a release that is available only as an image.
+    /// Returns [`Cause::NotBuildable`], for a release that is available only as an image.
     pub(super) fn not_buildable(release: Release, upstream_image: String) -> Cause {
-        Cause::NotServed {
+        Cause::NotBuildable {
             release: release.name,
-            nearest: release.test_status().stand_in().unwrap_or_default(),
+            nearest: release.test_status.stand_in().unwrap_or_default(),
             image: upstream_image,
         }
     }

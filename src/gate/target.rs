@@ -124,7 +124,7 @@ impl Target {
         let TestStatus::Built {
             with: Some(difference),
             ..
-        } = self.release()?.test_status()
+        } = self.release()?.test_status
         else {
             return None;
         };

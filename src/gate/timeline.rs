@@ -15,16 +15,8 @@ pub struct TimelineEvent {
     /// The id of the server.
     pub server: String,
     /// The kind of event, with its details.
-    // The crate reads this field with `kind`.
     #[serde(flatten)]
-    pub what: TimelineEventKind,
-}
-
-impl TimelineEvent {
-    /// Returns the kind of event, with its details. The released name is [`TimelineEvent::what`].
-    pub(crate) fn kind(&self) -> &TimelineEventKind {
-        &self.what
-    }
+    pub kind: TimelineEventKind,
 }
 
 /// The kinds of [`TimelineEvent`].
@@ -95,7 +87,7 @@ pub(super) fn parse_raft_state_change(line: &str) -> Option<TimelineEventKind> {
 /// Removes the stops of sequencers that were not active. The events must be sorted.
 pub(super) fn remove_redundant_stops(timeline: &mut Vec<TimelineEvent>) {
     let mut active_servers = BTreeSet::new();
-    timeline.retain(|event| match event.kind() {
+    timeline.retain(|event| match &event.kind {
         TimelineEventKind::Sequencing => {
             active_servers.insert(event.server.clone());
             true
@@ -112,12 +104,12 @@ pub(super) fn record_removal(
     time: jiff::Timestamp,
 ) {
     for server in servers {
-        for what in [
+        for kind in [
             TimelineEventKind::SequencingStopped,
             TimelineEventKind::Stopped,
         ] {
             let server = server.clone();
-            timeline.push(TimelineEvent { time, server, what });
+            timeline.push(TimelineEvent { time, server, kind });
         }
     }
     remove_redundant_stops(timeline);
@@ -133,13 +125,13 @@ pub(super) fn longest_uptime(
 ) -> Option<u64> {
     let mut longest = None;
     for (index, start) in timeline.iter().enumerate() {
-        if !matches!(start.kind(), TimelineEventKind::Started { image: started } if started == image)
+        if !matches!(&start.kind, TimelineEventKind::Started { image: started } if started == image)
         {
             continue;
         }
-        let stop = timeline[index..].iter().find(|event| {
-            event.server == start.server && *event.kind() == TimelineEventKind::Stopped
-        });
+        let stop = timeline[index..]
+            .iter()
+            .find(|event| event.server == start.server && event.kind == TimelineEventKind::Stopped);
         let stop_time = stop.map_or(end, |stop| stop.time);
         let uptime = stop_time.duration_since(start.time);
         longest = longest.max(u64::try_from(uptime.as_secs()).ok());
@@ -159,7 +151,7 @@ mod tests {
         TimelineEvent {
             time: jiff::Timestamp::from_second(second).unwrap(),
             server: "a".to_owned(),
-            what: kind,
+            kind,
         }
     }
 
@@ -212,7 +204,7 @@ mod tests {
         let event = TimelineEvent {
             time: "2026-11-23T05:28:41Z".parse().unwrap(),
             server: "a".to_owned(),
-            what: TimelineEventKind::Committed { block: 7 },
+            kind: TimelineEventKind::Committed { block: 7 },
         };
         assert_eq!(
             serde_json::to_string(&event).unwrap(),

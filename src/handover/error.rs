@@ -121,14 +121,11 @@ pub enum Error {
         found: &'static str,
     },
     /// Both op-node URLs lead to the same server.
-    // The crate creates this variant with `same_op_node`.
-    OneNode { url: String },
+    SameOpNode { url: String },
     /// The op-node URLs differ, but both op-nodes are active and have the same p2p key.
-    // The crate creates this variant with `same_peer_id`.
-    OnePeer { from: String, to: String },
+    SamePeerId { from: String, to: String },
     /// An op-conductor is listed twice.
-    // The crate creates this variant with `duplicate_conductor`.
-    OneConductor { url: String },
+    DuplicateConductor { url: String },
     /// Two of the servers follow different chains.
     OtherChain { from: String, to: String },
     /// Two sequencers are active.
@@ -139,8 +136,7 @@ pub enum Error {
     BothHaveConductor,
     /// Both op-nodes use an op-conductor, only one cluster is listed, and neither op-node is
     /// sequencing. `from` is the URL of the old op-node.
-    // The crate creates this variant with `both_stopped_in_one_cluster`.
-    BothWait { from: String },
+    BothStoppedInOneCluster { from: String },
     /// op-conductors are listed, but neither op-node uses one.
     NoneHasConductor,
     /// An op-node uses an op-conductor, but none is listed.
@@ -154,30 +150,28 @@ pub enum Error {
     /// Only `given` of the listed op-conductors of a cluster are known to be voters, which is less
     /// than its `quorum`.
     NoQuorum { quorum: usize, given: usize },
-    /// The old cluster has `all` members, but only `given` of their op-conductors are listed.
-    // The crate creates this variant with `members_omitted`.
-    NotAll { all: usize, given: usize },
+    /// The old cluster has `member_count` members, but only `listed_count` of their op-conductors
+    /// are listed.
+    MembersOmitted {
+        member_count: usize,
+        listed_count: usize,
+    },
     /// An op-conductor reports its sequencer as unhealthy.
     Unhealthy { url: String },
     /// An op-conductor cannot query its execution client, so as the leader it could not start its
     /// sequencer.
-    // The crate creates this variant with `execution_client_unreachable`.
-    NoClient { cause: String },
+    ExecutionClientUnreachable { cause: String },
     /// The new op-node rejected a trial start, which has no effect.
-    // The crate creates this variant with `new_node_cannot_start`.
-    NoStart { url: String, cause: String },
+    NewNodeCannotStart { url: String, cause: String },
     /// The handover was aborted before the old sequencer, at `url`, was stopped.
-    // The crate creates this variant with `aborted`.
-    Kept { url: String, cause: Box<Cause> },
+    Aborted { url: String, cause: Box<Cause> },
     /// Another process stopped the old sequencer during the handover.
     StoppedElsewhere { url: String },
     /// The handover was rolled back, and the old sequencer, at `url`, is active again.
-    // The crate creates this variant with `rolled_back`.
-    Returned { url: String, cause: Box<Cause> },
+    RolledBack { url: String, cause: Box<Cause> },
     /// The sequencer at `url` does not report its state and cannot be fenced, so `other` was not
     /// started. It can be started manually on `block`.
-    // The crate creates this variant with `state_unknown`.
-    Unclear {
+    StateUnknown {
         url: String,
         other: String,
         block: Hash,
@@ -185,8 +179,7 @@ pub enum Error {
     },
     /// The new sequencer was started, but produces no blocks and cannot be stopped, because op-node
     /// completes a block before it stops.
-    // The crate creates this variant with `cannot_stop`.
-    Stuck { url: String, cause: Box<Cause> },
+    CannotStop { url: String, cause: Box<Cause> },
     /// No sequencer is active. The handover failed with `cause`, and restarting the old sequencer
     /// on `block` failed with `last`.
     Halted {
@@ -197,12 +190,10 @@ pub enum Error {
     },
     /// The blocks of the new sequencer, at `url`, could not be confirmed. It was left active,
     /// because it was active before the handover, or because the old op-node cannot replace it.
-    // The crate creates this variant with `left_active`.
-    Silent { url: String, cause: Box<Cause> },
+    LeftActive { url: String, cause: Box<Cause> },
     /// The new sequencer is active, but its op-conductors may still be paused, or those of the old
     /// sequencer may not be.
-    // The crate creates this variant with `incomplete`.
-    Paused { url: String, cause: Box<Cause> },
+    Incomplete { url: String, cause: Box<Cause> },
     /// Two leaders report the same members, so their clusters cannot be distinguished.
     SameMembers { first: String, second: String },
     /// An op-conductor was assigned to the old cluster, but the old op-node, at `from`, uses none.
@@ -277,91 +268,53 @@ impl From<RpcError> for Error {
     }
 }
 
-/// Constructors for the variants whose released names do not say what has happened.
+/// Constructors for the variants that name an op-node by its redacted URL.
 impl Error {
-    /// Returns [`Error::OneNode`], for two URLs that lead to one op-node.
-    pub(super) fn same_op_node(url: String) -> Error {
-        Error::OneNode { url }
-    }
-
-    /// Returns [`Error::OnePeer`], for two active op-nodes with one p2p key.
-    pub(super) fn same_peer_id(from: String, to: String) -> Error {
-        Error::OnePeer { from, to }
-    }
-
-    /// Returns [`Error::OneConductor`], for an op-conductor that is listed twice.
-    pub(super) fn duplicate_conductor(url: String) -> Error {
-        Error::OneConductor { url }
-    }
-
-    /// Returns [`Error::BothWait`], for two stopped op-nodes of which only one cluster is listed.
-    pub(super) fn both_stopped_in_one_cluster(from: String) -> Error {
-        Error::BothWait { from }
-    }
-
-    /// Returns [`Error::NotAll`], for an old cluster that is not completely listed.
-    pub(super) fn members_omitted(member_count: usize, listed_count: usize) -> Error {
-        Error::NotAll {
-            all: member_count,
-            given: listed_count,
-        }
-    }
-
-    /// Returns [`Error::NoClient`], for an op-conductor that cannot query its execution client.
-    pub(super) fn execution_client_unreachable(cause: String) -> Error {
-        Error::NoClient { cause }
-    }
-
-    /// Returns [`Error::NoStart`], for a new op-node that would not accept a start.
-    pub(super) fn new_node_cannot_start(url: String, cause: String) -> Error {
-        Error::NoStart { url, cause }
-    }
-
-    /// Returns [`Error::Kept`], for a handover that ended before the old sequencer was stopped.
+    /// Returns [`Error::Aborted`], for a handover that ended before the old sequencer was stopped.
     pub(super) fn aborted(old: &OpNode, cause: Cause) -> Error {
-        Error::Kept {
+        Error::Aborted {
             url: old.to_string(),
             cause: cause.into(),
         }
     }
 
-    /// Returns [`Error::Returned`], for a handover that ended by restarting the old sequencer.
+    /// Returns [`Error::RolledBack`], for a handover that ended by restarting the old sequencer.
     pub(super) fn rolled_back(old: &OpNode, cause: Cause) -> Error {
-        Error::Returned {
+        Error::RolledBack {
             url: old.to_string(),
             cause: cause.into(),
         }
     }
 
-    /// Returns [`Error::Stuck`], for a new sequencer that produces no blocks and does not stop.
+    /// Returns [`Error::CannotStop`], for a new sequencer that produces no blocks and does not stop.
     pub(super) fn cannot_stop(new: &OpNode, cause: Cause) -> Error {
-        Error::Stuck {
+        Error::CannotStop {
             url: new.to_string(),
             cause: cause.into(),
         }
     }
 
-    /// Returns [`Error::Silent`], for a new sequencer that is neither confirmed nor stopped.
+    /// Returns [`Error::LeftActive`], for a new sequencer that is neither confirmed nor stopped.
     pub(super) fn left_active(new: &OpNode, cause: Cause) -> Error {
-        Error::Silent {
+        Error::LeftActive {
             url: new.to_string(),
             cause: cause.into(),
         }
     }
 
-    /// Returns [`Error::Paused`], for a failure after the new sequencer has become active. Its
+    /// Returns [`Error::Incomplete`], for a failure after the new sequencer has become active. Its
     /// op-conductors may still be paused.
     pub(super) fn incomplete(new: &OpNode, cause: Cause) -> Error {
-        Error::Paused {
+        Error::Incomplete {
             url: new.to_string(),
             cause: cause.into(),
         }
     }
 
-    /// Returns [`Error::Unclear`], for a sequencer that does not report its state. The operator can
+    /// Returns [`Error::StateUnknown`], for a sequencer that does not report its state. The operator can
     /// start `other` on `block`.
     pub(super) fn state_unknown(node: &OpNode, other: &OpNode, block: Hash, cause: Cause) -> Error {
-        Error::Unclear {
+        Error::StateUnknown {
             url: node.to_string(),
             other: other.to_string(),
             block,
@@ -376,23 +329,23 @@ impl Error {
     #[deny(clippy::wildcard_enum_match_arm)]
     fn end_state(&self) -> EndState {
         match self {
-            Error::OneNode { .. }
-            | Error::OnePeer { .. }
-            | Error::OneConductor { .. }
+            Error::SameOpNode { .. }
+            | Error::SamePeerId { .. }
+            | Error::DuplicateConductor { .. }
             | Error::OtherChain { .. }
             | Error::OtherSequencer
             | Error::BothHaveConductor
-            | Error::BothWait { .. }
+            | Error::BothStoppedInOneCluster { .. }
             | Error::NoneHasConductor
             | Error::ConductorNeeded { .. }
             | Error::NoLeader { .. }
             | Error::NotLeader { .. }
             | Error::OtherLeader { .. }
             | Error::NoQuorum { .. }
-            | Error::NotAll { .. }
+            | Error::MembersOmitted { .. }
             | Error::Unhealthy { .. }
-            | Error::NoClient { .. }
-            | Error::NoStart { .. }
+            | Error::ExecutionClientUnreachable { .. }
+            | Error::NewNodeCannotStart { .. }
             | Error::SameMembers { .. }
             | Error::NoOldCluster { .. }
             | Error::NoProxy { .. }
@@ -408,11 +361,11 @@ impl Error {
             | Error::ThirdSequencer {
                 beside: Some(_), ..
             } => EndState::Faulty,
-            Error::Kept { .. } | Error::Returned { .. } => EndState::Active(Side::Old),
-            Error::Silent { .. } | Error::Paused { .. } => EndState::Active(Side::New),
+            Error::Aborted { .. } | Error::RolledBack { .. } => EndState::Active(Side::Old),
+            Error::LeftActive { .. } | Error::Incomplete { .. } => EndState::Active(Side::New),
             Error::StoppedElsewhere { .. }
-            | Error::Unclear { .. }
-            | Error::Stuck { .. }
+            | Error::StateUnknown { .. }
+            | Error::CannotStop { .. }
             | Error::Halted { .. }
             | Error::LeftPaused { .. }
             | Error::Forked { .. }
@@ -429,7 +382,7 @@ impl Error {
         if let Error::LeftPaused { error, .. } = self {
             return error.is_refusal();
         }
-        if let Error::Returned { cause, .. } = self {
+        if let Error::RolledBack { cause, .. } = self {
             return !matches!(
                 **cause,
                 Cause::StartPending { .. } | Cause::MayBePublished { .. }
@@ -446,9 +399,11 @@ impl Error {
     pub fn is_interrupted(&self) -> bool {
         match self {
             // The old sequencer was never stopped, or has been restarted.
-            Error::Kept { cause, .. } | Error::Returned { cause, .. } => cause.is_interruption(),
+            Error::Aborted { cause, .. } | Error::RolledBack { cause, .. } => {
+                cause.is_interruption()
+            }
             // The new sequencer was active from the beginning, and was left active.
-            Error::Silent { cause, .. } => cause.is_interruption(),
+            Error::LeftActive { cause, .. } => cause.is_interruption(),
             Error::LeftPaused { error, .. } => error.is_interrupted(),
             _ => false,
         }
@@ -457,7 +412,7 @@ impl Error {
     /// Returns whether a rollback has abandoned blocks that other nodes may have.
     pub(crate) fn may_have_forked(&self) -> bool {
         match self {
-            Error::Returned { cause, .. } => matches!(**cause, Cause::MayBePublished { .. }),
+            Error::RolledBack { cause, .. } => matches!(**cause, Cause::MayBePublished { .. }),
             Error::LeftPaused { error, .. } => error.may_have_forked(),
             _ => false,
         }
@@ -465,7 +420,10 @@ impl Error {
 
     /// Returns whether two of the URLs lead to the same server.
     pub(crate) fn is_duplicate_server(&self) -> bool {
-        matches!(self, Error::OneNode { .. } | Error::OneConductor { .. })
+        matches!(
+            self,
+            Error::SameOpNode { .. } | Error::DuplicateConductor { .. }
+        )
     }
 
     /// Returns the side whose sequencer is active according to this error of the switch, if any.
@@ -478,7 +436,7 @@ impl Error {
 
     /// Returns whether the old sequencer was restarted beside a new one that cannot publish blocks.
     pub(super) fn has_fenced_new_sequencer(&self) -> bool {
-        matches!(self, Error::Returned { cause, .. } if matches!(cause.rollback_reason(), Cause::Fenced { .. }))
+        matches!(self, Error::RolledBack { cause, .. } if matches!(cause.rollback_reason(), Cause::Fenced { .. }))
     }
 
     /// Records that the handover has paused `conductors`, if this error would otherwise claim that
@@ -530,14 +488,16 @@ impl Error {
                 expected,
                 found,
             } => format!("expected {expected} at {url}, but found {found}"),
-            Error::OneNode { url } => format!("--from and --to both refer to the op-node at {url}"),
-            Error::OnePeer { from, to } => {
+            Error::SameOpNode { url } => {
+                format!("--from and --to both refer to the op-node at {url}")
+            }
+            Error::SamePeerId { from, to } => {
                 format!(
                     "{from} and {to} are both sequencing with the same peer id, so they appear to \
                      be the same op-node"
                 )
             }
-            Error::OneConductor { url } => {
+            Error::DuplicateConductor { url } => {
                 format!(
                     "the op-conductor at {url} appears more than once in --conductor and \
                      --follower"
@@ -553,7 +513,7 @@ impl Error {
             Error::BothHaveConductor => "both op-nodes are managed by op-conductor, which selects \
                                          the active sequencer"
                 .to_owned(),
-            Error::BothWait { .. } => {
+            Error::BothStoppedInOneCluster { .. } => {
                 "both op-nodes are managed by op-conductor, and neither is sequencing".to_owned()
             }
             Error::NoneHasConductor => {
@@ -577,19 +537,25 @@ impl Error {
                      only {given} that can be identified as voters"
                 )
             }
-            Error::NotAll { all, given } => {
+            Error::MembersOmitted {
+                member_count,
+                listed_count,
+            } => {
                 format!(
-                    "the old cluster has {all} op-conductors, but the command lists only {given}"
+                    "the old cluster has {member_count} op-conductors, but the command lists only \
+                     {listed_count}"
                 )
             }
             Error::Unhealthy { url } => {
                 format!("op-conductor at {url} reports its sequencer as unhealthy")
             }
-            Error::NoClient { cause } => {
+            Error::ExecutionClientUnreachable { cause } => {
                 format!("op-conductor cannot query its execution client: {cause}")
             }
-            Error::NoStart { url, cause } => format!("{url} cannot start sequencing: {cause}"),
-            Error::Kept { url, cause } => {
+            Error::NewNodeCannotStart { url, cause } => {
+                format!("{url} cannot start sequencing: {cause}")
+            }
+            Error::Aborted { url, cause } => {
                 format!("the handover failed, and {url} is still the active sequencer: {cause}")
             }
             Error::StoppedElsewhere { url } => {
@@ -606,19 +572,19 @@ impl Error {
             Error::StoppedUnexpectedly { url } => {
                 format!("{url} should be the active sequencer, but it has stopped")
             }
-            Error::Returned { url, cause } => {
+            Error::RolledBack { url, cause } => {
                 format!(
                     "the handover was rolled back, and {url} is the active sequencer again: \
                      {cause}"
                 )
             }
-            Error::Unclear { url, cause, .. } => {
+            Error::StateUnknown { url, cause, .. } => {
                 format!(
                     "cannot determine whether {url} is sequencing, so the other sequencer was not \
                      started: {cause}"
                 )
             }
-            Error::Stuck { url, cause } => {
+            Error::CannotStop { url, cause } => {
                 format!(
                     "the sequencer at {url} was started, but it produces no blocks and cannot be \
                      stopped: {cause}"
@@ -632,13 +598,13 @@ impl Error {
                      sequencer at {url} could not be restarted ({last})"
                 )
             }
-            Error::Silent { url, cause } => {
+            Error::LeftActive { url, cause } => {
                 format!(
                     "the sequencer at {url} was left active, but the handover could not be \
                      confirmed: {cause}"
                 )
             }
-            Error::Paused { url, cause } => {
+            Error::Incomplete { url, cause } => {
                 format!("{url} is the active sequencer, but the handover is incomplete: {cause}")
             }
             Error::SameMembers { first, second } => {

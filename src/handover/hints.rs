@@ -100,8 +100,10 @@ impl Error {
     ) -> Option<String> {
         match self {
             Error::BothActive { .. } => Some(stop_hint(&[initial.sequencer_to_stop()?], calls)),
-            Error::NoStart { .. } => Some(start_hint(initial.to.start_rejection()?).to_owned()),
-            Error::Silent { url: to, cause } => {
+            Error::NewNodeCannotStart { .. } => {
+                Some(start_hint(initial.to.start_rejection()?).to_owned())
+            }
+            Error::LeftActive { url: to, cause } => {
                 let way_back = WayBack {
                     to,
                     old_conductors: initial.conductor_urls(Side::Old),
@@ -130,15 +132,15 @@ impl Error {
             }
             Error::NoMethod { hint, .. } => hint,
             Error::OtherProgram { .. } => "check the host and port of the URL",
-            Error::OneNode { .. } => {
+            Error::SameOpNode { .. } => {
                 "set --to to the op-node that should become the active sequencer"
             }
-            Error::OnePeer { .. } => {
+            Error::SamePeerId { .. } => {
                 "set --to to the op-node that should become the active sequencer. If these are two \
                  op-nodes that share a p2p key, stop one of them, because they are forking the \
                  chain"
             }
-            Error::OneConductor { .. } => {
+            Error::DuplicateConductor { .. } => {
                 "pass the leader with --conductor, and each other op-conductor once with \
                  --follower. If the URLs belong to different op-conductors, \
                  conductor_overrideLeader is set on one of them, and you must reset it"
@@ -155,7 +157,7 @@ impl Error {
                  sequencing to another cluster, pass the op-conductor of --to with --conductor, \
                  and every other op-conductor of both clusters with --follower"
             }
-            Error::BothWait { from } => {
+            Error::BothStoppedInOneCluster { from } => {
                 let from = one_line(from);
                 return format!(
                     "if the chain is halted, restart the op-node at {from} without \
@@ -188,22 +190,22 @@ impl Error {
                  nonvoters, which do not count toward the quorum. Remove nonvoters that are down \
                  with `member remove`"
             }
-            Error::NotAll { .. } => OMITTED_MEMBER_HINT,
+            Error::MembersOmitted { .. } => OMITTED_MEMBER_HINT,
             Error::Unhealthy { .. } => {
                 "wait until conductor_sequencerHealthy returns true. The op-conductor log shows \
                  the cause, such as too few peers"
             }
-            Error::NoClient { .. } => {
+            Error::ExecutionClientUnreachable { .. } => {
                 "restart op-conductor with --execution.rpc set to the URL of its execution client. \
                  Otherwise it can become the leader but cannot start its sequencer"
             }
             // This variant does not record the kind of obstacle. `specific_hint` has
             // the specific fix.
-            Error::NoStart { .. } => {
+            Error::NewNodeCannotStart { .. } => {
                 "check that the new op-node runs with --sequencer.enabled, that it is in sync with \
                  the chain, and that its --conductor.rpc points to the leader's op-conductor"
             }
-            Error::Kept { cause, .. } | Error::Returned { cause, .. } => return cause.hint(),
+            Error::Aborted { cause, .. } | Error::RolledBack { cause, .. } => return cause.hint(),
             Error::Unconfirmed { .. } => {
                 "do not start the old sequencer. Check the new op-node, and run `status` to see \
                  whether its cluster, which was resumed, has failed over"
@@ -211,7 +213,7 @@ impl Error {
             Error::StoppedElsewhere { .. } | Error::StoppedUnexpectedly { .. } => {
                 "if no other `handover` is running, run the command again to complete the handover"
             }
-            Error::Unclear {
+            Error::StateUnknown {
                 url, other, block, ..
             } => {
                 let url = one_line(url);
@@ -223,7 +225,7 @@ impl Error {
                      {url} has:\n{start}"
                 );
             }
-            Error::Stuck { .. } => {
+            Error::CannotStop { .. } => {
                 "restart that op-node with --sequencer.stopped, and run `handover` again to resume \
                  the handover"
             }
@@ -235,7 +237,7 @@ impl Error {
                      has:\n{start}"
                 );
             }
-            Error::Silent { url, cause } => match &**cause {
+            Error::LeftActive { url, cause } => match &**cause {
                 Cause::NotFollowing {
                     url: from, head, ..
                 } => {
@@ -261,10 +263,12 @@ impl Error {
                      restart this op-node with --sequencer.stopped, and swap --from and --to"
                 }
             },
-            Error::Paused { cause, .. } if matches!(**cause, Cause::OldLeaderSequencing { .. }) => {
+            Error::Incomplete { cause, .. }
+                if matches!(**cause, Cause::OldLeaderSequencing { .. }) =>
+            {
                 TWO_SEQUENCERS_HINT
             }
-            Error::Paused { .. } => "run the command again to complete the handover",
+            Error::Incomplete { .. } => "run the command again to complete the handover",
             Error::SameMembers { .. } => {
                 "if two clusters use the same member names, pass every op-conductor of the old \
                  cluster with --old-conductor instead of --follower. Otherwise, check that no \

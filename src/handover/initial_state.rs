@@ -256,14 +256,18 @@ impl InitialState {
 /// be left out.
 fn check_distinct_servers(nodes: &Nodes) -> Result<(), Error> {
     if nodes.from.endpoint().is_same_server(nodes.to.endpoint()) {
-        return Err(Error::same_op_node(nodes.to.to_string()));
+        return Err(Error::SameOpNode {
+            url: nodes.to.to_string(),
+        });
     }
     for (index, conductor) in nodes.conductors.iter().enumerate() {
         if nodes.conductors[..index]
             .iter()
             .any(|earlier| conductor.is_same_server(earlier))
         {
-            return Err(Error::duplicate_conductor(conductor.to_string()));
+            return Err(Error::DuplicateConductor {
+                url: conductor.to_string(),
+            });
         }
     }
     Ok(())

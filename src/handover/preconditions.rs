@@ -145,10 +145,10 @@ impl InitialState {
     /// Checks that the trial start of the new sequencer has revealed no obstacle.
     fn check_no_start_obstacle(&self) -> Result<(), Error> {
         match &self.to.start_obstacle {
-            Some(obstacle) => Err(Error::new_node_cannot_start(
-                self.to.url.clone(),
-                obstacle.message.clone(),
-            )),
+            Some(obstacle) => Err(Error::NewNodeCannotStart {
+                url: self.to.url.clone(),
+                cause: obstacle.message.clone(),
+            }),
             None => Ok(()),
         }
     }
@@ -188,7 +188,7 @@ impl InitialState {
                 let have_same_peer_id =
                     self.from.peer_id.is_some() && self.from.peer_id == self.to.peer_id;
                 if have_same_peer_id {
-                    Err(Error::same_peer_id(from, to))
+                    Err(Error::SamePeerId { from, to })
                 } else {
                     Err(Error::BothActive { from, to })
                 }
@@ -214,7 +214,9 @@ impl InitialState {
             (true, true) if old_cluster.is_empty() => {
                 let is_neither_sequencing = work == RemainingWork::Start;
                 if is_neither_sequencing {
-                    Err(Error::both_stopped_in_one_cluster(from.url.clone()))
+                    Err(Error::BothStoppedInOneCluster {
+                        from: from.url.clone(),
+                    })
                 } else {
                     Err(Error::BothHaveConductor)
                 }
@@ -257,7 +259,9 @@ impl InitialState {
 fn check_single_leader(cluster: &[&ConductorFacts]) -> Result<(), Error> {
     let mut leaders = cluster.iter().filter(|conductor| conductor.is_leader);
     if let Some(second_leader) = leaders.nth(1) {
-        return Err(Error::duplicate_conductor(second_leader.url.clone()));
+        return Err(Error::DuplicateConductor {
+            url: second_leader.url.clone(),
+        });
     }
     Ok(())
 }
@@ -267,7 +271,9 @@ fn check_single_leader(cluster: &[&ConductorFacts]) -> Result<(), Error> {
 fn check_execution_clients(cluster: &[&ConductorFacts]) -> Result<(), Error> {
     for conductor in cluster {
         if let ExecutionClientCheck::Failed(cause) = &conductor.execution_client {
-            return Err(Error::execution_client_unreachable(cause.clone()));
+            return Err(Error::ExecutionClientUnreachable {
+                cause: cause.clone(),
+            });
         }
     }
     Ok(())
@@ -281,7 +287,10 @@ fn check_no_member_is_omitted(old_cluster: &[&ConductorFacts]) -> Result<(), Err
     };
     let member_count = first.members.servers.len();
     if old_cluster.len() < member_count {
-        return Err(Error::members_omitted(member_count, old_cluster.len()));
+        return Err(Error::MembersOmitted {
+            member_count,
+            listed_count: old_cluster.len(),
+        });
     }
     Ok(())
 }
@@ -501,7 +510,7 @@ mod tests {
             state.from.peer_id = Some("a".to_owned());
             state.to.peer_id = Some("a".to_owned());
         });
-        assert!(matches!(error, Error::OnePeer { .. }));
+        assert!(matches!(error, Error::SamePeerId { .. }));
     }
 
     #[test]
@@ -540,7 +549,7 @@ mod tests {
             state.from.has_conductor = true;
             state.from.is_active = false;
         });
-        assert!(matches!(error, Error::BothWait { from } if from == "old"));
+        assert!(matches!(error, Error::BothStoppedInOneCluster { from } if from == "old"));
 
         let error = error_after(|state| state.to.has_conductor = false);
         assert!(matches!(error, Error::NoneHasConductor));
@@ -565,7 +574,7 @@ mod tests {
     fn second_leader_is_refused() {
         // The leader is listed again, under another name of its host.
         let error = error_after(|state| state.conductors[1].is_leader = true);
-        assert!(matches!(error, Error::OneConductor { url } if url == "c"));
+        assert!(matches!(error, Error::DuplicateConductor { url } if url == "c"));
     }
 
     #[test]
@@ -693,7 +702,10 @@ mod tests {
         state.conductors.pop();
         assert!(matches!(
             state.check_preconditions(),
-            Err(Error::NotAll { all: 2, given: 1 })
+            Err(Error::MembersOmitted {
+                member_count: 2,
+                listed_count: 1
+            })
         ));
     }
 }

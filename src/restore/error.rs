@@ -41,22 +41,19 @@ pub enum Error {
     OneDirectory { path: PathBuf },
     /// The backup is inside a directory that the restore would replace, so it would be moved away
     /// with the old state.
-    // The crate creates this variant with `backup_would_be_replaced`.
     #[error("the backup {} is inside a directory that the restore would replace", backup.display())]
-    Inside { backup: PathBuf },
+    BackupWouldBeReplaced { backup: PathBuf },
     /// After the renaming, the other members could not reach the member `id` at `address`.
-    // The crate creates this variant with `unreachable_member`.
     #[error("server {id} would be unreachable at the address {address:?}: {reason}")]
-    Unreached {
+    UnreachableMember {
         id: String,
         address: String,
         reason: String,
     },
     /// A renaming was requested, but the members in `missing` are not restored. They would keep the
     /// old names.
-    // The crate creates this variant with `partial_rename`.
     #[error("renaming requires restoring all members, but this restore does not include {}", missing.join(", "))]
-    RenameAlone { missing: Vec<String> },
+    PartialRename { missing: Vec<String> },
     /// An old id or address belongs to no member. `what` is `"id"` or `"address"`.
     #[error("no member in the backup has the {what} {name:?}")]
     UnknownName { what: &'static str, name: String },
@@ -108,29 +105,16 @@ pub enum Error {
     },
 }
 
-/// Constructors for the variants whose released names do not say what has happened.
 impl Error {
-    /// Returns [`Error::Inside`], for a backup inside the directories to replace.
-    pub(super) fn backup_would_be_replaced(backup: PathBuf) -> Error {
-        Error::Inside { backup }
-    }
-
-    /// Returns [`Error::RenameAlone`], for a renaming that does not restore all members.
-    pub(super) fn partial_rename(missing: Vec<String>) -> Error {
-        Error::RenameAlone { missing }
-    }
-
-    /// Returns [`Error::Unreached`], for a new address that the other members cannot reach.
+    /// Returns [`Error::UnreachableMember`], for a new address that the other members cannot reach.
     pub(super) fn unreachable_member(member: &Server, reason: String) -> Error {
-        Error::Unreached {
+        Error::UnreachableMember {
             id: member.id.clone(),
             address: member.address.clone(),
             reason,
         }
     }
-}
 
-impl Error {
     /// Returns the next step to suggest to the user, if one is known.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
@@ -155,7 +139,9 @@ impl Error {
             ),
             Error::Durable(error) => error.hint(),
             Error::State(error) => error.hint(),
-            Error::Inside { .. } => Some("move the backup out of the state directory first"),
+            Error::BackupWouldBeReplaced { .. } => {
+                Some("move the backup out of the state directory first")
+            }
             Error::IntoReplaced { .. } => Some(
                 "to undo a command, run `undo DIR`, which lists the undo points. To restore a \
                  backup, pass the directory that op-conductor uses",
@@ -164,11 +150,11 @@ impl Error {
                 "unmount the volume and run the restore. Then replace the volume's contents with \
                  the files that were restored at its mount point, and mount the volume again",
             ),
-            Error::RenameAlone { .. } => Some(
+            Error::PartialRename { .. } => Some(
                 "restore all servers of the cluster together. If each host has its own backup, \
                  pass all of those to `recover plan` instead",
             ),
-            Error::Unreached { .. } => Some(
+            Error::UnreachableMember { .. } => Some(
                 "use --rename-address OLD=NEW to give each member an address that all other \
                  members can reach",
             ),
@@ -180,7 +166,7 @@ impl Error {
     pub(crate) fn suggests_recovery(&self) -> bool {
         matches!(
             self,
-            Error::RenameAlone { .. }
+            Error::PartialRename { .. }
                 | Error::Durable(durable::Error::MountPoint { .. })
                 | Error::Backup(
                     backup::Error::AllCorrupt { .. }
@@ -209,16 +195,16 @@ impl Error {
             Error::State(error) => error.is_refusal(),
             Error::Durable(error) => error.is_refusal(),
             Error::OneDirectory { .. }
-            | Error::Inside { .. }
+            | Error::BackupWouldBeReplaced { .. }
             | Error::IntoBackup { .. }
             | Error::IntoReplaced { .. }
             | Error::MountedInside { .. }
-            | Error::RenameAlone { .. }
+            | Error::PartialRename { .. }
             | Error::RenamedTwice { .. }
             | Error::BadNames { .. }
             | Error::BadId { .. }
             | Error::BadAddress { .. }
-            | Error::Unreached { .. }
+            | Error::UnreachableMember { .. }
             | Error::SameName { .. }
             | Error::ClientMismatch { .. }
             | Error::Refused { .. } => true,
@@ -268,8 +254,8 @@ mod tests {
 
     #[test]
     fn nested_backup_and_partial_rename_have_different_hints() {
-        let nested = Error::Inside { backup: "x".into() };
-        let partial = Error::RenameAlone {
+        let nested = Error::BackupWouldBeReplaced { backup: "x".into() };
+        let partial = Error::PartialRename {
             missing: Vec::new(),
         };
         assert_ne!(nested.hint().unwrap(), partial.hint().unwrap());

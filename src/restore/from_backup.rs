@@ -134,7 +134,7 @@ fn refuse_partial_rename(nodes: &[NodeEntry], selected_ids: &[String]) -> Result
         return Ok(());
     }
     missing.sort();
-    Err(Error::partial_rename(missing))
+    Err(Error::PartialRename { missing })
 }
 
 /// Validates the new names against the latest configuration of every server in the backup.
@@ -165,7 +165,9 @@ fn refuse_nested_paths(backup: &Path, destinations: &Destinations) -> Result<(),
         targets.dirs()
     };
     if durable::is_within(backup, moved_dirs.iter().map(StateDir::path))? {
-        return Err(Error::backup_would_be_replaced(backup.to_owned()));
+        return Err(Error::BackupWouldBeReplaced {
+            backup: backup.to_owned(),
+        });
     }
     Ok(())
 }

@@ -134,8 +134,8 @@ pub(super) fn stage_salvaged_state(
         entries: log.spans,
         current_term: stable.state.term(),
         vote: stable.state.last_vote(),
-        damage: corruption,
-        doubts: possible_losses,
+        corruption,
+        possible_losses,
         ..Salvaged::default()
     };
     Ok(StagedSalvage {

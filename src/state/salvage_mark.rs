@@ -26,7 +26,8 @@ pub struct SalvageMark {
     /// Whether it is proven that the corruption affected no entry, term or vote.
     pub nothing_lost: bool,
     /// A description of each possible loss.
-    pub doubts: Vec<String>,
+    #[serde(rename = "doubts")]
+    pub possible_losses: Vec<String>,
     /// Whether the salvaged state has since been replaced inside the same directory. Such a mark
     /// is ignored.
     #[serde(default)]
@@ -64,7 +65,7 @@ impl SalvageMark {
         let mark = SalvageMark {
             format_version: SalvageMark::VERSION,
             nothing_lost: true,
-            doubts: Vec::new(),
+            possible_losses: Vec::new(),
             is_replaced: true,
         };
         Some(mark.encode())
@@ -151,7 +152,7 @@ pub(super) fn check(directory: &Path) -> Option<Finding> {
             return Some(Finding::note(FindingId::SalvagedState, message).in_file(SALVAGE_FILE));
         }
         Ok(Some(mark)) => {
-            let first_reason = match mark.doubts.first() {
+            let first_reason = match mark.possible_losses.first() {
                 Some(reason) => format!(". First reason: {reason}"),
                 None => String::new(),
             };

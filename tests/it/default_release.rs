@@ -84,7 +84,7 @@ fn nothing_is_pinned_to_an_earlier_default_release() {
         .iter()
         .skip_while(|release| release.name != FIRST_DEFAULT)
         .take_while(|release| **release != Release::newest())
-        .filter(|release| matches!(release.tried, TestStatus::Built { .. }));
+        .filter(|release| matches!(release.test_status, TestStatus::Built { .. }));
     let pins: Vec<String> = earlier_defaults
         .flat_map(|release| find_pins(release.name))
         .collect();

@@ -109,7 +109,7 @@ fn elected_leaders(events: &[NodeEvent]) -> Vec<String> {
 
 /// Returns the members of the last configuration that server `id` reported.
 fn latest_configuration<'a>(events: &'a [NodeEvent], id: &str) -> Option<&'a [Server]> {
-    events.iter().rev().find_map(|event| match &event.what {
+    events.iter().rev().find_map(|event| match &event.kind {
         NodeEventKind::Configuration(members) if event.node == id => Some(members.as_slice()),
         _ => None,
     })
@@ -117,7 +117,7 @@ fn latest_configuration<'a>(events: &'a [NodeEvent], id: &str) -> Option<&'a [Se
 
 /// Returns whether `event` reports a configuration in which the reporting server is a voter.
 fn reports_itself_as_voter(event: &NodeEvent) -> bool {
-    let NodeEventKind::Configuration(members) = &event.what else {
+    let NodeEventKind::Configuration(members) = &event.kind else {
         return false;
     };
     members
@@ -269,7 +269,7 @@ impl RaftCluster {
             ids.iter().all(|id| {
                 events
                     .iter()
-                    .any(|event| event.node == *id && event.what == applied)
+                    .any(|event| event.node == *id && event.kind == applied)
             })
         })
         .await;
@@ -363,7 +363,7 @@ async fn no_election_starts_before_the_initial_leader_runs() {
     assert!(
         events
             .iter()
-            .any(|event| event.what == NodeEventKind::Started),
+            .any(|event| event.kind == NodeEventKind::Started),
         "{events:?}"
     );
     assert!(!events.iter().any(NodeEvent::is_campaign), "{events:?}");

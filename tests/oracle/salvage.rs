@@ -180,7 +180,7 @@ fn salvage_each_corruption(
         let mut result = check_salvage_result(&case, &corrupted, &salvaged, &entries);
         // SALVAGE-010 warns that Raft cannot start on the result.
         let is_startable = !salvaged
-            .doubts
+            .possible_losses
             .iter()
             .any(|doubt| doubt.id == "SALVAGE-010");
         if result.is_ok() && is_startable {

@@ -86,8 +86,8 @@ pub fn salvage(input: &[u8]) {
                 Ok(salvaged) => salvaged,
                 Err(error) => return assert_has_message(&error),
             };
-        assert_documented(&salvaged.doubts);
-        assert_documented(&salvaged.damage);
+        assert_documented(&salvaged.possible_losses);
+        assert_documented(&salvaged.corruption);
         if !is_in_place || !salvaged.nothing_lost {
             assert!(
                 read_files(&server_dir) == files_before,

@@ -53,10 +53,10 @@ impl CheckContext<'_> {
         let timeline = self.cluster.timeline().await?;
         let stopped = timeline
             .iter()
-            .rfind(|event| *event.kind() == TimelineEventKind::SequencingStopped);
+            .rfind(|event| event.kind == TimelineEventKind::SequencingStopped);
         let started = timeline
             .iter()
-            .rfind(|event| *event.kind() == TimelineEventKind::Sequencing);
+            .rfind(|event| event.kind == TimelineEventKind::Sequencing);
         let (Some(stopped), Some(started)) = (stopped, started) else {
             return Ok(String::new());
         };

@@ -262,7 +262,7 @@ impl ConductorCluster {
                     events.push(TimelineEvent {
                         time: call.time,
                         server: id.clone(),
-                        what: kind,
+                        kind,
                     });
                 }
             }

@@ -40,7 +40,7 @@ pub struct Campaign {
 impl Campaign {
     /// Converts an event into a campaign, if the node became a candidate or the leader.
     fn from_event(event: TimelineEvent) -> Option<Campaign> {
-        let leads = match event.kind() {
+        let leads = match &event.kind {
             TimelineEventKind::Leader => true,
             TimelineEventKind::Candidate => false,
             _ => return None,
@@ -340,7 +340,7 @@ impl Cluster {
     /// Restarts the nodes whose port was taken at their first start, and returns the first node
     /// that exited for another reason without being stopped.
     ///
-    /// If the host lacks memory, disk space or the port, the error is [`Error::NoRoom`], because
+    /// If the host lacks memory, disk space or the port, the error is [`Error::HostExhausted`], because
     /// the exit says nothing about the release.
     pub(crate) async fn supervise_nodes(&self) -> Result<Option<UnexpectedExit>, Error> {
         for (id, container) in &self.containers {
@@ -398,7 +398,7 @@ impl Cluster {
         .await
     }
 
-    /// Fails with [`Error::NoRoom`] if node `id` has exited because the host lacks a resource.
+    /// Fails with [`Error::HostExhausted`] if node `id` has exited because the host lacks a resource.
     pub(crate) async fn rule_out_host_shortage(&self, id: &str) -> Result<(), Error> {
         let reason = self.most_relevant_log_line(id).await?;
         let is_out_of_memory = self.container(id)?.was_oom_killed().await?;
@@ -414,8 +414,8 @@ impl Cluster {
             .iter()
             .rev()
             .filter(|event| event.server == id)
-            .take_while(|event| *event.kind() != TimelineEventKind::Stopped)
-            .filter(|event| matches!(event.kind(), TimelineEventKind::Started { .. }))
+            .take_while(|event| event.kind != TimelineEventKind::Stopped)
+            .filter(|event| matches!(event.kind, TimelineEventKind::Started { .. }))
             .count()
     }
 
@@ -495,7 +495,7 @@ impl Cluster {
         let event = TimelineEvent {
             time: jiff::Timestamp::now(),
             server: id.to_owned(),
-            what: kind,
+            kind,
         };
         lock(&self.recorded_events).push(event);
     }
@@ -505,9 +505,9 @@ impl Cluster {
         let was_leader = lock(&self.recorded_events)
             .iter()
             .rfind(|event| {
-                event.server == id && !matches!(event.kind(), TimelineEventKind::Committed { .. })
+                event.server == id && !matches!(event.kind, TimelineEventKind::Committed { .. })
             })
-            .is_some_and(|event| *event.kind() == TimelineEventKind::Leader);
+            .is_some_and(|event| event.kind == TimelineEventKind::Leader);
         if is_leader && !was_leader {
             self.record_event(id, TimelineEventKind::Leader);
         } else if was_leader && !is_leader {
@@ -524,7 +524,7 @@ impl Cluster {
                     events.push(TimelineEvent {
                         time: line.time,
                         server: id.to_owned(),
-                        what: kind,
+                        kind,
                     });
                 }
             }

@@ -27,7 +27,7 @@ pub struct NodeEvent {
     /// The id of the node.
     pub node: String,
     /// The kind of event, with its details.
-    pub what: NodeEventKind,
+    pub kind: NodeEventKind,
 }
 
 /// The kinds of [`NodeEvent`].
@@ -75,21 +75,21 @@ impl NodeEvent {
         Some(NodeEvent {
             time: raw.time,
             node: raw.node,
-            what: kind,
+            kind,
         })
     }
 
     /// Returns whether the node became a candidate or the leader.
     pub fn is_campaign(&self) -> bool {
         matches!(
-            self.what,
+            self.kind,
             NodeEventKind::Entered(RaftState::Candidate | RaftState::Leader)
         )
     }
 
     /// Returns whether the node became the leader.
     pub fn is_leader(&self) -> bool {
-        self.what == NodeEventKind::Entered(RaftState::Leader)
+        self.kind == NodeEventKind::Entered(RaftState::Leader)
     }
 }
 
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn state_changes_count_only_if_they_come_from_raft_log_lines() {
         assert!(parse_leader_event("log").is_leader());
-        assert_eq!(parse_leader_event("observer").what, NodeEventKind::Other);
+        assert_eq!(parse_leader_event("observer").kind, NodeEventKind::Other);
         assert_eq!(NodeEvent::parse("raft: [INFO]"), None);
     }
 }

@@ -275,7 +275,7 @@ mod tests {
     #[test]
     fn module_files_match_the_release_table() {
         for release in Release::all() {
-            let TestStatus::Built { module, .. } = release.test_status() else {
+            let TestStatus::Built { module, .. } = release.test_status else {
                 continue;
             };
             let path = format!("op-conductor/{}/go.mod", release.name);

@@ -32,7 +32,7 @@ impl SequencerState {
     fn after(self, event: &TimelineEvent) -> SequencerState {
         use SequencerState::{AwaitingStop, Inactive, Orphaned, Sequencing};
         let since = event.time;
-        match (self, event.kind()) {
+        match (self, &event.kind) {
             (_, TimelineEventKind::SequencingStopped) => Inactive,
             (Sequencing { .. } | AwaitingStop { .. }, TimelineEventKind::Stopped) => Orphaned,
             (Orphaned, TimelineEventKind::Started { .. }) => AwaitingStop { since },

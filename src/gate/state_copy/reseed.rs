@@ -40,7 +40,9 @@ impl StateCopy {
         } else {
             self.regenerate_with_head(leader, &head.bytes)
         };
-        let reseeded = result.map_err(|cause| Error::reseed_failed(cause.into()))?;
+        let reseeded = result.map_err(|cause| Error::ReseedFailed {
+            cause: cause.into(),
+        })?;
 
         // The new state has a directory for every member, but only the servers of the original are
         // started.

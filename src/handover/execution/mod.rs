@@ -93,10 +93,10 @@ pub(super) fn check_without_changes(
         RemainingWork::Start => {
             let last_block = handover.confirm_chain_is_halted()?.block;
             if !handover.wait_for_start_point(Side::New, StartPoint::Block(last_block.hash)) {
-                return Err(Error::new_node_cannot_start(
-                    nodes.to.to_string(),
-                    format!("it has not received block {}", last_block.number),
-                ));
+                return Err(Error::NewNodeCannotStart {
+                    url: nodes.to.to_string(),
+                    cause: format!("it has not received block {}", last_block.number),
+                });
             }
         }
         RemainingWork::Confirm => {

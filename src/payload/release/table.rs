@@ -21,7 +21,7 @@ const FIRST: Release = Release {
     store: "bolt 1.3.1",
     reads: V3,
     newest_layout: Layout::V3,
-    tried: inspected("v0.1.0-rc.1"),
+    test_status: inspected("v0.1.0-rc.1"),
     faults: &[V3_ONLY_FAULT, EMPTY_SNAPSHOT_FAULT],
     newest_feature: Feature::Original,
 };
@@ -163,11 +163,11 @@ pub(super) const fn row(name: &str) -> Release {
 
 impl Release {
     /// Describes a tag that has the dependencies, payload versions and faults of this release.
-    const fn tag(self, name: &'static str, date: &'static str, tried: TestStatus) -> Release {
+    const fn tag(self, name: &'static str, date: &'static str, test_status: TestStatus) -> Release {
         Release {
             name,
             date,
-            tried,
+            test_status,
             ..self
         }
     }

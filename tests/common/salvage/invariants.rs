@@ -128,7 +128,7 @@ impl SalvageResult<'_> {
 
     /// Returns whether the report has a finding `id` whose range includes `index`.
     fn has_finding_for(&self, id: &str, index: u64) -> bool {
-        self.report.doubts.iter().any(|finding| {
+        self.report.possible_losses.iter().any(|finding| {
             finding.id == id
                 && finding.place.first_index <= Some(index)
                 && Some(index) <= finding.place.last_index

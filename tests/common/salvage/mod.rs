@@ -90,7 +90,7 @@ pub(crate) fn describe_entry_ranges(report: &Salvaged) -> impl Iterator<Item = S
 /// Returns the salvaged ranges and the findings as text, for snapshots and failure messages.
 pub(crate) fn describe_salvage(report: &Salvaged) -> String {
     let mut lines: Vec<String> = describe_entry_ranges(report).collect();
-    for finding in &report.doubts {
+    for finding in &report.possible_losses {
         lines.push(format!(
             "  {} {} {}",
             finding.id, finding.place, finding.message

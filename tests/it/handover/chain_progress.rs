@@ -88,7 +88,7 @@ fn sequencer_that_was_active_already_is_not_stopped_for_a_lagging_op_node() {
     for to in [Role::Leader, Role::Single] {
         let network = network_with_lagging_old_node(to);
         let error = run_handover(&network, to, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
-        assert!(matches!(error, Error::Silent { .. }), "{error}");
+        assert!(matches!(error, Error::LeftActive { .. }), "{error}");
         assert!(!error.is_refusal());
         assert_no_sequencer_was_touched(&network);
     }
@@ -110,7 +110,7 @@ fn higher_block_of_another_branch_does_not_confirm_the_handover() {
     network.state().set_head(Role::Single, 9000);
     network.state().fork(Role::Single);
     let (error, _) = run_failing_handover(&network, |_, _| {});
-    assert!(matches!(error, Error::Silent { .. }), "{error}");
+    assert!(matches!(error, Error::LeftActive { .. }), "{error}");
     assert_no_sequencer_was_touched(&network);
 }
 
@@ -206,7 +206,7 @@ fn new_sequencer_is_not_stopped_for_an_op_node_below_the_halted_chain() {
     let network = network_with_lagging_old_node(Role::Leader);
     network.state().set_active([false; 2]);
     let (error, _) = run_failing_handover(&network, |_, _| {});
-    assert!(matches!(error, Error::Silent { .. }), "{error}");
+    assert!(matches!(error, Error::LeftActive { .. }), "{error}");
     assert!(
         !error.to_string().contains("admin_startSequencer"),
         "{error}"
@@ -274,7 +274,7 @@ fn rollback_of_a_halted_chain_names_the_head_of_the_new_op_node_only_if_it_may_b
             }
         });
         let (error, steps) = run_failing_handover(&network, |_, _| {});
-        assert!(matches!(error, Error::Returned { .. }), "{error}");
+        assert!(matches!(error, Error::RolledBack { .. }), "{error}");
         for event in ["not checked", "abandoned"] {
             let is_named = steps
                 .iter()
@@ -331,7 +331,7 @@ fn restart_with_an_unknown_outcome_names_the_blocks_and_the_head_of_the_new_op_n
         steps.iter().any(|step| step.what == "abandoned"),
         "{steps:?}"
     );
-    let Error::Unclear { block, .. } = error else {
+    let Error::StateUnknown { block, .. } = error else {
         panic!("{error}");
     };
     let new_head = network.state().node(Role::Leader).head;
@@ -374,7 +374,7 @@ fn old_sequencer_continues_from_a_later_block_than_the_one_that_its_stop_returne
                     .add_child(parent, Role::Leader.server(), true);
         }
     });
-    assert!(matches!(error, Error::Returned { .. }), "{error}");
+    assert!(matches!(error, Error::RolledBack { .. }), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }
 
@@ -387,7 +387,7 @@ fn stop_that_takes_effect_before_its_repetition_is_rolled_back() {
         world.servers[Role::Single.server()].node.is_active = false;
     });
     let (error, _) = run_failing_handover(&network, |_, _| {});
-    assert!(matches!(error, Error::Returned { .. }), "{error}");
+    assert!(matches!(error, Error::RolledBack { .. }), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }
 
@@ -406,7 +406,7 @@ fn start_that_takes_effect_after_the_rollback_is_undone() {
             state.node(Role::Leader).is_active = true;
         }
     });
-    assert!(matches!(error, Error::Returned { .. }), "{error}");
+    assert!(matches!(error, Error::RolledBack { .. }), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }
 
@@ -428,7 +428,7 @@ fn rollback_needs_attention_while_a_failed_start_can_still_take_effect() {
                 state.gateway(Role::Leader.process()).outage = Some(Failure::BAD_GATEWAY);
             }
         });
-        assert!(matches!(error, Error::Returned { .. }), "{error}");
+        assert!(matches!(error, Error::RolledBack { .. }), "{error}");
         assert!(!error.is_refusal(), "{error}");
     }
 }
@@ -553,7 +553,10 @@ fn stop_that_takes_effect_after_the_grace_period_is_rolled_back() {
         }
         handover.join().unwrap()
     });
-    assert!(matches!(result, Err(Error::Returned { .. })), "{result:?}");
+    assert!(
+        matches!(result, Err(Error::RolledBack { .. })),
+        "{result:?}"
+    );
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }
 

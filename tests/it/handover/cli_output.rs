@@ -196,7 +196,7 @@ fn ctrl_c_leaves_the_old_sequencer_active() {
     .unwrap();
 
     let output = RunOutput::from_child(child).expect_exit(130);
-    let expected = Error::Kept {
+    let expected = Error::Aborted {
         url: network.url(Role::Single).to_owned(),
         cause: Box::new(Cause::Interrupted),
     };

@@ -99,8 +99,8 @@ fn assert_fault_is_safe(to: Role, start_network: StartNetwork, injected: &Inject
     let case = format!("to {to:?}, {injected:?}: {error:?}");
     assert!(!had_two_sequencers, "{case}: two op-nodes sequenced");
     match &outcome {
-        Ok(_) | Err(Error::Paused { .. }) => assert_eq!(active, [to], "{case}"),
-        Err(Error::Unclear { .. } | Error::Halted { .. } | Error::Stuck { .. }) => {
+        Ok(_) | Err(Error::Incomplete { .. }) => assert_eq!(active, [to], "{case}"),
+        Err(Error::StateUnknown { .. } | Error::Halted { .. } | Error::CannotStop { .. }) => {
             assert!(
                 injected.is_permanent || hangs,
                 "{case}: the active sequencer could have been determined"
@@ -109,7 +109,10 @@ fn assert_fault_is_safe(to: Role, start_network: StartNetwork, injected: &Inject
         Err(_) => assert_eq!(active, [to.other_node()], "{case}"),
     }
 
-    if matches!(outcome, Err(Error::Kept { .. } | Error::Returned { .. })) {
+    if matches!(
+        outcome,
+        Err(Error::Aborted { .. } | Error::RolledBack { .. })
+    ) {
         assert!(
             !network.state().is_paused_for(to.other_node()),
             "{case}: the error does not mention the paused op-conductors"
@@ -160,7 +163,7 @@ fn assert_termination_is_safe(to: Role, step: usize, termination: Termination) {
     }));
 
     match outcome {
-        Ok(Ok(_) | Err(Error::Paused { .. })) => {
+        Ok(Ok(_) | Err(Error::Incomplete { .. })) => {
             assert_eq!(network.active_sequencers(), [to], "{case}");
         }
         Ok(Err(error)) => assert_eq!(

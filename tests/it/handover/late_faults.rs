@@ -91,7 +91,7 @@ fn op_node_that_is_restarted_without_its_sequencer_is_named_as_the_cause() {
         "{error}"
     );
     assert!(
-        matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::NotEnabled { .. })),
+        matches!(&error, Error::RolledBack { cause, .. } if matches!(**cause, Cause::NotEnabled { .. })),
         "{error}"
     );
 }

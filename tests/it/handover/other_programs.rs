@@ -31,7 +31,7 @@ fn leadership_fences_only_op_node() {
                 state.gateway(Role::Leader.process()).outage = Some(Failure::BAD_GATEWAY);
             }
         });
-        assert!(matches!(error, Error::Unclear { .. }), "{error}");
+        assert!(matches!(error, Error::StateUnknown { .. }), "{error}");
         assert!(!network.state().had_two_sequencers());
         let mut before_stop = steps
             .iter()
@@ -49,7 +49,7 @@ fn op_node_whose_blocks_keep_arriving_is_not_fenced() {
             state.catch_up_forever();
         }
     });
-    assert!(matches!(error, Error::Unclear { .. }), "{error}");
+    assert!(matches!(error, Error::StateUnknown { .. }), "{error}");
     assert!(!network.state().had_two_sequencers());
 }
 
@@ -75,7 +75,7 @@ fn handover_to_the_node_of_a_follower_is_rolled_back() {
         .answer(Role::Conductor, "admin_sequencerActive", false.into());
     let (error, _) = run_failing_handover(&network, |_, _| {});
     assert!(
-        matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::LeaderNotSequencing { .. })),
+        matches!(&error, Error::RolledBack { cause, .. } if matches!(**cause, Cause::LeaderNotSequencing { .. })),
         "{error}"
     );
     assert_eq!(network.active_sequencers(), [Role::Single]);

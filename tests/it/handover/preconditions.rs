@@ -57,12 +57,18 @@ fn failed_precondition_is_refused_before_anything_changes() {
             "401 Unauthorized",
         );
     });
-    assert!(matches!(error, Error::NoClient { .. }), "{error:?}");
+    assert!(
+        matches!(error, Error::ExecutionClientUnreachable { .. }),
+        "{error:?}"
+    );
 
     let error = assert_refused("--conductor.rpc", |state| {
         state.node(Role::Leader).flags.has_conductor_url = false;
     });
-    assert!(matches!(error, Error::NoStart { .. }), "{error:?}");
+    assert!(
+        matches!(error, Error::NewNodeCannotStart { .. }),
+        "{error:?}"
+    );
 
     let error = assert_refused("`member transfer`", |state| {
         state.world.clusters[0].leader = Some(Role::Follower.server());
@@ -84,7 +90,7 @@ fn failed_precondition_is_refused_before_anything_changes() {
         state.node(Role::Single).is_l1_down = true;
     });
     assert!(
-        matches!(&error, Error::Kept { cause, .. } if matches!(**cause, Cause::NoBlock { .. })),
+        matches!(&error, Error::Aborted { cause, .. } if matches!(**cause, Cause::NoBlock { .. })),
         "{error:?}"
     );
 
@@ -96,7 +102,7 @@ fn failed_precondition_is_refused_before_anything_changes() {
 
     let error = assert_refused("p2p", |state| state.cut_off(Role::Leader));
     assert!(
-        matches!(&error, Error::Kept { cause, .. } if matches!(**cause, Cause::Behind { .. })),
+        matches!(&error, Error::Aborted { cause, .. } if matches!(**cause, Cause::Behind { .. })),
         "{error:?}"
     );
 }
@@ -154,13 +160,13 @@ fn duplicate_server_is_detected_in_any_spelling_of_its_url() {
         &network,
         FROM_ARG,
         TO_ARG,
-        &Error::OneNode { url: String::new() },
+        &Error::SameOpNode { url: String::new() },
     );
     assert_duplicate_is_refused(
         &network,
         CONDUCTOR_ARG,
         FOLLOWER_ARG,
-        &Error::OneConductor { url: String::new() },
+        &Error::DuplicateConductor { url: String::new() },
     );
     assert_eq!(network.state().calls(), [], "no server is queried");
 }
@@ -292,7 +298,10 @@ fn dry_run_of_an_incomplete_handover_fails_if_an_op_node_lags() {
         });
         let error = dry_run(&network.nodes(Role::Leader, LONG_TIMEOUT)).unwrap_err();
         assert!(
-            matches!(error, Error::NoStart { .. } | Error::Silent { .. }),
+            matches!(
+                error,
+                Error::NewNodeCannotStart { .. } | Error::LeftActive { .. }
+            ),
             "{error}"
         );
         assert_eq!(network.state().active(), active);

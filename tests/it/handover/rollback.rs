@@ -18,7 +18,7 @@ fn stuck_new_sequencer_is_stopped_if_possible() {
     let network = Network::ready_for(Role::Single);
     network.state().node(Role::Single).is_l1_down = true;
     let error = run_handover(&network, Role::Single, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
-    assert!(matches!(error, Error::Stuck { .. }), "{error}");
+    assert!(matches!(error, Error::CannotStop { .. }), "{error}");
     assert_eq!(
         network.active_sequencers(),
         [Role::Single],
@@ -30,7 +30,7 @@ fn stuck_new_sequencer_is_stopped_if_possible() {
     // The leader's op-node can be stopped after a leadership transfer.
     let network = Network::with(|state| state.node(Role::Leader).is_l1_down = true);
     let error = run_handover(&network, Role::Leader, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
-    assert!(matches!(error, Error::Returned { .. }), "{error}");
+    assert!(matches!(error, Error::RolledBack { .. }), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }
 
@@ -91,7 +91,7 @@ fn failed_rollback_resumes_the_cluster_only_if_a_remote_port_is_closed() {
 
         let error = fail_after_start(&network, Role::Single, fault);
         assert_eq!(
-            matches!(error, Error::Returned { .. }),
+            matches!(error, Error::RolledBack { .. }),
             old_resumes,
             "{layout:?}, {fault:?}: {error}"
         );
@@ -103,7 +103,8 @@ fn failed_rollback_resumes_the_cluster_only_if_a_remote_port_is_closed() {
         let hint = error.hint().unwrap();
         assert!(
             old_resumes
-                || matches!(error, Error::Unclear { .. }) && hint.contains("admin_startSequencer"),
+                || matches!(error, Error::StateUnknown { .. })
+                    && hint.contains("admin_startSequencer"),
             "{hint}"
         );
         assert_eq!(
@@ -146,7 +147,7 @@ fn unpaused_conductors_start_no_second_sequencer_after_a_rollback() {
     thread::sleep(SHORT_TIMEOUT / 4);
 
     assert!(
-        matches!(outcome, Err(Error::Returned { .. })),
+        matches!(outcome, Err(Error::RolledBack { .. })),
         "{outcome:?}"
     );
     assert_eq!(network.active_sequencers(), [Role::Single]);
@@ -160,7 +161,7 @@ fn sequencer_managed_by_its_conductor_is_not_rolled_back() {
         state.node(Role::Leader).is_l1_down = true;
     });
     let error = run_handover(&network, Role::Leader, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
-    assert!(matches!(error, Error::Silent { .. }), "{error}");
+    assert!(matches!(error, Error::LeftActive { .. }), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Leader]);
     let calls = &network.state().calls();
     assert!(

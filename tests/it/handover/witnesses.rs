@@ -45,7 +45,7 @@ fn network_with_wrong_key() -> Network {
 
 fn assert_left_active_for_a_witness(network: &Network, error: &Error) {
     assert!(
-        matches!(error, Error::Silent { cause, .. } if matches!(**cause, Cause::Witnessed { .. })),
+        matches!(error, Error::LeftActive { cause, .. } if matches!(**cause, Cause::Witnessed { .. })),
         "{error}"
     );
     assert!(!error.is_refusal() && !error.is_interrupted());
@@ -138,7 +138,7 @@ fn rollback_is_a_refusal_if_a_witness_lacks_the_abandoned_blocks() {
     let (error, _) =
         run_failing_handover_with_witnesses(&network, &third_node(&network), |_, _| {});
     assert!(
-        matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::Unpublished { .. })),
+        matches!(&error, Error::RolledBack { cause, .. } if matches!(**cause, Cause::Unpublished { .. })),
         "{error}"
     );
     assert!(error.is_refusal());
@@ -288,7 +288,7 @@ fn old_sequencer_does_not_replace_a_crashed_one_below_the_head_of_a_witness() {
                 state.world.crash(Role::Leader.process());
             }
         });
-    let Error::Unclear { block, .. } = error else {
+    let Error::StateUnknown { block, .. } = error else {
         panic!("{error}");
     };
     let witness_head = network.state().node(Role::ThirdNode).head;

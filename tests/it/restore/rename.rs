@@ -146,7 +146,7 @@ fn rename_of_a_single_server_or_with_invalid_names_is_refused() {
         .restore(&["--force", "--node", "a", "--rename-server", "a=x"])
         .expect_exit(1)
         .expect_in_stderr(
-            Error::RenameAlone {
+            Error::PartialRename {
                 missing: Vec::new(),
             }
             .hint()

@@ -353,7 +353,7 @@ fn members_removed_before_the_backup_do_not_block_a_full_restore() {
     let stderr = restore(&backup, &fixture.dir.path().join("new"), &flags).stderr;
     assert!(
         !stderr.contains(
-            Error::RenameAlone {
+            Error::PartialRename {
                 missing: Vec::new()
             }
             .hint()

@@ -177,7 +177,7 @@ fn backup_inside_the_target_is_refused() {
     assert!(copied.unwrap().success());
     restore(&inside, &fixture.state, &["--force"])
         .expect_exit(1)
-        .expect_in_stderr(&Error::Inside { backup: inside }.to_string());
+        .expect_in_stderr(&Error::BackupWouldBeReplaced { backup: inside }.to_string());
 }
 
 #[test]

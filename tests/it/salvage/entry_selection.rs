@@ -100,7 +100,11 @@ fn with_unreachable_pages(mut file: Vec<u8>, source: &[u8]) -> Vec<u8> {
 }
 
 fn doubt_ids(salvaged: &Salvaged) -> Vec<&'static str> {
-    salvaged.doubts.iter().map(|doubt| doubt.id).collect()
+    salvaged
+        .possible_losses
+        .iter()
+        .map(|loss| loss.id)
+        .collect()
 }
 
 /// Salvages `log` in `dir`, and returns the first index of the result.
@@ -139,8 +143,8 @@ fn entries_without_blocks_are_not_reported_as_corrupt() {
         &build_store(LOGS_BUCKET, &written),
         &stable_store(1, "a:1"),
     );
-    assert!(salvaged.nothing_lost, "{:?}", salvaged.doubts);
-    assert_eq!(entries.len(), 3, "{:?}", salvaged.doubts);
+    assert!(salvaged.nothing_lost, "{:?}", salvaged.possible_losses);
+    assert_eq!(entries.len(), 3, "{:?}", salvaged.possible_losses);
 }
 
 /// Two different entries with the same index and term cannot both belong to this log.
@@ -165,9 +169,9 @@ fn different_entry_in_the_previous_transaction_is_reported() {
         doubt_ids(&salvaged),
         [PAGES_OF_ANOTHER_LOG],
         "{:?}",
-        salvaged.doubts
+        salvaged.possible_losses
     );
-    assert_eq!(salvaged.doubts[0].place.first_index, Some(1));
+    assert_eq!(salvaged.possible_losses[0].place.first_index, Some(1));
 }
 
 /// The id of a doubt, and the range of entries that the doubt concerns.
@@ -185,9 +189,9 @@ fn doubts_about_older_entries(older: Range<u64>) -> Vec<RangeDoubt> {
     let (salvaged, entries) = run_salvage(temp_dir().path(), &log, &stable_store(3, "a:1"));
     assert_eq!(entries.keys().copied().collect::<Vec<_>>(), [1, 2, 3]);
     salvaged
-        .doubts
+        .possible_losses
         .iter()
-        .filter(|doubt| doubt.id != LAST_TRANSACTION_UNKNOWN)
+        .filter(|loss| loss.id != LAST_TRANSACTION_UNKNOWN)
         .map(|doubt| RangeDoubt {
             id: doubt.id,
             indexes: doubt.place.first_index.unwrap()..=doubt.place.last_index.unwrap(),
@@ -252,7 +256,11 @@ fn corrupt_block_is_replaced_by_an_intact_copy() {
         file[entry_offset + 700] ^= 1;
         let (salvaged, entries) = run_salvage(temp_dir().path(), &file, &stable_store(1, "a:1"));
         let (_, salvaged_value) = &entries[&1];
-        assert!(salvaged_value == value, "{count}: {:?}", salvaged.doubts);
+        assert!(
+            salvaged_value == value,
+            "{count}: {:?}",
+            salvaged.possible_losses
+        );
         assert_eq!(entries.len() as u64, count);
     }
 }
@@ -351,7 +359,7 @@ fn second_copy_of_an_entry_of_the_last_transaction_is_reported() {
         doubt_ids(&salvaged),
         [TRANSACTIONS_INCONSISTENT],
         "{:?}",
-        salvaged.doubts
+        salvaged.possible_losses
     );
 }
 
@@ -369,7 +377,7 @@ fn newer_vote_on_an_unreachable_page_is_used_and_reported() {
         doubt_ids(&salvaged),
         [VOTE_MAY_BE_LOST],
         "{:?}",
-        salvaged.doubts
+        salvaged.possible_losses
     );
 }
 
@@ -387,7 +395,11 @@ fn salvage_with_log_term(log_term: u64, stable: &[u8]) -> Salvaged {
 fn current_term_is_at_least_that_of_the_log_and_never_implausibly_high() {
     let salvaged = salvage_with_log_term(5, &stable_store(5, "a:1"));
     assert_eq!(salvaged.current_term, Term(5));
-    assert!(salvaged.doubts.is_empty(), "{:?}", salvaged.doubts);
+    assert!(
+        salvaged.possible_losses.is_empty(),
+        "{:?}",
+        salvaged.possible_losses
+    );
 
     let salvaged = salvage_with_log_term(7, &stable_store(5, "a:1"));
     assert_eq!(salvaged.current_term, Term(7));
@@ -396,7 +408,11 @@ fn current_term_is_at_least_that_of_the_log_and_never_implausibly_high() {
     let garbage = with_unreachable_pages(stable_store(5, "a:1"), &stable_store(u64::MAX, "b:1"));
     let salvaged = salvage_with_log_term(5, &garbage);
     assert_eq!(salvaged.current_term, Term(5));
-    assert!(salvaged.doubts.is_empty(), "{:?}", salvaged.doubts);
+    assert!(
+        salvaged.possible_losses.is_empty(),
+        "{:?}",
+        salvaged.possible_losses
+    );
 }
 
 #[test]

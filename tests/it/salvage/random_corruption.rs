@@ -224,7 +224,7 @@ fn every_salvage_finding_is_produced() {
         for kind in CORRUPTION_KINDS {
             let corrupted = histories.corrupt(Store::Log, kind, &mut random);
             let (salvaged, _) = run_salvage(dir.path(), &corrupted, &histories.stable.images[0]);
-            seen.extend(salvaged.doubts.iter().map(|doubt| doubt.id));
+            seen.extend(salvaged.possible_losses.iter().map(|loss| loss.id));
         }
         if seen.len() >= expected.len() {
             break;
@@ -250,13 +250,13 @@ fn describe_result(salvaged: &Salvaged) -> String {
     let mut lines = vec![format!(
         "  nothing lost: {nothing_lost}; entries {entries}; term {current_term}, vote {vote}"
     )];
-    for finding in &salvaged.damage {
+    for finding in &salvaged.corruption {
         lines.push(format!(
             "  damage {}",
             serde_json::to_string(finding).unwrap()
         ));
     }
-    for finding in &salvaged.doubts {
+    for finding in &salvaged.possible_losses {
         lines.push(format!(
             "  doubt {}",
             serde_json::to_string(finding).unwrap()

@@ -93,7 +93,7 @@ fn hand_over_to_node_with_wrong_key(fixture: &mut HandoverFixture) {
     );
     assert_eq!(fixture.devnet().active_sequencers(), [0]);
     let is_unpublished = match &error {
-        Error::Returned { cause, .. } => matches!(**cause, Cause::Unpublished { .. }),
+        Error::RolledBack { cause, .. } => matches!(**cause, Cause::Unpublished { .. }),
         _ => false,
     };
     assert_contract(
@@ -132,7 +132,7 @@ fn hand_over_to_node_that_fails(fixture: &mut HandoverFixture, signal: Signal) {
 fn assert_handover_is_undone(fixture: &HandoverFixture, route: HandoverRoute, signal: Signal) {
     let error = fixture.hand_over(route, Some(signal)).unwrap_err();
     assert!(
-        matches!(error, Error::Returned { .. }),
+        matches!(error, Error::RolledBack { .. }),
         "{error}\n{}",
         fixture.devnet().log_tails()
     );

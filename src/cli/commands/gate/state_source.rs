@@ -57,7 +57,7 @@ pub(super) fn copy_state(path: &Path) -> Result<(TestedState, StateCopy), Failur
     let source = state_source::StateSource::open(path, restore_to_temp_dir)?;
     let copy = match StateCopy::copy(source.path()) {
         Ok(copy) => copy,
-        Err(Error::TooFew { .. } | Error::NoNode { .. })
+        Err(Error::QuorumMissing { .. } | Error::NoMemberDirectory { .. })
             if Backup::open(&source.display_path).is_ok() =>
         {
             let latest = source

@@ -218,8 +218,8 @@ impl ServerRow<'_> {
         let mut raft_band = None;
         for event in events {
             let seconds = self.axis.seconds_since_start(event.time);
-            let new_state = raft_state_after(event.kind());
-            if new_state.is_some() || *event.kind() == TimelineEventKind::Stopped {
+            let new_state = raft_state_after(&event.kind);
+            if new_state.is_some() || event.kind == TimelineEventKind::Stopped {
                 self.close_band(html, raft_band, seconds);
                 raft_band = new_state.map(|activity| Band {
                     activity,
@@ -266,7 +266,7 @@ impl ServerRow<'_> {
 
     /// Appends a symbol if the event is a start, a stop or a committed block.
     fn write_mark(&self, html: &mut String, event: &TimelineEvent) {
-        let symbol = match event.kind() {
+        let symbol = match &event.kind {
             TimelineEventKind::Started { .. } => "\u{25b6}",
             TimelineEventKind::Stopped => "\u{25a0}",
             TimelineEventKind::Committed { .. } => "\u{25c6}",
@@ -279,7 +279,7 @@ impl ServerRow<'_> {
              s</title></text>",
             self.axis.x(seconds),
             self.center_y - BAND_HEIGHT / 2.0 - 3.0,
-            escape(&describe_event(event.kind()))
+            escape(&describe_event(&event.kind))
         );
     }
 
@@ -318,7 +318,7 @@ fn raft_state_after(event: &TimelineEventKind) -> Option<Activity> {
 
 /// Returns the image of the container that this event started.
 fn started_image(event: &TimelineEvent) -> Option<&str> {
-    match event.kind() {
+    match &event.kind {
         TimelineEventKind::Started { image } => Some(image),
         _ => None,
     }
@@ -358,7 +358,7 @@ fn write_event_list(html: &mut String, start: Timestamp, events: &[TimelineEvent
             html,
             "<li>{seconds:.3} s: {} {}</li>",
             escape(&one_line(&event.server)),
-            escape(&describe_event(event.kind()))
+            escape(&describe_event(&event.kind))
         );
     }
     *html += "</ol>\n</details>\n";
@@ -402,10 +402,10 @@ mod tests {
         events.sort();
         let timeline: Vec<TimelineEvent> = events
             .into_iter()
-            .map(|(second, server, what)| TimelineEvent {
+            .map(|(second, server, kind)| TimelineEvent {
                 time: Timestamp::from_second(second).unwrap(),
                 server: server.to_owned(),
-                what,
+                kind,
             })
             .collect();
 

@@ -116,10 +116,7 @@ impl Options {
             report_interrupted_replacement(recovery);
         }
         set_quiet_findings(
-            salvaged
-                .corruption()
-                .iter()
-                .chain(salvaged.possible_losses()),
+            salvaged.corruption.iter().chain(&salvaged.possible_losses),
             "",
         );
         self.format

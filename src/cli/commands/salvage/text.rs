@@ -19,16 +19,16 @@ pub(super) fn render(salvaged: &Salvaged, original: &Path, mode: RunMode) -> Str
         detail_fields(salvaged, mode),
         entry_table(&salvaged.entries),
     ];
-    if !salvaged.corruption().is_empty() {
+    if !salvaged.corruption.is_empty() {
         sections.push(findings_section(
             "Problems in the original files",
-            salvaged.corruption(),
+            &salvaged.corruption,
         ));
     }
-    if !salvaged.possible_losses().is_empty() {
+    if !salvaged.possible_losses.is_empty() {
         sections.push(findings_section(
             "Effects on the salvaged state",
-            salvaged.possible_losses(),
+            &salvaged.possible_losses,
         ));
     }
     if let Some(replaced) = &salvaged.replaced {
@@ -47,10 +47,10 @@ fn outcome_line(salvaged: &Salvaged, mode: RunMode) -> String {
         RunMode::Real => "salvaged",
         RunMode::DryRun => "a run without --dry-run would salvage",
     };
-    let has_unchecked_blocks = salvaged.possible_losses().iter().any(|finding| {
+    let has_unchecked_blocks = salvaged.possible_losses.iter().any(|finding| {
         finding.is_any(&[FindingId::NewerPayloadFormat, FindingId::CommandNotAPayload])
     });
-    if salvaged.nothing_lost && !Validity::new(salvaged.corruption()).passes() {
+    if salvaged.nothing_lost && !Validity::new(&salvaged.corruption).passes() {
         result_line(
             ResultWord::Warning,
             &format!("{verb} all data of server {id}, but errors may remain. Run `verify`."),
@@ -61,8 +61,8 @@ fn outcome_line(salvaged: &Salvaged, mode: RunMode) -> String {
             &format!("{verb} all entries of server {id}, but not all blocks can be checked"),
         )
     } else if salvaged.nothing_lost
-        && salvaged.corruption().is_empty()
-        && salvaged.possible_losses().is_empty()
+        && salvaged.corruption.is_empty()
+        && salvaged.possible_losses.is_empty()
     {
         result_line(
             ResultWord::Ok,

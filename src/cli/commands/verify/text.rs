@@ -181,7 +181,7 @@ fn release_text(report: &Report, release: Release) -> String {
         "Release: op-conductor {} {reads} payload formats {} ({}). {databases} ({}).",
         release.name,
         versions.join(" and "),
-        release.test_status().description(),
+        release.test_status.description(),
         release.store
     ))
 }

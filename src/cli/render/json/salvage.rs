@@ -42,8 +42,8 @@ impl<'a> SalvageOutput<'a> {
             entries: &salvaged.entries,
             current_term: salvaged.current_term,
             vote: salvaged.vote.as_ref(),
-            damage: salvaged.corruption(),
-            doubts: salvaged.possible_losses(),
+            damage: &salvaged.corruption,
+            doubts: &salvaged.possible_losses,
             warnings: logged_warnings(),
         }
     }

@@ -122,7 +122,7 @@ impl CheckedRelease {
             release: release.name,
             reads: release.reads,
             inferred: release.is_inferred(),
-            like: release.test_status().stand_in(),
+            like: release.test_status.stand_in(),
             store: release.store,
             reads_stores: report.stores_are_read(),
         }

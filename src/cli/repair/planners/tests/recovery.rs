@@ -40,7 +40,7 @@ fn plan_step_names_lossy_salvages_and_the_error_of_the_dry_run() {
         let mark = SalvageMark {
             format_version: SalvageMark::VERSION,
             nothing_lost,
-            doubts: Vec::new(),
+            possible_losses: Vec::new(),
             is_replaced: false,
         };
         node.path = root.path().join(&node.id);
