@@ -13,9 +13,6 @@ use crate::state::Node;
 /// same limit.
 const MAX_HEAD_AGE_SECS: u64 = 24 * 60 * 60;
 
-/// The Unix time of the unsafe head, by server id. Servers without a known head are left out.
-pub(super) type HeadTimestamps = BTreeMap<String, u64>;
-
 /// Whether the servers in a backup were receiving blocks.
 #[derive(Debug)]
 pub(crate) enum StateActivity {
@@ -51,7 +48,7 @@ impl StateActivity {
 }
 
 /// Returns the times that a manifest records for `servers`.
-pub(super) fn head_timestamps(servers: &[Node]) -> HeadTimestamps {
+pub(super) fn head_timestamps(servers: &[Node]) -> BTreeMap<String, u64> {
     servers
         .iter()
         .filter_map(|server| Some((server.id.clone(), server.known_head()?.head.timestamp)))

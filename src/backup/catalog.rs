@@ -6,13 +6,12 @@
 //! advanced. `prune` keeps the most advanced one, and a command that chooses another says so.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::SUMS_FILE;
-use super::activity::HeadTimestamps;
 use super::condition::Condition;
 use super::error::Error;
 use super::info::BackupInfo;
@@ -51,7 +50,7 @@ pub(crate) struct CatalogEntry {
     pub(super) servers: Vec<NodeEntry>,
     /// The ids of the servers that had lost their state when they were backed up.
     empty_ids: BTreeSet<String>,
-    head_timestamps: HeadTimestamps,
+    head_timestamps: BTreeMap<String, u64>,
     condition: OnceCell<Condition>,
 }
 
@@ -242,7 +241,7 @@ impl CatalogEntry {
             servers,
             empty_ids: BTreeSet::new(),
             head_timestamps: opened
-                .map(|backup| backup.head_timestamps)
+                .map(|backup| backup.manifest().head_timestamps.clone())
                 .unwrap_or_default(),
             condition: OnceCell::new(),
         })

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::activity::{HeadTimestamps, StateActivity, head_timestamps};
+use super::activity::{StateActivity, head_timestamps};
 use super::archive::{self, EXTENSION};
 use super::destination::Destination;
 use super::error::Error;
@@ -121,9 +121,9 @@ pub(crate) fn backup_all(
     check_not_interrupted(&sources)?;
     check_databases_not_replaced(&server_dirs)?;
 
-    let (output, manifest) = writer.finish();
-    let timestamps = head_timestamps(&report.nodes);
-    let path = publish(output, &manifest, &timestamps, destination, progress)?;
+    let (output, mut manifest) = writer.finish();
+    manifest.head_timestamps = head_timestamps(&report.nodes);
+    let path = publish(output, &manifest, destination, progress)?;
     let left_out = sources.iter().flat_map(find_excluded_files).collect();
     let activity = StateActivity::new(&report.nodes, manifest.created);
     Ok((
@@ -284,11 +284,10 @@ fn find_cluster_file(sources: &[ServerDirs]) -> Result<Option<PathBuf>, IoError>
 fn publish(
     mut output: AtomicCreate,
     manifest: &Manifest,
-    head_timestamps: &HeadTimestamps,
     destination: Destination<'_>,
     progress: &dyn Progress,
 ) -> Result<PathBuf, Error> {
-    let manifest_bytes = manifest.encode_with(head_timestamps);
+    let manifest_bytes = manifest.encode();
     output.write_file(
         Path::new(STAGED_DIR).join(MANIFEST_FILE),
         &manifest_bytes,

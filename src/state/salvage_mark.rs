@@ -32,16 +32,10 @@ pub struct SalvageMark {
     /// is ignored.
     #[serde(default)]
     pub is_replaced: bool,
-}
-
-/// The whole content of salvage.json.
-#[derive(Serialize, Deserialize)]
-struct StoredMark {
-    #[serde(flatten)]
-    mark: SalvageMark,
-    /// The term and the index of the last salvaged entry. Releases up to 0.6.0 did not record them.
+    /// The term and the index of the last salvaged entry, by which the mark expires. Releases up to
+    /// 0.6.0 did not record them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    last_entry: Option<(Term, Index)>,
+    pub last_entry: Option<(Term, Index)>,
 }
 
 impl SalvageMark {
@@ -53,7 +47,16 @@ impl SalvageMark {
     /// # Errors
     /// Fails if the mark exists but cannot be read. The state must then not be trusted.
     pub fn read(directory: &Path) -> Result<Option<SalvageMark>, ReadError> {
-        Ok(StoredMark::read(directory)?.map(|stored| stored.mark))
+        let path = directory.join(SALVAGE_FILE);
+        let bytes = match read_file(&path, MAX_MARK_LEN) {
+            Ok(bytes) => bytes,
+            Err(error) if error.is_not_found() => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let mark = SalvageMark::decode(&bytes)
+            .map_err(io::Error::from)
+            .map_err(IoError::context("reading", &path))?;
+        Ok(Some(mark).filter(|mark| !mark.is_replaced))
     }
 
     /// Returns the bytes that cancel the mark in `directory` when its state is replaced, or `None`
@@ -67,40 +70,20 @@ impl SalvageMark {
             nothing_lost: true,
             possible_losses: Vec::new(),
             is_replaced: true,
+            last_entry: None,
         };
         Some(mark.encode())
     }
 
     /// Encodes the mark as indented JSON.
     pub fn encode(&self) -> Vec<u8> {
-        self.encode_with_last_entry(None)
-    }
-
-    /// Encodes the mark together with the end of the salvaged log, by which it can expire.
-    pub(crate) fn encode_with_last_entry(&self, last_entry: Option<(Term, Index)>) -> Vec<u8> {
-        let mark = self.clone();
-        let mut bytes = serde_json::to_vec_pretty(&StoredMark { mark, last_entry })
-            .expect("a mark has only strings, numbers and booleans");
+        let mut bytes =
+            serde_json::to_vec_pretty(self).expect("a mark has only strings, numbers and booleans");
         bytes.push(b'\n');
         bytes
     }
-}
 
-impl StoredMark {
-    fn read(directory: &Path) -> Result<Option<StoredMark>, ReadError> {
-        let path = directory.join(SALVAGE_FILE);
-        let bytes = match read_file(&path, MAX_MARK_LEN) {
-            Ok(bytes) => bytes,
-            Err(error) if error.is_not_found() => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        let stored = StoredMark::decode(&bytes)
-            .map_err(io::Error::from)
-            .map_err(IoError::context("reading", &path))?;
-        Ok(Some(stored).filter(|stored| !stored.mark.is_replaced))
-    }
-
-    fn decode(bytes: &[u8]) -> Result<StoredMark, serde_json::Error> {
+    fn decode(bytes: &[u8]) -> Result<SalvageMark, serde_json::Error> {
         check_version(bytes, SalvageMark::VERSION).map_err(serde_json::Error::custom)?;
         serde_json::from_slice(bytes)
     }
@@ -122,12 +105,12 @@ pub(super) fn is_unused_salvage(directory: &Path, log: Option<&LogSummary>) -> b
 
 /// Returns whether `directory` has a mark that would still count if `last` were the last entry.
 pub(crate) fn precedes_salvage(directory: &Path, last: Option<AppendedEntry>) -> bool {
-    let stored = match StoredMark::read(directory) {
+    let mark = match SalvageMark::read(directory) {
         Ok(None) => return false,
-        Ok(Some(stored)) if stored.mark.nothing_lost => stored,
+        Ok(Some(mark)) if mark.nothing_lost => mark,
         Ok(Some(_)) | Err(_) => return true,
     };
-    if let Some(salvaged) = stored.last_entry {
+    if let Some(salvaged) = mark.last_entry {
         return last.is_none_or(|last| (last.term, last.index) <= salvaged);
     }
     // A copy that loses the time of the file only delays the expiry.
@@ -171,4 +154,25 @@ pub(super) fn check(directory: &Path) -> Option<Finding> {
             .in_file(SALVAGE_FILE)
             .hint(REJOIN_HINT),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_marks_keep_their_keys_and_order() {
+        let without_entry =
+            r#"{"format_version":1,"nothing_lost":false,"doubts":["a"],"is_replaced":false}"#;
+        let with_entry = without_entry.replace('}', r#","last_entry":[2,7]}"#);
+        for (stored, last_entry) in [
+            (without_entry, None),
+            (&with_entry, Some((Term(2), Index(7)))),
+        ] {
+            let mark = SalvageMark::decode(stored.as_bytes()).unwrap();
+            assert_eq!(mark.possible_losses, ["a"]);
+            assert_eq!(mark.last_entry, last_entry);
+            assert_eq!(serde_json::to_string(&mark).unwrap(), stored);
+        }
+    }
 }

@@ -6,6 +6,7 @@ mod stored_nodes;
 mod tests;
 mod validation;
 
+use std::collections::BTreeMap;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -14,7 +15,6 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::activity::HeadTimestamps;
 use super::checksum_file;
 use crate::durable::utc_now;
 use crate::raft::{Server, SnapshotMeta};
@@ -53,6 +53,10 @@ pub struct Manifest {
     pub directories: Vec<DirectoryEntry>,
     /// The files, except the manifest and the checksum file.
     pub files: Vec<FileEntry>,
+    /// The Unix time of the unsafe head, by server id. Servers without a known head are left out.
+    /// Releases up to 0.10.0 did not record these times.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub head_timestamps: BTreeMap<String, u64>,
 }
 
 /// The layout of the directory that was backed up.
@@ -232,6 +236,7 @@ impl Manifest {
             nodes: Vec::new(),
             directories: Vec::new(),
             files: Vec::new(),
+            head_timestamps: BTreeMap::new(),
         }
     }
 
@@ -245,27 +250,19 @@ impl Manifest {
 
     /// Encodes the manifest as indented JSON.
     pub fn encode(&self) -> Vec<u8> {
-        self.encode_with(&HeadTimestamps::new())
-    }
-
-    /// Encodes the manifest with the optional key `head_timestamps`. That key is not a field,
-    /// because programs construct [`Manifest`] and its parts.
-    pub(super) fn encode_with(&self, head_timestamps: &HeadTimestamps) -> Vec<u8> {
-        #[derive(Serialize)]
-        struct Stored<'a> {
-            #[serde(flatten)]
-            manifest: &'a Manifest,
-            #[serde(skip_serializing_if = "HeadTimestamps::is_empty")]
-            head_timestamps: &'a HeadTimestamps,
-        }
-        let stored = Stored {
-            manifest: self,
-            head_timestamps,
-        };
         let mut bytes =
-            serde_json::to_vec_pretty(&stored).expect("a manifest has only strings and numbers");
+            serde_json::to_vec_pretty(self).expect("a manifest has only strings and numbers");
         bytes.push(b'\n');
         bytes
+    }
+
+    /// Returns a copy without [`Manifest::head_timestamps`]. The commands print this form, and its
+    /// digest identifies the backup in the record of a restore.
+    pub(crate) fn without_head_timestamps(&self) -> Manifest {
+        Manifest {
+            head_timestamps: BTreeMap::new(),
+            ..self.clone()
+        }
     }
 
     /// Returns the total size of all files in bytes. The sum saturates for a forged manifest.
@@ -278,6 +275,7 @@ impl Manifest {
     /// Removes the server `id` with its directories and files.
     pub(super) fn remove_server(&mut self, id: &str) {
         self.nodes.retain(|node| node.id != id);
+        self.head_timestamps.remove(id);
         self.directories
             .retain(|directory| !belongs_to_server(&directory.path, id));
         self.files.retain(|file| !belongs_to_server(&file.path, id));
@@ -301,16 +299,6 @@ impl Manifest {
         let actual = checksum_file::parse(&text);
         actual.is_some() && actual == checksum_file::parse(&self.format_checksums(manifest_sha256))
     }
-}
-
-/// Decodes the key that [`Manifest::encode_with`] adds. Releases up to 0.10.0 did not write it.
-pub(super) fn decode_head_timestamps(manifest_bytes: &[u8]) -> HeadTimestamps {
-    #[derive(Default, Deserialize)]
-    struct Stored {
-        head_timestamps: HeadTimestamps,
-    }
-    let stored: Stored = serde_json::from_slice(manifest_bytes).unwrap_or_default();
-    stored.head_timestamps
 }
 
 /// Returns whether `path` is the directory of the server `id`, or lies in that directory.

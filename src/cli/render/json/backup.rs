@@ -36,7 +36,7 @@ impl<'a> BackupOutput<'a> {
 #[derive(Serialize)]
 pub(super) struct ManifestJson<'a> {
     #[serde(flatten)]
-    stored: &'a Manifest,
+    manifest: Manifest,
     /// A copy of `directories`, under the key that release 0.1.0 used.
     folders: &'a [DirectoryEntry],
 }
@@ -44,7 +44,7 @@ pub(super) struct ManifestJson<'a> {
 impl<'a> ManifestJson<'a> {
     pub(super) fn new(stored: &'a Manifest) -> Self {
         ManifestJson {
-            stored,
+            manifest: stored.without_head_timestamps(),
             folders: &stored.directories,
         }
     }

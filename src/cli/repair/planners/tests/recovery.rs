@@ -42,6 +42,7 @@ fn plan_step_names_lossy_salvages_and_the_error_of_the_dry_run() {
             nothing_lost,
             possible_losses: Vec::new(),
             is_replaced: false,
+            last_entry: None,
         };
         node.path = root.path().join(&node.id);
         fs::create_dir(&node.path).unwrap();
