@@ -169,8 +169,8 @@ fn restore_is_committed_only_if_the_client_fits_its_head() {
         let prepared = restore::prepare(&options, &()).unwrap();
         assert_eq!(prepared.client_mismatch.is_none(), fits);
 
-        let (_, committed) = prepared.commit();
-        assert_eq!(committed.is_ok(), fits, "{committed:?}");
+        let restored = prepared.apply();
+        assert_eq!(restored.is_ok(), fits, "{restored:?}");
         assert_eq!(destination.join("a").exists(), fits);
     }
 }

@@ -248,8 +248,11 @@ fn call_library(enabled_option: &str) {
 
     let mut options = RestoreOptions::new(&backup, &state);
     options.check_leader |= enabled_option == "restore check_leader";
-    let (_, committed) = restore::prepare(&options, &()).unwrap().commit();
-    assert_eq!(committed.unwrap().is_none(), options.check_leader);
+    match restore::prepare(&options, &()).unwrap().apply() {
+        Ok(_) => assert!(!options.check_leader),
+        Err(restore::Error::Refused { .. }) => assert!(options.check_leader),
+        Err(error) => panic!("{error}"),
+    }
 
     let inputs = [state.clone()];
     let members = Members::Changed(MemberChanges::default());
