@@ -99,20 +99,50 @@ impl CurrentCluster {
         let root = staged.stage.files.root();
         let resolve_error = IoError::context("resolving", &targets.root);
         let real_root = targets.root.canonicalize().map_err(&resolve_error)?;
-        let parent = match targets.root_kind {
-            RootKind::Cluster => targets.root.clone(),
-            RootKind::Server => parent_and_name(&targets.root).map_err(&resolve_error)?.0,
-        };
         let mut visited: BTreeSet<String> = targets.names.iter().cloned().collect();
 
-        // Errors are ignored here, because a directory such as `certs` need not be readable. The
-        // second loop reports them for the members.
-        let listing = StateDir::new(&parent).contents().ok().flatten();
+        match targets.root_kind {
+            RootKind::Cluster => {
+                self.add_listed_servers(&targets.root, &real_root, &mut visited, |name| {
+                    root.locate_after_recovery(name)
+                });
+                for id in self.member_ids(staged).difference(&visited) {
+                    self.add_peer(&root.locate_after_recovery(id), id);
+                }
+            }
+            RootKind::Server => {
+                let (parent, _) = parent_and_name(&targets.root).map_err(&resolve_error)?;
+                self.add_listed_servers(&parent, &real_root, &mut visited, |name| {
+                    parent.join(name)
+                });
+                for id in self.member_ids(staged).difference(&visited) {
+                    let mut path = parent.join(id);
+                    // If the destination is a link, the members may be beside its target.
+                    if matches!(presence(&path), Ok(Presence::Absent)) {
+                        path = real_root.with_file_name(id);
+                    }
+                    self.add_peer(&path, id);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the servers in `parent`, except the `visited` ones and the destination at `real_root`.
+    /// `locate` returns the path of an entry of `parent`.
+    ///
+    /// Errors are ignored, because a directory such as `certs` need not be readable. The caller
+    /// reports them when it adds the remaining members.
+    fn add_listed_servers(
+        &mut self,
+        parent: &Path,
+        real_root: &Path,
+        visited: &mut BTreeSet<String>,
+        locate: impl Fn(&str) -> PathBuf,
+    ) {
+        let listing = StateDir::new(parent).contents().ok().flatten();
         for name in listing.unwrap_or_default() {
-            let path = match targets.root_kind {
-                RootKind::Cluster => root.locate_after_recovery(&name),
-                RootKind::Server => parent.join(&name),
-            };
+            let path = locate(&name);
             let is_link_target = path.canonicalize().is_ok_and(|real| real == real_root);
             if PathKind::from_path(&name) == PathKind::Foreign
                 && !is_link_target
@@ -122,27 +152,20 @@ impl CurrentCluster {
                 self.add_peer(&path, &name);
             }
         }
+    }
 
-        let mut member_ids = BTreeSet::new();
+    /// Returns the ids of the members that the current or the staged state lists, if they can name
+    /// a directory.
+    fn member_ids(&self, staged: &StagedState) -> BTreeSet<String> {
+        let mut ids = BTreeSet::new();
         let nodes = self.nodes().chain(&staged.report.nodes);
         for members in nodes.filter_map(Node::members) {
             let servers = members.configuration.servers.iter();
-            member_ids.extend(servers.map(|member| member.id.clone()));
+            ids.extend(servers.map(|member| member.id.clone()));
         }
         // An id comes from a file, and must not lead out of the parent directory.
-        member_ids.retain(|id| is_entry_name(id) && !id.contains('/'));
-        for id in member_ids.difference(&visited) {
-            let path = match targets.root_kind {
-                RootKind::Cluster => root.locate_after_recovery(id),
-                // If the destination is a link, the members may be beside its target.
-                RootKind::Server if matches!(presence(&parent.join(id)), Ok(Presence::Absent)) => {
-                    real_root.with_file_name(id)
-                }
-                RootKind::Server => parent.join(id),
-            };
-            self.add_peer(&path, id);
-        }
-        Ok(())
+        ids.retain(|id| is_entry_name(id) && !id.contains('/'));
+        ids
     }
 
     /// Adds the peer in `directory`, unless it certainly has no state.
