@@ -2,7 +2,7 @@
 //!
 //! The server must never sequence on anything but the committed head. Upstream knows only the last
 //! block, and so waits until op-node has caught up. A release may also give op-node the missing
-//! blocks, or hand over to another server. (optimism #22094, #22143)
+//! blocks, or transfer leadership to another server. (optimism #22094, #22143)
 
 use tokio::time::sleep;
 

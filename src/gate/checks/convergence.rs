@@ -155,8 +155,9 @@ impl CheckContext<'_> {
         ))
     }
 
-    /// Fails after a wait for a handover timed out. `ids` are the servers that must transfer leadership.
-    pub(super) async fn fail_without_handover<T>(&self, ids: &[ServerId]) -> CheckResult<T> {
+    /// Fails after a wait for a leadership transfer timed out. `ids` are the servers that must
+    /// transfer leadership.
+    pub(super) async fn fail_without_transfer<T>(&self, ids: &[ServerId]) -> CheckResult<T> {
         let Some(leader) = self.raft_leader().await?.filter(|id| ids.contains(id)) else {
             return self.fail_with_leadership().await;
         };
@@ -200,7 +201,7 @@ impl CheckContext<'_> {
     }
 
     /// Transfers leadership to the voter `id`, and waits until it has been elected. Unlike
-    /// [`Self::move_leadership_to`], it also works if the server hands over at once.
+    /// [`Self::move_leadership_to`], it also works if the server transfers leadership at once.
     pub(super) async fn elect(&self, id: &str) -> CheckResult<()> {
         let election_count = self.cluster.won_elections().await?.len();
         self.require(&format!("{id} could not be elected"), || async {

@@ -3,13 +3,13 @@
 mod behind;
 mod block;
 mod capability;
-mod compaction;
 mod convergence;
 mod failover;
 mod final_state;
 mod follower;
 mod health;
 mod isolated_load;
+mod large_state;
 mod launch;
 mod membership;
 mod mixed;
@@ -35,7 +35,7 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
 
-pub(super) use compaction::has_large_state;
+pub(super) use large_state::has_large_state;
 pub(super) use launch::{PAUSED_FLAG, SNAPSHOT_FLAGS};
 pub(crate) use plan::UntestedCheck;
 pub(super) use plan::{Plan, PlannedCheck, assign_to_clusters};
@@ -207,7 +207,7 @@ pub(super) struct CheckContext<'a> {
     /// The checks that have begun on this cluster, each with the time by the local clock.
     pub started_checks: Vec<(PlannedCheck, jiff::Timestamp)>,
     /// Whether a large state has been replaced by one with only the last block.
-    pub has_compacted_state: bool,
+    pub has_replaced_state: bool,
     /// The receiver of the outcome of the `standalone` check, which runs beside the others.
     standalone: Option<oneshot::Receiver<StandaloneOutcome>>,
     /// The observations of the job's releases, which all of its clusters share.
@@ -247,7 +247,7 @@ impl<'a> CheckContext<'a> {
             last_replicated_block: None,
             withheld_block: None,
             upgraded: BTreeSet::new(),
-            has_compacted_state: false,
+            has_replaced_state: false,
             replaced: Vec::new(),
             warnings: Vec::new(),
             not_tested: Vec::new(),
@@ -312,12 +312,12 @@ impl<'a> CheckContext<'a> {
         let properties = check.kind.properties();
         match properties.servers {
             Servers::AsBooted | Servers::AsLeft => return Ok(()),
-            Servers::Snapshotting => self.compact_large_state().await?,
+            Servers::Snapshotting => self.replace_large_state().await?,
             Servers::Restarting if self.profile == Profile::StartsPaused => {
-                self.compact_large_state().await?;
+                self.replace_large_state().await?;
             }
             Servers::Running | Servers::Restarting => {
-                self.compact_large_state().await?;
+                self.replace_large_state().await?;
                 self.use_profile(Profile::Checks).await?;
             }
         }

@@ -20,8 +20,8 @@ use crate::report::with_sources;
 
 /// The time within which a server counts an event whose effect is already visible.
 const METRIC_DELAY: Duration = Duration::from_secs(5);
-/// The time for which the old release may try to hand over, so that its metric appears.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for which the old release may try to transfer leadership, so that its metric appears.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl CheckContext<'_> {
     pub(super) fn is_upgrade(&self) -> bool {
@@ -109,11 +109,13 @@ impl CheckContext<'_> {
             self.probe_capabilities(&leader).await?;
         }
         if self.options.checks.includes(CheckKind::Unhealthy)
-            && self.observe(&leader, |old| old.metrics.awaits(MetricEvent::Handover))
+            && self.observe(&leader, |old| {
+                old.metrics.awaits(MetricEvent::LeadershipTransfer)
+            })
             && self.expects_sequencer()
             && self.state.present_voter_count() > 1
         {
-            self.cause_handover(&leader).await?;
+            self.cause_transfer(&leader).await?;
         }
         Ok(())
     }
@@ -155,18 +157,19 @@ impl CheckContext<'_> {
         Ok(())
     }
 
-    /// Makes the leader unhealthy until it hands over. The old release is not under test, so it need
+    /// Makes the leader unhealthy until it transfers leadership. The old release is not under test, so it need
     /// not do so.
-    async fn cause_handover(&self, leader: &str) -> CheckResult<()> {
+    async fn cause_transfer(&self, leader: &str) -> CheckResult<()> {
         let stub = self.cluster.sequencer(leader)?;
         stub.set_fault(StubFault::Isolated).await?;
-        let successor = poll_until(HANDOVER_TIMEOUT, || async {
+        let successor = poll_until(TRANSFER_TIMEOUT, || async {
             CheckResult::Ok(self.raft_leader().await?.filter(|id| id != leader))
         })
         .await?;
         stub.set_fault(StubFault::None).await?;
         if successor.is_some() {
-            self.observe_event(leader, MetricEvent::Handover).await?;
+            self.observe_event(leader, MetricEvent::LeadershipTransfer)
+                .await?;
         }
         Ok(())
     }

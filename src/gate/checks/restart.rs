@@ -27,7 +27,7 @@ const ROUND_ROBIN_RACE: &str = "leadership transfer already in progress";
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FirstLeader {
     CanStart,
-    /// The leader must hand over to a server that can.
+    /// The leader must transfer leadership to a server that can.
     CannotStart,
 }
 
@@ -120,7 +120,7 @@ impl CheckContext<'_> {
         self.expect_all_started_paused().await?;
         let refusing_ids = match first_leader {
             FirstLeader::CanStart => Vec::new(),
-            FirstLeader::CannotStart => self.force_handover(leader).await?,
+            FirstLeader::CannotStart => self.force_transfer(leader).await?,
         };
         for id in &self.state.nodes {
             self.call_server(id, "conductor_resume").await?;
@@ -131,7 +131,7 @@ impl CheckContext<'_> {
     /// Makes the op-node of the paused `leader` refuse to sequence. With round-robin transfers,
     /// leadership must then pass through all voters, because only the last one can sequence. Returns the
     /// servers whose op-node refuses.
-    async fn force_handover(&self, leader: String) -> CheckResult<Vec<ServerId>> {
+    async fn force_transfer(&self, leader: String) -> CheckResult<Vec<ServerId>> {
         let mut refusing_ids = vec![leader];
         if self.can_use_round_robin() {
             refusing_ids = self.voters();
@@ -177,7 +177,7 @@ impl CheckContext<'_> {
             .len()
             .saturating_sub(election_count)
         {
-            0 | 1 => self.fail_without_handover(refusing_ids).await,
+            0 | 1 => self.fail_without_transfer(refusing_ids).await,
             count => fail(format!(
                 "no server kept sequencing, and leadership moved {count} times in {} s",
                 self.timeout_secs()

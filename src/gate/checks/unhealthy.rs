@@ -58,7 +58,7 @@ impl CheckContext<'_> {
         ))
     }
 
-    /// Checks that a follower whose op-node has crashed hands over if it is elected.
+    /// Checks that a follower whose op-node has crashed transfers leadership if it is elected.
     async fn elect_server_without_op_node(&self) -> CheckResult<()> {
         let leader = self.wait_for_leader().await?;
         let id = self.other_voter(&leader)?;
@@ -68,7 +68,7 @@ impl CheckContext<'_> {
         self.wait_until_unhealthy(&id)
             .await
             .map_err(|error| error.after(&event))?;
-        self.expect_handover_after_election(&id, "an op-node")
+        self.expect_transfer_after_election(&id, "an op-node")
             .await
             .map_err(|error| error.after(&event))?;
         stub.set_fault(StubFault::None).await?;
@@ -127,21 +127,21 @@ impl CheckContext<'_> {
             .poll(|| async { Ok(self.working_leader().await?.filter(|id| id != leader)) })
             .await?;
         let outcome = if successor.is_some() {
-            for event in [MetricEvent::HealthCheck, MetricEvent::Handover] {
+            for event in [MetricEvent::HealthCheck, MetricEvent::LeadershipTransfer] {
                 self.observe_event(leader, event).await?;
             }
             FaultOutcome::FailedOver
         } else if self.was_elected_since(leader, election_count).await? {
             FaultOutcome::ElectedAgain
         } else {
-            return self.fail_without_handover(&[leader.to_owned()]).await;
+            return self.fail_without_transfer(&[leader.to_owned()]).await;
         };
         if failure == Failure::Stub(StubFault::BuilderDown)
-            && !self.new_program.lacks(Feature::BuilderHandover)
+            && !self.new_program.lacks(Feature::BuilderTransfer)
         {
             // The server must first have handled its loss of leadership.
             sleep(SETTLE_TIME).await;
-            self.expect_handover_after_election(leader, "a builder")
+            self.expect_transfer_after_election(leader, "a builder")
                 .await?;
         }
         stub.fail_calls(STOP_SEQUENCER, CallFailure::Never).await?;
@@ -154,10 +154,10 @@ impl CheckContext<'_> {
         Ok(outcome)
     }
 
-    /// Checks that server `id` hands over if it is elected without its builder or its op-node,
+    /// Checks that server `id` transfers leadership if it is elected without its builder or its op-node,
     /// which is the `missing` program. With any other failure, it assumes that the whole chain is
     /// halted, and keeps sequencing.
-    async fn expect_handover_after_election(&self, id: &str, missing: &str) -> CheckResult<()> {
+    async fn expect_transfer_after_election(&self, id: &str, missing: &str) -> CheckResult<()> {
         self.elect(id).await?;
         self.require(
             &format!("it was elected without {missing}, and did not hand over"),

@@ -17,7 +17,7 @@ pub(in crate::gate) enum MetricEvent {
     SequencerStart,
     SequencerStop,
     /// The server has transferred leadership because it was unhealthy.
-    Handover,
+    LeadershipTransfer,
 }
 
 /// The event of each labelled metric, by the beginning of its name after the [`NAMESPACE`].
@@ -29,7 +29,7 @@ const EVENTS: [(&str, MetricEvent); 7] = [
     ("sequencer_starts_count", MetricEvent::SequencerStart),
     ("state_changes_count", MetricEvent::SequencerStart),
     ("sequencer_stops_count", MetricEvent::SequencerStop),
-    ("leader_transfers_count", MetricEvent::Handover),
+    ("leader_transfers_count", MetricEvent::LeadershipTransfer),
 ];
 
 /// The metrics that the servers of one release have exported.
@@ -204,9 +204,11 @@ op_conductor_sequencer_stops_count{success="true"} 1
         metric:op_conductor_loop_seconds Added
         ");
 
-        assert!(new.awaits(MetricEvent::Handover) && !new.awaits(MetricEvent::HealthCheck));
-        new.add_event(MetricEvent::Handover);
-        assert!(!new.awaits(MetricEvent::Handover));
+        assert!(
+            new.awaits(MetricEvent::LeadershipTransfer) && !new.awaits(MetricEvent::HealthCheck)
+        );
+        new.add_event(MetricEvent::LeadershipTransfer);
+        assert!(!new.awaits(MetricEvent::LeadershipTransfer));
         let changes = summarize(&new.changes_since(&scrape(OLD)));
         assert!(
             changes.contains("leader_transfers_count Warning"),

@@ -260,8 +260,8 @@ pub struct TargetReport {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) overridden_settings: BTreeSet<String>,
     /// Whether the checks after the first start ran on a state without the old blocks.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) compacted: bool,
+    #[serde(rename = "compacted", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_replaced_state: bool,
     /// The entries of `unused_settings`, each with its reason.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ignored_settings: Vec<IgnoredSetting>,
@@ -332,7 +332,7 @@ impl TargetReport {
             hidden_flags: BTreeSet::new(),
             applied_settings: Vec::new(),
             overridden_settings: BTreeSet::new(),
-            compacted: false,
+            has_replaced_state: false,
             ignored_settings: Vec::new(),
             ignored_lines: Vec::new(),
             observed_seconds: None,

@@ -23,7 +23,7 @@ impl TargetReport {
     pub(crate) fn important_notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         notes.extend(self.backup_use.iter().map(BackupUse::to_string));
-        if self.compacted {
+        if self.has_replaced_state {
             notes.push(
                 "every release opened the state as it is; because of its size, the checks after \
                  next-block ran on a copy with only the last block"

@@ -532,7 +532,7 @@ impl Runner<'_> {
         has_problem: bool,
     ) {
         let report = &mut self.report;
-        report.compacted |= context.has_compacted_state;
+        report.has_replaced_state |= context.has_replaced_state;
         for untested in &context.not_tested {
             if !report.not_tested.contains(untested) {
                 report.not_tested.push(untested.clone());

@@ -57,7 +57,7 @@ const MINER_ERRORS: Release = Release {
     ..RAFT_1_7_3
 };
 const BUILDER_HANDOVER: Release = Release {
-    newest_feature: Feature::BuilderHandover,
+    newest_feature: Feature::BuilderTransfer,
     ..MINER_ERRORS
 };
 const DEMOTION: Release = Release {

@@ -14,28 +14,28 @@ const LARGE_LOG_LEN: u64 = 64 << 20;
 impl CheckContext<'_> {
     /// Restarts the servers on a new state with the same members and the last block, if the state is
     /// large and the first block has been committed on it.
-    pub(super) async fn compact_large_state(&mut self) -> CheckResult<()> {
+    pub(super) async fn replace_large_state(&mut self) -> CheckResult<()> {
         let Some(envelope) = &self.last_committed_envelope else {
             return Ok(());
         };
-        if self.has_compacted_state || self.cluster.has_real_stack() || !has_large_state(self.state)
+        if self.has_replaced_state || self.cluster.has_real_stack() || !has_large_state(self.state)
         {
             return Ok(());
         }
         // `generate` refuses some members that Raft accepts. Their checks are then only slower.
         let leader = &self.state.candidates.first().cloned().unwrap_or_default();
-        let Ok(compacted) = self.state.regenerate_with_head(leader, envelope) else {
+        let Ok(small_state) = self.state.regenerate_with_head(leader, envelope) else {
             return Ok(());
         };
 
         self.check_large_state()
             .await
             .map_err(|error| error.after("a block was committed on the original state"))?;
-        self.has_compacted_state = true;
+        self.has_replaced_state = true;
         self.cluster.restart_stubs().await?;
-        self.start_servers(&self.state.nodes, compacted.root.path())
+        self.start_servers(&self.state.nodes, small_state.root.path())
             .await?;
-        self.expect_recovery("all servers restarted on a compacted state")
+        self.expect_recovery("all servers restarted on a state with only the last block")
             .await?;
         Ok(())
     }
