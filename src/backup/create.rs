@@ -35,6 +35,30 @@ pub struct NewBackup {
     pub findings: Vec<Finding>,
     /// The files that were not copied, because they are not part of Raft's state.
     pub left_out: Vec<PathBuf>,
+    /// Whether the servers were receiving blocks.
+    pub(crate) activity: StateActivity,
+}
+
+/// The options of [`backup`]. A [`BackupFormat`] converts into options for one state directory.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct BackupOptions<'a> {
+    /// How the backup is stored.
+    pub format: BackupFormat,
+    /// Further state directories, whose servers go into the same backup.
+    pub other_state_dirs: &'a [PathBuf],
+    /// The file name that the user chose. By default, a backup is named after its time.
+    pub(super) name: Option<&'a str>,
+}
+
+impl From<BackupFormat> for BackupOptions<'_> {
+    fn from(format: BackupFormat) -> Self {
+        BackupOptions {
+            format,
+            other_state_dirs: &[],
+            name: None,
+        }
+    }
 }
 
 /// Creates a new backup in `backup_dir`. `state_dir` is a server's directory, or a directory that
@@ -68,35 +92,31 @@ pub struct NewBackup {
 /// assert_eq!(restored.plan.nodes.len(), 3);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-pub fn backup(
+pub fn backup<'a>(
     state_dir: &Path,
     backup_dir: &Path,
-    format: BackupFormat,
+    options: impl Into<BackupOptions<'a>>,
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<NewBackup, Error> {
-    let destination = Destination::in_directory(backup_dir, format);
-    let (new_backup, _) = backup_all(&[state_dir], destination, lock_timeout, progress)?;
-    Ok(new_backup)
-}
+    let options = options.into();
+    let destination = Destination {
+        directory: backup_dir,
+        name: options.name,
+        format: options.format,
+    };
+    let mut state_dirs = vec![state_dir];
+    state_dirs.extend(options.other_state_dirs.iter().map(PathBuf::as_path));
 
-/// Creates one backup of the servers in all `state_dirs`. Also returns whether those servers were
-/// receiving blocks.
-pub(crate) fn backup_all(
-    state_dirs: &[&Path],
-    destination: Destination<'_>,
-    lock_timeout: Duration,
-    progress: &dyn Progress,
-) -> Result<(NewBackup, StateActivity), Error> {
-    let _locks = lock_sources(&find_sources(state_dirs)?, lock_timeout)?;
+    let _locks = lock_sources(&find_sources(&state_dirs)?, lock_timeout)?;
     // The command that held a lock may have added servers, so they are searched again.
-    let sources = find_sources(state_dirs)?;
+    let sources = find_sources(&state_dirs)?;
     let server_dirs: Vec<StateDir> = sources.iter().flat_map(ServerDirs::dirs).cloned().collect();
     for servers in &sources {
         servers.refuse_uninspected_members(&[])?;
     }
     check_unique_ids(&server_dirs)?;
-    check_outside_state(destination.directory, state_dirs, &server_dirs)?;
+    check_outside_state(destination.directory, &state_dirs, &server_dirs)?;
     check_holds_no_state(destination.directory, &server_dirs)?;
     check_not_interrupted(&sources)?;
     check_databases_not_replaced(&server_dirs)?;
@@ -104,7 +124,7 @@ pub(crate) fn backup_all(
     let total_len = server_dirs.iter().map(estimate_backup_len).sum();
     let output = begin_output(destination.directory, destination.format, total_len)?;
 
-    let mut writer = BackupWriter::new(output, empty_manifest(state_dirs, &sources), progress);
+    let mut writer = BackupWriter::new(output, empty_manifest(&state_dirs, &sources), progress);
     if let Some(cluster_file) = find_cluster_file(&sources)? {
         writer.add_file(&cluster_file, CLUSTER_FILE)?;
     }
@@ -126,15 +146,13 @@ pub(crate) fn backup_all(
     let path = publish(output, &manifest, destination, progress)?;
     let left_out = sources.iter().flat_map(find_excluded_files).collect();
     let activity = StateActivity::new(&report.nodes, manifest.created);
-    Ok((
-        NewBackup {
-            path,
-            manifest,
-            findings: report.findings,
-            left_out,
-        },
+    Ok(NewBackup {
+        path,
+        manifest,
+        findings: report.findings,
+        left_out,
         activity,
-    ))
+    })
 }
 
 fn find_sources(state_dirs: &[&Path]) -> Result<Vec<ServerDirs>, Error> {

@@ -1,8 +1,9 @@
 //! Where a new backup goes, and in which format.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::archive::EXTENSION;
+use super::create::BackupOptions;
 use super::error::Error;
 use super::open::BackupFormat;
 use crate::durable::{Presence, parent, presence};
@@ -22,11 +23,20 @@ pub(crate) struct Destination<'a> {
 }
 
 impl<'a> Destination<'a> {
-    pub(super) fn in_directory(directory: &'a Path, format: BackupFormat) -> Destination<'a> {
+    fn in_directory(directory: &'a Path, format: BackupFormat) -> Destination<'a> {
         Destination {
             directory,
             name: None,
             format,
+        }
+    }
+
+    /// Returns the options for a backup with this name and format.
+    pub(crate) fn to_options(self, other_state_dirs: &'a [PathBuf]) -> BackupOptions<'a> {
+        BackupOptions {
+            format: self.format,
+            other_state_dirs,
+            name: self.name,
         }
     }
 

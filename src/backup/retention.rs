@@ -11,6 +11,7 @@
 //! address has a new backup. The older backup is still kept.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -24,12 +25,42 @@ use super::manifest::NodeEntry;
 use super::names::Naming;
 use crate::durable::{self, AtomicCreate};
 use crate::report::Progress;
-use crate::state::RunMode;
 
 /// The default time to wait for another process, which holds the lock while it verifies backups.
 const PRUNE_LOCK_TIMEOUT: Duration = Duration::from_mins(10);
 /// The maximum number of attempts to decide about backups that another process is removing.
 const MAX_ATTEMPTS: u32 = 10;
+
+/// The options of [`prune`]. A number converts into options that keep that many backups.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct PruneOptions<'a> {
+    /// The number of backups to keep for each set of servers.
+    pub keep: usize,
+    /// The time to wait for another process that is pruning. The default is 10 minutes.
+    pub lock_timeout: Duration,
+    /// The receiver of the progress. By default, none is reported.
+    pub progress: &'a dyn Progress,
+}
+
+impl From<usize> for PruneOptions<'_> {
+    fn from(keep: usize) -> Self {
+        PruneOptions {
+            keep,
+            lock_timeout: PRUNE_LOCK_TIMEOUT,
+            progress: NO_PROGRESS,
+        }
+    }
+}
+
+impl fmt::Debug for PruneOptions<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PruneOptions")
+            .field("keep", &self.keep)
+            .field("lock_timeout", &self.lock_timeout)
+            .finish_non_exhaustive()
+    }
+}
 
 /// The actions that [`prune`] took in a directory, or would take in a dry run. All fields hold
 /// names.
@@ -134,30 +165,25 @@ struct ServerIdentity {
 /// The servers in a backup.
 type ServerSet = BTreeSet<ServerIdentity>;
 
-/// Removes all but the newest `keep` backups of each set of servers, but never the newest one of a
-/// set that passes [`verify`](super::verify), nor the most advanced valid backup of any server of
-/// any cluster. Both exceptions apply to each address that a server has had. With `dry_run`, only
-/// reports what would be removed.
-///
-/// If another process is pruning `directory`, this waits for up to 10 minutes.
+/// Removes all but the newest [`PruneOptions::keep`] backups of each set of servers, but never the
+/// newest one of a set that passes [`verify`](super::verify), nor the most advanced valid backup of
+/// any server of any cluster. Both exceptions apply to each address that a server has had. With
+/// `dry_run`, only reports what would be removed.
 ///
 /// # Errors
 /// Fails without removing anything if a backup cannot be read because of an I/O error. A corrupt
 /// backup is not an error.
-pub fn prune(directory: &Path, keep: usize, dry_run: bool) -> Result<PruneReport, Error> {
-    let mode = RunMode::from_dry_run(dry_run);
-    prune_with_timeout(directory, keep, mode, PRUNE_LOCK_TIMEOUT, NO_PROGRESS)
-}
-
-/// Does what [`prune`] does, and waits for another process for up to `lock_timeout`.
-pub(crate) fn prune_with_timeout(
+pub fn prune<'a>(
     directory: &Path,
-    keep: usize,
-    mode: RunMode,
-    lock_timeout: Duration,
-    progress: &dyn Progress,
+    options: impl Into<PruneOptions<'a>>,
+    dry_run: bool,
 ) -> Result<PruneReport, Error> {
-    let _lock = if mode == RunMode::DryRun {
+    let PruneOptions {
+        keep,
+        lock_timeout,
+        progress,
+    } = options.into();
+    let _lock = if dry_run {
         None
     } else {
         progress.begin_phase("waiting for another process that is pruning");
@@ -166,7 +192,7 @@ pub(crate) fn prune_with_timeout(
 
     progress.begin_phase("verifying and pruning");
     let mut report = plan_until_unchanged(directory, keep)?;
-    if mode == RunMode::DryRun {
+    if dry_run {
         report.cleaned = AtomicCreate::list_abandoned(directory)?;
         return Ok(report);
     }

@@ -9,10 +9,8 @@ use std::io::ErrorKind::{InvalidInput, Unsupported};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::activity::StateActivity;
 use super::copy::SyncingWriter;
-use super::create::{NewBackup, backup_all};
-use super::destination::Destination;
+use super::create::{BackupOptions, NewBackup, backup};
 use super::error::Error;
 use super::open::BackupFormat;
 use crate::durable::{IoError, open_file, temp_dir};
@@ -24,7 +22,6 @@ pub(crate) struct StagedArchive {
     file: File,
     /// The description of the archive. Its path no longer exists.
     pub(crate) backup: NewBackup,
-    pub(crate) activity: StateActivity,
 }
 
 /// The reason why an archive cannot be staged.
@@ -43,25 +40,25 @@ pub(crate) enum StagingError {
 }
 
 impl StagedArchive {
-    /// Backs up the servers in all `state_dirs` to an archive in `TMPDIR`, and removes what killed
-    /// processes have left there.
+    /// Backs up the servers in `state_dir` and `other_state_dirs` to an archive in `TMPDIR`, and
+    /// removes what killed processes have left there.
     ///
     /// # Errors
     /// Unlike a backup to a directory, this fails for any finding of severity error. In a
     /// directory, `backups prune` keeps the latest valid backup, but nothing protects that backup
     /// at the other end of a stream.
     pub(crate) fn create(
-        state_dirs: &[&Path],
+        state_dir: &Path,
+        other_state_dirs: &[PathBuf],
         lock_timeout: Duration,
         progress: &dyn Progress,
     ) -> Result<StagedArchive, StagingError> {
         let stage = temp_dir("stream").map_err(Error::from)?;
-        let (backup, activity) = backup_all(
-            state_dirs,
-            Destination::in_directory(stage.path(), BackupFormat::Archive),
-            lock_timeout,
-            progress,
-        )?;
+        let options = BackupOptions {
+            other_state_dirs,
+            ..BackupFormat::Archive.into()
+        };
+        let backup = backup(state_dir, stage.path(), options, lock_timeout, progress)?;
         if !Validity::new(&backup.findings).passes() {
             return Err(StagingError::Invalid {
                 findings: backup.findings,
@@ -71,11 +68,7 @@ impl StagedArchive {
         let file = open_file(&backup.path)
             .map_err(IoError::context("opening", &backup.path))
             .map_err(Error::from)?;
-        Ok(StagedArchive {
-            file,
-            backup,
-            activity,
-        })
+        Ok(StagedArchive { file, backup })
     }
 
     /// Writes the archive to `stream`. A regular file is also synced, if its file system can do that.

@@ -112,7 +112,7 @@ pub(super) enum ExecutionClientCheck {
 
 impl InitialState {
     /// Queries all servers. Nothing is changed.
-    pub(crate) fn query(
+    pub(super) fn query(
         nodes: &Nodes,
         witnesses: &[OpNode],
         watcher: &dyn Watcher,

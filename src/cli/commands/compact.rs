@@ -78,10 +78,12 @@ impl Options {
             .as_deref()
             .map_or(Destination::InPlace, Destination::Directory);
         let mode = RunMode::from_dry_run(self.dry_run);
-        let outcome = compact::compact_in_mode(
+        let outcome = compact::compact(
             self.state_dir.path(),
-            destination,
-            mode,
+            compact::CompactOptions {
+                destination,
+                dry_run: self.dry_run,
+            },
             self.lock_timeout.get(),
             &ProgressBar::bytes("compact"),
         )?;

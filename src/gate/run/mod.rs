@@ -70,43 +70,17 @@ const INTERRUPTED: &str = "the run was interrupted";
 pub async fn run(
     state: &StateCopy,
     job: &Job,
-    options: GateOptions,
+    options: GateOptions<'_>,
     progress: OnProgress<'_>,
 ) -> TargetReport {
-    let observer = Observer {
+    let default_settings = Settings::default();
+    let settings = options.settings.unwrap_or(&default_settings);
+    let default_observer = Observer {
         on_check: &|check, count| progress(&describe_check(job, check, count)),
         on_interim_report: &|_| (),
     };
-    run_with_settings(
-        state,
-        job,
-        options,
-        &Settings::default(),
-        progress,
-        observer,
-    )
-    .await
-}
+    let observer = options.observer.unwrap_or(default_observer);
 
-/// Formats a finished check as a progress message.
-fn describe_check(job: &Job, check: &Check, count: CheckCount) -> String {
-    format!(
-        "{job}: {}: {}: {} ({count})",
-        check.name,
-        check.outcome.as_str(),
-        check.detail
-    )
-}
-
-/// Runs a job with the user's op-conductor settings.
-pub(crate) async fn run_with_settings(
-    state: &StateCopy,
-    job: &Job,
-    options: GateOptions,
-    settings: &Settings,
-    progress: OnProgress<'_>,
-    observer: Observer<'_>,
-) -> TargetReport {
     let start = Instant::now();
     let plan = Plan::new(job, options, state.nodes.len());
     let observations = Mutex::default();
@@ -135,11 +109,21 @@ pub(crate) async fn run_with_settings(
     }
 }
 
+/// Formats a finished check as a progress message.
+fn describe_check(job: &Job, check: &Check, count: CheckCount) -> String {
+    format!(
+        "{job}: {}: {}: {} ({count})",
+        check.name,
+        check.outcome.as_str(),
+        check.detail
+    )
+}
+
 /// Returns the report of a job that is interrupted before it starts.
 pub(crate) fn report_before_start(
     state: &StateCopy,
     job: &Job,
-    options: GateOptions,
+    options: GateOptions<'_>,
 ) -> TargetReport {
     let mut report = TargetReport::new(job, state);
     report.reason = Some(INTERRUPTED.to_owned());
@@ -169,11 +153,17 @@ pub(crate) struct Observer<'a> {
     pub on_interim_report: &'a (dyn Fn(TargetReport) + Sync),
 }
 
+impl fmt::Debug for Observer<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Observer").finish_non_exhaustive()
+    }
+}
+
 /// The state of a job while it runs.
 struct Runner<'a> {
     state: &'a StateCopy,
     job: &'a Job,
-    options: GateOptions,
+    options: GateOptions<'a>,
     settings: &'a Settings,
     progress: OnProgress<'a>,
     observer: Observer<'a>,

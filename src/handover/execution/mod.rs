@@ -64,7 +64,7 @@ struct SwitchPoint {
 }
 
 /// Checks the preconditions, and performs the part of the handover that remains to be done.
-pub(crate) fn execute(
+pub(super) fn execute(
     nodes: &Nodes,
     initial: &InitialState,
     timeouts: Timeouts,

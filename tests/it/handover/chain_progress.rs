@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use op_conductor_init::handover::nodes::OpNode;
 use op_conductor_init::handover::{
-    Cause, Error, SequencingStatus, Step, Timeouts, Watcher, hand_over, hand_over_with_witnesses,
+    Cause, Error, HandoverOptions, SequencingStatus, Step, Timeouts, Watcher, hand_over,
 };
 
 use super::network::{BLOCK_TIME_MS, InjectedFault, NetworkState, Role, RpcCall};
@@ -62,7 +62,8 @@ pub(super) fn run_failing_handover_with_witnesses(
         steps: Mutex::default(),
     };
     let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
-    let error = hand_over_with_witnesses(&nodes, witnesses, SHORT_TIMEOUTS, &watcher).unwrap_err();
+    let options = HandoverOptions::new(SHORT_TIMEOUTS, witnesses);
+    let error = hand_over(&nodes, options, &watcher).unwrap_err();
     (error, watcher.steps.into_inner().unwrap())
 }
 

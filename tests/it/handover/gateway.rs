@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
-use op_conductor_init::handover::{Error, dry_run};
+use op_conductor_init::handover::Error;
 
 use super::network::{FROM_ARG, InjectedFault, Role, RpcCall, TO_ARG};
-use super::{LONG_TIMEOUT, Network, commands_in, run_handover, run_program};
+use super::{LONG_TIMEOUT, Network, commands_in, dry_run, run_handover, run_program};
 use crate::common::output::{Capture, RunOutput};
 use crate::common::simulated_cluster::Failure;
 

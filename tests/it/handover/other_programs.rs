@@ -1,10 +1,10 @@
 //! Tests of `handover` to a node that is not known to be op-node, or does not behave like it.
 
-use op_conductor_init::handover::{Cause, Error, dry_run};
+use op_conductor_init::handover::{Cause, Error};
 
 use super::chain_progress::run_failing_handover;
 use super::network::Role;
-use super::{LONG_TIMEOUT, Network, assert_handover_completes, run_handover, run_program};
+use super::{LONG_TIMEOUT, Network, assert_handover_completes, dry_run, run_handover, run_program};
 use crate::common::simulated_cluster::Failure;
 
 /// The errors for `rpc_modules` of kona-node, and of a gateway that allows few methods.

@@ -1,11 +1,11 @@
 //! Tests of the checks that `handover` makes before it changes anything.
 
 use op_conductor_init::handover::nodes::{Conductor, OpNode};
-use op_conductor_init::handover::{Cause, Error, Nodes, dry_run};
+use op_conductor_init::handover::{Cause, Error, Nodes};
 use serde_json::{Value, json};
 
 use super::network::{CONDUCTOR_ARG, FOLLOWER_ARG, FROM_ARG, NetworkState, Role, RpcCall, TO_ARG};
-use super::{LONG_TIMEOUT, Network, SHORT_TIMEOUT, run_handover, run_program};
+use super::{LONG_TIMEOUT, Network, SHORT_TIMEOUT, dry_run, run_handover, run_program};
 use crate::common::simulated_cluster::Block;
 
 /// Asserts that a handover and its dry run are refused with `expected_hint` after `change`, without

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use op_conductor_init::handover::nodes::OpNode;
-use op_conductor_init::handover::{Cause, Error, Step, hand_over_with_witnesses};
+use op_conductor_init::handover::{Cause, Error, HandoverOptions, Step, hand_over};
 use op_conductor_init::head::Endpoint;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -250,9 +250,9 @@ fn interruption_rolls_back_only_if_the_old_op_node_has_the_blocks_of_the_witness
         // The steps are the stop, the start and the first block.
         let watcher = Terminator::new(3, Termination::Signal);
         let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
-        let error =
-            hand_over_with_witnesses(&nodes, &third_node(&network), SHORT_TIMEOUTS, &watcher)
-                .unwrap_err();
+        let witnesses = third_node(&network);
+        let options = HandoverOptions::new(SHORT_TIMEOUTS, &witnesses);
+        let error = hand_over(&nodes, options, &watcher).unwrap_err();
         if is_late {
             assert_left_active_for_a_witness(&network, &error);
         } else {

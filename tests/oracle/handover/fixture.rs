@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use op_conductor_init::handover::nodes::{Conductor, OpNode};
 use op_conductor_init::handover::{
-    Error, HandoverOutcome, Nodes, Step, Timeouts, Watcher, dry_run, hand_over_with_witnesses,
+    Error, HandoverOptions, HandoverOutcome, Nodes, Step, Timeouts, Watcher, dry_run, hand_over,
 };
 use op_conductor_init::head::Endpoint;
 use rustix::process::Signal;
@@ -101,7 +101,7 @@ impl HandoverFixture {
             if !devnet.all_nodes_share_head_after(started_at) {
                 return false;
             }
-            dry_run(&self.clients(route))
+            dry_run(&self.clients(route), Timeouts::default(), &())
                 .inspect_err(|error| println!("{error}"))
                 .is_ok()
         });
@@ -122,8 +122,9 @@ impl HandoverFixture {
             step_log: Mutex::default(),
         };
         let observer = OpNode::new(endpoint(&self.devnet().node_url(OBSERVER)), RPC_TIMEOUT);
-        let outcome =
-            hand_over_with_witnesses(&self.clients(route), &[observer], LIMITS, &injector);
+        let witnesses = [observer];
+        let options = HandoverOptions::new(LIMITS, &witnesses);
+        let outcome = hand_over(&self.clients(route), options, &injector);
         println!("{}{outcome:?}", injector.step_log.lock().unwrap());
         outcome
     }

@@ -6,6 +6,7 @@ pub(super) mod text;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
 use clap::Args;
 
 use crate::backup::{self, BackupFormat, Destination, Error, NewBackup, StateActivity};
@@ -95,7 +96,7 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let (created, activity) = if self.backup_dir.as_os_str() == STREAM_PATH {
+        let created = if self.backup_dir.as_os_str() == STREAM_PATH {
             self.back_up_to_stdout()?
         } else {
             self.back_up_to_directory()?
@@ -106,13 +107,13 @@ impl Options {
                 "note: {path} is not Raft state and was not backed up"
             ));
         }
-        match activity {
+        match &created.activity {
             StateActivity::Unused => warn_even_if_quiet(format_args!("warning: {UNUSED_STATE}")),
             StateActivity::Stale(ids) => warn_even_if_quiet(format_args!(
                 "warning: the latest block of {} is more than a day old. Unless the chain is \
                  halted, check that op-conductor's --raft.storage.dir is the directory that was \
                  backed up, and run `status` on its host",
-                name_list(&ids)
+                name_list(ids)
             )),
             StateActivity::Current => {}
         }
@@ -141,8 +142,8 @@ impl Options {
         Ok(Verdict::Passed)
     }
 
-    /// Creates a backup in `--backup-dir`. Returns it, and the activity of its servers.
-    fn back_up_to_directory(&self) -> Result<(NewBackup, StateActivity), Failure> {
+    /// Creates a backup in `--backup-dir`.
+    fn back_up_to_directory(&self) -> Result<NewBackup, Failure> {
         let backup_format = if self.archive {
             BackupFormat::Archive
         } else {
@@ -171,9 +172,11 @@ impl Options {
              which the next backup removes",
             destination.directory.display()
         ));
-        backup::backup_all(
-            &self.state_dirs(),
-            destination,
+        let (state_dir, other_state_dirs) = self.split_state_dirs()?;
+        backup::backup(
+            state_dir,
+            destination.directory,
+            destination.to_options(other_state_dirs),
             self.lock_timeout.get(),
             &ProgressBar::bytes("backup"),
         )
@@ -187,8 +190,12 @@ impl Options {
         })
     }
 
-    fn state_dirs(&self) -> Vec<&Path> {
-        self.state_dir.iter().map(PathBuf::as_path).collect()
+    /// Returns the first state directory and the other ones.
+    fn split_state_dirs(&self) -> Result<(&Path, &[PathBuf]), Failure> {
+        match self.state_dir.split_first() {
+            Some((first, others)) => Ok((first, others)),
+            None => Err(Failure::new(anyhow!("no state directory was given"))),
+        }
     }
 }
 

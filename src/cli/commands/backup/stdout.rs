@@ -8,20 +8,22 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use anyhow::anyhow;
 
 use super::{Options, backup_failure, refusal_with_findings};
-use crate::backup::{NewBackup, StagedArchive, StagingError, StateActivity};
+use crate::backup::{NewBackup, StagedArchive, StagingError};
 use crate::cli::failure::{Failure, upload_hint};
 use crate::cli::render::interruption;
 use crate::cli::render::progress::{ProgressBar, with_spinner};
 
 impl Options {
-    /// Writes an archive to stdout. Returns its description, and the activity of its servers.
-    pub(super) fn back_up_to_stdout(&self) -> Result<(NewBackup, StateActivity), Failure> {
+    /// Writes an archive to stdout, and returns its description.
+    pub(super) fn back_up_to_stdout(&self) -> Result<NewBackup, Failure> {
         let mut stdout = open_stdout()?;
         interruption::print_on_ctrl_c(
             "note: the backup was interrupted, so the archive is incomplete".to_owned(),
         );
+        let (state_dir, other_state_dirs) = self.split_state_dirs()?;
         let mut archive = StagedArchive::create(
-            &self.state_dirs(),
+            state_dir,
+            other_state_dirs,
             self.lock_timeout.get(),
             &ProgressBar::bytes("backup"),
         )
@@ -31,11 +33,10 @@ impl Options {
         with_spinner("writing the archive", || archive.write_to(&mut stdout)).map_err(|error| {
             write_failure(error).hint("discard the incomplete archive, and run the backup again")
         })?;
-        let backup = NewBackup {
+        Ok(NewBackup {
             path: self.backup_dir.clone(),
             ..archive.backup
-        };
-        Ok((backup, archive.activity))
+        })
     }
 }
 

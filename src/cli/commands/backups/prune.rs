@@ -14,7 +14,6 @@ use crate::cli::render::json::backups::PruneOutput;
 use crate::cli::render::output::{notice, warn_even_if_quiet};
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::{ResultWord, pluralize, result_line};
-use crate::state::RunMode;
 use crate::text::one_line;
 
 /// Remove old backups, but always keep the latest valid backup
@@ -63,12 +62,14 @@ impl PruneOptions {
                 self.backup_dir.display()
             ));
         }
-        let pruned = backup::prune_with_timeout(
+        let pruned = backup::prune(
             &self.backup_dir,
-            self.keep,
-            RunMode::from_dry_run(self.dry_run),
-            self.lock_timeout,
-            &ProgressBar::bytes("prune"),
+            backup::PruneOptions {
+                keep: self.keep,
+                lock_timeout: self.lock_timeout,
+                progress: &ProgressBar::bytes("prune"),
+            },
+            self.dry_run,
         )?;
         self.report_exceptions(&pruned);
         self.format

@@ -482,13 +482,14 @@ impl Options {
         Ok(jobs)
     }
 
-    fn gate_options(&self) -> GateOptions {
+    fn gate_options(&self) -> GateOptions<'static> {
         GateOptions {
             timeout: self.timeout,
             keep: self.keep,
             stack: self.stack,
             soak: self.soak,
             checks: self.checks,
+            ..GateOptions::default()
         }
     }
 
@@ -507,15 +508,13 @@ impl Options {
                     on_check: &|check, count| progress.report_check(&target, check, count),
                     on_interim_report: &|report| run.set_report(index, report),
                 };
-                let report = gate::run_with_settings(
-                    &run.copy,
-                    &job,
-                    self.gate_options(),
-                    &run.settings,
-                    &|step| progress.report_step(step),
-                    observer,
-                )
-                .await;
+                let options = GateOptions {
+                    settings: Some(&run.settings),
+                    observer: Some(observer),
+                    ..self.gate_options()
+                };
+                let report =
+                    gate::run(&run.copy, &job, options, &|step| progress.report_step(step)).await;
                 run.set_report(index, report);
             })
             .await;

@@ -3,6 +3,7 @@
 mod step_recorder;
 mod text;
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
@@ -16,7 +17,9 @@ use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::json::handover::HandoverOutput;
 use crate::cli::render::output::{notice, print_json};
 use crate::handover::nodes::{Conductor, OpNode};
-use crate::handover::{self, Error, InitialState, ManualCalls, Nodes, SequencingStatus, Timeouts};
+use crate::handover::{
+    self, Error, HandoverOptions, InitialState, ManualCalls, Nodes, SequencingStatus, Timeouts,
+};
 
 const HELP: &str = "\
 Examples:
@@ -112,26 +115,32 @@ impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let (nodes, witnesses) = self.create_clients()?;
         let recorder = StepRecorder::new(self.format.get());
-        let timeouts = Timeouts {
-            takeover: self.timeout,
-            ..Timeouts::DEFAULT
+        let initial = OnceLock::new();
+        let options = HandoverOptions {
+            timeouts: Timeouts {
+                takeover: self.timeout,
+                ..Timeouts::default()
+            },
+            witnesses: &witnesses,
+            initial_state: Some(&initial),
         };
         if self.dry_run {
-            self.print_dry_run(&nodes, &witnesses, timeouts, &recorder)?;
+            let calls = handover::dry_run(&nodes, options, &recorder)
+                .map_err(|error| handover_failure(&error, &nodes, initial.get()))?;
+            let steps = recorder.steps();
+            self.format.print(
+                || text::render_dry_run(&calls, &query_status(&nodes)),
+                || HandoverOutput::from_dry_run(&steps, &calls),
+            )?;
             return Ok(Verdict::Passed);
         }
 
         recorder.catch_signals().map_err(Failure::new)?;
-        let initial = match InitialState::query(&nodes, &witnesses, &recorder) {
-            Ok(initial) => initial,
-            Err(error) => return self.fail(handover_failure(&error, &nodes, None), &recorder),
-        };
-
-        let outcome = match handover::execute(&nodes, &initial, timeouts, &recorder) {
+        let outcome = match handover::hand_over(&nodes, options, &recorder) {
             Ok(outcome) => outcome,
             Err(error) => {
                 let signal = recorder.received_signal();
-                let mut failure = handover_failure(&error, &nodes, Some(&initial));
+                let mut failure = handover_failure(&error, &nodes, initial.get());
                 // A possible fork must not look like a clean interruption.
                 if let Some(signal) = signal
                     && error.is_interrupted()
@@ -145,29 +154,10 @@ impl Options {
 
         let steps = recorder.steps();
         self.format.print(
-            || text::render_success(&outcome, &initial),
+            || text::render_success(&outcome, initial.get()),
             || HandoverOutput::from_success(&steps, &outcome),
         )?;
         Ok(Verdict::Passed)
-    }
-
-    /// Runs all checks, and prints the RPC calls that a handover would make.
-    fn print_dry_run(
-        &self,
-        nodes: &Nodes,
-        witnesses: &[OpNode],
-        timeouts: Timeouts,
-        recorder: &StepRecorder,
-    ) -> Result<(), Failure> {
-        let initial = InitialState::query(nodes, witnesses, recorder)
-            .map_err(|error| handover_failure(&error, nodes, None))?;
-        let calls = handover::plan_calls(nodes, &initial, timeouts, recorder)
-            .map_err(|error| handover_failure(&error, nodes, Some(&initial)))?;
-        let steps = recorder.steps();
-        self.format.print(
-            || text::render_dry_run(&calls, &query_status(nodes)),
-            || HandoverOutput::from_dry_run(&steps, &calls),
-        )
     }
 
     /// Creates the RPC clients of both op-nodes and all op-conductors, and those of the witnesses.

@@ -32,7 +32,7 @@ pub(super) fn render_dry_run(calls: &PlannedCalls, status: &SequencingStatus) ->
 }
 
 /// Renders the result of a completed handover, and the next steps.
-pub(super) fn render_success(done: &HandoverOutcome, initial: &InitialState) -> String {
+pub(super) fn render_success(done: &HandoverOutcome, initial: Option<&InitialState>) -> String {
     let mut text;
     if done.is_moved {
         text = result_line(ResultWord::Ok, "the new op-node is the active sequencer");
@@ -53,7 +53,7 @@ pub(super) fn render_success(done: &HandoverOutcome, initial: &InitialState) -> 
              sequencer.",
         );
     }
-    let steps = remaining_steps(done, initial);
+    let steps = initial.map_or_else(Vec::new, |initial| remaining_steps(done, initial));
     if !steps.is_empty() {
         text += "\n";
         text += &next_steps(&steps);

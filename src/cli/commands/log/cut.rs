@@ -14,7 +14,7 @@ use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::replacement_notices::{report_interrupted_replacement, undo_instructions};
 use crate::cli::render::text::{ResultWord, paragraph, result_line};
 use crate::raft::Index;
-use crate::salvage::{CUT_SAFETY_CHECKS, Cut, cut_log_in_mode};
+use crate::salvage::{CUT_SAFETY_CHECKS, Cut, cut_log};
 use crate::state::RunMode;
 
 const HELP: &str = "\
@@ -67,7 +67,7 @@ impl Options {
         let after = Index(self.after);
         let is_data_loss_allowed = !self.allow.is_empty();
         let mode = RunMode::from_dry_run(self.dry_run);
-        let cut = cut_log_in_mode(
+        let cut = cut_log(
             &self.state_dir,
             after,
             is_data_loss_allowed,

@@ -12,7 +12,7 @@ use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::salvage::SalvageOutput;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::replacement_notices::report_interrupted_replacement;
-use crate::salvage::{self, Error, WhichLog};
+use crate::salvage::{self, Error, SalvageOptions, WhichLog};
 use crate::state::RunMode;
 use crate::state::compact::Destination;
 
@@ -96,17 +96,19 @@ impl Options {
             .output_dir
             .as_deref()
             .map_or(Destination::InPlace, Destination::Directory);
-        let log_version = match self.meta {
+        let which_log = match self.meta {
             MetaPage::Newer => WhichLog::Newest,
             MetaPage::Older => WhichLog::Older,
         };
         let mode = RunMode::from_dry_run(self.dry_run);
         let bar = ProgressBar::bytes("salvage");
-        let salvaged = salvage::salvage_in_mode(
+        let salvaged = salvage::salvage(
             self.state_dir.path(),
-            log_version,
+            SalvageOptions {
+                which_log,
+                dry_run: self.dry_run,
+            },
             destination,
-            mode,
             self.lock_timeout.get(),
             &bar,
         )
