@@ -156,9 +156,6 @@ pub enum JsonError {
         part: &'static str,
         cause: serde_json::Error,
     },
-    /// This variant is never returned. A missing field is reported as [`JsonError::Part`].
-    #[error("the field {field} is missing")]
-    Missing { field: &'static str },
     /// The execution payload comes without its parent beacon block root.
     #[error(
         "the field parentBeaconBlockRoot is missing. Copy it from the response of \
