@@ -241,7 +241,8 @@ impl Error {
         }
     }
 
-    /// Returns [`Error::HostExhausted`], for a node that exited for lack of memory, disk space or a port.
+    /// Returns [`Error::HostExhausted`], for a node that exited for lack of memory, disk space or a
+    /// port.
     pub(super) fn host_exhausted(node: &str, log_line: String) -> Error {
         Error::HostExhausted {
             node: node.to_owned(),
@@ -256,8 +257,8 @@ impl Error {
         }
     }
 
-    /// Returns [`Error::NotServing`], for a program of the real stack that does not respond after its
-    /// start.
+    /// Returns [`Error::NotServing`], for a program of the real stack that does not respond after
+    /// its start.
     pub(super) fn not_serving(program: &str, last_log_line: String, cause: Error) -> Error {
         Error::NotServing {
             program: program.to_owned(),

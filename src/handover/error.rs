@@ -286,7 +286,8 @@ impl Error {
         }
     }
 
-    /// Returns [`Error::CannotStop`], for a new sequencer that produces no blocks and does not stop.
+    /// Returns [`Error::CannotStop`], for a new sequencer that produces no blocks and does not
+    /// stop.
     pub(super) fn cannot_stop(new: &OpNode, cause: Cause) -> Error {
         Error::CannotStop {
             url: new.to_string(),
@@ -311,8 +312,8 @@ impl Error {
         }
     }
 
-    /// Returns [`Error::StateUnknown`], for a sequencer that does not report its state. The operator can
-    /// start `other` on `block`.
+    /// Returns [`Error::StateUnknown`], for a sequencer that does not report its state. The
+    /// operator can start `other` on `block`.
     pub(super) fn state_unknown(node: &OpNode, other: &OpNode, block: Hash, cause: Cause) -> Error {
         Error::StateUnknown {
             url: node.to_string(),

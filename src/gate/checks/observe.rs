@@ -157,8 +157,8 @@ impl CheckContext<'_> {
         Ok(())
     }
 
-    /// Makes the leader unhealthy until it transfers leadership. The old release is not under test, so it need
-    /// not do so.
+    /// Makes the leader unhealthy until it transfers leadership. The old release is not under test,
+    /// so it need not do so.
     async fn cause_transfer(&self, leader: &str) -> CheckResult<()> {
         let stub = self.cluster.sequencer(leader)?;
         stub.set_fault(StubFault::Isolated).await?;

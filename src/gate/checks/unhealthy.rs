@@ -154,9 +154,9 @@ impl CheckContext<'_> {
         Ok(outcome)
     }
 
-    /// Checks that server `id` transfers leadership if it is elected without its builder or its op-node,
-    /// which is the `missing` program. With any other failure, it assumes that the whole chain is
-    /// halted, and keeps sequencing.
+    /// Checks that server `id` transfers leadership if it is elected without its builder or its
+    /// op-node, which is the `missing` program. With any other failure, it assumes that the whole
+    /// chain is halted, and keeps sequencing.
     async fn expect_transfer_after_election(&self, id: &str, missing: &str) -> CheckResult<()> {
         self.elect(id).await?;
         self.require(

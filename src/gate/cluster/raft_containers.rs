@@ -340,8 +340,8 @@ impl Cluster {
     /// Restarts the nodes whose port was taken at their first start, and returns the first node
     /// that exited for another reason without being stopped.
     ///
-    /// If the host lacks memory, disk space or the port, the error is [`Error::HostExhausted`], because
-    /// the exit says nothing about the release.
+    /// If the host lacks memory, disk space or the port, the error is [`Error::HostExhausted`],
+    /// because the exit says nothing about the release.
     pub(crate) async fn supervise_nodes(&self) -> Result<Option<UnexpectedExit>, Error> {
         for (id, container) in &self.containers {
             let Some(code) = container.exit_code().await? else {
@@ -398,7 +398,8 @@ impl Cluster {
         .await
     }
 
-    /// Fails with [`Error::HostExhausted`] if node `id` has exited because the host lacks a resource.
+    /// Fails with [`Error::HostExhausted`] if node `id` has exited because the host lacks a
+    /// resource.
     pub(crate) async fn rule_out_host_shortage(&self, id: &str) -> Result<(), Error> {
         let reason = self.most_relevant_log_line(id).await?;
         let is_out_of_memory = self.container(id)?.was_oom_killed().await?;

@@ -66,7 +66,8 @@ impl Server<'_> {
     }
 
     /// Fails if the server, which is unhealthy and has stopped its sequencer, starts it again. It has
-    /// no peers, so each of its attempts to transfer leadership fails. (op-conductor/conductor/service.go action)
+    /// no peers, so each of its attempts to transfer leadership fails.
+    /// (op-conductor/conductor/service.go action)
     async fn expect_sequencer_stays_stopped(&self) -> CheckResult<()> {
         let start_count = self.count_calls(START_SEQUENCER).await?;
         sleep(MAX_RETRY_DELAY + SETTLE_TIME).await;
