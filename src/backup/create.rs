@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::activity::{StateActivity, head_timestamps};
 use super::archive::{self, EXTENSION};
-use super::destination::Destination;
+use super::destination::{BackupOptions, Destination};
 use super::error::Error;
 use super::manifest::{Layout, MANIFEST_FILE, Manifest, SUMS_FILE};
 use super::names::{backup_name, candidate_names, holds_live_state};
@@ -37,28 +37,6 @@ pub struct NewBackup {
     pub left_out: Vec<PathBuf>,
     /// Whether the servers were receiving blocks.
     pub(crate) activity: StateActivity,
-}
-
-/// The options of [`backup`]. A [`BackupFormat`] converts into options for one state directory.
-#[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
-pub struct BackupOptions<'a> {
-    /// How the backup is stored.
-    pub format: BackupFormat,
-    /// Further state directories, whose servers go into the same backup.
-    pub other_state_dirs: &'a [PathBuf],
-    /// The file name that the user chose. By default, a backup is named after its time.
-    pub(super) name: Option<&'a str>,
-}
-
-impl From<BackupFormat> for BackupOptions<'_> {
-    fn from(format: BackupFormat) -> Self {
-        BackupOptions {
-            format,
-            other_state_dirs: &[],
-            name: None,
-        }
-    }
 }
 
 /// Creates a new backup in `backup_dir`. `state_dir` is a server's directory, or a directory that

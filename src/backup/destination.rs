@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use super::archive::EXTENSION;
-use super::create::BackupOptions;
 use super::error::Error;
 use super::open::BackupFormat;
 use crate::durable::{Presence, parent, presence};
@@ -12,6 +11,29 @@ use crate::durable::{Presence, parent, presence};
 const OTHER_EXTENSIONS: [&str; 10] = [
     "7z", "bz2", "gz", "tar", "tgz", "tzst", "xz", "zip", "zst", "zstd",
 ];
+
+/// The options of [`backup`](super::backup()). A [`BackupFormat`] converts into options
+/// for one state directory.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct BackupOptions<'a> {
+    /// How the backup is stored.
+    pub format: BackupFormat,
+    /// Further state directories, whose servers go into the same backup.
+    pub other_state_dirs: &'a [PathBuf],
+    /// The file name that the user chose. By default, a backup is named after its time.
+    pub(super) name: Option<&'a str>,
+}
+
+impl From<BackupFormat> for BackupOptions<'_> {
+    fn from(format: BackupFormat) -> Self {
+        BackupOptions {
+            format,
+            other_state_dirs: &[],
+            name: None,
+        }
+    }
+}
 
 /// The place and the format of a new backup.
 #[derive(Debug, Clone, Copy)]

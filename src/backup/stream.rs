@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::copy::SyncingWriter;
-use super::create::{BackupOptions, NewBackup, backup};
+use super::create::{NewBackup, backup};
+use super::destination::BackupOptions;
 use super::error::Error;
 use super::open::BackupFormat;
 use crate::durable::{IoError, open_file, temp_dir};

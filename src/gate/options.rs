@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use super::check_selection::CheckSelection;
-use super::run::Observer;
-use super::settings::Settings;
 
 /// The op-node and execution client that each op-conductor connects to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -19,7 +17,7 @@ pub enum Stack {
 /// Options for running a target.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
-pub struct GateOptions<'a> {
+pub struct GateOptions {
     /// Timeout for each expected event.
     pub timeout: Duration,
     /// Whether to keep the containers and their network after the run.
@@ -30,22 +28,16 @@ pub struct GateOptions<'a> {
     pub soak: Option<Duration>,
     /// The optional checks to run.
     pub(crate) checks: CheckSelection,
-    /// The user's op-conductor settings, if there are any.
-    pub(crate) settings: Option<&'a Settings>,
-    /// The receiver of the results. Without one, each check is reported as a progress message.
-    pub(crate) observer: Option<Observer<'a>>,
 }
 
-impl Default for GateOptions<'_> {
-    fn default() -> Self {
+impl Default for GateOptions {
+    fn default() -> GateOptions {
         GateOptions {
             timeout: Duration::from_secs(60),
             keep: false,
             stack: Stack::Stub,
             soak: None,
             checks: CheckSelection::ALL,
-            settings: None,
-            observer: None,
         }
     }
 }

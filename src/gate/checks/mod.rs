@@ -182,7 +182,7 @@ pub(super) struct CheckContext<'a> {
     old_program: &'a ConductorImage,
     /// The release that an upgrade installs. Without an upgrade, it is the same as `old_program`.
     new_program: &'a ConductorImage,
-    options: GateOptions<'a>,
+    options: GateOptions,
     pub cluster: ConductorCluster,
     /// The first leader. `boot` sets it.
     first_leader: Option<Campaign>,
@@ -226,7 +226,7 @@ impl<'a> CheckContext<'a> {
         state: &'a StateCopy,
         job: &'a Job,
         programs: &'a [ConductorImage],
-        options: GateOptions<'a>,
+        options: GateOptions,
         accepted: &'a AcceptedNames,
         cluster: ConductorCluster,
         observations: &'a Mutex<Observations>,

@@ -50,7 +50,7 @@ pub(in crate::gate) struct Plan {
 }
 
 impl Plan {
-    pub(in crate::gate) fn new(job: &Job, options: GateOptions<'_>, server_count: usize) -> Plan {
+    pub(in crate::gate) fn new(job: &Job, options: GateOptions, server_count: usize) -> Plan {
         let mut plan = Plan::default();
         for check in complete_sequence(job, server_count) {
             match omission_reason(check.kind, job, options) {
@@ -115,7 +115,7 @@ fn applies_to(kind: CheckKind, job: &Job) -> bool {
 }
 
 /// Returns the reason why the options leave a check out, if they do.
-fn omission_reason(kind: CheckKind, job: &Job, options: GateOptions<'_>) -> Option<&'static str> {
+fn omission_reason(kind: CheckKind, job: &Job, options: GateOptions) -> Option<&'static str> {
     let properties = kind.properties();
     let skips_rollback = matches!(job, Job::Upgrade(upgrade) if !upgrade.rollback);
     if properties.stacks == Stacks::Real && options.stack != Stack::Real {

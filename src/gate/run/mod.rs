@@ -42,6 +42,26 @@ use hidden_flags::probe_unlisted_flags;
 /// The reason why an interrupted job is inconclusive.
 const INTERRUPTED: &str = "the run was interrupted";
 
+/// The options of [`run()`], into which [`GateOptions`] converts. Only the command sets more.
+#[derive(Debug, Clone, Copy)]
+pub struct RunOptions<'a> {
+    pub(crate) options: GateOptions,
+    /// The user's op-conductor settings, if there are any.
+    pub(crate) settings: Option<&'a Settings>,
+    /// The receiver of the results. Without one, each check is reported as a progress message.
+    pub(crate) observer: Option<Observer<'a>>,
+}
+
+impl From<GateOptions> for RunOptions<'_> {
+    fn from(options: GateOptions) -> Self {
+        RunOptions {
+            options,
+            settings: None,
+            observer: None,
+        }
+    }
+}
+
 /// Runs a job on a copy of the state. Containers and networks are removed unless
 /// [`GateOptions::keep`] is set.
 ///
@@ -67,19 +87,24 @@ const INTERRUPTED: &str = "the run was interrupted";
 /// # Ok(())
 /// # }
 /// ```
-pub async fn run(
+pub async fn run<'a>(
     state: &StateCopy,
     job: &Job,
-    options: GateOptions<'_>,
+    options: impl Into<RunOptions<'a>>,
     progress: OnProgress<'_>,
 ) -> TargetReport {
+    let RunOptions {
+        options,
+        settings,
+        observer,
+    } = options.into();
     let default_settings = Settings::default();
-    let settings = options.settings.unwrap_or(&default_settings);
+    let settings = settings.unwrap_or(&default_settings);
     let default_observer = Observer {
         on_check: &|check, count| progress(&describe_check(job, check, count)),
         on_interim_report: &|_| (),
     };
-    let observer = options.observer.unwrap_or(default_observer);
+    let observer = observer.unwrap_or(default_observer);
 
     let start = Instant::now();
     let plan = Plan::new(job, options, state.nodes.len());
@@ -123,7 +148,7 @@ fn describe_check(job: &Job, check: &Check, count: CheckCount) -> String {
 pub(crate) fn report_before_start(
     state: &StateCopy,
     job: &Job,
-    options: GateOptions<'_>,
+    options: GateOptions,
 ) -> TargetReport {
     let mut report = TargetReport::new(job, state);
     report.reason = Some(INTERRUPTED.to_owned());
@@ -163,7 +188,7 @@ impl fmt::Debug for Observer<'_> {
 struct Runner<'a> {
     state: &'a StateCopy,
     job: &'a Job,
-    options: GateOptions<'a>,
+    options: GateOptions,
     settings: &'a Settings,
     progress: OnProgress<'a>,
     observer: Observer<'a>,

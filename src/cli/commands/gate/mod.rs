@@ -482,14 +482,13 @@ impl Options {
         Ok(jobs)
     }
 
-    fn gate_options(&self) -> GateOptions<'static> {
+    fn gate_options(&self) -> GateOptions {
         GateOptions {
             timeout: self.timeout,
             keep: self.keep,
             stack: self.stack,
             soak: self.soak,
             checks: self.checks,
-            ..GateOptions::default()
         }
     }
 
@@ -508,10 +507,10 @@ impl Options {
                     on_check: &|check, count| progress.report_check(&target, check, count),
                     on_interim_report: &|report| run.set_report(index, report),
                 };
-                let options = GateOptions {
+                let options = gate::RunOptions {
+                    options: self.gate_options(),
                     settings: Some(&run.settings),
                     observer: Some(observer),
-                    ..self.gate_options()
                 };
                 let report =
                     gate::run(&run.copy, &job, options, &|step| progress.report_step(step)).await;
