@@ -46,6 +46,14 @@ pub struct SnapshotMeta {
     pub version: i64,
 }
 
+impl SnapshotMeta {
+    /// Returns whether a recovery wrote this snapshot. Raft ends an id with the current time, and a
+    /// recovery ends it with the time 0.
+    pub(crate) fn is_from_recovery(&self) -> bool {
+        self.id.ends_with("-0")
+    }
+}
+
 /// Decodes the meta.json of the snapshot directory `name`, as leniently as Go does.
 ///
 /// # Errors

@@ -281,9 +281,8 @@ impl CurrentServer {
                     .tips
                     .extend(last.filter(|tip| tip.index > snapshot_index || node.head.is_none()));
                 server.tips.dedup_by_key(|tip| tip.block);
-                // The snapshot of a recovery has the time 0 in its name.
                 let snapshot = node.snapshots.listed.first();
-                let snapshot = snapshot.filter(|meta| !meta.id.ends_with("-0"));
+                let snapshot = snapshot.filter(|meta| !meta.is_from_recovery());
                 server.last_data_entry =
                     last_data_entry.max(snapshot.map(|meta| (meta.index, meta.term)));
                 if !node.is_readable() {

@@ -80,8 +80,7 @@ pub(super) fn has_known_stores(node: &Node) -> bool {
 ///
 /// Unlike [`Node::has_been_used`], this is false for a recovered server whose log is lost.
 pub(super) fn is_known_to_have_run(node: &Node) -> bool {
-    // The snapshot of a recovery has the time 0 in its name.
-    node.log.dated > 0 || newest_snapshot(node).is_some_and(|meta| !meta.id.ends_with("-0"))
+    node.log.dated > 0 || newest_snapshot(node).is_some_and(|meta| !meta.is_from_recovery())
 }
 
 /// Returns whether the log starts at index 1 and has no gap, so that Raft needs no snapshot.

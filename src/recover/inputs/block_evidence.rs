@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use crate::raft::{Index, Log, LogType};
 use crate::state::origin::copy_mark::CopyMark;
 use crate::state::origin::real_locations;
-use crate::state::snapshots::parse_snapshot_name;
 use crate::state::{AppendedEntry, Node, StateDir, precedes_salvage};
 use crate::verify::LogHistory;
 
@@ -85,11 +84,10 @@ pub(super) fn appended_block(entry: &Log<'_>) -> Option<AppendedEntry> {
 }
 
 /// Returns whether a recovery has replaced the copied state. A recovery inside the server's own
-/// directory leaves the mark in place, and writes a snapshot that has the time 0 in its name.
+/// directory leaves the mark in place, and writes a snapshot.
 fn was_recovered_since(node: &Node, mark: &CopyMark) -> bool {
     node.snapshots.listed.iter().any(|snapshot| {
-        matches!(parse_snapshot_name(&snapshot.id), Some([_, _, 0]))
-            && Some((snapshot.term, snapshot.index)) > mark.last_entry()
+        snapshot.is_from_recovery() && Some((snapshot.term, snapshot.index)) > mark.last_entry()
     })
 }
 
