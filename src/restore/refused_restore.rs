@@ -12,7 +12,7 @@ use crate::payload::Fate;
 use crate::raft::Configuration;
 use crate::report::FindingId;
 use crate::state;
-use crate::verify::{Report, Sequence, verify_all};
+use crate::verify::{Report, Sequencing, verify_all};
 
 /// The next step after a safety check has refused a restore.
 #[derive(Debug)]
@@ -108,12 +108,12 @@ fn backup_has_higher_block(plan: &RestorePlan, report: &Report) -> bool {
 /// Returns whether the state has no errors, elects a leader, and is not known to keep that leader
 /// from sequencing.
 fn is_healthy(report: &Report) -> bool {
-    let forecast = report.forecast();
+    let forecast = &report.forecast;
     report.counts().errors == 0
-        && forecast.election().elects_checked_server()
+        && forecast.election.elects_checked_server()
         && matches!(
-            forecast.sequencing(),
-            Sequence::On { .. } | Sequence::UnknownHead
+            &forecast.sequencing,
+            Sequencing::Continues { .. } | Sequencing::UnknownHead
         )
 }
 

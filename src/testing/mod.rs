@@ -2,3 +2,4 @@
 //! stable library.
 
 pub mod recover;
+pub mod verify;

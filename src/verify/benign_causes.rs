@@ -33,7 +33,6 @@ const PAGE_HEADER_LEN: usize = 16;
 
 /// A possible explanation for findings that lies outside the servers themselves.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Cause {
     /// A database was copied in text mode, which changed its line endings or its encoding.
     CopiedAsText {
@@ -42,12 +41,12 @@ pub enum Cause {
     },
     /// A text file is in the place of a database, such as a Git LFS pointer, an encoded database or
     /// an error page.
-    TextInstead {
+    PlaceholderText {
         /// Ids of the affected servers.
         servers: Vec<String>,
     },
     /// The copy is incomplete or still compressed, or one of the server's volumes is not mounted.
-    CopiedInPart {
+    IncompleteCopy {
         /// Ids of the affected servers.
         servers: Vec<String>,
     },
@@ -57,7 +56,7 @@ pub enum Cause {
         servers: Vec<String>,
     },
     /// The directories were copied from another chain or site that uses the same server ids.
-    OfOtherChain {
+    CopiedFromOtherChain {
         /// Ids of the affected servers.
         servers: Vec<String>,
     },
@@ -68,13 +67,13 @@ pub enum Cause {
     },
     /// The leader of another cluster replicates to these servers, because one of its members has
     /// the same address.
-    WrittenByOthers {
+    WrittenByOtherCluster {
         /// Ids of the affected servers.
         servers: Vec<String>,
     },
     /// The servers run on other hosts. Their local directories are unused copies of the state that
     /// was generated for them.
-    RunElsewhere {
+    RunningElsewhere {
         /// Ids of the affected servers.
         servers: Vec<String>,
     },
@@ -85,13 +84,13 @@ impl Cause {
     pub(crate) fn servers(&self) -> &[String] {
         match self {
             Cause::CopiedAsText { servers }
-            | Cause::TextInstead { servers }
-            | Cause::CopiedInPart { servers }
+            | Cause::PlaceholderText { servers }
+            | Cause::IncompleteCopy { servers }
             | Cause::CopiedWhileRunning { servers }
-            | Cause::OfOtherChain { servers }
+            | Cause::CopiedFromOtherChain { servers }
             | Cause::OlderThanSnapshots { servers }
-            | Cause::WrittenByOthers { servers }
-            | Cause::RunElsewhere { servers } => servers,
+            | Cause::WrittenByOtherCluster { servers }
+            | Cause::RunningElsewhere { servers } => servers,
         }
     }
 }
@@ -149,19 +148,19 @@ pub(super) fn find_causes(nodes: &[Node], findings: &[Finding]) -> Vec<Cause> {
         Cause::CopiedAsText {
             servers: copied_as_text,
         },
-        Cause::TextInstead {
+        Cause::PlaceholderText {
             servers: placeholders,
         },
-        Cause::CopiedInPart {
+        Cause::IncompleteCopy {
             servers: incomplete,
         },
-        Cause::RunElsewhere {
+        Cause::RunningElsewhere {
             servers: running_elsewhere,
         },
-        Cause::WrittenByOthers {
+        Cause::WrittenByOtherCluster {
             servers: written_by_others,
         },
-        Cause::OfOtherChain { servers: foreign },
+        Cause::CopiedFromOtherChain { servers: foreign },
         Cause::OlderThanSnapshots {
             servers: overwritten,
         },

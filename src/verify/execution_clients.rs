@@ -3,7 +3,7 @@
 use super::Report;
 use super::advice::faulty_servers;
 use super::forecast::sequencing::{client_ahead_note, client_below_bound_finding, has_diverged};
-use super::forecast::{ClientHead, Sequence};
+use super::forecast::{ClientHead, Sequencing};
 use super::log_reread::relation_in_log;
 use super::node_queries::{
     find_node, highest_readable_block, is_voter, last_log_id, most_up_to_date, unsafe_head,
@@ -19,22 +19,22 @@ pub(super) struct ClientComparison {
     /// The clients whose position decides whether their server can sequence.
     pub clients: Vec<ClientHead>,
     /// Whether the leader produces blocks, given those clients.
-    pub sequencing: Sequence,
+    pub sequencing: Sequencing,
     pub findings: Vec<Finding>,
 }
 
 /// Compares the unsafe head of `report` with the latest blocks of `clients`.
 pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparison {
-    let forecast = report.forecast();
+    let forecast = &report.forecast;
     let members = report.configuration();
-    let sees_part_of_cluster = forecast.is_single_server() && members.voters().count() > 1;
+    let sees_part_of_cluster = forecast.is_single_server && members.voters().count() > 1;
 
     let mut findings = Vec::new();
     let mut compared = Vec::new();
     for client in clients {
         // The unchecked servers may have committed more blocks while this one was down.
         if sees_part_of_cluster
-            && let Some(head) = forecast.sequencing().head()
+            && let Some(head) = forecast.sequencing.head()
             && client.latest.number > head.number
         {
             findings.push(client_ahead_note(&head, client));
@@ -44,10 +44,10 @@ pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparis
     }
 
     let sequencing = forecast
-        .sequencing()
+        .sequencing
         .clone()
         .with_clients(&compared, |client| can_be_leader(report, client, &members));
-    if sequencing == Sequence::UnknownHead {
+    if sequencing == Sequencing::UnknownHead {
         findings.extend(compare_with_lower_bound(report, &compared, &members));
     }
     findings.extend(sequencing.client_findings(&compared, &report.nodes));
@@ -121,7 +121,7 @@ fn can_be_leader(report: &Report, client: &ClientHead, members: &Configuration) 
 
 /// Returns whether the server is a forecast winner or, if the winners are unknown, a voter.
 fn can_be_elected(report: &Report, id: &String, members: &Configuration) -> bool {
-    let election = report.forecast().election();
+    let election = &report.forecast.election;
     if election.elects_checked_server() {
         election.candidates().contains(id)
     } else {
@@ -139,7 +139,7 @@ fn align_with_cluster_head(
     if let Some(id) = &client.server
         && can_be_elected(report, id, members)
         && let Some(own_head) = find_node(&report.nodes, id).and_then(unsafe_head)
-        && let Some(cluster_head) = report.forecast().sequencing().head()
+        && let Some(cluster_head) = report.forecast.sequencing.head()
         && own_head.sequences_on(&client.latest)
     {
         return ClientHead {
@@ -162,10 +162,10 @@ pub(crate) fn has_client_passed(nodes: &[Node], head: &Head, from: &Head, to: &H
 /// Returns a server whose log has the blocks that the execution clients lack, and the number of the
 /// first missing block. The log of a server with an error is not used.
 pub(crate) fn blocks_for_clients(report: &Report) -> Option<(&Node, u64)> {
-    let lowest = report
-        .forecast()
-        .sequencing()
-        .mismatched_clients()?
+    let Sequencing::ClientMismatch { clients, .. } = &report.forecast.sequencing else {
+        return None;
+    };
+    let lowest = clients
         .iter()
         .map(|client| client.latest)
         .min_by_key(|latest| latest.number)?;

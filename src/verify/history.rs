@@ -22,7 +22,7 @@ const MAX_LEADER_LEASE: SignedDuration = SignedDuration::from_secs(10);
 
 /// A range of consecutive entries that have the same term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TermSpan {
+pub(crate) struct TermSpan {
     /// The index of the first entry.
     pub first: u64,
     /// The index of the last entry.

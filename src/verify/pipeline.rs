@@ -9,7 +9,7 @@ use super::checks::{
     bootstrap, cluster_file, database_files, forks, go_tool, heads, identity, interruptions,
     layout, leftover_copies, membership, peers_file, replaced_state, votes,
 };
-use super::forecast::{Lead, PendingChange, StartupForecast, reachability, sequencing};
+use super::forecast::{ElectionOutcome, PendingChange, StartupForecast, reachability, sequencing};
 use super::history::ServerLogs;
 use super::node_queries::{foreign_ids, has_own_finding, members_of, without_foreign};
 use super::report::possible_winners;
@@ -80,11 +80,11 @@ fn build_report(
         findings.extend(check_start_in_place(scan.logs(), &forecast));
     }
     findings.extend(layout::check_unpacked_backups(&scan.origins));
-    findings.extend(check_electable(nodes, forecast.election()));
+    findings.extend(check_electable(nodes, &forecast.election));
     findings.extend(cluster_findings);
     findings.extend(heads::check_payloads(nodes, release));
     findings.extend(sequencing::check_snapshot_crash(nodes));
-    findings.extend(forecast.sequencing().reorg_finding());
+    findings.extend(forecast.sequencing.reorg_finding());
     for node in nodes {
         findings.extend(database_files::check(node));
         findings.extend(peers_file::check(node));
@@ -222,12 +222,12 @@ fn check_start_in_place(logs: ServerLogs<'_>, forecast: &StartupForecast) -> Vec
 }
 
 /// Reports a cluster of several checked servers in which no server can win an election.
-fn check_electable(nodes: &[Node], outcome: &Lead) -> Option<Finding> {
+fn check_electable(nodes: &[Node], outcome: &ElectionOutcome) -> Option<Finding> {
     // A server whose log is in an unsupported store might win, because its log is unknown.
     let has_unknown_log = nodes
         .iter()
         .any(|node| has_own_finding(node, FindingId::UnsupportedStore));
-    if nodes.len() < 2 || !outcome.is_impossible() || has_unknown_log {
+    if nodes.len() < 2 || *outcome != ElectionOutcome::Impossible || has_unknown_log {
         return None;
     }
     let message = "the cluster cannot elect a leader and commit entries. It needs a voter with an \

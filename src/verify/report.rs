@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::advice::{self, Advice, Continuation, Recommendation, RecoveryHead};
+use super::advice::{self, Continuation, Recommendation, RecoveryHead};
 use super::benign_causes::{self, Cause};
 use super::checks::permissions::User;
 use super::checks::replaced_state::ClusterPosition;
 use super::execution_clients;
-use super::forecast::{ClientHead, StartupForecast};
+use super::forecast::{ClientHead, Sequencing, StartupForecast};
 use super::history::ServerLogs;
 use super::node_queries::{current_configuration, members_of, without_foreign};
-use super::preflight::{DatabaseLocks, HostCheck, HostEnvironment, HostProblem};
+use super::preflight::{HostCheck, HostProblem};
 use super::term_history::TermHistory;
 use crate::payload::Release;
 use crate::raft::{Configuration, ConfigurationAt};
@@ -20,7 +20,7 @@ use crate::report::{Finding, FindingId, Severity, sort_by_severity};
 use crate::state::origin::is_in_backup;
 use crate::state::{Node, StateDir};
 
-/// The result of a verification: the checked servers, the findings and the startup forecast.
+/// The result of a verification: the checked servers and the findings.
 #[derive(Debug)]
 pub struct Report {
     /// The checked servers, sorted by id. Those whose directories could not be read come last.
@@ -29,13 +29,12 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// Ids of the servers that can win the next election. `None` unless several were checked.
     pub winners: Option<Vec<String>>,
-    /// The terms in each server's log, in the order of `nodes`. See [`Report::term_histories`].
-    pub courses: Vec<TermHistory>,
+    /// The terms in each server's log, in the order of `nodes`.
+    pub(crate) term_histories: Vec<TermHistory>,
     /// The op-conductor release that the payloads were checked against.
     pub release: Option<Release>,
-    /// The predicted behavior of op-conductor when it starts on this state. See
-    /// [`Report::forecast`].
-    pub outlook: StartupForecast,
+    /// The predicted behavior of op-conductor when it starts on this state.
+    pub(crate) forecast: StartupForecast,
 }
 
 /// The number of findings of each severity.
@@ -73,9 +72,9 @@ impl Report {
             winners: possible_winners(&nodes, &forecast),
             nodes,
             findings: Vec::new(),
-            courses: term_histories,
+            term_histories,
             release,
-            outlook: forecast,
+            forecast,
         };
         report.add(findings);
         report
@@ -88,9 +87,9 @@ impl Report {
             nodes: Vec::new(),
             findings,
             winners: None,
-            courses: Vec::new(),
+            term_histories: Vec::new(),
             release: None,
-            outlook: forecast,
+            forecast,
         }
     }
 
@@ -112,15 +111,6 @@ impl Report {
         ClusterPosition::find(&without_foreign(&self.nodes, &self.findings))
     }
 
-    /// Adds findings about the problems that the servers would have when they start on `host`.
-    pub fn preflight(&mut self, host: &HostEnvironment) {
-        self.add_host_check(HostCheck::preflight(
-            host,
-            &self.nodes,
-            &DatabaseLocks::new(),
-        ));
-    }
-
     /// Adds the errors that [`HostCheck::local_errors`] finds.
     pub(crate) fn check_start(
         &mut self,
@@ -133,10 +123,10 @@ impl Report {
     }
 
     fn add_host_check(&mut self, host: HostCheck) {
-        self.outlook.exclude_servers(&self.nodes, host.obstacles());
-        self.outlook.volume_faults.extend(host.volume_faults());
+        self.forecast.exclude_servers(&self.nodes, host.obstacles());
+        self.forecast.volume_faults.extend(host.volume_faults());
         if let Some(winners) = &mut self.winners {
-            *winners = self.outlook.election().candidates();
+            *winners = self.forecast.election.candidates();
         }
         self.findings.retain(|finding| !host.replaces(finding));
         self.add(host.into_findings());
@@ -144,9 +134,9 @@ impl Report {
 
     /// Compares the unsafe head with the latest blocks of `clients`, and updates the findings and
     /// the forecast.
-    pub fn compare_clients(&mut self, clients: &[ClientHead]) {
+    fn compare_clients(&mut self, clients: &[ClientHead]) {
         let comparison = execution_clients::compare(self, clients);
-        if !comparison.sequencing.is_reorged() {
+        if !matches!(comparison.sequencing, Sequencing::Reorged { .. }) {
             // A client that has the unsafe head disproves the reorg.
             self.findings
                 .retain(|finding| !finding.is(FindingId::ChainReorged));
@@ -158,28 +148,16 @@ impl Report {
                 }
             }
         }
-        self.outlook
+        self.forecast
             .set_clients(comparison.sequencing, &comparison.clients);
         self.add(comparison.findings);
     }
 
-    /// Returns the predicted behavior of op-conductor when it starts on this state. This method
-    /// reads [`Report::outlook`].
-    pub fn forecast(&self) -> &StartupForecast {
-        &self.outlook
-    }
-
-    /// Returns the terms in each server's log, in the order of `nodes`. This method reads
-    /// [`Report::courses`].
-    pub fn term_histories(&self) -> &[TermHistory] {
-        &self.courses
-    }
-
     /// Adds findings, and keeps the list sorted by severity.
-    pub fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
+    pub(crate) fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         self.findings.extend(findings);
         // The forecast keeps an error that a caller has removed from the list, as `--ignore` does.
-        self.outlook.has_errors |= self.count_with_severity(Severity::Error) > 0;
+        self.forecast.has_errors |= self.count_with_severity(Severity::Error) > 0;
         sort_by_severity(&mut self.findings);
     }
 
@@ -224,11 +202,6 @@ impl Report {
         benign_causes::rolled_back_servers(&self.nodes, &self.findings).into_iter()
     }
 
-    /// Returns the operator's next step, given all findings and servers together.
-    pub fn advice(&self) -> Advice {
-        self.recommendation().repair.into()
-    }
-
     /// Returns the repair, with the repairs that it depends on and the errors that it leaves.
     pub(crate) fn recommendation(&self) -> Recommendation {
         advice::recommend(self)
@@ -264,7 +237,7 @@ impl Report {
     /// Returns whether the operator must act soon, which is possible even without an error.
     pub fn is_urgent(&self) -> bool {
         // Without a checked server, the forecast is always that no leader is elected.
-        if !self.nodes.is_empty() && !self.forecast().is_good() {
+        if !self.nodes.is_empty() && !self.forecast.is_good() {
             return true;
         }
         self.findings.iter().any(|finding| {
@@ -274,7 +247,7 @@ impl Report {
 
     /// Returns possible explanations for the findings that are not faults of the servers, such as
     /// an incomplete copy. The most likely one comes first.
-    pub fn causes(&self) -> Vec<Cause> {
+    pub(crate) fn causes(&self) -> Vec<Cause> {
         benign_causes::find_causes(&self.nodes, &self.findings)
     }
 
@@ -311,5 +284,5 @@ pub(super) fn possible_winners(nodes: &[Node], forecast: &StartupForecast) -> Op
     if nodes.len() < 2 {
         return None;
     }
-    Some(forecast.election().candidates())
+    Some(forecast.election.candidates())
 }

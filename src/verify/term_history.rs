@@ -12,13 +12,12 @@ const MAX_TERMS: usize = 1000;
 
 /// The terms in one server's log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[non_exhaustive]
-pub struct TermHistory {
+pub(crate) struct TermHistory {
     /// The ranges of entries that have the same term, in log order.
     pub terms: Vec<TermSpan>,
     /// The last index up to which this log matches the cluster's most up-to-date log. `None` for a
     /// server of another cluster.
-    pub shared: Option<Index>,
+    pub last_shared_index: Option<Index>,
 }
 
 /// Returns the term history of each server in `logs`. Only the `cluster_nodes` are compared with
@@ -36,7 +35,7 @@ pub(super) fn term_histories(logs: ServerLogs<'_>, cluster_nodes: &[&Node]) -> V
         };
         histories.push(TermHistory {
             terms: last_terms(log.history.spans()),
-            shared: last_shared_index,
+            last_shared_index,
         });
     }
     histories

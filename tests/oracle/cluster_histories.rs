@@ -17,7 +17,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use op_conductor_init::report::{Finding, Severity};
 use op_conductor_init::state::Node;
-use op_conductor_init::verify::{Advice, Lead, Report, Sequence, verify};
+use op_conductor_init::testing::verify::{ElectionOutcome, Repair, Sequencing, forecast, repair};
+use op_conductor_init::verify::{Report, verify};
 use serde_json::{Value, json};
 
 use crate::common::env_number;
@@ -182,7 +183,9 @@ impl HistoryRun {
         let Some(report) = &self.report else {
             return false;
         };
-        self.is_clean() && report.outlook.is_ready() && matches!(report.outlook.lead, Lead::One(_))
+        self.is_clean()
+            && forecast(report).is_ready()
+            && matches!(forecast(report).election, ElectionOutcome::CheckedServer(_))
     }
 
     /// Returns the parts of the forecast that promised more than the boot delivered.
@@ -193,12 +196,12 @@ impl HistoryRun {
         let Some(report) = &self.report else {
             return Vec::new();
         };
-        let forecast = &report.outlook;
+        let forecast = forecast(report);
         let boot = &self.boot;
         let mut parts = Vec::new();
 
         if forecast
-            .start
+            .server_starts
             .iter()
             .any(|server| server.obstacle.is_none() && boot.refused_servers.contains(&server.id))
         {
@@ -213,12 +216,11 @@ impl HistoryRun {
         }
         // An edited block is detected by its hash, and the blocks of this test have no valid hash.
         let is_head_comparable = self.damage != "an entry edited" && boot.head_number > 0;
-        let is_head_predicted =
-            matches!(&forecast.sequence, Sequence::On { head } if head.number == boot.head_number);
+        let is_head_predicted = matches!(&forecast.sequencing, Sequencing::Continues { head } if head.number == boot.head_number);
         if is_head_comparable && !is_head_predicted {
             parts.push(ForecastPart::Sequencing);
         }
-        if forecast.one_lost.spare > 0 && !boot.failed_over {
+        if forecast.fault_tolerance > 0 && !boot.failed_over {
             parts.push(ForecastPart::FaultTolerance);
         }
         parts
@@ -229,31 +231,31 @@ impl HistoryRun {
         let Some(report) = &self.report else {
             return Vec::new();
         };
-        let forecast = &report.outlook;
+        let forecast = forecast(report);
         let boot = &self.boot;
         let mut parts = Vec::new();
 
         let started_unexpectedly = forecast
-            .start
+            .server_starts
             .iter()
             .any(|server| server.obstacle.is_some() && !boot.refused_servers.contains(&server.id));
         if started_unexpectedly && !boot.failures.contains(&BootFailure::Crashed) {
             parts.push(ForecastPart::Startup);
         }
 
-        let predicts_no_stable_leader = match &forecast.lead {
+        let predicts_no_stable_leader = match &forecast.election {
             // An unreachable member does no harm if it happens to win the first election.
-            Lead::Turns(unreachable) => !unreachable.contains(&boot.first_leader),
-            lead => *lead == Lead::Nobody,
+            ElectionOutcome::Unstable(unreachable) => !unreachable.contains(&boot.first_leader),
+            election => *election == ElectionOutcome::Impossible,
         };
         if predicts_no_stable_leader && boot.failures.is_empty() {
             parts.push(ForecastPart::Election);
         }
 
-        let has_all_voters = report.nodes.len() >= forecast.one_lost.voters;
+        let has_all_voters = report.nodes.len() >= forecast.voter_count;
         if self.is_forecast_ready()
             && has_all_voters
-            && forecast.one_lost.spare == 0
+            && forecast.fault_tolerance == 0
             && boot.failed_over
         {
             parts.push(ForecastPart::FaultTolerance);
@@ -270,7 +272,9 @@ impl HistoryRun {
         };
         // If no server can win with the votes on disk, servers that return with an empty disk
         // decide the election.
-        if leader.is_empty() || !matches!(report.outlook.lead, Lead::One(_)) {
+        if leader.is_empty()
+            || !matches!(forecast(report).election, ElectionOutcome::CheckedServer(_))
+        {
             return false;
         }
         // `verify` warns against starting a removed server, which can win with the vote of a member
@@ -294,7 +298,7 @@ impl HistoryRun {
             return false;
         };
         let has_been_used = report.nodes.iter().any(Node::has_been_used);
-        matches!(report.advice(), Advice::Nothing { newest, .. } if newest.is_some() != has_been_used)
+        matches!(repair(report), Repair::NotNeeded { newest, .. } if newest.is_some() != has_been_used)
     }
 
     /// Returns whether this run shows a defect in `verify`.

@@ -291,7 +291,7 @@ fn print_as_json(clusters: &[ClusterReport], verdict: Verdict) -> Result<(), Fai
     let live = cluster_status::to_json(clusters);
     let mut output =
         json::verify_output(Path::new(""), &empty_report, None, 0, &plan, &live, verdict)
-            .with_forecast(empty_report.forecast());
+            .with_forecast(&empty_report.forecast);
     if let Some(status) = clusters.first().and_then(ClusterReport::status) {
         output = output.with_running_outlook(status);
     }

@@ -163,9 +163,9 @@ impl<'a> RepairContext<'a> {
 
     /// Returns the new address for a member whose address is unreachable, or was never reached.
     pub(super) fn replacement_address(&self, id: &str) -> Option<MemberAddress> {
-        let forecast = self.report.forecast();
+        let forecast = &self.report.forecast;
         if let Some(member) = forecast
-            .unreachable_members()
+            .unreachable_members
             .iter()
             .find(|member| member.id == id)
         {
@@ -224,7 +224,7 @@ impl<'a> RepairContext<'a> {
 
 /// Returns the address to give an unreachable member: the intended one, if that can be guessed.
 pub(super) fn new_address(member: &UnreachableMember) -> MemberAddress {
-    match member.intended_address() {
+    match member.intended_address.as_deref() {
         Some(address) => MemberAddress::Known(address.to_owned()),
         None => MemberAddress::NeedsReplacement,
     }

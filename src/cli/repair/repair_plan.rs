@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn check_for_a_harmless_cause_is_printed_although_its_branch_is_not() {
-        let cause = Cause::CopiedInPart {
+        let cause = Cause::IncompleteCopy {
             servers: vec!["a".to_owned()],
         };
         let steps = vec![step::rule_out_cause(&cause), verify_again(), verify_again()];

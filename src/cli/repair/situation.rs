@@ -437,7 +437,7 @@ pub(super) fn quorum_lost(report: &Report, newest: Option<&NewestLogs>) -> Situa
     let mut text = format!("{reason}, so the cluster must be recovered.");
     text += &newest_logs_suffix(newest);
     // Such a leader may lack committed entries.
-    if report.forecast().election().elects_checked_server() {
+    if report.forecast.election.elects_checked_server() {
         text += " Do not start these servers before the recovery, because they can elect a leader.";
     }
     Situation(text)

@@ -44,8 +44,6 @@ pub struct StateCopy {
     pub head: Option<(Head, Vec<u8>)>,
     /// Whether any server has written to the state since it was generated.
     pub(super) has_been_used: bool,
-    /// The startup forecast from `verify`.
-    pub outlook: verify::StartupForecast,
     /// The errors that `verify` finds before anything is started.
     pub errors: Vec<String>,
     /// The latest configuration of each server that has been used, with the addresses of the copy.
@@ -137,7 +135,6 @@ impl StateCopy {
             candidates,
             head,
             has_been_used: !report.nodes.iter().all(Node::is_freshly_generated),
-            outlook: report.forecast().clone(),
             errors: findings_with_severity(report, Severity::Error)
                 .map(describe_finding)
                 .collect(),

@@ -9,7 +9,7 @@ use crate::recover::ServerOutcome::{Unchanged, UsedSincePlan, Written};
 use crate::recover::apply::apply_with_mount_points;
 use crate::state::dir::{self, SNAPSHOTS_DIR};
 use crate::state::lock;
-use crate::verify::Advice;
+use crate::verify::Repair;
 
 fn outcomes(applied: &ApplyOutcome) -> Vec<ServerOutcome> {
     applied
@@ -323,8 +323,8 @@ fn server_directory_gets_the_same_checks_as_a_cluster_directory() {
 
 /// Returns the servers to which `verify` advises applying the plan.
 fn servers_left_to_recover(cluster: &TestCluster) -> Vec<String> {
-    match cluster.verify().advice() {
-        Advice::FinishRecovery { others, .. } => others,
+    match cluster.verify().recommendation().repair {
+        Repair::FinishRecovery { others, .. } => others,
         _ => Vec::new(),
     }
 }

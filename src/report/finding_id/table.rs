@@ -9,8 +9,9 @@ use super::{Category, Impact};
 macro_rules! finding_ids {
     ($($variant:ident = $code:literal, $category:ident, $impact:ident;)*) => {
         /// The kind of a finding. Code decides by this type; users and JSON see its [`code`](Self::code).
+        // The type is `pub` because a `Repair` holds one, and tests read repairs. It is not exported.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub(crate) enum FindingId {
+        pub enum FindingId {
             $($variant,)*
         }
 
@@ -20,7 +21,7 @@ macro_rules! finding_ids {
             pub(crate) const ALL: &[FindingId] = &[$(FindingId::$variant,)*];
 
             /// Returns the stable public code, such as `BOLT-017`.
-            pub(crate) const fn code(self) -> &'static str {
+            pub const fn code(self) -> &'static str {
                 match self {
                     $(FindingId::$variant => $code,)*
                 }

@@ -239,7 +239,7 @@ fn to_servers(configuration: &Configuration) -> Vec<Server> {
 
 fn read_initial_leader(dir: &Path) -> Result<Option<String>, ProbeError> {
     let report = verify(dir, None, &())?;
-    Ok(report.forecast().required_first_leader().map(str::to_owned))
+    Ok(report.forecast.required_first_leader)
 }
 
 /// Returns the condition of the state in `dir`.

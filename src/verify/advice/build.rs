@@ -57,7 +57,7 @@ impl ClusterModel<'_> {
     /// Returns the repair that gives the unreachable members other addresses.
     fn advise_address_change(&self) -> Repair {
         Repair::ChangeAddresses {
-            unreachable: self.report.forecast().unreachable_members().to_vec(),
+            unreachable: self.report.forecast.unreachable_members.clone(),
             members: self.members.servers.clone(),
             leader_can_commit: self.can_commit(Unchecked::Running),
             unchecked: self.unchecked_voter_ids(),
@@ -76,8 +76,8 @@ impl ClusterModel<'_> {
     /// Returns the block number of the unsafe head that the next leader would sequence on.
     fn unsafe_head_number(&self) -> Option<u64> {
         self.report
-            .forecast()
-            .sequencing()
+            .forecast
+            .sequencing
             .head()
             .map(|head| head.number)
     }
@@ -116,7 +116,7 @@ impl ClusterModel<'_> {
         };
         let unchecked = UncheckedMembers {
             servers,
-            others: self.healthy.clone(),
+            intact: self.healthy.clone(),
         };
         if has_severity(self.report, Severity::Warning) {
             self.advise_on_warnings(unchecked)
@@ -144,11 +144,11 @@ impl ClusterModel<'_> {
                 copied: Vec::new(),
                 unchecked: UncheckedMembers {
                     servers: Vec::new(),
-                    others: self.healthy.clone(),
+                    intact: self.healthy.clone(),
                 },
             }));
         }
-        if lacks_quorum && self.report.forecast().is_single_server() {
+        if lacks_quorum && self.report.forecast.is_single_server {
             // One server was checked on its own host, where the others cannot be seen.
             return Some(Repair::NotNeededOnThisHost {
                 server: self
@@ -171,7 +171,7 @@ impl ClusterModel<'_> {
 
     /// Returns whether a leader can be elected, but only with voters that were not checked.
     fn election_needs_unchecked_voters(&self) -> bool {
-        self.report.forecast().election().needs_unchecked_voters()
+        self.report.forecast.election.needs_unchecked_voters()
     }
 
     /// Returns the cluster's newest entry, or `None` if no server has run.
@@ -302,15 +302,16 @@ impl ClusterModel<'_> {
     fn with_reachable_address(&self, member: &Arc<Server>) -> Arc<Server> {
         let unreachable = self
             .report
-            .forecast()
-            .unreachable_members()
+            .forecast
+            .unreachable_members
             .iter()
             .find(|unreachable| unreachable.ids().any(|id| id == member.id));
         let Some(unreachable) = unreachable else {
             return Arc::clone(member);
         };
         let address = unreachable
-            .intended_address()
+            .intended_address
+            .as_deref()
             .unwrap_or("HOST:PORT")
             .to_owned();
         Arc::new(Server {

@@ -39,7 +39,7 @@ impl ClusterModel<'_> {
         // recovery.
         let capabilities = Capabilities::new(
             nodes,
-            report.forecast().unreachable_members(),
+            &report.forecast.unreachable_members,
             &report.findings,
         );
         let generated_terms: BTreeSet<Term> = nodes
@@ -114,7 +114,7 @@ impl ClusterModel<'_> {
 
     pub(super) fn reachable_unchecked_voter_ids(&self) -> Vec<String> {
         let mut ids = self.unchecked_voter_ids();
-        ids.retain(|id| self.report.forecast().capabilities.is_reachable(id));
+        ids.retain(|id| self.report.forecast.capabilities.is_reachable(id));
         ids
     }
 
@@ -169,5 +169,5 @@ fn most_reliable_members(intact: &[&Node], report: &Report) -> Arc<Configuration
 
 /// Returns whether a leader would reach itself at some member's address, and step down.
 pub(super) fn deposes_leaders(unreachable: &[UnreachableMember]) -> bool {
-    unreachable.iter().any(UnreachableMember::is_loopback)
+    unreachable.iter().any(|member| member.is_loopback)
 }

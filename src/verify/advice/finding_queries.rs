@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::report::{Category, Finding, FindingId, Severity};
 use crate::verify::Report;
-use crate::verify::forecast::Sequence;
+use crate::verify::forecast::Sequencing;
 use crate::verify::forecast::sequencing::can_catch_up;
 use crate::verify::node_queries::node_ids;
 
@@ -75,9 +75,9 @@ pub(super) enum HeadProblem {
 /// Returns why no leader would sequence, if the unsafe head or the execution clients are the
 /// reason.
 pub(super) fn head_problem(report: &Report) -> Option<HeadProblem> {
-    match report.forecast().sequencing() {
+    match &report.forecast.sequencing {
         // No execution client of a possible leader is at the unsafe head or its parent.
-        Sequence::Apart { head, clients } => {
+        Sequencing::ClientMismatch { head, clients } => {
             let all_can_catch_up = clients
                 .iter()
                 .all(|client| can_catch_up(&client.latest, head, &report.nodes));
@@ -88,16 +88,18 @@ pub(super) fn head_problem(report: &Report) -> Option<HeadProblem> {
             }
         }
         // The chain was rolled back below the head, or op-conductor crashes for lack of one.
-        Sequence::WentBack { .. } | Sequence::Crashes => Some(HeadProblem::NeedsNewHead),
+        Sequencing::Reorged { .. } | Sequencing::CrashesAtSnapshot => {
+            Some(HeadProblem::NeedsNewHead)
+        }
         // The clients are too far behind even for the last readable block.
-        Sequence::UnknownHead if has_error(report, FindingId::ExecutionClientMismatch) => {
+        Sequencing::UnknownHead if has_error(report, FindingId::ExecutionClientMismatch) => {
             Some(HeadProblem::ClientsLag)
         }
         // A head that the release cannot decode calls for another release, and a missing head is
         // only a warning. An unknown head alone shows no fault.
-        Sequence::On { .. }
-        | Sequence::Unread { .. }
-        | Sequence::NoHead
-        | Sequence::UnknownHead => None,
+        Sequencing::Continues { .. }
+        | Sequencing::UndecodableHead { .. }
+        | Sequencing::NoHead
+        | Sequencing::UnknownHead => None,
     }
 }

@@ -41,7 +41,7 @@ impl ClusterModel<'_> {
         {
             prerequisites.push(Prerequisite::ChangeRelease { readers });
         }
-        if let Some(head) = self.report.forecast().sequencing().head()
+        if let Some(head) = self.report.forecast.sequencing.head()
             && self.head_problem == Some(HeadProblem::ClientsLag)
             && !matches!(repair, Repair::AlignHead { .. })
         {
@@ -88,7 +88,7 @@ impl ClusterModel<'_> {
         if error.is(FindingId::ExecutionClientMismatch) {
             // The prerequisite for lagging clients needs a known head.
             return self.head_problem == Some(HeadProblem::ClientsLag)
-                && self.report.forecast().sequencing().head().is_some();
+                && self.report.forecast.sequencing.head().is_some();
         }
         let is_about_faulty_server = error
             .place

@@ -242,7 +242,7 @@ impl ClusterModel<'_> {
 
     /// Returns the repair for a membership change that cost the quorum, if nothing else is wrong.
     fn resolve_pending_change(&self, remedy: Remedy) -> Option<Repair> {
-        let forecast = self.report.forecast();
+        let forecast = &self.report.forecast;
         let change = forecast.pending_change.as_ref()?;
         let changed_id = &change.server.id;
         let mut awaited = self.reachable_unchecked_voter_ids();
@@ -252,7 +252,7 @@ impl ClusterModel<'_> {
             Remedy::ChangeAddresses => {
                 awaited.is_empty()
                     && forecast
-                        .unreachable_members()
+                        .unreachable_members
                         .iter()
                         .all(|member| member.id == *changed_id)
                     && !has_error(self.report, FindingId::QuorumNotPresent)

@@ -14,7 +14,10 @@ use crate::state::Node;
 ///
 /// # Errors
 /// Fails if `file` has no valid member list for these servers.
-pub fn compare_members(file: &MembersFile, nodes: &[Node]) -> Result<Vec<Finding>, MembersError> {
+pub(crate) fn compare_members(
+    file: &MembersFile,
+    nodes: &[Node],
+) -> Result<Vec<Finding>, MembersError> {
     let ids: Vec<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
     let expected = file.list_of(&ids)?;
 

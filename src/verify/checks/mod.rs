@@ -21,7 +21,7 @@ pub(super) mod log_matching;
 pub(super) mod membership;
 pub(super) mod missing_servers;
 pub(super) mod peers_file;
-pub(super) mod permissions;
+pub(crate) mod permissions;
 pub(super) mod recovery_plans;
 mod reference_server;
 pub(super) mod replaced_state;

@@ -20,31 +20,25 @@ use crate::verify::vote_records::{past_leaders, stored_vote};
 
 /// The predicted outcome of the next election.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Lead {
+pub enum ElectionOutcome {
     /// The checked servers can elect a leader on their own. The list has the ids of all possible
-    /// winners, including those that would need votes from unchecked servers. See
-    /// [`Lead::elects_checked_server`].
-    One(Vec<String>),
+    /// winners, including those that would need votes from unchecked servers.
+    CheckedServer(Vec<String>),
     /// Leadership keeps changing. At the addresses of the listed members, every leader reaches
-    /// itself, receives its own heartbeat and steps down. See [`Lead::lacks_stable_leader`].
-    Turns(Vec<String>),
+    /// itself, receives its own heartbeat and steps down.
+    Unstable(Vec<String>),
     /// A checked server can win, but only with the votes of servers that were not checked. The most
-    /// likely winner comes first. See [`Lead::needs_unchecked_voters`].
-    Votes(Vec<VotesNeeded>),
-    /// No checked server can win, but one of the listed voters, which were not checked, may. See
-    /// [`Lead::needs_unchecked_voters`].
-    // The crate tests for this variant with `unchecked_candidates`.
-    Elsewhere(Vec<String>),
+    /// likely winner comes first.
+    NeedsVotes(Vec<VotesNeeded>),
+    /// No checked server can win, but one of the listed voters, which were not checked, may.
+    UncheckedServer(Vec<String>),
     /// No leader can be elected. No voter that can start has a log at least as up-to-date as the
-    /// logs of a quorum that it can reach. See [`Lead::lacks_stable_leader`].
-    // The crate tests for this variant with `is_impossible`.
-    Nobody,
+    /// logs of a quorum that it can reach.
+    Impossible,
 }
 
 /// The votes that a checked server needs from unchecked servers to win.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VotesNeeded {
     /// The candidate's id.
     pub candidate: String,
@@ -54,44 +48,34 @@ pub struct VotesNeeded {
     pub count: usize,
 }
 
-impl Lead {
-    /// Returns whether the checked servers can elect a leader on their own. This method tests for
-    /// [`Lead::One`].
+impl ElectionOutcome {
+    /// Returns whether the checked servers can elect a leader on their own.
     pub fn elects_checked_server(&self) -> bool {
-        matches!(self, Lead::One(_))
+        matches!(self, ElectionOutcome::CheckedServer(_))
     }
 
-    /// Returns whether a leader can be elected only with the votes of unchecked servers. This
-    /// method tests for [`Lead::Votes`] or [`Lead::Elsewhere`].
+    /// Returns whether a leader can be elected only with the votes of unchecked servers.
     pub fn needs_unchecked_voters(&self) -> bool {
-        matches!(self, Lead::Votes(_) | Lead::Elsewhere(_))
+        matches!(
+            self,
+            ElectionOutcome::NeedsVotes(_) | ElectionOutcome::UncheckedServer(_)
+        )
     }
 
-    /// Returns whether no server can win, even with the votes of unchecked servers. The released
-    /// name is [`Lead::Nobody`].
-    pub(crate) fn is_impossible(&self) -> bool {
-        *self == Lead::Nobody
-    }
-
-    /// Returns whether no leader is elected, or every leader steps down again. This method tests
-    /// for [`Lead::Nobody`] or [`Lead::Turns`].
+    /// Returns whether no leader is elected, or every leader steps down again.
     pub fn lacks_stable_leader(&self) -> bool {
-        matches!(self, Lead::Nobody | Lead::Turns(_))
-    }
-
-    /// Returns the unchecked voters that may win, if no checked server can. The released name is
-    /// [`Lead::Elsewhere`].
-    pub(crate) fn unchecked_candidates(&self) -> Option<&[String]> {
-        match self {
-            Lead::Elsewhere(ids) => Some(ids),
-            _ => None,
-        }
+        matches!(
+            self,
+            ElectionOutcome::Impossible | ElectionOutcome::Unstable(_)
+        )
     }
 
     /// Returns the id of the winner, if the checked servers elect a leader and only one can win.
     pub(super) fn sole_winner(&self) -> Option<&str> {
         match self {
-            Lead::One(winners) if let [winner] = winners.as_slice() => Some(winner),
+            ElectionOutcome::CheckedServer(winners) if let [winner] = winners.as_slice() => {
+                Some(winner)
+            }
             _ => None,
         }
     }
@@ -99,9 +83,13 @@ impl Lead {
     /// Returns the ids of the checked servers that can win, with or without unchecked servers.
     pub fn candidates(&self) -> Vec<String> {
         match self {
-            Lead::One(ids) => ids.clone(),
-            Lead::Votes(needed) => needed.iter().map(|votes| votes.candidate.clone()).collect(),
-            Lead::Turns(_) | Lead::Elsewhere(_) | Lead::Nobody => Vec::new(),
+            ElectionOutcome::CheckedServer(ids) => ids.clone(),
+            ElectionOutcome::NeedsVotes(needed) => {
+                needed.iter().map(|votes| votes.candidate.clone()).collect()
+            }
+            ElectionOutcome::Unstable(_)
+            | ElectionOutcome::UncheckedServer(_)
+            | ElectionOutcome::Impossible => Vec::new(),
         }
     }
 }
@@ -249,7 +237,7 @@ pub(super) fn forecast_election(
     unreachable: &[UnreachableMember],
     inferred_logs: &InferredLogs,
     capabilities: &Capabilities,
-) -> Lead {
+) -> ElectionOutcome {
     let configurations: Vec<_> = nodes.iter().map(Node::latest_configuration).collect();
     let participants = participants(nodes, &configurations, capabilities);
     let members = members_of(nodes);
@@ -277,7 +265,7 @@ pub(super) fn forecast_election(
         .collect();
     let loopback_members = unreachable
         .iter()
-        .filter(|member| member.is_loopback())
+        .filter(|member| member.is_loopback)
         .map(|member| member.id.clone())
         .collect();
     let mut outcome = classify_outcome(
@@ -287,7 +275,7 @@ pub(super) fn forecast_election(
     );
 
     // The output names the first candidate, so current voters and newer logs come first.
-    if let Lead::Votes(candidates) = &mut outcome {
+    if let ElectionOutcome::NeedsVotes(candidates) = &mut outcome {
         candidates.sort_by_cached_key(|needed| {
             let last_entry = find_node(nodes, &needed.candidate).map(last_log_id);
             (!is_voter(&members, &needed.candidate), Reverse(last_entry))
@@ -416,13 +404,13 @@ fn classify_outcome(
     mut candidates: Vec<VotesNeeded>,
     loopback_members: Vec<String>,
     unchecked_winners: Vec<String>,
-) -> Lead {
+) -> ElectionOutcome {
     if !loopback_members.is_empty() {
-        return Lead::Turns(loopback_members);
+        return ElectionOutcome::Unstable(loopback_members);
     }
     let has_winner_among_checked = candidates.iter().any(|needed| needed.count == 0);
     if has_winner_among_checked {
-        return Lead::One(
+        return ElectionOutcome::CheckedServer(
             candidates
                 .into_iter()
                 .map(|needed| needed.candidate)
@@ -431,11 +419,11 @@ fn classify_outcome(
     }
     candidates.retain(|needed| needed.voters.len() >= needed.count);
     if !candidates.is_empty() {
-        Lead::Votes(candidates)
+        ElectionOutcome::NeedsVotes(candidates)
     } else if !unchecked_winners.is_empty() {
-        Lead::Elsewhere(unchecked_winners)
+        ElectionOutcome::UncheckedServer(unchecked_winners)
     } else {
-        Lead::Nobody
+        ElectionOutcome::Impossible
     }
 }
 
@@ -510,7 +498,7 @@ mod tests {
         let candidates = vec![needs("a", 0), needs("b", 1), needs("c", 0)];
         assert_eq!(
             classify_outcome(candidates, vec![], vec![]),
-            Lead::One(ids(&["a", "b", "c"]))
+            ElectionOutcome::CheckedServer(ids(&["a", "b", "c"]))
         );
     }
 
@@ -518,20 +506,23 @@ mod tests {
     fn unchecked_winners_count_only_without_a_checked_candidate() {
         assert_eq!(
             classify_outcome(vec![needs("b", 1)], vec![], ids(&["a", "c"])),
-            Lead::Votes(vec![needs("b", 1)])
+            ElectionOutcome::NeedsVotes(vec![needs("b", 1)])
         );
         assert_eq!(
             classify_outcome(vec![], vec![], ids(&["a", "c"])),
-            Lead::Elsewhere(ids(&["a", "c"]))
+            ElectionOutcome::UncheckedServer(ids(&["a", "c"]))
         );
-        assert_eq!(classify_outcome(vec![], vec![], vec![]), Lead::Nobody);
+        assert_eq!(
+            classify_outcome(vec![], vec![], vec![]),
+            ElectionOutcome::Impossible
+        );
     }
 
     #[test]
     fn loopback_member_deposes_every_winner() {
         assert_eq!(
             classify_outcome(vec![needs("a", 0)], ids(&["b"]), vec![]),
-            Lead::Turns(ids(&["b"]))
+            ElectionOutcome::Unstable(ids(&["b"]))
         );
     }
 }

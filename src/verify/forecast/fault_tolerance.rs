@@ -1,35 +1,14 @@
 //! Computes how many servers the cluster can lose, and which servers it cannot do without.
 
 use super::capability::Capabilities;
-use super::election::Lead;
+use super::election::ElectionOutcome;
 use crate::raft::{Configuration, Index};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::verify::node_queries::usable_voters;
 
-/// How well the cluster tolerates the loss of more servers.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct FaultTolerance {
-    /// How many checked voters can be lost while the others still elect a leader that can sequence.
-    /// See [`fault_tolerance`](super::StartupForecast::fault_tolerance).
-    pub spare: usize,
-    /// The number of votes that a leader needs, including its own. See
-    /// [`quorum`](super::StartupForecast::quorum).
-    pub quorum: usize,
-    /// The number of voters. See [`voter_count`](super::StartupForecast::voter_count).
-    pub voters: usize,
-    /// The id of the server that must win the first election, because no other server can. See
-    /// [`required_first_leader`](super::StartupForecast::required_first_leader).
-    pub first: Option<String>,
-    /// Entries that fewer than a quorum have, and that depend on one server. See
-    /// [`under_replicated_entries`](super::StartupForecast::under_replicated_entries).
-    pub only_on: Option<UnderReplicatedEntries>,
-}
-
 /// Entries that are lost if the cluster elects a leader without the server that has them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct UnderReplicatedEntries {
     /// The id of the server that has the entries.
     pub id: String,
@@ -73,14 +52,16 @@ pub(super) fn sequencing_tolerance(members: &Configuration, capabilities: &Capab
 /// that no other server can win while that one is down.
 pub(super) fn required_first_leader(
     members: &Configuration,
-    outcome: &Lead,
+    outcome: &ElectionOutcome,
     is_winner_required: bool,
 ) -> Option<String> {
     if !is_winner_required || members.voters().count() < 2 {
         return None;
     }
-    match outcome.unchecked_candidates() {
-        Some([winner]) => Some(winner.clone()),
+    match outcome {
+        ElectionOutcome::UncheckedServer(ids) if let [winner] = ids.as_slice() => {
+            Some(winner.clone())
+        }
         _ => outcome.sole_winner().map(str::to_owned),
     }
 }
@@ -174,8 +155,8 @@ mod tests {
     #[test]
     fn first_leader_is_named_only_if_it_is_the_sole_and_required_winner() {
         let members = numbered_voters(2);
-        let one_winner = Lead::One(vec!["0".to_owned()]);
-        let two_winners = Lead::One(vec!["0".to_owned(), "1".to_owned()]);
+        let one_winner = ElectionOutcome::CheckedServer(vec!["0".to_owned()]);
+        let two_winners = ElectionOutcome::CheckedServer(vec!["0".to_owned(), "1".to_owned()]);
         assert_eq!(
             required_first_leader(&members, &one_winner, true).as_deref(),
             Some("0")

@@ -13,11 +13,13 @@ pub(super) mod sequencing;
 use std::sync::Arc;
 
 pub(super) use capability::Capabilities;
-pub use election::{Lead, VotesNeeded};
-pub use fault_tolerance::{FaultTolerance, UnderReplicatedEntries};
+pub use election::ElectionOutcome;
+pub(crate) use election::VotesNeeded;
+pub(crate) use fault_tolerance::UnderReplicatedEntries;
 pub(crate) use pending_change::PendingChange;
-pub use reachability::UnreachableMember;
-pub use sequencing::{ClientHead, Sequence};
+pub(crate) use reachability::UnreachableMember;
+pub(crate) use sequencing::ClientHead;
+pub use sequencing::Sequencing;
 
 use self::capability::ClientPosition;
 use self::election::{InferredLogs, forecast_election, infer_unchecked_logs};
@@ -30,26 +32,29 @@ use crate::state::Node;
 
 /// The predicted behavior of op-conductor when it starts on the checked state.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StartupForecast {
-    /// Whether only one server was checked, as on its own host. The others may run elsewhere. See
-    /// [`StartupForecast::is_single_server`].
-    pub is_of_one: bool,
-    /// For each checked server, whether it can start. See [`StartupForecast::server_starts`].
-    pub start: Vec<ServerStart>,
-    /// The members that the other members cannot reach. See
-    /// [`StartupForecast::unreachable_members`].
-    pub reach: Vec<UnreachableMember>,
-    /// The outcome of the first election. See [`StartupForecast::election`].
-    pub lead: Lead,
-    /// Whether the elected leader produces blocks. See [`StartupForecast::sequencing`].
-    pub sequence: Sequence,
-    /// The lowest unsafe head of the possible leaders, if their block numbers differ. See
-    /// [`StartupForecast::lowest_head`].
-    pub lowest: Option<Head>,
-    /// How many more servers can fail. Each field has an accessor, such as
-    /// [`StartupForecast::fault_tolerance`].
-    pub one_lost: FaultTolerance,
+    /// Whether only one server was checked, as on its own host. The others may run elsewhere.
+    pub is_single_server: bool,
+    /// For each checked server, whether it can start.
+    pub server_starts: Vec<ServerStart>,
+    /// The members that the other members cannot reach.
+    pub unreachable_members: Vec<UnreachableMember>,
+    /// The outcome of the first election.
+    pub election: ElectionOutcome,
+    /// The id of the server that must win the first election, because no other server can.
+    pub required_first_leader: Option<String>,
+    /// Whether the elected leader produces blocks, and on which unsafe head.
+    pub sequencing: Sequencing,
+    /// The lowest unsafe head of the possible leaders, if their block numbers differ.
+    pub lowest_head: Option<Head>,
+    /// The number of voters, which is 0 if no configuration could be read.
+    pub voter_count: usize,
+    /// The number of votes that a leader needs, including its own.
+    pub quorum: usize,
+    /// How many checked voters can be lost while the others still elect a leader that can sequence.
+    pub fault_tolerance: usize,
+    /// The entries that fewer than a quorum have, and that are lost if one particular server fails.
+    pub under_replicated_entries: Option<UnderReplicatedEntries>,
     /// Whether there is a finding of severity error.
     pub has_errors: bool,
     /// The capabilities of each checked server.
@@ -74,7 +79,6 @@ pub(crate) enum VolumeFault {
 
 /// Whether op-conductor can start on one server's directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ServerStart {
     /// The server's id.
     pub id: String,
@@ -130,14 +134,10 @@ impl StartupForecast {
                 forecast_election(&others, &unreachable, &inferred_logs, &capabilities);
             is_winner_required |= !without_winner.elects_checked_server();
         }
-        let tolerance = FaultTolerance {
-            // `update_fault_tolerance` computes this below.
-            spare: 0,
-            quorum: members.quorum(),
-            voters: members.voters().count(),
-            first: fault_tolerance::required_first_leader(&members, &election, is_winner_required),
-            only_on: fault_tolerance::entries_on_one_voter(cluster_nodes, &members, findings),
-        };
+        let required_first_leader =
+            fault_tolerance::required_first_leader(&members, &election, is_winner_required);
+        let under_replicated_entries =
+            fault_tolerance::entries_on_one_voter(cluster_nodes, &members, findings);
 
         let leaders = possible_leaders(cluster_nodes, &election);
         let lowest_head = if election.elects_checked_server() {
@@ -147,13 +147,18 @@ impl StartupForecast {
         };
         let previous_members = members_before_uncommitted_change(cluster_nodes, &members, findings);
         let mut forecast = StartupForecast {
-            is_of_one: all_nodes.len() == 1,
-            start: all_nodes.iter().map(ServerStart::new).collect(),
-            one_lost: tolerance,
-            lead: election,
-            sequence: Sequence::forecast(&leaders, release),
-            lowest: lowest_head,
-            reach: unreachable,
+            is_single_server: all_nodes.len() == 1,
+            server_starts: all_nodes.iter().map(ServerStart::new).collect(),
+            unreachable_members: unreachable,
+            election,
+            required_first_leader,
+            sequencing: Sequencing::forecast(&leaders, release),
+            lowest_head,
+            voter_count: members.voters().count(),
+            quorum: members.quorum(),
+            // `update_fault_tolerance` computes this below.
+            fault_tolerance: 0,
+            under_replicated_entries,
             has_errors: findings
                 .iter()
                 .any(|finding| finding.severity == Severity::Error),
@@ -167,71 +172,6 @@ impl StartupForecast {
         forecast
     }
 
-    /// Returns whether only one server was checked. The others may run on other hosts. This method
-    /// reads [`StartupForecast::is_of_one`].
-    pub fn is_single_server(&self) -> bool {
-        self.is_of_one
-    }
-
-    /// Returns the members that the other members cannot reach. This method reads
-    /// [`StartupForecast::reach`].
-    pub fn unreachable_members(&self) -> &[UnreachableMember] {
-        &self.reach
-    }
-
-    /// Returns the outcome of the first election. This method reads [`StartupForecast::lead`].
-    pub fn election(&self) -> &Lead {
-        &self.lead
-    }
-
-    /// Returns for each checked server whether it can start. This method reads
-    /// [`StartupForecast::start`].
-    pub fn server_starts(&self) -> &[ServerStart] {
-        &self.start
-    }
-
-    /// Returns whether the elected leader produces blocks, and on which unsafe head. This method
-    /// reads [`StartupForecast::sequence`].
-    pub fn sequencing(&self) -> &Sequence {
-        &self.sequence
-    }
-
-    /// Returns the lowest unsafe head of the possible leaders, if their block numbers differ. This
-    /// method reads [`StartupForecast::lowest`].
-    pub fn lowest_head(&self) -> Option<Head> {
-        self.lowest
-    }
-
-    /// Returns the number of votes that a leader needs, including its own. This method reads
-    /// [`FaultTolerance::quorum`].
-    pub fn quorum(&self) -> usize {
-        self.one_lost.quorum
-    }
-
-    /// Returns the number of voters, which is 0 if no configuration could be read. This method
-    /// reads [`FaultTolerance::voters`].
-    pub fn voter_count(&self) -> usize {
-        self.one_lost.voters
-    }
-
-    /// Returns the entries that are lost if one particular server fails. This method reads
-    /// [`FaultTolerance::only_on`].
-    pub fn under_replicated_entries(&self) -> Option<&UnderReplicatedEntries> {
-        self.one_lost.only_on.as_ref()
-    }
-
-    /// Returns the id of the server that must win the first election, because no other server can.
-    /// This method reads [`FaultTolerance::first`].
-    pub fn required_first_leader(&self) -> Option<&str> {
-        self.one_lost.first.as_deref()
-    }
-
-    /// Returns how many of the checked voters can fail while the cluster still produces blocks.
-    /// This method reads [`FaultTolerance::spare`].
-    pub fn fault_tolerance(&self) -> usize {
-        self.one_lost.spare
-    }
-
     /// Excludes the servers that cannot start for a reason outside their Raft state, and forecasts
     /// the election and the fault tolerance without them.
     ///
@@ -242,7 +182,7 @@ impl StartupForecast {
         obstacles: impl IntoIterator<Item = (&'a [String], &'a Finding)>,
     ) {
         for (ids, reason) in obstacles {
-            for server in &mut self.start {
+            for server in &mut self.server_starts {
                 if ids.contains(&server.id) {
                     // An obstacle in the state remains after the host is repaired, so it is kept.
                     server
@@ -252,20 +192,25 @@ impl StartupForecast {
                 }
             }
         }
-        self.lead = forecast_election(nodes, &self.reach, &self.inferred_logs, &self.capabilities);
+        self.election = forecast_election(
+            nodes,
+            &self.unreachable_members,
+            &self.inferred_logs,
+            &self.capabilities,
+        );
         self.update_fault_tolerance();
     }
 
     /// Takes the `sequencing` that follows from the execution `clients`, and lowers the fault
     /// tolerance for each client that is at neither the unsafe head nor its parent.
-    pub(super) fn set_clients(&mut self, sequencing: Sequence, clients: &[ClientHead]) {
+    pub(super) fn set_clients(&mut self, sequencing: Sequencing, clients: &[ClientHead]) {
         debug_assert_eq!(
             sequencing.head(),
-            self.sequence.head(),
+            self.sequencing.head(),
             "clients cannot change the stored unsafe head"
         );
-        self.sequence = sequencing;
-        let Some(head) = self.sequence.head() else {
+        self.sequencing = sequencing;
+        let Some(head) = self.sequencing.head() else {
             return;
         };
         self.capabilities.set_clients(clients.iter().map(|client| {
@@ -285,7 +230,7 @@ impl StartupForecast {
             .configurations
             .iter()
             .map(|members| fault_tolerance::sequencing_tolerance(members, &self.capabilities));
-        self.one_lost.spare = tolerances.min().unwrap_or(0);
+        self.fault_tolerance = tolerances.min().unwrap_or(0);
     }
 
     /// Returns whether execution clients make the fault tolerance lower than Raft's own.
@@ -296,7 +241,7 @@ impl StartupForecast {
             .map(|members| fault_tolerance::quorum_tolerance(members, &self.capabilities));
         tolerances
             .min()
-            .is_some_and(|tolerance| self.fault_tolerance() < tolerance)
+            .is_some_and(|tolerance| self.fault_tolerance < tolerance)
     }
 
     /// Returns whether a finding with this id reports a volume that has this fault.
@@ -315,37 +260,39 @@ impl StartupForecast {
     /// No execution client may lower the fault tolerance, and no entry may be on only one disk. If
     /// a single server was checked, returns whether that server does its part.
     pub fn is_ready(&self) -> bool {
-        let all_servers_work = self.server_starts().iter().all(|server| {
+        let all_servers_work = self.server_starts.iter().all(|server| {
             server.obstacle.is_none() && !self.capabilities.cannot_append(&server.id)
         });
-        let has_entries_on_one_disk = self.under_replicated_entries().is_some();
+        let has_entries_on_one_disk = self.under_replicated_entries.is_some();
         self.expects_leader()
             && all_servers_work
             && !self.is_limited_by_clients()
-            && self.unreachable_members().is_empty()
-            && self.sequencing().produces_blocks()
+            && self.unreachable_members.is_empty()
+            && matches!(self.sequencing, Sequencing::Continues { .. })
             && !has_entries_on_one_disk
     }
 
     /// Returns whether a leader is elected, counting on unchecked servers only where their absence
     /// is expected.
     fn expects_leader(&self) -> bool {
-        match self.election() {
+        match self.election {
             // The checked servers elect a leader on their own.
-            Lead::One(_) => true,
+            ElectionOutcome::CheckedServer(_) => true,
             // Only an unchecked server can win. The initial leader's directory may already have
             // been moved to its own host.
-            Lead::Elsewhere(_) => self.is_single_server() || self.required_first_leader().is_some(),
+            ElectionOutcome::UncheckedServer(_) => {
+                self.is_single_server || self.required_first_leader.is_some()
+            }
             // A checked server can win with the votes of unchecked servers.
-            Lead::Votes(_) => self.is_single_server(),
+            ElectionOutcome::NeedsVotes(_) => self.is_single_server,
             // Every leader steps down again, or no server can win.
-            Lead::Turns(_) | Lead::Nobody => false,
+            ElectionOutcome::Unstable(_) | ElectionOutcome::Impossible => false,
         }
     }
 }
 
 /// Returns the servers that can win the election or, if none of `nodes` can, all of them.
-fn possible_leaders<'a>(nodes: &[&'a Node], outcome: &Lead) -> Vec<&'a Node> {
+fn possible_leaders<'a>(nodes: &[&'a Node], outcome: &ElectionOutcome) -> Vec<&'a Node> {
     let candidates = outcome.candidates();
     let leaders: Vec<&Node> = nodes
         .iter()

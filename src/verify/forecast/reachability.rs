@@ -14,7 +14,6 @@ const MAX_INVALID_ADDRESSES: usize = 100;
 
 /// A member that the other members cannot reach.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct UnreachableMember {
     /// The member's id.
     pub id: String,
@@ -22,55 +21,31 @@ pub struct UnreachableMember {
     pub address: String,
     /// A description of the problem with the address.
     pub reason: String,
-    /// The address that was probably intended. See [`UnreachableMember::intended_address`].
-    pub meant: Option<String>,
+    /// The address that was probably intended.
+    pub intended_address: Option<String>,
     /// Whether a server that dials this address reaches itself. A leader then receives its own
     /// heartbeat and steps down.
-    // The crate reads this field with `is_loopback`.
-    pub is_own: bool,
+    pub is_loopback: bool,
     /// The id of another member that has the same address, perhaps in another spelling. The state
     /// does not show which of the two listens there.
-    // The crate reads this field with `shares_address_with`.
-    pub twin: Option<String>,
+    pub shares_address_with: Option<String>,
     /// Whether the votes of the last election show that another member used this address.
-    // The crate reads this field with `is_used_by_other_member`.
-    pub is_taken: bool,
+    pub is_used_by_other_member: bool,
 }
 
 impl UnreachableMember {
-    /// Returns the ids of the members that may be unreachable: the [`twin`](Self::twin), if any,
-    /// and this member.
+    /// Returns the ids of the members that may be unreachable: the one that shares the address, if
+    /// any, and this member.
     pub fn ids(&self) -> impl Iterator<Item = &str> {
-        self.twin.as_deref().into_iter().chain([self.id.as_str()])
-    }
-
-    /// Returns whether a server that dials this address reaches itself, as at a loopback address.
-    /// The released name is [`UnreachableMember::is_own`].
-    pub(crate) fn is_loopback(&self) -> bool {
-        self.is_own
-    }
-
-    /// Returns the id of another member that has the same address. The released name is
-    /// [`UnreachableMember::twin`].
-    pub(crate) fn shares_address_with(&self) -> Option<&String> {
-        self.twin.as_ref()
-    }
-
-    /// Returns whether the votes of the last election show that another member used this address.
-    /// The released name is [`UnreachableMember::is_taken`].
-    pub(crate) fn is_used_by_other_member(&self) -> bool {
-        self.is_taken
-    }
-
-    /// Returns the address that was probably intended. This method reads
-    /// [`UnreachableMember::meant`].
-    pub fn intended_address(&self) -> Option<&str> {
-        self.meant.as_deref()
+        self.shares_address_with
+            .as_deref()
+            .into_iter()
+            .chain([self.id.as_str()])
     }
 
     /// Describes a member whose address cannot work, whichever hosts exist.
     fn with_invalid_address(member: &Server, problem: &Unreachable<'_>) -> UnreachableMember {
-        let twin = match problem {
+        let shares_address_with = match problem {
             Unreachable::Shared(other) => Some((*other).to_owned()),
             _ => None,
         };
@@ -78,10 +53,10 @@ impl UnreachableMember {
             id: member.id.clone(),
             address: member.address.clone(),
             reason: problem.to_string(),
-            meant: suggest_address(&member.address),
-            is_own: *problem == Unreachable::LocalOnly,
-            twin,
-            is_taken: false,
+            intended_address: suggest_address(&member.address),
+            is_loopback: *problem == Unreachable::LocalOnly,
+            shares_address_with,
+            is_used_by_other_member: false,
         }
     }
 
@@ -95,10 +70,10 @@ impl UnreachableMember {
             id: member.id.clone(),
             address: member.address.clone(),
             reason,
-            meant: None,
-            is_own: true,
-            twin: None,
-            is_taken: true,
+            intended_address: None,
+            is_loopback: true,
+            shares_address_with: None,
+            is_used_by_other_member: true,
         }
     }
 
@@ -111,11 +86,13 @@ impl UnreachableMember {
             reason,
             ..
         } = self;
-        if let Some(twin) = self.shares_address_with() {
-            let twin_address = members.server(twin).map_or("", |server| &server.address);
+        if let Some(other_id) = &self.shares_address_with {
+            let other_address = members
+                .server(other_id)
+                .map_or("", |server| &server.address);
             let message = format!(
-                "{twin} ({twin_address:?}) and {id} ({address:?}) have the same address, so only \
-                 one of them is reachable"
+                "{other_id} ({other_address:?}) and {id} ({address:?}) have the same address, \
+                 so only one of them is reachable"
             );
             let hint = "find out which of the two servers listens at this address, and give the \
                         other one its own address";
@@ -123,11 +100,10 @@ impl UnreachableMember {
         }
 
         let mut message = format!("this member is unreachable at {address:?}: {reason}");
-        if let Some(intended) = self.intended_address() {
+        if let Some(intended) = &self.intended_address {
             message += &format!(". The intended address is probably {intended}");
         }
-        let was_used_by_other_member = self.is_taken;
-        let hint = if was_used_by_other_member {
+        let hint = if self.is_used_by_other_member {
             "move the hosts back to their previous addresses"
         } else {
             "give this member an address that all other members can reach"

@@ -17,17 +17,15 @@ use crate::verify::node_queries::{highest_head, most_up_to_date, unsafe_head};
 
 /// Whether the elected leader will produce blocks and, if it will not, the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Sequence {
+pub enum Sequencing {
     /// The leader produces blocks, provided that its execution client is at `head` or its parent.
-    /// See [`Sequence::produces_blocks`].
-    On {
+    Continues {
         /// The stored unsafe head, on which the next block is built.
         head: Head,
     },
     /// The leader produces no blocks, because the requested op-conductor release cannot decode the
     /// unsafe head.
-    Unread {
+    UndecodableHead {
         /// The stored unsafe head.
         head: Head,
     },
@@ -35,11 +33,10 @@ pub enum Sequence {
     NoHead,
     /// No unsafe head is stored, and op-conductor has already crashed while it took a snapshot. It
     /// will crash again at its next snapshot.
-    Crashes,
+    CrashesAtSnapshot,
     /// The chain was rolled back, but op-conductor keeps its highest block as the unsafe head. The
     /// leader produces blocks only if its execution client has that block.
-    // The crate tests for this variant with `is_reorged`.
-    WentBack {
+    Reorged {
         /// The stored unsafe head, from before the rollback.
         head: Head,
         /// The last block in the log, which has a lower number than `head`.
@@ -47,8 +44,7 @@ pub enum Sequence {
     },
     /// The leader reports "unsafe head mismatch", because no queried execution client of a possible
     /// leader is at `head` or its parent.
-    // The crate tests for this variant with `mismatched_clients`.
-    Apart {
+    ClientMismatch {
         /// The stored unsafe head.
         head: Head,
         /// The execution clients that do not match it.
@@ -68,23 +64,23 @@ pub struct ClientHead {
     pub latest: Head,
 }
 
-impl Sequence {
+impl Sequencing {
     /// Returns the forecast for the possible `leaders` when they run `release`.
-    pub(super) fn forecast(leaders: &[&Node], release: Option<Release>) -> Sequence {
-        let sequencing = Sequence::from_state(leaders);
+    pub(super) fn forecast(leaders: &[&Node], release: Option<Release>) -> Sequencing {
+        let sequencing = Sequencing::from_state(leaders);
         // This also hides a reorg, because such a release never compares the head with a client.
         if let Some(head) = sequencing.head()
             && let Some(release) = release
             && !can_decode_head(release, &head, leaders)
         {
-            return Sequence::Unread { head };
+            return Sequencing::UndecodableHead { head };
         }
         sequencing
     }
 
-    fn from_state(leaders: &[&Node]) -> Sequence {
+    fn from_state(leaders: &[&Node]) -> Sequencing {
         if leaders.iter().any(|node| node.has_unknown_head()) {
-            return Sequence::UnknownHead;
+            return Sequencing::UnknownHead;
         }
         let newest = most_up_to_date(leaders.iter().copied());
         if let Some(reorg) = newest.and_then(detect_reorg) {
@@ -94,48 +90,26 @@ impl Sequence {
             .and_then(unsafe_head)
             .or_else(|| highest_head(leaders.iter().copied()));
         if let Some(head) = stored_head {
-            return Sequence::On { head };
+            return Sequencing::Continues { head };
         }
         let has_crashed = leaders
             .iter()
             .any(|node| crashed_snapshot_name(node).is_some());
         if has_crashed {
-            Sequence::Crashes
+            Sequencing::CrashesAtSnapshot
         } else {
-            Sequence::NoHead
-        }
-    }
-
-    /// Returns whether an elected leader would produce blocks, provided that its execution client
-    /// is at the stored unsafe head or its parent. [`Lead`](crate::verify::Lead) says whether a
-    /// leader is elected. This method tests for [`Sequence::On`].
-    pub fn produces_blocks(&self) -> bool {
-        matches!(self, Sequence::On { .. })
-    }
-
-    /// Returns whether the chain was rolled back below the stored unsafe head. The released name is
-    /// [`Sequence::WentBack`].
-    pub(crate) fn is_reorged(&self) -> bool {
-        matches!(self, Sequence::WentBack { .. })
-    }
-
-    /// Returns the execution clients of the possible leaders, if none matches the unsafe head. The
-    /// released name is [`Sequence::Apart`].
-    pub(crate) fn mismatched_clients(&self) -> Option<&[ClientHead]> {
-        match self {
-            Sequence::Apart { clients, .. } => Some(clients),
-            _ => None,
+            Sequencing::NoHead
         }
     }
 
     /// Returns the stored unsafe head, if there is one and it is known.
     pub fn head(&self) -> Option<Head> {
         match self {
-            Sequence::On { head }
-            | Sequence::WentBack { head, .. }
-            | Sequence::Unread { head }
-            | Sequence::Apart { head, .. } => Some(*head),
-            Sequence::NoHead | Sequence::Crashes | Sequence::UnknownHead => None,
+            Sequencing::Continues { head }
+            | Sequencing::Reorged { head, .. }
+            | Sequencing::UndecodableHead { head }
+            | Sequencing::ClientMismatch { head, .. } => Some(*head),
+            Sequencing::NoHead | Sequencing::CrashesAtSnapshot | Sequencing::UnknownHead => None,
         }
     }
 
@@ -146,10 +120,9 @@ impl Sequence {
         self,
         clients: &[ClientHead],
         can_be_leader: impl Fn(&ClientHead) -> bool,
-    ) -> Sequence {
-        // The clients matter only if the leader has an unsafe head that it can decode, whether it
-        // is expected to sequence on it (`On`) or the chain was rolled back below it (`WentBack`).
-        let (Sequence::On { head } | Sequence::WentBack { head, .. }) = self else {
+    ) -> Sequencing {
+        // The clients matter only if the leader has an unsafe head that it can decode.
+        let (Sequencing::Continues { head } | Sequencing::Reorged { head, .. }) = self else {
             return self;
         };
         let clients: Vec<ClientHead> = clients
@@ -162,14 +135,14 @@ impl Sequence {
             .any(|client| head.sequences_on(&client.latest));
         if has_matching_client {
             // The leader with that client produces blocks, even after a reorg.
-            return Sequence::On { head };
+            return Sequencing::Continues { head };
         }
         // A reorg in the log already explains the mismatch.
-        if clients.is_empty() || self.is_reorged() {
+        if clients.is_empty() || matches!(self, Sequencing::Reorged { .. }) {
             return self;
         }
         // Every possible leader would report "unsafe head mismatch".
-        Sequence::Apart { head, clients }
+        Sequencing::ClientMismatch { head, clients }
     }
 
     /// Reports each client that is at neither the unsafe head nor its parent. The findings are
@@ -177,9 +150,9 @@ impl Sequence {
     pub(crate) fn client_findings(&self, clients: &[ClientHead], nodes: &[Node]) -> Vec<Finding> {
         let (head, severity) = match self {
             // Some possible leader produces blocks.
-            Sequence::On { head } => (head, Severity::Warning),
+            Sequencing::Continues { head } => (head, Severity::Warning),
             // No possible leader has a matching client.
-            Sequence::Apart { head, .. } => (head, Severity::Error),
+            Sequencing::ClientMismatch { head, .. } => (head, Severity::Error),
             _ => return Vec::new(),
         };
         clients
@@ -191,7 +164,7 @@ impl Sequence {
 
     /// Returns an error if the chain was rolled back below the unsafe head.
     pub(crate) fn reorg_finding(&self) -> Option<Finding> {
-        let Sequence::WentBack { head, last } = self else {
+        let Sequencing::Reorged { head, last } = self else {
             return None;
         };
         let message = format!(
@@ -320,8 +293,8 @@ pub(crate) fn has_diverged(block: &Head, head: &Head, nodes: &[Node]) -> bool {
     relation_in_log(most_up_to_date(nodes), block, head) == Relation::Diverged
 }
 
-/// Returns [`Sequence::WentBack`] if the last block in the log is below the server's unsafe head.
-fn detect_reorg(node: &Node) -> Option<Sequence> {
+/// Returns [`Sequencing::Reorged`] if the last block in the log is below the server's unsafe head.
+fn detect_reorg(node: &Node) -> Option<Sequencing> {
     let head = unsafe_head(node)?;
     let last_decrease = node
         .findings
@@ -333,7 +306,7 @@ fn detect_reorg(node: &Node) -> Option<Sequence> {
         .ok()?
         .last_block()
         .ok()??;
-    (last.number < head.number).then_some(Sequence::WentBack { head, last })
+    (last.number < head.number).then_some(Sequencing::Reorged { head, last })
 }
 
 /// Reports servers that crashed during their first snapshot, if no server has an unsafe head.
@@ -415,9 +388,12 @@ mod tests {
     /// the forecast is that no blocks are produced.
     fn mismatch_message(latest: Head) -> Option<String> {
         let clients = [client("a", latest)];
-        let forecast = Sequence::On { head: UNSAFE_HEAD }.with_clients(&clients, |_| true);
+        let forecast = Sequencing::Continues { head: UNSAFE_HEAD }.with_clients(&clients, |_| true);
         let findings = forecast.client_findings(&clients, &[]);
-        assert_eq!(findings.is_empty(), matches!(forecast, Sequence::On { .. }));
+        assert_eq!(
+            findings.is_empty(),
+            matches!(forecast, Sequencing::Continues { .. })
+        );
         findings.into_iter().next().map(|finding| finding.message)
     }
 
@@ -448,8 +424,8 @@ mod tests {
     #[test]
     fn forecast_without_a_head_is_not_refined() {
         assert_eq!(
-            Sequence::NoHead.with_clients(&[], |_| true),
-            Sequence::NoHead
+            Sequencing::NoHead.with_clients(&[], |_| true),
+            Sequencing::NoHead
         );
     }
 
@@ -464,7 +440,7 @@ mod tests {
             ("ahead", false, Severity::Error),
             ("not-queried", true, Severity::Warning),
         ] {
-            let forecast = Sequence::On { head: UNSAFE_HEAD }
+            let forecast = Sequencing::Continues { head: UNSAFE_HEAD }
                 .with_clients(&clients, |client| client.server.as_deref() == Some(leader));
             let severities: Vec<Severity> = forecast
                 .client_findings(&clients, &[])
@@ -472,7 +448,7 @@ mod tests {
                 .map(|finding| finding.severity)
                 .collect();
             assert_eq!(
-                matches!(forecast, Sequence::On { .. }),
+                matches!(forecast, Sequencing::Continues { .. }),
                 produces_blocks,
                 "{leader}"
             );

@@ -60,7 +60,7 @@ pub struct HostEnvironment {
 
 /// The expected growth of the Raft logs on one volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VolumeForecast {
+pub(crate) struct VolumeForecast {
     /// The volume and its free space.
     pub volume: Volume,
     /// Ids of the servers that write to the volume.
@@ -101,7 +101,7 @@ impl HostEnvironment {
     }
 
     /// Groups `nodes` by volume, and returns the expected growth on each volume.
-    pub fn forecast(&self, nodes: &[Node]) -> Vec<VolumeForecast> {
+    pub(crate) fn forecast(&self, nodes: &[Node]) -> Vec<VolumeForecast> {
         let mut forecasts: Vec<VolumeForecast> = Vec::new();
         for node in nodes {
             let Some(volume) = self.volumes.get(&node.id) else {

@@ -6,14 +6,16 @@ use super::*;
 use crate::payload::Release;
 use crate::report::FindingId;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::verify::{Advice, NewestEntry, UncheckedMembers};
+use crate::verify::{
+    ClusterWarnings, NewestEntry, PartlyCheckedCluster, QuorumLoss, Repair, UncheckedMembers,
+};
 
-fn advice_for(nodes: Vec<Node>, findings: Vec<Finding>) -> Advice {
-    report_with(nodes, findings).advice()
+fn advice_for(nodes: Vec<Node>, findings: Vec<Finding>) -> Repair {
+    report_with(nodes, findings).recommendation().repair
 }
 
 /// Returns the advice for the used servers a, b and c, with one finding.
-fn advice_for_full_cluster(finding: Finding) -> Advice {
+fn advice_for_full_cluster(finding: Finding) -> Repair {
     advice_for(used_nodes(&["a", "b", "c"]), vec![finding])
 }
 
@@ -31,15 +33,15 @@ fn healthy_cluster_lists_newest_entry_and_unchecked_members() {
     let mut newest_node = node_with_head("a", 77, 1, Version::V3);
     newest_node.log.times = Some((Timestamp::new(1, 0).unwrap(), last_append));
 
-    let expected = Advice::Nothing {
+    let expected = Repair::NotNeeded {
         newest: Some(NewestEntry {
             index: Index(9),
             appended_at: Some(last_append),
             block: Some(77),
         }),
-        unseen: UncheckedMembers {
+        unchecked: UncheckedMembers {
             servers: members(&["c"]),
-            others: ids(&["a", "b"]),
+            intact: ids(&["a", "b"]),
         },
     };
     assert_eq!(
@@ -50,46 +52,43 @@ fn healthy_cluster_lists_newest_entry_and_unchecked_members() {
 
 #[test]
 fn unused_cluster_lists_neither_newest_entry_nor_unchecked_members() {
-    let unseen = UncheckedMembers {
+    let unchecked = UncheckedMembers {
         servers: vec![],
-        others: ids(&["a", "b"]),
+        intact: ids(&["a", "b"]),
     };
     assert_eq!(
         advice_for(vec![generated_node("a"), generated_node("b")], vec![]),
-        Advice::Nothing {
+        Repair::NotNeeded {
             newest: None,
-            unseen
+            unchecked
         }
     );
 }
 
 /// Returns the advice for a corrupt server b and an unchecked server c, with `more_findings`.
-fn advice_for_corrupt_b(more_findings: &[Finding]) -> Advice {
+fn advice_for_corrupt_b(more_findings: &[Finding]) -> Repair {
     let findings = [&[error("BOLT-017", "b")], more_findings].concat();
     advice_for(used_nodes(&["a", "b"]), findings)
 }
 
-fn rejoins_with_unchecked_voters(advice: &Advice) -> bool {
-    matches!(
-        advice,
-        Advice::AddAgainElsewhere { .. } | Advice::AddAgainWith { .. }
-    )
+fn rejoins_with_unchecked_voters(advice: &Repair) -> bool {
+    matches!(advice, Repair::RejoinWithUnchecked(_))
 }
 
 #[test]
 fn corrupt_server_rejoins_if_healthy_and_unchecked_voters_are_a_quorum() {
     let advice = advice_for_corrupt_b(&[]);
-    let Advice::AddAgainWith {
+    let Repair::RejoinWithUnchecked(PartlyCheckedCluster {
         servers,
-        absent,
-        sound,
+        unchecked,
+        intact,
         ..
-    } = advice
+    }) = advice
     else {
         panic!("{advice:?}")
     };
     assert_eq!(
-        (servers, absent, sound),
+        (servers, unchecked, intact),
         (members(&["b"]), ids(&["c"]), ids(&["a"]))
     );
 }
@@ -113,7 +112,7 @@ fn corrupt_server_does_not_rejoin_if_committed_entries_could_be_lost() {
 
 #[test]
 fn leader_changes_an_address_unless_it_is_a_loopback_address() {
-    for (address, expected_by_leader) in [("http://b:50050", true), ("127.0.0.1:50050", false)] {
+    for (address, expected) in [("http://b:50050", true), ("127.0.0.1:50050", false)] {
         let unreachable = Server {
             address: address.to_owned(),
             ..server("b", Suffrage::Voter)
@@ -129,14 +128,16 @@ fn leader_changes_an_address_unless_it_is_a_loopback_address() {
         node.log.latest_configuration = Some(entry);
 
         let advice = advice_for(vec![node], vec![]);
-        let Advice::GiveAddresses {
-            by_leader, absent, ..
+        let Repair::ChangeAddresses {
+            leader_can_commit,
+            unchecked,
+            ..
         } = advice
         else {
             panic!("{address}: {advice:?}")
         };
-        assert_eq!(by_leader, expected_by_leader, "{address}");
-        assert_eq!(absent, ["b", "c"], "{address}");
+        assert_eq!(leader_can_commit, expected, "{address}");
+        assert_eq!(unchecked, ["b", "c"], "{address}");
     }
 }
 
@@ -145,18 +146,24 @@ fn any_command_finishes_an_interruption_only_if_all_servers_are_readable() {
     let interrupted = vec![Finding::error(FindingId::ReplacementInterrupted, "")];
     assert_eq!(
         advice_for(used_nodes(&["a", "b"]), interrupted.clone()),
-        Advice::Settle { by_any: true }
+        Repair::FinishReplacement {
+            any_command_completes_it: true
+        }
     );
 
     let mut one_unreadable = used_nodes(&["a", "b"]);
     one_unreadable[1].stable_store.page_size = 0;
     assert_eq!(
         advice_for(one_unreadable, interrupted.clone()),
-        Advice::Settle { by_any: false }
+        Repair::FinishReplacement {
+            any_command_completes_it: false
+        }
     );
     assert_eq!(
         advice_for(vec![], interrupted),
-        Advice::Settle { by_any: false }
+        Repair::FinishReplacement {
+            any_command_completes_it: false
+        }
     );
 }
 
@@ -164,7 +171,9 @@ fn any_command_finishes_an_interruption_only_if_all_servers_are_readable() {
 fn interruption_inside_one_server_needs_the_same_command() {
     assert_eq!(
         advice_for(used_nodes(&["a", "b"]), vec![error("NODE-004", "a")]),
-        Advice::Settle { by_any: false }
+        Repair::FinishReplacement {
+            any_command_completes_it: false
+        }
     );
 }
 
@@ -172,16 +181,16 @@ fn interruption_inside_one_server_needs_the_same_command() {
 fn expected_plan_lists_servers_that_lack_it_or_are_outside_it() {
     assert_eq!(
         advice_for_full_cluster(error("RECOVER-009", "b")),
-        Advice::ApplyPlan {
+        Repair::ApplyPlan {
             servers: ids(&["b"]),
-            outside: vec![]
+            not_in_plan: vec![]
         }
     );
     assert_eq!(
         advice_for_full_cluster(error("RECOVER-011", "c")),
-        Advice::ApplyPlan {
+        Repair::ApplyPlan {
             servers: vec![],
-            outside: ids(&["c"])
+            not_in_plan: ids(&["c"])
         }
     );
 }
@@ -190,28 +199,28 @@ fn expected_plan_lists_servers_that_lack_it_or_are_outside_it() {
 fn errors_of_hosts_expectations_and_heads_do_not_make_a_server_faulty() {
     assert_eq!(
         advice_for_full_cluster(error("NODE-015", "a")),
-        Advice::MakeRoom
+        Repair::FixVolume
     );
     let after_warning = advice_for_full_cluster(warning("NODE-015", "a"));
     assert!(
-        matches!(after_warning, Advice::ReadWarnings { .. }),
+        matches!(after_warning, Repair::ReadWarnings(_)),
         "{after_warning:?}"
     );
     assert_eq!(
         advice_for_full_cluster(error("NODE-010", "a")),
-        Advice::Compare
+        Repair::MatchExpected
     );
     assert_eq!(
         advice_for_full_cluster(error("PAY-003", "a")),
-        Advice::Compare
+        Repair::MatchExpected
     );
 }
 
 #[test]
 fn server_with_corrupt_payload_rejoins() {
-    let expected = Advice::AddAgain {
+    let expected = Repair::Rejoin {
         servers: members(&["a"]),
-        sound: ids(&["b", "c"]),
+        intact: ids(&["b", "c"]),
         quorum: 2,
         shared: vec![],
     };
@@ -227,12 +236,16 @@ fn release_that_cannot_decode_a_head_is_replaced() {
         node_with_head("b", 1, 1, Version::V4),
     ];
     let mut report = report_with(nodes, vec![error("PAY-005", "b")]);
-    assert_eq!(report.advice(), Advice::Compare, "no release was requested");
+    assert_eq!(
+        report.recommendation().repair,
+        Repair::MatchExpected,
+        "no release was requested"
+    );
 
     report.release = Some(release);
     assert_eq!(
-        report.advice(),
-        Advice::OtherRelease {
+        report.recommendation().repair,
+        Repair::ChangeRelease {
             readers: Release::describe_readers(Version::V4)
         }
     );
@@ -241,7 +254,7 @@ fn release_that_cannot_decode_a_head_is_replaced() {
 #[test]
 fn missing_quorum_needs_no_action_if_one_server_was_requested() {
     let note = Finding::new("CLUSTER-013", Severity::Note, "made up");
-    let expected = Advice::Alone {
+    let expected = Repair::NotNeededOnThisHost {
         server: "a".to_owned(),
         others: ids(&["b", "c"]),
         has_warnings: false,
@@ -252,15 +265,15 @@ fn missing_quorum_needs_no_action_if_one_server_was_requested() {
 #[test]
 fn missing_quorum_needs_a_recovery_if_it_is_an_error() {
     let no_quorum = Finding::error(FindingId::QuorumNotPresent, "made up");
-    let expected = Advice::Recover {
-        damaged: vec![],
+    let expected = Repair::Recover(QuorumLoss {
+        corrupt: vec![],
         readable: ids(&["a"]),
         broken: vec![],
-        absent: ids(&["b", "c"]),
+        unchecked: ids(&["b", "c"]),
         newest: Some("a".to_owned()),
         may_run_elsewhere: true,
         rolled_back: vec![],
-    };
+    });
     assert_eq!(advice_for(used_nodes(&["a"]), vec![no_quorum]), expected);
 }
 
@@ -270,7 +283,7 @@ fn directory_of_no_member_is_renamed_if_the_quorum_is_missing() {
     let nodes = vec![used_node("a", 9, 3), used_node("d", 8, 3)];
     assert_eq!(
         advice_for(nodes, vec![no_quorum]),
-        Advice::NameById {
+        Repair::RenameCopies {
             directories: ids(&["d"]),
             members: ids(&["b", "c"])
         }
@@ -285,15 +298,15 @@ fn recovery_lists_rolled_back_servers_that_are_not_broken() {
         used_node("c", 4, 2),
     ];
     let rollback = Finding::error(FindingId::ServersRolledBack, "made up");
-    let expected = Advice::Recover {
-        damaged: vec![],
+    let expected = Repair::Recover(QuorumLoss {
+        corrupt: vec![],
         readable: ids(&["a", "b", "c"]),
         broken: ids(&["c"]),
-        absent: vec![],
+        unchecked: vec![],
         newest: Some("a".to_owned()),
         may_run_elsewhere: false,
         rolled_back: ids(&["b"]),
-    };
+    });
     assert_eq!(
         advice_for(nodes, vec![rollback, error("NODE-018", "c")]),
         expected
@@ -309,23 +322,23 @@ fn warnings_distinguish_removed_copied_and_unknown_servers() {
         warning("CLUSTER-019", "d"),
         warning("CLUSTER-016", "e"),
     ];
-    let expected = Advice::ReadWarnings {
-        first: vec![],
-        rest: vec![],
+    let expected = Repair::ReadWarnings(ClusterWarnings {
+        start_first: vec![],
+        start_later: vec![],
         removed: ids(&["e"]),
-        strangers: ids(&["d"]),
+        non_members: ids(&["d"]),
         copied: ids(&["b"]),
-        unseen: UncheckedMembers {
+        unchecked: UncheckedMembers {
             servers: vec![],
-            others: ids(&["a", "b", "c"]),
+            intact: ids(&["a", "b", "c"]),
         },
-    };
+    });
     assert_eq!(advice_for(nodes, findings), expected);
 }
 
 /// Returns the advice for a generated cluster in which the log of b is corrupt. If `stored_term` is
 /// `None`, its stable store is corrupt too.
-fn advice_for_corrupt_generated_server(stored_term: Option<u64>) -> Advice {
+fn advice_for_corrupt_generated_server(stored_term: Option<u64>) -> Repair {
     let mut corrupt = generated_node("b");
     corrupt.findings = vec![error("BOLT-002", "b").in_file(LOG_FILE)];
     corrupt.log = LogSummary::default();
@@ -344,7 +357,7 @@ fn advice_for_corrupt_generated_server(stored_term: Option<u64>) -> Advice {
 
 #[test]
 fn state_is_regenerated_only_if_the_corrupt_server_has_its_generated_term() {
-    let expected = Advice::Generate {
+    let expected = Repair::Regenerate {
         servers: members(&["a", "b", "c"]),
         leader: "a".to_owned(),
         has_head: false,
@@ -353,14 +366,14 @@ fn state_is_regenerated_only_if_the_corrupt_server_has_its_generated_term() {
     assert!(
         !matches!(
             advice_for_corrupt_generated_server(Some(5)),
-            Advice::Generate { .. }
+            Repair::Regenerate { .. }
         ),
         "the server took part in an election"
     );
     assert!(
         !matches!(
             advice_for_corrupt_generated_server(None),
-            Advice::Generate { .. }
+            Repair::Regenerate { .. }
         ),
         "the server's term is unknown"
     );
@@ -370,14 +383,14 @@ fn state_is_regenerated_only_if_the_corrupt_server_has_its_generated_term() {
 fn state_is_regenerated_only_if_a_quorum_of_voters_is_unused() {
     let one_of_three = advice_for(vec![generated_node("a")], vec![error("NODE-018", "a")]);
     assert!(
-        !matches!(one_of_three, Advice::Generate { .. }),
+        !matches!(one_of_three, Repair::Regenerate { .. }),
         "the others may have run: {one_of_three:?}"
     );
 
     let nodes = ["a", "x", "y"].map(generated_node).to_vec();
     let with_non_members = advice_for(nodes, vec![error("NODE-018", "a")]);
     assert!(
-        !matches!(with_non_members, Advice::Generate { .. }),
+        !matches!(with_non_members, Repair::Regenerate { .. }),
         "only voters count: {with_non_members:?}"
     );
 }
@@ -401,8 +414,8 @@ fn regenerated_leader_is_the_only_winner_or_else_the_first_voter() {
         (Some(ids(&["c", "b"])), "b"),
     ] {
         report.winners = winners;
-        let advice = report.advice();
-        let Advice::Generate { leader, .. } = advice else {
+        let advice = report.recommendation().repair;
+        let Repair::Regenerate { leader, .. } = advice else {
             panic!("{advice:?}")
         };
         assert_eq!(leader, expected_leader, "{:?}", report.winners);
@@ -412,7 +425,11 @@ fn regenerated_leader_is_the_only_winner_or_else_the_first_voter() {
 /// Returns the servers to start first and the rest, if server a has under-replicated entries.
 fn start_order(nodes: Vec<Node>) -> (Vec<String>, Vec<String>) {
     match advice_for(nodes, vec![warning("CLUSTER-015", "a")]) {
-        Advice::ReadWarnings { first, rest, .. } => (first, rest),
+        Repair::ReadWarnings(ClusterWarnings {
+            start_first,
+            start_later,
+            ..
+        }) => (start_first, start_later),
         other => panic!("{other:?}"),
     }
 }
@@ -434,7 +451,8 @@ fn holder_of_under_replicated_entries_starts_first_with_healthy_voters() {
 fn swapped_databases_are_swapped_back() {
     assert_eq!(
         advice_for(used_nodes(&["a", "b"]), vec![error("NODE-012", "b")]),
-        Advice::Exchange {
+        Repair::FixFiles {
+            finding: FindingId::DatabasesSwapped,
             servers: ids(&["b"])
         }
     );
@@ -447,7 +465,7 @@ fn corrupt_non_member_is_moved_away() {
             used_nodes(&["a", "b", "c", "x"]),
             vec![error("NODE-018", "x")]
         ),
-        Advice::MoveAway {
+        Repair::MoveNonMembersAside {
             servers: ids(&["x"])
         }
     );
@@ -461,12 +479,12 @@ fn generated_server_in_used_cluster_does_not_count_towards_a_quorum() {
         generated_node("c"),
     ];
     let advice = advice_for(nodes, vec![error("NODE-018", "b")]);
-    assert!(matches!(advice, Advice::Recover { .. }), "{advice:?}");
+    assert!(matches!(advice, Repair::Recover(_)), "{advice:?}");
 }
 
 #[test]
 fn recovery_reads_servers_with_both_stores_and_salvages_non_empty_logs() {
-    for (log_len, expected_damaged) in [(0, vec![]), (4096, ids(&["a"]))] {
+    for (log_len, expected_corrupt) in [(0, vec![]), (4096, ids(&["a"]))] {
         let mut nodes = used_nodes(&["a", "b", "c"]);
         nodes[0].log_store.file_len = Some(log_len);
         nodes[0].findings = vec![error("BOLT-002", "a").in_file(LOG_FILE)];
@@ -477,13 +495,13 @@ fn recovery_reads_servers_with_both_stores_and_salvages_non_empty_logs() {
             .collect();
 
         let advice = advice_for(nodes, findings);
-        let Advice::Recover {
-            damaged, readable, ..
-        } = advice
+        let Repair::Recover(QuorumLoss {
+            corrupt, readable, ..
+        }) = advice
         else {
             panic!("{advice:?}")
         };
-        assert_eq!(damaged, expected_damaged);
+        assert_eq!(corrupt, expected_corrupt);
         assert_eq!(readable, ["c"]);
     }
 }
@@ -498,10 +516,10 @@ fn unrelated_error_does_not_lead_to_finishing_a_recovery() {
     ];
     assert!(matches!(
         advice_for(nodes.clone(), vec![error("CLUSTER-003", "a")]),
-        Advice::FinishRecovery { .. }
+        Repair::FinishRecovery { .. }
     ));
     assert!(!matches!(
         advice_for(nodes, vec![error("NODE-018", "b")]),
-        Advice::FinishRecovery { .. }
+        Repair::FinishRecovery { .. }
     ));
 }

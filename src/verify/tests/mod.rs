@@ -147,7 +147,7 @@ fn warning(id: &'static str, server: &str) -> Finding {
 /// Returns a report with exactly these findings, and the forecast that follows from them.
 pub(crate) fn report_with(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
     let histories = vec![LogHistory::default(); nodes.len()];
-    let outlook = StartupForecast::new(
+    let forecast = StartupForecast::new(
         &without_foreign(&nodes, &findings),
         super::history::ServerLogs::new(&nodes, &histories),
         &findings,
@@ -157,9 +157,9 @@ pub(crate) fn report_with(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
         nodes,
         findings,
         winners: None,
-        courses: Vec::new(),
+        term_histories: Vec::new(),
         release: None,
-        outlook,
+        forecast,
     }
 }
 

@@ -9,8 +9,9 @@ use crate::cluster::MembersFile;
 use crate::durable::Volume;
 use crate::report::FindingId;
 use crate::state::dir::STABLE_FILE;
+use crate::testing::verify::with_host;
 use crate::verify::pipeline::{apply_impacts, deduplicate};
-use crate::verify::{Advice, HostEnvironment, User, compare_members};
+use crate::verify::{HostEnvironment, Repair, User, compare_members};
 
 /// Returns a server that has appended 1,000 entries of one page each in 999 seconds. That is
 /// 14,745,600 bytes per hour, and 17,432 more entries are appended before the log is compacted.
@@ -37,12 +38,15 @@ fn preflight_shared_volume(ids: &[&str], free: u64) -> Vec<(Option<String>, Vec<
         .iter()
         .map(|id| ((*id).to_owned(), volume.clone()))
         .collect();
-    let mut report = report_with(ids.iter().copied().map(growing_node).collect(), vec![]);
-    report.preflight(&HostEnvironment {
-        kernel: "6.12.1".to_owned(),
-        user: None,
-        volumes,
-    });
+    let report = report_with(ids.iter().copied().map(growing_node).collect(), vec![]);
+    let report = with_host(
+        report,
+        &HostEnvironment {
+            kernel: "6.12.1".to_owned(),
+            user: None,
+            volumes,
+        },
+    );
     report
         .findings
         .into_iter()
@@ -73,16 +77,19 @@ fn preflight_drops_only_the_permission_findings_of_the_scan() {
     let findings = ["NODE-007", "NODE-001"]
         .map(|id| Finding::new(id, Severity::Warning, ""))
         .to_vec();
-    let mut report = report_with(Vec::new(), findings);
+    let report = report_with(Vec::new(), findings);
     let root = User {
         uid: 0,
         gids: vec![0],
     };
-    report.preflight(&HostEnvironment {
-        kernel: "6.12.1".to_owned(),
-        user: Some(root),
-        volumes: BTreeMap::new(),
-    });
+    let report = with_host(
+        report,
+        &HostEnvironment {
+            kernel: "6.12.1".to_owned(),
+            user: Some(root),
+            volumes: BTreeMap::new(),
+        },
+    );
     assert_eq!(ids_and_servers(&report.findings), [("NODE-001", None)]);
 }
 
@@ -107,10 +114,7 @@ fn election_winners(findings_of_b: Vec<Finding>, voters_of_b: &[&str]) -> Vec<St
     nodes[0].log.latest_configuration = Some(first_entry(voters(&["a", "b"])));
     nodes[1].log.latest_configuration = Some(first_entry(voters(voters_of_b)));
     nodes[1].findings = findings_of_b;
-    report_with(nodes, vec![])
-        .forecast()
-        .election()
-        .candidates()
+    report_with(nodes, vec![]).forecast.election.candidates()
 }
 
 #[test]
@@ -144,10 +148,10 @@ fn newest_server_without_a_configuration_does_not_hide_the_members() {
         report.members().unwrap().configuration.servers,
         voters(&["a", "b", "c"]).servers
     );
-    assert_eq!(report.forecast().voter_count(), 3);
-    assert_eq!(report.forecast().quorum(), 2);
+    assert_eq!(report.forecast.voter_count, 3);
+    assert_eq!(report.forecast.quorum, 2);
     assert!(
-        matches!(report.advice(), Advice::AddAgain { servers, .. } if servers == voters(&["c"]).servers)
+        matches!(report.recommendation().repair, Repair::Rejoin { servers, .. } if servers == voters(&["c"]).servers)
     );
 
     // Server c is left out of the comparison, so the difference is reported for the whole cluster.
@@ -171,11 +175,11 @@ fn forecast_follows_the_impact_of_any_finding_of_a_check() {
         (error(FindingId::UnusedPeersFile.code(), "b"), true, 1),
     ] {
         let report = report_with(used_nodes(&["a", "b", "c"]), Vec::new());
-        let mut forecast = report.forecast().clone();
+        let mut forecast = report.forecast.clone();
         apply_impacts(&mut forecast, &report.nodes, [&finding]);
 
-        let obstacle = &forecast.server_starts()[1].obstacle;
+        let obstacle = &forecast.server_starts[1].obstacle;
         assert_eq!(obstacle.is_none(), starts, "{finding:?}");
-        assert_eq!(forecast.fault_tolerance(), fault_tolerance, "{finding:?}");
+        assert_eq!(forecast.fault_tolerance, fault_tolerance, "{finding:?}");
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use op_conductor_init::raft::{Index, LogType, Term};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::verify::{Advice, Cause};
+use op_conductor_init::testing::verify::{Cause, Repair, causes, repair};
 use serde_json::json;
 
 use crate::common::command::run_in;
@@ -118,18 +118,18 @@ fn first_cause_after(change: fn(&Path)) -> Cause {
         ABC.iter().any(|id| first_step_is_a_check_of(&report, id)),
         "{report:#}"
     );
-    typed_report(cluster.path()).causes().remove(0)
+    causes(&typed_report(cluster.path())).remove(0)
 }
 
 #[test]
 fn bad_copy_is_suspected_before_the_servers() {
     // The copy is incomplete.
     let cause = first_cause_after(remove_stable_stores);
-    assert!(matches!(cause, Cause::CopiedInPart { .. }), "{cause:?}");
+    assert!(matches!(cause, Cause::IncompleteCopy { .. }), "{cause:?}");
     let cause = first_cause_after(compress_databases);
-    assert!(matches!(cause, Cause::CopiedInPart { .. }), "{cause:?}");
+    assert!(matches!(cause, Cause::IncompleteCopy { .. }), "{cause:?}");
     let cause = first_cause_after(truncate_one_log);
-    assert!(matches!(cause, Cause::CopiedInPart { .. }), "{cause:?}");
+    assert!(matches!(cause, Cause::IncompleteCopy { .. }), "{cause:?}");
 
     // The files were copied at different times.
     let cause = first_cause_after(copy_one_server_later);
@@ -160,8 +160,8 @@ fn unused_generated_directories_suggest_that_their_servers_run_elsewhere() {
         "{report:#}"
     );
     assert!(matches!(
-        typed_report(&state).causes()[0],
-        Cause::RunElsewhere { .. }
+        causes(&typed_report(&state))[0],
+        Cause::RunningElsewhere { .. }
     ));
 
     // The first line of `verify` and both kinds of backup give the same explanation.
@@ -284,7 +284,7 @@ fn corrupt_backup_causes_no_advice_to_change_servers() {
 
     // The advice is about backups only.
     let steps = advice_lines(&backup, 1);
-    assert_eq!(typed_report(&backup).advice(), Advice::BackUpAgain);
+    assert_eq!(repair(&typed_report(&backup)), Repair::ReplaceBackup);
     assert!(steps[1].contains("backups verify"), "{steps:#?}");
     assert!(
         steps
@@ -328,7 +328,7 @@ fn log_newer_than_its_stable_store_suggests_a_copy_of_a_running_server() {
     let report = verify_json(cluster.path(), ".", &[]).expect_exit(1).json();
     assert!(first_step_is_a_check_of(&report, "b"), "{report:#}");
     assert!(matches!(
-        typed_report(cluster.path()).causes()[0],
+        causes(&typed_report(cluster.path()))[0],
         Cause::CopiedWhileRunning { .. }
     ));
 }
@@ -356,7 +356,7 @@ fn converted_line_endings_suggest_a_copy_in_text_mode() {
     );
     assert!(first_step_is_a_check_of(&report, "a"), "{report:#}");
     assert!(matches!(
-        typed_report(cluster.path()).causes()[0],
+        causes(&typed_report(cluster.path()))[0],
         Cause::CopiedAsText { .. }
     ));
 }
@@ -497,7 +497,7 @@ fn databases_older_than_all_snapshots_are_compared_with_a_client_first() {
         "{report:#}"
     );
     assert!(matches!(
-        typed_report(cluster.path()).causes()[0],
+        causes(&typed_report(cluster.path()))[0],
         Cause::OlderThanSnapshots { .. }
     ));
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use op_conductor_init::state::dir::LOG_FILE;
-use op_conductor_init::verify::{Advice, Cause};
+use op_conductor_init::testing::verify::{Cause, Repair, causes, repair};
 use serde_json::{Value, json};
 
 use crate::common::command::run_in;
@@ -191,8 +191,8 @@ fn empty_directory_of_a_member_is_an_error() {
     let what_to_do = report["what_to_do"].to_string();
     assert!(what_to_do.contains("mv state/c "), "{what_to_do}");
     assert!(matches!(
-        typed_report(&state).advice(),
-        Advice::Mount { .. }
+        repair(&typed_report(&state)),
+        Repair::MountVolumes { .. }
     ));
 
     fs::remove_dir(state.join("c")).unwrap();
@@ -259,8 +259,8 @@ fn git_lfs_pointer_is_not_mistaken_for_a_copy_in_text_mode() {
     let text = report.to_string();
     assert!(text.contains("git lfs pull"), "{report:#}");
     assert!(matches!(
-        typed_report(&state).causes()[..],
-        [Cause::TextInstead { .. }]
+        causes(&typed_report(&state))[..],
+        [Cause::PlaceholderText { .. }]
     ));
 }
 
@@ -383,11 +383,8 @@ fn state_that_is_one_level_too_deep_is_moved_up() {
         // The advised steps fix every finding.
         let report = verify_json(cluster.path(), ".", &[]).json();
         assert!(matches!(
-            typed_report(cluster.path()).advice(),
-            Advice::Mend {
-                finding: NESTED_DIRECTORY,
-                ..
-            }
+            repair(&typed_report(cluster.path())),
+            Repair::FixFiles { finding, .. } if finding.code() == NESTED_DIRECTORY
         ));
         run_steps_in_shell(cluster.path(), &report);
         assert_eq!(json_report(cluster.path(), ".", &[])["findings"], json!([]));

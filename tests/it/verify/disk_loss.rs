@@ -1,7 +1,8 @@
 //! For every combination of disk failures on three servers, the advice of `verify` loses no
 //! committed entry that any server still has.
 
-use op_conductor_init::verify::{Advice, verify};
+use op_conductor_init::testing::verify::{QuorumLoss, Repair, repair};
+use op_conductor_init::verify::verify;
 
 use crate::common::state::{generate_file_tree, read_file_tree, write_file_tree};
 use crate::fixtures::cluster::{ABC, Cluster, noops};
@@ -19,41 +20,35 @@ const DISK_STATES: [DiskState; 7] = [
 
 /// Returns whether `advice` keeps the committed entries that survive on these disks, of which
 /// `verify` found `server_count`.
-fn is_safe_advice(advice: &Advice, disks: [DiskState; 3], server_count: usize) -> bool {
+fn is_safe_advice(advice: &Repair, disks: [DiskState; 3], server_count: usize) -> bool {
     let intact_count = disks
         .iter()
         .filter(|disk| **disk == DiskState::Intact)
         .count();
-    let relies_on_absent_server = matches!(
-        advice,
-        Advice::AddAgainElsewhere { .. } | Advice::AddAgainWith { .. }
-    );
+    let relies_on_absent_server = matches!(advice, Repair::RejoinWithUnchecked(_));
     let has_salvageable_disk =
         disks.contains(&DiskState::CorruptLog) || disks.contains(&DiskState::MissingStableStore);
 
     match intact_count {
         // Any leader that the intact servers elect has all committed entries.
-        2 | 3 => matches!(
-            advice,
-            Advice::AddAgain { .. } | Advice::ReadWarnings { .. }
-        ),
+        2 | 3 => matches!(advice, Repair::Rejoin { .. } | Repair::ReadWarnings(_)),
         // The others may be running elsewhere.
-        1 if server_count == 1 => matches!(advice, Advice::Alone { .. }),
+        1 if server_count == 1 => matches!(advice, Repair::NotNeededOnThisHost { .. }),
         // The intact server can form a quorum with one that runs elsewhere.
         1 if disks.contains(&DiskState::Missing) && relies_on_absent_server => true,
         1 => matches!(
             advice,
-            Advice::Recover {
+            Repair::Recover(QuorumLoss {
                 newest: Some(_),
                 ..
-            }
+            })
         ),
         _ if has_salvageable_disk => {
             relies_on_absent_server
-                || matches!(advice, Advice::Recover { .. } | Advice::AddOrSave { .. })
+                || matches!(advice, Repair::Recover(_) | Repair::RejoinOrSalvage { .. })
         }
         // No entry is left to lose.
-        _ => !matches!(advice, Advice::Nothing { .. }),
+        _ => !matches!(advice, Repair::NotNeeded { .. }),
     }
 }
 
@@ -84,7 +79,7 @@ fn advice_never_loses_committed_entries() {
                     continue;
                 }
                 let report = verify(cluster.path(), None, &()).unwrap();
-                let advice = report.advice();
+                let advice = repair(&report);
                 assert!(
                     is_safe_advice(&advice, disks, report.nodes.len()),
                     "{disks:?}: {advice:?}"

@@ -4,7 +4,7 @@ use std::fs;
 
 use op_conductor_init::raft::{Index, Term};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::verify::{HostEnvironment, Lead};
+use op_conductor_init::testing::verify::{ElectionOutcome, HostEnvironment, forecast, with_host};
 use serde_json::{Value, json};
 
 use crate::common::output::RunOutput;
@@ -101,18 +101,21 @@ fn follower_that_cannot_append_completes_no_quorum() {
 #[test]
 fn server_on_a_read_only_volume_gives_no_fault_tolerance() {
     let cluster = identical_servers(&three_blocks());
-    let mut report = op_conductor_init::verify::verify(cluster.path(), None, &()).unwrap();
-    assert_eq!(report.outlook.one_lost.spare, 1);
+    let report = op_conductor_init::verify::verify(cluster.path(), None, &()).unwrap();
+    assert_eq!(forecast(&report).fault_tolerance, 1);
 
     let mut site = HostEnvironment::local(&report.nodes, None).unwrap();
     let volume = site.volumes.get_mut("c").unwrap();
     volume.device += 1;
     volume.is_read_only = true;
-    report.preflight(&site);
+    let report = with_host(report, &site);
 
     let leaders = vec!["a".to_owned(), "b".to_owned()];
-    assert_eq!(report.outlook.one_lost.spare, 0);
-    assert_eq!(report.outlook.lead, Lead::One(leaders.clone()));
+    assert_eq!(forecast(&report).fault_tolerance, 0);
+    assert_eq!(
+        forecast(&report).election,
+        ElectionOutcome::CheckedServer(leaders.clone())
+    );
     assert_eq!(report.winners, Some(leaders));
 }
 

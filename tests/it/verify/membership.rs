@@ -5,7 +5,8 @@ use std::fs;
 use op_conductor_init::raft::{LogType, Suffrage};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::STABLE_FILE;
-use op_conductor_init::verify::{Advice, Report};
+use op_conductor_init::testing::verify::{Repair, forecast, repair};
+use op_conductor_init::verify::Report;
 use serde_json::json;
 
 use crate::common::command::run_in;
@@ -185,10 +186,10 @@ fn forecast_during_change(old: &[&str], new: &[&str], stored_count: usize) -> Fo
         cluster.server(id, 2, old, &entries[..len]);
     }
     cluster.empty_server(new[old.len()], 0);
-    let outlook = cluster.verify().outlook;
+    let report = cluster.verify();
     Forecast {
-        possible_leaders: outlook.lead.candidates(),
-        fault_tolerance: outlook.one_lost.spare,
+        possible_leaders: forecast(&report).election.candidates(),
+        fault_tolerance: forecast(&report).fault_tolerance,
     }
 }
 
@@ -262,8 +263,8 @@ fn newly_added_empty_server_is_no_error() {
     let report = verify_json(cluster.path(), ".", &[]).expect_exit(0).json();
     assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
     assert!(matches!(
-        typed_report(cluster.path()).advice(),
-        Advice::LookAtOthers { .. }
+        repair(&typed_report(cluster.path())),
+        Repair::VerifyOtherServers { .. }
     ));
     assert!(unconditional_actions(&report).is_empty(), "{report:#}");
 }

@@ -12,7 +12,8 @@ use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{AppendedAt, Index, LOGS_BUCKET, Log, LogType, Term};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::LOG_FILE;
-use op_conductor_init::verify::{HostEnvironment, User, verify};
+use op_conductor_init::testing::verify::{HostEnvironment, User, with_host};
+use op_conductor_init::verify::verify;
 use serde_json::Value;
 
 use crate::common::command::{command, run, run_in};
@@ -54,13 +55,16 @@ fn grow_log(server: &Path, count: u64) {
 
 /// Returns the volume and kernel findings for server a on a host with this kernel and volume.
 fn host_findings(server: &Path, kernel: &str, volume: &Volume) -> Vec<(&'static str, Severity)> {
-    let mut report = verify(server, None, &()).unwrap();
+    let report = verify(server, None, &()).unwrap();
     let volumes = [("a".to_owned(), volume.clone())].into();
-    report.preflight(&HostEnvironment {
-        kernel: kernel.to_owned(),
-        user: None,
-        volumes,
-    });
+    let report = with_host(
+        report,
+        &HostEnvironment {
+            kernel: kernel.to_owned(),
+            user: None,
+            volumes,
+        },
+    );
     let findings = report.findings.iter().filter(|finding| {
         [
             VOLUME_FULL_OR_READ_ONLY,

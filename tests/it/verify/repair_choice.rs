@@ -7,7 +7,8 @@ use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{Index, LOGS_BUCKET, Log, LogType, Suffrage, Term};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::verify::{Advice, verify};
+use op_conductor_init::testing::verify::{QuorumLoss, Repair, repair};
+use op_conductor_init::verify::verify;
 use serde_json::Value;
 
 use crate::common::command::run_in;
@@ -61,8 +62,8 @@ fn empty_server_does_not_count_towards_a_healthy_quorum() {
     zero_log_metas(&cluster, "c");
 
     // Entries that b and c committed without a can only be in the log of c.
-    let advice = cluster.verify().advice();
-    assert!(matches!(advice, Advice::Recover { .. }), "{advice:?}");
+    let advice = repair(&cluster.verify());
+    assert!(matches!(advice, Repair::Recover(_)), "{advice:?}");
 }
 
 #[test]
@@ -74,8 +75,8 @@ fn unreadable_log_is_not_assumed_to_be_unused() {
 
     cluster.server("c", 5, ABC, &noops(5, 9));
     zero_log_metas(&cluster, "c");
-    let advice = cluster.verify().advice();
-    assert!(!matches!(advice, Advice::Generate { .. }), "{advice:?}");
+    let advice = repair(&cluster.verify());
+    assert!(!matches!(advice, Repair::Regenerate { .. }), "{advice:?}");
 }
 
 #[test]
@@ -86,9 +87,9 @@ fn server_with_the_newest_log_is_the_source_of_the_recovery() {
         .server("b", 2, ABC, &noops(2, 3))
         .server("c", 2, ABC, &noops(2, 3));
     fs::write(cluster.path().join("a").join(STABLE_FILE), "").unwrap();
-    let advice = cluster.verify().advice();
+    let advice = repair(&cluster.verify());
     assert!(
-        matches!(&advice, Advice::Recover { newest: Some(newest), .. } if newest == "a"),
+        matches!(&advice, Repair::Recover(QuorumLoss { newest: Some(newest), .. }) if newest == "a"),
         "{advice:?}"
     );
 }
@@ -98,22 +99,18 @@ fn corrupt_server_is_re_added_to_members_that_may_run_elsewhere() {
     let cluster = Cluster::new();
     cluster.server("b", 2, ABC, &noops(2, 3));
     zero_log_metas(&cluster, "b");
-    let advice = verify(&cluster.path().join("b"), None, &())
-        .unwrap()
-        .advice();
+    let advice = repair(&verify(&cluster.path().join("b"), None, &()).unwrap());
 
     // Only the unreadable log has the members, so the others are unknown and may be running.
-    let is_expected = matches!(&advice, Advice::AddOrSave { servers, damaged, may_be_new: false } if servers == damaged && servers[..] == ["b"]);
+    let is_expected = matches!(&advice, Repair::RejoinOrSalvage { servers, corrupt, may_be_new: false } if servers == corrupt && servers[..] == ["b"]);
     assert!(is_expected, "{advice:?}");
 
     // If only the stable store is corrupt, the log names the absent members.
     let cluster = Cluster::new();
     cluster.server("b", 2, ABC, &noops(2, 3));
     fs::write(cluster.path().join("b").join(STABLE_FILE), "").unwrap();
-    let advice = verify(&cluster.path().join("b"), None, &())
-        .unwrap()
-        .advice();
-    let is_expected = matches!(&advice, Advice::AddAgainElsewhere { absent, .. } | Advice::AddAgainWith { absent, .. } if absent[..] == ["a", "c"]);
+    let advice = repair(&verify(&cluster.path().join("b"), None, &()).unwrap());
+    let is_expected = matches!(&advice, Repair::RejoinWithUnchecked(cluster) if cluster.unchecked[..] == ["a", "c"]);
     assert!(is_expected, "{advice:?}");
 }
 
@@ -129,7 +126,9 @@ fn file_without_read_permission_hides_no_server_and_moves_nothing() {
     create_unreadable_file(&log);
     let report = cluster.verify();
     assert_eq!(report.nodes.len(), 3);
-    assert!(matches!(report.advice(), Advice::Open { servers } if servers[..] == ["b"]));
+    assert!(
+        matches!(repair(&report), Repair::VerifyWithReadAccess { servers } if servers[..] == ["b"])
+    );
 }
 
 #[test]
@@ -161,9 +160,9 @@ fn server_that_cannot_catch_up_does_not_count_towards_a_healthy_quorum() {
         cluster.findings()
     );
     assert!(
-        matches!(cluster.verify().advice(), Advice::Recover { .. }),
+        matches!(repair(&cluster.verify()), Repair::Recover(_)),
         "{:?}",
-        cluster.verify().advice()
+        repair(&cluster.verify())
     );
 }
 

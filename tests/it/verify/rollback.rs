@@ -6,7 +6,7 @@ use op_conductor_init::raft::{Index, LogType, Suffrage, Term};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::testing::recover::{is_rolled_back, server_id};
-use op_conductor_init::verify::Advice;
+use op_conductor_init::testing::verify::{QuorumLoss, Repair, repair};
 use serde_json::Value;
 
 use crate::common::state::{
@@ -244,8 +244,8 @@ fn empty_servers_form_no_quorum_with_the_only_survivor() {
         cluster.findings()[0],
         (QUORUM_NOT_PRESENT, Severity::Error, None)
     );
-    let advice = cluster.verify().advice();
-    let is_expected = matches!(&advice, Advice::Recover { newest: Some(newest), rolled_back, .. } if newest == "a" && rolled_back[..] == ["b", "c"]);
+    let advice = repair(&cluster.verify());
+    let is_expected = matches!(&advice, Repair::Recover(QuorumLoss { newest: Some(newest), rolled_back, .. }) if newest == "a" && rolled_back[..] == ["b", "c"]);
     assert!(is_expected, "{advice:?}");
 
     // An empty server that the last entry has just added is normal.

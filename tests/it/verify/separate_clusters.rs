@@ -6,7 +6,7 @@ use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::{Index, LOGS_BUCKET, LogType, Term};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::LOG_FILE;
-use op_conductor_init::verify::{Advice, Cause};
+use op_conductor_init::testing::verify::{Cause, Repair, causes, repair};
 use serde_json::json;
 
 use crate::common::command::{run, run_in};
@@ -74,11 +74,14 @@ fn server_recovered_alone_beside_a_quorum_is_re_added() {
     );
     let report = cluster.verify();
     insta::assert_snapshot!(report.findings[0].message);
-    let Advice::AddAgain { servers, sound, .. } = report.advice() else {
-        panic!("{:?}", report.advice())
+    let Repair::Rejoin {
+        servers, intact, ..
+    } = repair(&report)
+    else {
+        panic!("{:?}", repair(&report))
     };
     assert_eq!(servers[0].id.as_str(), "a");
-    assert_eq!(sound, ["b", "c"]);
+    assert_eq!(intact, ["b", "c"]);
 }
 
 #[test]
@@ -145,9 +148,9 @@ fn servers_behind_one_that_was_recovered_alone_are_another_cluster() {
         ]
     );
     assert!(
-        matches!(report.advice(), Advice::Separate { .. }),
+        matches!(repair(&report), Repair::SeparateClusters { .. }),
         "{:?}",
-        report.advice()
+        repair(&report)
     );
 }
 
@@ -159,10 +162,10 @@ fn server_that_advanced_alone_after_a_recovery_keeps_its_blocks() {
     cluster.empty_server("a", 3);
     write_snapshot(&cluster, "a", Index(6), Term(2), &["a"]);
     cluster.server("b", 2, ABC, &log).server("c", 2, ABC, &log);
-    let Advice::Separate { strangers, .. } = cluster.verify().advice() else {
-        panic!("{:?}", cluster.verify().advice())
+    let Repair::SeparateClusters { foreign, .. } = repair(&cluster.verify()) else {
+        panic!("{:?}", repair(&cluster.verify()))
     };
-    assert_eq!(strangers, ["a"]);
+    assert_eq!(foreign, ["a"]);
     let report = verify_json(cluster.path(), ".", &[]).json();
     let advice = steps_text(&report);
     assert!(advice.contains("mv ./b "), "{advice}");
@@ -188,11 +191,14 @@ fn server_of_another_cluster_is_re_added_and_casts_no_doubt_on_the_others() {
         report.members().unwrap().configuration,
         configuration(ABC).into()
     );
-    let Advice::AddAgain { servers, sound, .. } = report.advice() else {
-        panic!("{:?}", report.advice())
+    let Repair::Rejoin {
+        servers, intact, ..
+    } = repair(&report)
+    else {
+        panic!("{:?}", repair(&report))
     };
     assert_eq!(servers[0].address.as_str(), "a.example:50050");
-    assert_eq!(sound, ["b", "c"]);
+    assert_eq!(intact, ["b", "c"]);
 
     write_snapshot(&cluster, "a", Index(5), Term(3), &["a", "x"]);
     assert!(
@@ -204,9 +210,9 @@ fn server_of_another_cluster_is_re_added_and_casts_no_doubt_on_the_others() {
 
     // With one server on each side, neither cluster has a majority.
     fs::remove_dir_all(cluster.path().join("c")).unwrap();
-    let advice = cluster.verify().advice();
+    let advice = repair(&cluster.verify());
     assert!(
-        matches!(&advice, Advice::Separate { strangers, others } if strangers.len() + others.len() == 2),
+        matches!(&advice, Repair::SeparateClusters { foreign, others } if foreign.len() + others.len() == 2),
         "{advice:?}"
     );
 }
@@ -414,8 +420,8 @@ fn servers_that_each_bootstrapped_themselves_are_separate_clusters() {
 
     let report = verify_json(cluster.path(), ".", &[]).json();
     assert!(matches!(
-        typed_report(cluster.path()).advice(),
-        Advice::Separate { .. }
+        repair(&typed_report(cluster.path())),
+        Repair::SeparateClusters { .. }
     ));
     assert_eq!(start_groups(&report), json!([["a"], ["b"], ["c"]]));
     let steps = steps_text(&report);
@@ -503,8 +509,8 @@ fn entries_from_a_foreign_leader_are_checked_first() {
     let report = verify_json(cluster.path(), ".", &[]).json();
     assert!(first_step_is_a_check_of(&report, "c"), "{report:#}");
     assert!(matches!(
-        typed_report(cluster.path()).causes()[0],
-        Cause::WrittenByOthers { .. }
+        causes(&typed_report(cluster.path()))[0],
+        Cause::WrittenByOtherCluster { .. }
     ));
 }
 

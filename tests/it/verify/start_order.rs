@@ -3,7 +3,7 @@
 use op_conductor_init::raft::{Index, LogType, Suffrage};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::state::{CheckLevel, Node, StateDir};
-use op_conductor_init::verify::Advice;
+use op_conductor_init::testing::verify::{Repair, repair};
 use serde_json::Value;
 
 use crate::common::command::run_in;
@@ -35,9 +35,9 @@ fn nonvoter_is_not_started_first() {
         .concat();
         cluster.server(id, 2, ABC, &log);
     }
-    let advice = cluster.verify().advice();
+    let advice = repair(&cluster.verify());
     assert!(
-        matches!(&advice, Advice::ReadWarnings { first, .. } if first[0] == "a"),
+        matches!(&advice, Repair::ReadWarnings(warnings) if warnings.start_first[0] == "a"),
         "{advice:?}"
     );
 }
@@ -49,8 +49,8 @@ fn servers_with_the_newest_entries_start_first_as_a_quorum() {
         .server("a", 2, ABC, &noops(2, 3))
         .server("b", 2, ABC, &noops(2, 7))
         .server("c", 2, ABC, &noops(2, 4));
-    let advice = cluster.verify().advice();
-    let is_expected = matches!(&advice, Advice::ReadWarnings { first, rest, .. } if first[..] == ["b", "c"] && rest[..] == ["a"]);
+    let advice = repair(&cluster.verify());
+    let is_expected = matches!(&advice, Repair::ReadWarnings(warnings) if warnings.start_first == ["b", "c"] && warnings.start_later == ["a"]);
     assert!(is_expected, "{advice:?}");
 }
 

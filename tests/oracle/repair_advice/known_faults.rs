@@ -5,7 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use op_conductor_init::verify::{Advice, verify};
+use op_conductor_init::testing::verify::{QuorumLoss, Repair, repair};
+use op_conductor_init::verify::verify;
 use serde_json::json;
 
 use super::operator::Operator;
@@ -25,7 +26,7 @@ struct FaultCase {
     /// The value of `--for`.
     release: Option<&'static str>,
     /// Returns whether the first advice is of the expected kind.
-    is_expected_advice: fn(&Advice) -> bool,
+    is_expected_advice: fn(&Repair) -> bool,
 }
 
 const DEFAULT_CASE: FaultCase = FaultCase {
@@ -34,7 +35,7 @@ const DEFAULT_CASE: FaultCase = FaultCase {
     edit_state: |_| {},
     payload_vector: "v3.ssz",
     release: None,
-    is_expected_advice: |advice| matches!(advice, Advice::AddAgain { .. }),
+    is_expected_advice: |advice| matches!(advice, Repair::Rejoin { .. }),
 };
 
 const CASES: [FaultCase; 12] = [
@@ -48,7 +49,7 @@ const CASES: [FaultCase; 12] = [
         edit_state: |state_dir| flip_page_header_bit(&state_dir.join("n2/raft-log.db")),
         // The page may be the freelist, which holds no data.
         is_expected_advice: |advice| {
-            matches!(advice, Advice::AddAgain { .. } | Advice::Salvage { .. })
+            matches!(advice, Repair::Rejoin { .. } | Repair::Salvage { .. })
         },
         ..DEFAULT_CASE
     },
@@ -67,13 +68,13 @@ const CASES: [FaultCase; 12] = [
     FaultCase {
         description: "only one server survives",
         oracle_fault: "wiped many",
-        is_expected_advice: |advice| matches!(advice, Advice::Alone { .. }),
+        is_expected_advice: |advice| matches!(advice, Repair::NotNeededOnThisHost { .. }),
         ..DEFAULT_CASE
     },
     FaultCase {
         description: "the two databases of a server are swapped",
         oracle_fault: "files exchanged",
-        is_expected_advice: |advice| matches!(advice, Advice::Exchange { .. }),
+        is_expected_advice: |advice| matches!(advice, Repair::FixFiles { finding, .. } if finding.code() == "NODE-012"),
         ..DEFAULT_CASE
     },
     FaultCase {
@@ -91,7 +92,7 @@ const CASES: [FaultCase; 12] = [
     FaultCase {
         description: "a removed member campaigns",
         oracle_fault: "removed while away",
-        is_expected_advice: |advice| matches!(advice, Advice::ReadWarnings { .. }),
+        is_expected_advice: |advice| matches!(advice, Repair::ReadWarnings(_)),
         ..DEFAULT_CASE
     },
     // The advice varies, because the server can start unchanged unless it has been the leader.
@@ -104,14 +105,14 @@ const CASES: [FaultCase; 12] = [
     FaultCase {
         description: "a replacement of state was interrupted",
         edit_state: simulate_interrupted_replacement,
-        is_expected_advice: |advice| matches!(advice, Advice::Settle { .. }),
+        is_expected_advice: |advice| matches!(advice, Repair::FinishReplacement { .. }),
         ..DEFAULT_CASE
     },
     FaultCase {
         description: "the release cannot read the unsafe head",
         payload_vector: "v4.ssz",
         release: Some("v0.1.0-rc.1"),
-        is_expected_advice: |advice| matches!(advice, Advice::OtherRelease { .. }),
+        is_expected_advice: |advice| matches!(advice, Repair::ChangeRelease { .. }),
         ..DEFAULT_CASE
     },
 ];
@@ -146,7 +147,7 @@ fn assert_advice_repairs(case: &FaultCase, seed: usize, blocks_file: &Path) {
 
     // Check the kind of advice through the library.
     let release = case.release.map(|name| name.parse().unwrap());
-    let advice = verify(&state_dir, release, &()).unwrap().advice();
+    let advice = repair(&verify(&state_dir, release, &()).unwrap());
     assert!(
         (case.is_expected_advice)(&advice),
         "{description}: {advice:?}"
@@ -196,17 +197,17 @@ fn quorum_head_number(state_dir: &Path) -> u64 {
     heads.get(1).or(heads.first()).copied().unwrap_or(0)
 }
 
-fn needs_no_repair(advice: &Advice) -> bool {
-    matches!(advice, Advice::Nothing { .. } | Advice::ReadWarnings { .. })
+fn needs_no_repair(advice: &Repair) -> bool {
+    matches!(advice, Repair::NotNeeded { .. } | Repair::ReadWarnings(_))
 }
 
-fn needs_recovery(advice: &Advice) -> bool {
+fn needs_recovery(advice: &Repair) -> bool {
     matches!(
         advice,
-        Advice::Recover {
+        Repair::Recover(QuorumLoss {
             may_run_elsewhere: false,
             ..
-        }
+        })
     )
 }
 

@@ -24,7 +24,7 @@ pub(super) fn clients_at_read_time(
     before: Vec<ClientHead>,
     report: &Report,
 ) -> Result<Vec<ClientHead>, Failure> {
-    let Some(head) = report.forecast().sequencing().head() else {
+    let Some(head) = report.forecast.sequencing.head() else {
         return Ok(before);
     };
     if before

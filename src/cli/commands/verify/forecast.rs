@@ -3,7 +3,9 @@
 use crate::cli::render::server_lists::join_with_or;
 use crate::cli::render::text::{name_list, pluralize, wrap};
 use crate::text::truncate_with_ellipsis;
-use crate::verify::{Lead, Sequence, StartupForecast, UnderReplicatedEntries, VotesNeeded};
+use crate::verify::{
+    ElectionOutcome, Sequencing, StartupForecast, UnderReplicatedEntries, VotesNeeded,
+};
 
 /// Maximum number of servers that one line names. The others are counted.
 const MAX_NAMED_SERVERS: usize = 3;
@@ -62,7 +64,7 @@ fn describe_startup(forecast: &StartupForecast) -> String {
     let capabilities = &forecast.capabilities;
     let mut failing = Vec::new();
     let mut unsafe_to_start = Vec::new();
-    for server in forecast.server_starts() {
+    for server in &forecast.server_starts {
         let id = &server.id;
         if let Some(obstacle) = &server.obstacle {
             failing.push(format!("{id} ({obstacle})"));
@@ -89,7 +91,7 @@ fn describe_startup(forecast: &StartupForecast) -> String {
     if problems.is_empty() {
         return format!(
             "{} can start",
-            pluralize(forecast.server_starts().len() as u64, "server", "servers")
+            pluralize(forecast.server_starts.len() as u64, "server", "servers")
         );
     }
     problems.join(", and ")
@@ -97,15 +99,15 @@ fn describe_startup(forecast: &StartupForecast) -> String {
 
 /// Names the members that the other servers cannot reach.
 fn describe_addresses(forecast: &StartupForecast) -> String {
-    match forecast.unreachable_members() {
-        [] if forecast.voter_count() == 0 => {
+    match forecast.unreachable_members.as_slice() {
+        [] if forecast.voter_count == 0 => {
             "unknown, because no list of members could be read".to_owned()
         }
         [] => "all addresses are well-formed (no connection was attempted)".to_owned(),
         [member] => {
             let address = truncate_with_ellipsis(&member.address, MAX_ADDRESS_LEN);
             let id = &member.id;
-            match member.shares_address_with() {
+            match &member.shares_address_with {
                 Some(other_id) => {
                     format!("{other_id} and {id} share {address}, so only one of them is reachable")
                 }
@@ -124,24 +126,24 @@ fn describe_addresses(forecast: &StartupForecast) -> String {
 
 /// Names the servers that can win the next election.
 fn describe_election(forecast: &StartupForecast) -> String {
-    match forecast.election() {
-        Lead::Nobody if forecast.voter_count() == 0 => "unknown".to_owned(),
-        Lead::One(ids) => match ids.as_slice() {
+    match &forecast.election {
+        ElectionOutcome::Impossible if forecast.voter_count == 0 => "unknown".to_owned(),
+        ElectionOutcome::CheckedServer(ids) => match ids.as_slice() {
             [only] => format!("only {only} can win the next election"),
             ids => format!("{} can win the next election", list_alternatives(ids)),
         },
-        Lead::Turns(ids) => {
+        ElectionOutcome::Unstable(ids) => {
             format!(
                 "no leader is stable, because each leader reaches itself at the address of {}",
                 list_alternatives(ids)
             )
         }
-        Lead::Votes(needed) => describe_needed_votes(needed),
-        Lead::Elsewhere(ids) => format!(
+        ElectionOutcome::NeedsVotes(needed) => describe_needed_votes(needed),
+        ElectionOutcome::UncheckedServer(ids) => format!(
             "no checked server can win the next election, only {}",
             list_alternatives(ids)
         ),
-        Lead::Nobody => "no server can win an election".to_owned(),
+        ElectionOutcome::Impossible => "no server can win an election".to_owned(),
     }
 }
 
@@ -166,39 +168,41 @@ fn describe_needed_votes(needed: &[VotesNeeded]) -> String {
 
 /// Describes whether the next leader starts sequencing, and from which block.
 fn describe_sequencing(forecast: &StartupForecast) -> String {
-    match forecast.sequencing() {
-        Sequence::On { head } if let Some(lowest) = forecast.lowest_head() => {
+    match &forecast.sequencing {
+        Sequencing::Continues { head } if let Some(lowest) = forecast.lowest_head => {
             format!(
                 "continues from block {} or block {}, depending on the leader",
                 head.number, lowest.number
             )
         }
-        Sequence::On { head } => format!(
+        Sequencing::Continues { head } => format!(
             "continues from block {}, if the leader's execution client is at that block or its \
              parent",
             head.number
         ),
-        Sequence::WentBack { head, last } => format!(
+        Sequencing::Reorged { head, last } => format!(
             "cannot continue from block {} if the execution clients are at block {}, the last one \
              in the log",
             head.number, last.number
         ),
-        Sequence::Unread { head } => {
+        Sequencing::UndecodableHead { head } => {
             format!(
                 "does not start, because this release cannot read the unsafe head (block {})",
                 head.number
             )
         }
-        Sequence::NoHead => {
+        Sequencing::NoHead => {
             "does not start automatically, because no unsafe head is stored".to_owned()
         }
-        Sequence::Crashes => "does not start, because no unsafe head is stored and op-conductor \
-                              crashes at each snapshot"
-            .to_owned(),
-        Sequence::UnknownHead => {
+        Sequencing::CrashesAtSnapshot => {
+            "does not start, because no unsafe head is stored and op-conductor crashes at each \
+             snapshot"
+                .to_owned()
+        }
+        Sequencing::UnknownHead => {
             "unknown, because the log ends in entries of an unknown format".to_owned()
         }
-        Sequence::Apart { head, clients } => {
+        Sequencing::ClientMismatch { head, clients } => {
             let latest = clients.first().map_or(0, |client| client.latest.number);
             format!(
                 "cannot continue from block {}, because an execution client is at block {latest}",
@@ -211,7 +215,7 @@ fn describe_sequencing(forecast: &StartupForecast) -> String {
 /// Describes which servers can sequence, when the execution clients leave at most one.
 fn describe_available_sequencers(forecast: &StartupForecast) -> String {
     let able: Vec<_> = forecast
-        .server_starts()
+        .server_starts
         .iter()
         .filter(|server| forecast.capabilities.can_sequence(&server.id))
         .collect();
@@ -223,13 +227,13 @@ fn describe_available_sequencers(forecast: &StartupForecast) -> String {
 
 /// Describes what happens if one more server fails.
 fn describe_failover(forecast: &StartupForecast) -> String {
-    let tolerance = forecast.fault_tolerance();
-    let quorum = forecast.quorum();
-    let voters = forecast.voter_count();
-    if let Some(entries) = forecast.under_replicated_entries() {
+    let tolerance = forecast.fault_tolerance;
+    let quorum = forecast.quorum;
+    let voters = forecast.voter_count;
+    if let Some(entries) = &forecast.under_replicated_entries {
         return describe_unreplicated_entries(entries);
     }
-    if voters > 1 && forecast.election().lacks_stable_leader() {
+    if voters > 1 && forecast.election.lacks_stable_leader() {
         return "not possible, because the cluster cannot keep a leader".to_owned();
     }
     if tolerance == 0 && forecast.is_limited_by_clients() {
@@ -240,8 +244,8 @@ fn describe_failover(forecast: &StartupForecast) -> String {
     }
     // Without a spare voter, the loss of any other server is just as bad as that of the initial
     // leader. If that leader was not checked, it may be the spare voter.
-    if let Some(initial_leader) = forecast.required_first_leader()
-        && (tolerance > 0 || forecast.election().unchecked_candidates().is_some())
+    if let Some(initial_leader) = forecast.required_first_leader.as_deref()
+        && (tolerance > 0 || matches!(forecast.election, ElectionOutcome::UncheckedServer(_)))
     {
         return format!("not possible until {initial_leader} has won an election");
     }
@@ -253,7 +257,7 @@ fn describe_failover(forecast: &StartupForecast) -> String {
         1 => "not possible with one voter. If op-node loses its only peer, op-conductor stops \
               sequencing permanently, so run op-node without op-conductor instead"
             .to_owned(),
-        _ if forecast.is_single_server() => {
+        _ if forecast.is_single_server => {
             format!("not checked (a new leader requires {quorum} of {voters} voters)")
         }
         _ if tolerance == 0 => {

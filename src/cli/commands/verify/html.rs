@@ -27,7 +27,7 @@ impl LogState {
         let Some((last, _)) = node.known_last() else {
             return LogState::Unreadable;
         };
-        match history.shared {
+        match history.last_shared_index {
             None => LogState::OtherCluster,
             Some(_) if node.is_planned() => LogState::Unused,
             Some(shared) => LogState::from_indexes(last.0, shared.0, newest_index),
@@ -120,8 +120,8 @@ fn newest_index(report: &Report) -> u64 {
     let cluster_logs = report
         .nodes
         .iter()
-        .zip(report.term_histories())
-        .filter(|(_, history)| history.shared.is_some());
+        .zip(&report.term_histories)
+        .filter(|(_, history)| history.last_shared_index.is_some());
     let newest = cluster_logs
         .filter_map(|(node, _)| node.known_last())
         .max_by_key(|(index, term)| (*term, *index));
@@ -141,7 +141,7 @@ fn row_cells(row: &ServerRow<'_>, report: &Report, newest_index: u64) -> [String
     if let Some((node, history)) = report
         .nodes
         .iter()
-        .zip(report.term_histories())
+        .zip(&report.term_histories)
         .find(|(node, _)| node.id == row.id)
     {
         let state = LogState::new(node, history, newest_index);
@@ -169,12 +169,12 @@ fn address_text(row: &ServerRow<'_>, report: &Report) -> String {
         .as_ref()
         .map_or("not a member", |member| &member.address);
     let unreachable = report
-        .forecast()
-        .unreachable_members()
+        .forecast
+        .unreachable_members
         .iter()
         .find(|member| member.ids().any(|id| id == row.id));
     let remark = match unreachable {
-        Some(member) if member.shares_address_with().is_some() => " (shared with another member)",
+        Some(member) if member.shares_address_with.is_some() => " (shared with another member)",
         Some(_) => " (unreachable)",
         None => "",
     };

@@ -160,7 +160,7 @@ fn print_as_json(outcome: &HostOutcome<'_>) -> Result<(), Failure> {
         ),
     };
     // Scripts read the health of the running cluster from `outlook`.
-    output = output.with_forecast(no_report.forecast());
+    output = output.with_forecast(&no_report.forecast);
     let worst_cluster = outcome.clusters.first();
     if let Some(status) = worst_cluster.and_then(ClusterReport::status) {
         output = output.with_running_outlook(status);

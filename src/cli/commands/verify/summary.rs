@@ -12,7 +12,7 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
 use crate::text::one_line;
-use crate::verify::{Repair, Report, Sequence};
+use crate::verify::{Repair, Report, Sequencing};
 
 /// The state of the cluster, as reported by the op-conductors that use the checked directories. A
 /// later variant is worse than an earlier one.
@@ -234,9 +234,9 @@ impl Headline {
 
 /// Returns the main reason for the result WARNING.
 fn warning_summary(report: &Report) -> &'static str {
-    if !report.nodes.is_empty() && *report.forecast().sequencing() == Sequence::NoHead {
+    if !report.nodes.is_empty() && report.forecast.sequencing == Sequencing::NoHead {
         "No unsafe head is stored."
-    } else if *report.forecast().sequencing() == Sequence::UnknownHead {
+    } else if report.forecast.sequencing == Sequencing::UnknownHead {
         "The unsafe head is unknown."
     } else if has_problems(report) {
         "There are warnings, but no errors."
@@ -298,10 +298,10 @@ fn error_summary(rows: &[ServerRow<'_>], checked: &str) -> String {
 
 /// Renders the quorum and the fault tolerance.
 pub(super) fn quorum_text(report: &Report, repair: &Repair) -> String {
-    let forecast = report.forecast();
+    let forecast = &report.forecast;
     let members = report.configuration();
-    let required = forecast.quorum();
-    let voters = forecast.voter_count();
+    let required = forecast.quorum;
+    let voters = forecast.voter_count;
     if voters == 0 {
         return paragraph("Quorum: unknown, because no list of voters could be read");
     }
@@ -310,7 +310,7 @@ pub(super) fn quorum_text(report: &Report, repair: &Repair) -> String {
         .voters()
         .filter(|voter| !checked.contains(voter.id.as_str()))
         .count();
-    if forecast.is_single_server() && unchecked > 0 {
+    if forecast.is_single_server && unchecked > 0 {
         let quorum = format!("Quorum: not checked ({required} of {voters} voters required)");
         return paragraph(&quorum) + &unused_state_text(report);
     }
@@ -323,7 +323,7 @@ pub(super) fn quorum_text(report: &Report, repair: &Repair) -> String {
         ));
     }
     if unchecked > 0 {
-        let tolerance = forecast.fault_tolerance();
+        let tolerance = forecast.fault_tolerance;
         let quorum = format!(
             "Quorum: {usable} of {voters} voters usable, {unchecked} not checked, {required} \
              required."
@@ -338,8 +338,8 @@ pub(super) fn quorum_text(report: &Report, repair: &Repair) -> String {
 /// Renders the `quorum` sentence and the fault tolerance of a cluster whose voters were all
 /// checked.
 fn with_fault_tolerance(quorum: &str, report: &Report) -> String {
-    let tolerance = report.forecast().fault_tolerance();
-    match report.forecast().required_first_leader() {
+    let tolerance = report.forecast.fault_tolerance;
+    match report.forecast.required_first_leader.as_deref() {
         Some(required_leader) if tolerance > 0 => {
             let election = if report.nodes.iter().all(Node::is_planned) {
                 "first"
@@ -365,7 +365,7 @@ fn unused_state_text(report: &Report) -> String {
         "This state has not been used yet. Start it only with servers that began from the same \
          {origin}."
     );
-    if let Some(first) = report.forecast().required_first_leader() {
+    if let Some(first) = report.forecast.required_first_leader.as_deref() {
         text += &format!(" The first election requires server {}.", one_line(first));
     }
     paragraph(&text)

@@ -68,7 +68,7 @@ impl TextReport<'_> {
                 }
             }
             sections.push(configuration_source(report));
-            sections.push(forecast_text(report.forecast()));
+            sections.push(forecast_text(&report.forecast));
         }
         sections.push(self.environment_section());
         if has_servers && !is_lone_corrupt_server {

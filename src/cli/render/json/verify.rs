@@ -14,7 +14,7 @@ use crate::report::Finding;
 use crate::state::Node;
 use crate::status::cluster_status::{ClusterStatus, State};
 use crate::verify::{
-    Counts, Lead, Report, Sequence, ServerStart, StartupForecast, UnreachableMember,
+    Counts, ElectionOutcome, Report, Sequencing, ServerStart, StartupForecast, UnreachableMember,
     VolumeForecast, VotesNeeded,
 };
 
@@ -62,7 +62,7 @@ pub(crate) fn verify_output<'a, Steps: Serialize, Status: Serialize>(
         configuration: report.members().as_ref().map(ConfigurationJson::new),
         nodes: report.nodes.iter().map(VerifiedServer::new).collect(),
         volumes: volumes.map(|volumes| volumes.iter().map(VolumeJson::new).collect()),
-        outlook: ForecastJson::new(report.forecast()),
+        outlook: ForecastJson::new(&report.forecast),
         findings: &report.findings,
         what_to_do,
         live,
@@ -191,18 +191,18 @@ impl<'a> ForecastJson<'a> {
     fn new(forecast: &'a StartupForecast) -> Self {
         ForecastJson {
             good: forecast.is_good(),
-            of_one_server: forecast.is_single_server(),
+            of_one_server: forecast.is_single_server,
             start: forecast
-                .server_starts()
+                .server_starts
                 .iter()
                 .map(StartupJson::new)
                 .collect(),
             reach: forecast
-                .unreachable_members()
+                .unreachable_members
                 .iter()
                 .map(UnreachableServerJson::new)
                 .collect(),
-            lead: ElectionJson::new(forecast.election()),
+            lead: ElectionJson::new(&forecast.election),
             sequence: SequencingJson::new(forecast),
             one_lost: FaultToleranceJson::new(forecast),
         }
@@ -243,7 +243,7 @@ impl<'a> UnreachableServerJson<'a> {
             id: &server.id,
             address: &server.address,
             reason: &server.reason,
-            probably_meant: server.intended_address(),
+            probably_meant: server.intended_address.as_deref(),
         }
     }
 }
@@ -251,7 +251,7 @@ impl<'a> UnreachableServerJson<'a> {
 /// The predicted outcome of the next election.
 #[derive(Serialize)]
 struct ElectionJson<'a> {
-    /// The kind of outcome, which names a variant of [`Lead`].
+    /// The kind of outcome, with one value for each variant of [`ElectionOutcome`].
     who: &'static str,
     /// The ids of the possible leaders.
     ids: &'a [String],
@@ -260,13 +260,13 @@ struct ElectionJson<'a> {
 }
 
 impl<'a> ElectionJson<'a> {
-    fn new(outcome: &'a Lead) -> Self {
+    fn new(outcome: &'a ElectionOutcome) -> Self {
         match outcome {
-            Lead::One(ids) => ElectionJson::with_leaders("one", ids),
-            Lead::Turns(ids) => ElectionJson::with_leaders("in_turns", ids),
-            Lead::Elsewhere(ids) => ElectionJson::with_leaders("elsewhere", ids),
-            Lead::Nobody => ElectionJson::with_leaders("nobody", &[]),
-            Lead::Votes(needed) => ElectionJson {
+            ElectionOutcome::CheckedServer(ids) => ElectionJson::with_leaders("one", ids),
+            ElectionOutcome::Unstable(ids) => ElectionJson::with_leaders("in_turns", ids),
+            ElectionOutcome::UncheckedServer(ids) => ElectionJson::with_leaders("elsewhere", ids),
+            ElectionOutcome::Impossible => ElectionJson::with_leaders("nobody", &[]),
+            ElectionOutcome::NeedsVotes(needed) => ElectionJson {
                 who: "with_votes",
                 ids: &[],
                 needs: needed.iter().map(VotesNeededJson::new).collect(),
@@ -304,7 +304,7 @@ impl<'a> VotesNeededJson<'a> {
 /// Whether the leader can sequence, and on which block.
 #[derive(Serialize)]
 struct SequencingJson {
-    /// The kind of outcome, which names a variant of [`Sequence`].
+    /// The kind of outcome, with one value for each variant of [`Sequencing`].
     how: &'static str,
     block: Option<BlockId>,
     lowest_block: Option<BlockId>,
@@ -312,19 +312,19 @@ struct SequencingJson {
 
 impl SequencingJson {
     fn new(forecast: &StartupForecast) -> Self {
-        let how = match forecast.sequencing() {
-            Sequence::On { .. } => "on_block",
-            Sequence::WentBack { .. } => "went_back",
-            Sequence::Apart { .. } => "client_elsewhere",
-            Sequence::Unread { .. } => "unread",
-            Sequence::NoHead => "no_head",
-            Sequence::Crashes => "crashes",
-            Sequence::UnknownHead => "unknown_head",
+        let how = match &forecast.sequencing {
+            Sequencing::Continues { .. } => "on_block",
+            Sequencing::Reorged { .. } => "went_back",
+            Sequencing::ClientMismatch { .. } => "client_elsewhere",
+            Sequencing::UndecodableHead { .. } => "unread",
+            Sequencing::NoHead => "no_head",
+            Sequencing::CrashesAtSnapshot => "crashes",
+            Sequencing::UnknownHead => "unknown_head",
         };
         SequencingJson {
             how,
-            block: forecast.sequencing().head().map(BlockId::new),
-            lowest_block: forecast.lowest_head().map(BlockId::new),
+            block: forecast.sequencing.head().map(BlockId::new),
+            lowest_block: forecast.lowest_head.map(BlockId::new),
         }
     }
 }
@@ -359,18 +359,20 @@ struct FaultToleranceJson<'a> {
 
 impl<'a> FaultToleranceJson<'a> {
     fn new(forecast: &'a StartupForecast) -> Self {
-        let only_on = forecast
-            .under_replicated_entries()
-            .map(|entries| UnreplicatedEntriesJson {
-                id: &entries.id,
-                first_index: entries.first,
-                last_index: entries.last,
-            });
+        let only_on =
+            forecast
+                .under_replicated_entries
+                .as_ref()
+                .map(|entries| UnreplicatedEntriesJson {
+                    id: &entries.id,
+                    first_index: entries.first,
+                    last_index: entries.last,
+                });
         FaultToleranceJson {
-            spare: forecast.fault_tolerance(),
-            quorum: forecast.quorum(),
-            voters: forecast.voter_count(),
-            first_leader: forecast.required_first_leader(),
+            spare: forecast.fault_tolerance,
+            quorum: forecast.quorum,
+            voters: forecast.voter_count,
+            first_leader: forecast.required_first_leader.as_deref(),
             only_on,
         }
     }

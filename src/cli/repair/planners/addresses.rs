@@ -10,12 +10,10 @@ use crate::verify::UnreachableMember;
 /// Plans to correct all unreachable addresses through a leader that has responded. Returns `None`
 /// if there is no such leader, or no address that it can correct.
 pub(super) fn plan_addresses_by_running_leader(context: &RepairContext<'_>) -> Option<RepairPlan> {
-    let members = context.report.forecast().unreachable_members();
+    let members = &context.report.forecast.unreachable_members;
     // Raft refuses an address that another member has, so a leader cannot swap two addresses.
     // (hashicorp/raft configuration.go checkConfiguration)
-    let are_swapped = members
-        .iter()
-        .any(UnreachableMember::is_used_by_other_member);
+    let are_swapped = members.iter().any(|member| member.is_used_by_other_member);
     if !context.has_leader() || members.is_empty() || are_swapped {
         return None;
     }
@@ -66,10 +64,7 @@ pub(super) fn plan_addresses_by_recovery(
     let recovery = recover_with_new_addresses(members, unchecked, context);
 
     let mut steps = identify_shared_addresses(members);
-    if members
-        .iter()
-        .any(UnreachableMember::is_used_by_other_member)
-    {
+    if members.iter().any(|member| member.is_used_by_other_member) {
         steps.push(step::restore_host_addresses());
         steps.extend(only_if(&condition::old_addresses_unavailable(), recovery));
     } else {
@@ -89,7 +84,7 @@ pub(super) fn plan_addresses_by_recovery(
 fn identify_shared_addresses(members: &[UnreachableMember]) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for member in members {
-        if let Some(other_id) = member.shares_address_with() {
+        if let Some(other_id) = &member.shares_address_with {
             steps.push(step::identify_server_at_address(
                 &member.id,
                 other_id,
@@ -108,7 +103,7 @@ fn recover_with_new_addresses(
 ) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for member in members {
-        if let Some(other_id) = member.shares_address_with() {
+        if let Some(other_id) = &member.shares_address_with {
             steps.push(step::choose_server_to_move(
                 &member.id,
                 other_id,

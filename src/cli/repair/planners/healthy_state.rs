@@ -8,7 +8,9 @@ use crate::cli::repair::step::{self, MoveReason, RepairStep};
 use crate::cli::repair::{RepairContext, RepairPlan, condition};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
-use crate::verify::{ClusterWarnings, NewestEntry, Sequence, StartupForecast, UncheckedMembers};
+use crate::verify::{
+    ClusterWarnings, ElectionOutcome, NewestEntry, Sequencing, StartupForecast, UncheckedMembers,
+};
 
 /// Size up to which compacting a log frees too little space to be worth a step.
 const MIN_COMPACTABLE_LEN: u64 = 1 << 20;
@@ -43,7 +45,7 @@ pub(super) fn plan_without_findings(
 /// Only a leader can re-add a server. If the initial leader is among the unchecked members, the
 /// only step is therefore to start it.
 fn plan_for_unused_state(unchecked: &UncheckedMembers, context: &RepairContext<'_>) -> RepairPlan {
-    if let Some(leader) = unchecked_initial_leader(context.report.forecast()) {
+    if let Some(leader) = unchecked_initial_leader(&context.report.forecast) {
         let start = step::start_unchecked_initial_leader(leader);
         return RepairPlan::new(situation::initial_leader_not_checked(leader), vec![start]);
     }
@@ -53,12 +55,17 @@ fn plan_for_unused_state(unchecked: &UncheckedMembers, context: &RepairContext<'
 
 /// Returns the initial leader, if several servers were checked and none of them can be elected.
 fn unchecked_initial_leader(forecast: &StartupForecast) -> Option<&str> {
-    let unchecked_candidates = forecast.election().unchecked_candidates()?;
-    if forecast.is_single_server() {
+    let ElectionOutcome::UncheckedServer(unchecked_candidates) = &forecast.election else {
+        return None;
+    };
+    if forecast.is_single_server {
         return None;
     }
     let first_candidate = unchecked_candidates.first().map(String::as_str);
-    forecast.required_first_leader().or(first_candidate)
+    forecast
+        .required_first_leader
+        .as_deref()
+        .or(first_candidate)
 }
 
 /// Returns the steps that replace each unchecked member if its disk is lost.
@@ -75,7 +82,7 @@ fn rejoin_unchecked_if_lost(
             .iter()
             .any(|directory| likely_unchecked_owner(directory, unchecked) == Some(member));
         if !may_be_misnamed {
-            steps.extend(rejoin_if_disk_lost(member, &unchecked.others, context));
+            steps.extend(rejoin_if_disk_lost(member, &unchecked.intact, context));
         }
     }
     steps
@@ -116,7 +123,7 @@ pub(super) fn plan_for_warnings(
     steps.extend(free_full_volume(context));
     steps.extend(start_in_order(warnings, context));
     let lacks_unsafe_head = !context.report.nodes.is_empty()
-        && *context.report.forecast().sequencing() == Sequence::NoHead;
+        && context.report.forecast.sequencing == Sequencing::NoHead;
     if lacks_unsafe_head && context.report.nodes.iter().any(Node::has_been_used) {
         steps.push(step::begin_sequencing());
     } else if lacks_unsafe_head {
@@ -180,7 +187,7 @@ pub(super) fn plan_for_single_server(
     has_warnings: bool,
     context: &RepairContext<'_>,
 ) -> RepairPlan {
-    let initial_leader = context.report.forecast().required_first_leader();
+    let initial_leader = context.report.forecast.required_first_leader.as_deref();
     let awaited_leader = initial_leader.filter(|leader| *leader != id);
 
     let mut steps = Vec::new();
@@ -307,7 +314,7 @@ fn compact_sparse_log(node: &Node, context: &RepairContext<'_>) -> Option<Repair
 
 /// Returns the steps for servers that start, but cannot append entries or cannot sequence.
 fn restore_fault_tolerance(context: &RepairContext<'_>) -> Vec<RepairStep> {
-    let forecast = context.report.forecast();
+    let forecast = &context.report.forecast;
     let mut steps = Vec::new();
     for node in context.nodes {
         if forecast.capabilities.cannot_append(&node.id) {
@@ -327,7 +334,7 @@ fn restore_fault_tolerance(context: &RepairContext<'_>) -> Vec<RepairStep> {
             .collect();
         steps.push(step::check_client_logs(
             servers.as_deref(),
-            forecast.fault_tolerance(),
+            forecast.fault_tolerance,
         ));
     }
     steps

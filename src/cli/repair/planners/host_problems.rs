@@ -22,7 +22,7 @@ pub(super) fn plan_start_fixes(
 /// Returns the steps for volumes on which op-conductor cannot write. A volume that is not known to
 /// be read-only is presumed to be full.
 pub(super) fn fix_volumes(context: &RepairContext<'_>) -> Vec<RepairStep> {
-    let forecast = context.report.forecast();
+    let forecast = &context.report.forecast;
     let is_read_only =
         forecast.has_volume_fault(FindingId::VolumeFullOrReadOnly, VolumeFault::ReadOnly);
     let is_full = forecast.has_volume_fault(FindingId::VolumeFullOrReadOnly, VolumeFault::Full);

@@ -22,11 +22,11 @@ pub(super) fn add_server(
 ) -> RepairStep {
     let member = context.members.server(id);
     let suffrage = member.map_or(Suffrage::Voter, |member| member.suffrage);
-    let unreachable = context.report.forecast().unreachable_members();
+    let unreachable = &context.report.forecast.unreachable_members;
     // Only the member with a loopback address can stay the leader, and its host is unknown.
     let is_leader_host_unknown = purpose == AddPurpose::ChangeAddress
         && !context.has_leader()
-        && unreachable.iter().any(UnreachableMember::is_loopback);
+        && unreachable.iter().any(|member| member.is_loopback);
     let leader = if is_leader_host_unknown {
         LeaderRpc::Candidates(Vec::new())
     } else {
@@ -62,7 +62,7 @@ pub(super) fn change_address(
     member: &UnreachableMember,
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
-    let Some(other_id) = member.shares_address_with() else {
+    let Some(other_id) = &member.shares_address_with else {
         let address = new_address(member);
         return vec![add_server(
             &member.id,
@@ -93,7 +93,7 @@ pub(super) fn leader_rpc(changed_id: &str, context: &RepairContext<'_>) -> Leade
         return LeaderRpc::Known(address.clone());
     }
 
-    let unreachable = context.report.forecast().unreachable_members();
+    let unreachable = &context.report.forecast.unreachable_members;
     let mut candidates = Vec::new();
     for voter in context.members.voters() {
         if voter.id == changed_id || unreachable.iter().any(|member| member.id == voter.id) {

@@ -98,7 +98,7 @@ fn newest_cluster<'a>(
     clusters: &'a [Vec<&'a Node>],
     context: &RepairContext<'_>,
 ) -> &'a [&'a Node] {
-    let candidates = context.report.forecast().election().candidates();
+    let candidates = context.report.forecast.election.candidates();
     let newest = clusters.iter().max_by_key(|nodes| {
         let can_elect_leader = nodes.iter().any(|node| candidates.contains(&node.id));
         (latest_block(nodes), can_elect_leader)

@@ -81,7 +81,7 @@ pub(crate) fn plan_repair(
     }
     let mut steps = Vec::new();
     let is_volume_full = report
-        .forecast()
+        .forecast
         .has_volume_fault(FindingId::CopyNotWritable, VolumeFault::Full);
     if is_volume_full {
         situation = situation.on_full_volume();

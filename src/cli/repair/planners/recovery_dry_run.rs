@@ -301,7 +301,7 @@ fn new_addresses(removed: &[String], context: &RepairContext<'_>) -> Vec<(String
 /// That is only a server that was added but never reached. Lost members stay, as in the runbook,
 /// because op-conductor stops sequencing if its op-node has too few peers.
 pub(super) fn members_to_remove(context: &RepairContext<'_>) -> Vec<String> {
-    if let Some(change) = &context.report.forecast().pending_change
+    if let Some(change) = &context.report.forecast.pending_change
         && change.is_addition
         && context.members.server(&change.server.id).is_some()
         && context.node(&change.server.id).is_none()

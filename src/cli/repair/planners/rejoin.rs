@@ -191,7 +191,7 @@ fn change_remaining_addresses(
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
     let mut steps = Vec::new();
-    for unreachable in context.report.forecast().unreachable_members() {
+    for unreachable in &context.report.forecast.unreachable_members {
         let is_readded = readded.iter().any(|server| server.id == unreachable.id);
         if !is_readded {
             steps.extend(change_address(unreachable, context));

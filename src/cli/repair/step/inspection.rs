@@ -176,11 +176,11 @@ pub(crate) fn rule_out_cause(cause: &Cause) -> RepairStep {
              files were copied in text mode, which does not harm the originals. Continue only if \
              the originals are lost."
         ),
-        Cause::TextInstead { .. } => format!(
+        Cause::PlaceholderText { .. } => format!(
             "Get the real databases of {servers}, as NODE-020 describes, and run `verify` again. \
              The checked files contain text instead. Continue only if the databases are lost."
         ),
-        Cause::CopiedInPart { .. } => format!(
+        Cause::IncompleteCopy { .. } => format!(
             "If the files of {servers} are an incomplete copy, or the volume is not mounted, fix \
              that and run `verify` again. Otherwise, continue."
         ),
@@ -191,7 +191,7 @@ pub(crate) fn rule_out_cause(cause: &Cause) -> RepairStep {
              A copy can have errors that its server does not have, so continue only if `verify` \
              ran on the servers' own directories."
         ),
-        Cause::WrittenByOthers { .. } => format!(
+        Cause::WrittenByOtherCluster { .. } => format!(
             "Check whether another cluster has a member at the address of {servers}. If so, first \
              remove that member from the other cluster, or give {servers} another address. \
              Entries in the middle of the log differ, so another leader may have sent them."
@@ -201,12 +201,12 @@ pub(crate) fn rule_out_cause(cause: &Cause) -> RepairStep {
              execution client. The databases of {servers} are older than their snapshots, because \
              they were overwritten or not copied, so all entries after the snapshots are missing."
         ),
-        Cause::OfOtherChain { .. } => format!(
+        Cause::CopiedFromOtherChain { .. } => format!(
             "If the state of {servers} was copied from another chain or site, replace it with the \
              correct copy and run `verify` again. Continue only if `verify` ran on the servers' \
              own directories, and not on copies."
         ),
-        Cause::RunElsewhere { .. } => format!(
+        Cause::RunningElsewhere { .. } => format!(
             "If op-conductor for {servers} runs on other hosts, the local directories are unused \
              copies. In that case, move them aside and run `verify` again. Continue only if these \
              servers ran on this host."

@@ -205,7 +205,7 @@ fn directory_of_no_member_is_moved_aside_only_if_it_has_no_likely_owner() {
         let fixture = Fixture::new(vec![generated_node("a"), node]);
         let unchecked = UncheckedMembers {
             servers: unchecked.servers,
-            others: Vec::new(),
+            intact: Vec::new(),
         };
         let expected = match owner {
             Some("a") => step::identify_directory(&name, "a", Some(&dir("a"))),
@@ -351,7 +351,7 @@ fn volume_is_presumed_full_unless_it_is_known_to_be_read_only() {
         ),
     ] {
         let mut fixture = Fixture::healthy();
-        fixture.report.outlook.volume_faults = faults;
+        fixture.report.forecast.volume_faults = faults;
         expected.push(fixture.context().verify_again());
         assert_eq!(fixture.plan(&Repair::FixVolume).steps, expected);
     }

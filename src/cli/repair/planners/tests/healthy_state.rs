@@ -31,7 +31,7 @@ impl Fixture<'_> {
             copied: Vec::new(),
             unchecked: UncheckedMembers {
                 servers: Vec::new(),
-                others: Vec::new(),
+                intact: Vec::new(),
             },
         };
         change(&mut warnings);
@@ -81,7 +81,7 @@ fn unchecked_member_is_not_replaced_if_its_directory_may_be_misnamed() {
     let plan = fixture.plan_warnings(|warnings| {
         warnings.non_members = ids(&["old-c"]);
         warnings.unchecked.servers = voters(&["b", "c"]).servers;
-        warnings.unchecked.others = ids(&["a"]);
+        warnings.unchecked.intact = ids(&["a"]);
     });
     for (id, is_replaced) in [("b", true), ("c", false)] {
         let remove = remove_server(id, &fixture.context()).only_if(condition::disk_lost(id));
@@ -93,7 +93,7 @@ fn unchecked_member_is_not_replaced_if_its_directory_may_be_misnamed() {
 fn server_that_cannot_append_is_re_added() {
     let mut fixture = Fixture::with_heads(&["a", "b", "c"]);
     let finding = Finding::error(FindingId::SnapshotTermDiffersFromLog, "made up").in_node("c");
-    fixture.report.outlook.capabilities.add_finding(&finding);
+    fixture.report.forecast.capabilities.add_finding(&finding);
     assert_eq!(
         fixture.plan_warnings(|_| {}).steps,
         [step::rejoin_unable_to_append("c")]
@@ -111,7 +111,7 @@ fn servers_with_mismatched_clients_are_named_only_if_all_are_known() {
     ] {
         let mut fixture = Fixture::with_heads(&["a", "b", "c"]);
         fixture.report.findings = vec![warning.clone().in_node("b"), second_finding];
-        let fault_tolerance = fixture.report.forecast().fault_tolerance();
+        let fault_tolerance = fixture.report.forecast.fault_tolerance;
         assert_eq!(
             fixture.plan_warnings(|_| {}).steps,
             [step::check_client_logs(named.as_deref(), fault_tolerance)]

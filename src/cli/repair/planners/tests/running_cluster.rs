@@ -31,13 +31,13 @@ impl Fixture<'_> {
             id: "c".to_owned(),
             address: "c.example:50050".to_owned(),
             reason: String::new(),
-            meant: None,
-            is_own: false,
-            twin: None,
-            is_taken: false,
+            intended_address: None,
+            is_loopback: false,
+            shares_address_with: None,
+            is_used_by_other_member: false,
         };
         change(&mut member);
-        self.report.outlook.reach.push(member);
+        self.report.forecast.unreachable_members.push(member);
         self
     }
 }
@@ -189,7 +189,7 @@ fn leader_replaces_a_recovery_only_if_it_can_correct_an_address() {
         (
             healthy()
                 .with_leader()
-                .unreachable_c(|member| member.is_taken = true),
+                .unreachable_c(|member| member.is_used_by_other_member = true),
             false,
         ),
     ] {
@@ -206,7 +206,7 @@ fn membership_change_goes_to_the_other_reachable_voters_unless_the_leader_may_be
         (true, AddPurpose::Rejoin, ids(&["a.example:8547"])),
         (true, AddPurpose::ChangeAddress, Vec::new()),
     ] {
-        let fixture = Fixture::healthy().unreachable_c(|member| member.is_own = is_loopback);
+        let fixture = Fixture::healthy().unreachable_c(|member| member.is_loopback = is_loopback);
         let leader = LeaderRpc::Candidates(candidates);
         assert_eq!(
             add_server("b", &address, purpose, &fixture.context()),
@@ -218,14 +218,14 @@ fn membership_change_goes_to_the_other_reachable_voters_unless_the_leader_may_be
 #[test]
 fn leader_that_has_responded_corrects_a_loopback_address_without_a_halt() {
     let mut report = Report::from_findings(Vec::new());
-    report.outlook.reach.push(UnreachableMember {
+    report.forecast.unreachable_members.push(UnreachableMember {
         id: "a".to_owned(),
         address: "127.0.0.1:50050".to_owned(),
         reason: String::new(),
-        meant: None,
-        is_own: true,
-        twin: None,
-        is_taken: false,
+        intended_address: None,
+        is_loopback: true,
+        shares_address_with: None,
+        is_used_by_other_member: false,
     });
     let invocation = Invocation {
         leader_rpc: Some("a.example:8547".to_owned()),
