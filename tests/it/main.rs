@@ -86,6 +86,7 @@ mod script_compatibility;
 mod service_user;
 mod slow_volume;
 mod snapshot_command;
+mod stable_library;
 mod stale_reports;
 mod state_simulation;
 mod status;
