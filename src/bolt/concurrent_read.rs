@@ -94,7 +94,7 @@ pub enum LiveSource<S> {
 /// }
 /// ```
 #[derive(Debug)]
-pub struct Retry {
+pub(crate) struct Retry {
     policy: RetryPolicy,
     /// The number of attempts that have been started.
     attempt_count: u32,
@@ -104,7 +104,7 @@ pub struct Retry {
 
 impl Retry {
     /// Creates the state for a loop that has made no attempt yet.
-    pub fn new(policy: RetryPolicy) -> Retry {
+    pub(crate) fn new(policy: RetryPolicy) -> Retry {
         Retry {
             policy,
             attempt_count: 0,
@@ -113,7 +113,7 @@ impl Retry {
     }
 
     /// Returns the number of attempts before the current one.
-    pub fn retry_count(&self) -> u32 {
+    pub(crate) fn retry_count(&self) -> u32 {
         self.attempt_count.saturating_sub(1)
     }
 
@@ -122,7 +122,7 @@ impl Retry {
     /// # Errors
     /// Fails with [`Error::Moving`] if no attempts are left, with [`Error::Open`] if `open` fails,
     /// and with any error of [`Reader::open`].
-    pub fn next<S: ReadAt>(
+    pub(crate) fn next<S: ReadAt>(
         &mut self,
         mut open: impl FnMut() -> io::Result<S>,
     ) -> Result<Reader<LiveSource<S>>, Error> {

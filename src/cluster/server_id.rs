@@ -23,7 +23,7 @@ const RESERVED: [&str; 5] = [
 ];
 
 /// Checks that `id` is safe as the name of a directory.
-pub fn check_id(id: &str) -> Result<(), NameError> {
+pub(crate) fn check_id(id: &str) -> Result<(), NameError> {
     if id.is_empty() {
         return Err(NameError::Empty);
     }

@@ -40,7 +40,7 @@ impl ReadError {
 ///
 /// # Errors
 /// Fails with [`io::ErrorKind::InvalidInput`] if `path` is not a regular file.
-pub fn open_file(path: &Path) -> io::Result<File> {
+pub(crate) fn open_file(path: &Path) -> io::Result<File> {
     open_regular_file(path, OFlags::empty())
 }
 
@@ -69,7 +69,7 @@ fn not_a_regular_file() -> io::Error {
 }
 
 /// Reads a regular file into memory. Fails if it is longer than `limit` bytes.
-pub fn read_file(path: &Path, limit: u64) -> Result<Vec<u8>, ReadError> {
+pub(crate) fn read_file(path: &Path, limit: u64) -> Result<Vec<u8>, ReadError> {
     let file = open_file(path).map_err(IoError::context("reading", path))?;
     read_bounded(file, path, limit)
 }

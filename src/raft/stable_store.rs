@@ -87,7 +87,7 @@ fn decode_term(key: &'static str, value: &[u8]) -> Result<Term, Error> {
 
 /// Checks the stable keys against each other and against `last`, the index and term of the last log
 /// entry.
-pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Finding> {
+pub(crate) fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Finding> {
     let current = stable.term();
     let mut findings = Vec::new();
     findings.extend(check_term_overflow(current));

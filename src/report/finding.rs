@@ -167,25 +167,22 @@ impl Finding {
     }
 
     /// Sets the id of the affected server.
-    #[doc(hidden)]
     #[must_use]
-    pub fn in_node(mut self, node: &str) -> Finding {
+    pub(crate) fn in_node(mut self, node: &str) -> Finding {
         self.place.node = Some(node.to_owned());
         self
     }
 
     /// Sets the affected file.
-    #[doc(hidden)]
     #[must_use]
-    pub fn in_file(mut self, file: &str) -> Finding {
+    pub(crate) fn in_file(mut self, file: &str) -> Finding {
         self.place.file = Some(file.to_owned());
         self
     }
 
     /// Sets the affected log index.
-    #[doc(hidden)]
     #[must_use]
-    pub fn at_index(self, index: u64) -> Finding {
+    pub(crate) fn at_index(self, index: u64) -> Finding {
         self.at_indexes(index, index)
     }
 

@@ -59,9 +59,8 @@ pub struct NodeChange {
     #[serde(serialize_with = "lossy_path")]
     pub directory: PathBuf,
     /// A copy of `directory`, under the name that release 0.1.0 used.
-    #[doc(hidden)]
     #[serde(serialize_with = "lossy_path")]
-    pub folder: PathBuf,
+    pub(crate) folder: PathBuf,
     /// The state before the restore, or `None` if it is missing or unreadable.
     pub now: Option<NodeInfo>,
     /// The reason why the state before the restore cannot be read.

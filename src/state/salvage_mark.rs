@@ -20,7 +20,7 @@ const MAX_MARK_LEN: u64 = 1 << 20;
 
 /// The content of salvage.json.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SalvageMark {
+pub(crate) struct SalvageMark {
     /// The format version, which is [`SalvageMark::VERSION`].
     pub format_version: u32,
     /// Whether it is proven that the corruption affected no entry, term or vote.
@@ -40,13 +40,13 @@ pub struct SalvageMark {
 
 impl SalvageMark {
     /// The current format version.
-    pub const VERSION: u32 = 1;
+    pub(crate) const VERSION: u32 = 1;
 
     /// Reads the mark in a server directory. Returns `None` if the state was not salvaged.
     ///
     /// # Errors
     /// Fails if the mark exists but cannot be read. The state must then not be trusted.
-    pub fn read(directory: &Path) -> Result<Option<SalvageMark>, ReadError> {
+    pub(crate) fn read(directory: &Path) -> Result<Option<SalvageMark>, ReadError> {
         let path = directory.join(SALVAGE_FILE);
         let bytes = match read_file(&path, MAX_MARK_LEN) {
             Ok(bytes) => bytes,
@@ -76,7 +76,7 @@ impl SalvageMark {
     }
 
     /// Encodes the mark as indented JSON.
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes =
             serde_json::to_vec_pretty(self).expect("a mark has only strings, numbers and booleans");
         bytes.push(b'\n');

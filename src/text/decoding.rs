@@ -92,7 +92,7 @@ impl ByteOrder {
 /// # Errors
 /// Fails if the bytes are compressed or in another encoding, or if the text is empty, has a Git
 /// conflict marker or is an HTML page.
-pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
+pub(crate) fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     check_not_compressed(bytes)?;
     let text = match decode_unicode(bytes)? {
         Cow::Borrowed(text) => Cow::Borrowed(strip_http_headers(text)),

@@ -12,7 +12,8 @@ mod shell_quoting;
 mod user_input;
 mod utf16_reader;
 
-pub use decoding::{TextError, decode_text};
+pub use decoding::TextError;
+pub(crate) use decoding::decode_text;
 pub(crate) use escape::{
     escape_except_newlines, indented_lines, is_invisible, one_line, truncate_with_ellipsis,
 };

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use op_conductor_init::report::{explain, symptoms};
+use op_conductor_init::report::explain;
+use op_conductor_init::testing::symptoms;
 use serde_json::Value;
 
 use crate::common::command::run;

@@ -83,7 +83,10 @@ fn state_is_backed_up_restored_and_salvaged() -> TestResult {
     let backups = dir.path().join("backups");
     let archive = backup::backup(&state, &backups, BackupFormat::Archive, LOCK_TIMEOUT, &())?.path;
     assert_eq!(backup::list(&backups)?.len(), 1);
-    assert_eq!(backup::verify(&archive, None, &())?.report.counts().errors, 0);
+    assert_eq!(
+        backup::verify(&archive, None, &())?.report.counts().errors,
+        0
+    );
     assert_eq!(backup::prune(&backups, 1, false)?.kept.len(), 1);
 
     let restored_dir = dir.path().join("restored");
@@ -133,7 +136,12 @@ fn bolt_files_and_raft_entries_are_written_and_read() -> TestResult {
     };
     let mut members = Vec::new();
     codec::encode_configuration(&Configuration::from_iter([server]), &mut members);
-    let log = Log::new(Index(1), Term(1), LogType::Configuration, Some(members.as_slice().into()));
+    let log = Log::new(
+        Index(1),
+        Term(1),
+        LogType::Configuration,
+        Some(members.as_slice().into()),
+    );
     let mut entry = Vec::new();
     codec::encode_log(&log, &mut entry);
 
@@ -153,13 +161,16 @@ fn bolt_files_and_raft_entries_are_written_and_read() -> TestResult {
     let mut db = Db::create(Vec::new(), 4096)?;
     let mut tx = db.begin()?;
     tx.create_bucket_if_not_exists(CONF_BUCKET)?;
-    tx.put(CONF_BUCKET, CURRENT_TERM, &key)?;
+    tx.put(CONF_BUCKET, CURRENT_TERM.as_bytes(), &key)?;
     tx.commit()?;
     let bytes = db.into_storage();
     assert!(bolt::check(&bytes)?.problems.is_empty());
     let reader = Reader::open(&bytes)?;
     let bucket = reader.bucket(CONF_BUCKET)?.unwrap();
-    assert_eq!(bucket.cursor().first()?.unwrap().key, CURRENT_TERM);
+    assert_eq!(
+        bucket.cursor().first()?.unwrap().key,
+        CURRENT_TERM.as_bytes()
+    );
     Ok(())
 }
 
@@ -201,7 +212,10 @@ fn handover_to_the_same_op_node_is_refused() -> TestResult {
     };
     let result = handover::hand_over(&nodes, timeouts, &NoSteps);
     let block_number = result.map(|outcome| outcome.block.number);
-    assert!(matches!(block_number, Err(handover::Error::SameOpNode { .. })));
+    assert!(matches!(
+        block_number,
+        Err(handover::Error::SameOpNode { .. })
+    ));
     Ok(())
 }
 
@@ -221,7 +235,13 @@ async fn gate_does_not_pass_corrupt_state() -> TestResult {
     fs::write(state.join("n3").join(LOG_FILE), "not a database")?;
 
     let job = Job::Upgrade("v0.9.3..v0.9.4".parse()?);
-    let report = gate::run(&StateCopy::copy(&state)?, &job, GateOptions::default(), &|_| ()).await;
+    let report = gate::run(
+        &StateCopy::copy(&state)?,
+        &job,
+        GateOptions::default(),
+        &|_| (),
+    )
+    .await;
     assert_eq!(report.outcome, Status::Failed);
     assert!(report.failure_reason().unwrap().contains("BOLT-002"));
     Ok(())

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use op_conductor_init::report::symptoms;
+use op_conductor_init::testing::symptoms;
 
 const RELEASE: &str = "v0.9.4";
 const OPTIMISM: &str = "github.com/ethereum-optimism/optimism";

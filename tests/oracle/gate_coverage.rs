@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
-use op_conductor_init::gate::SAMPLE_HEAD;
 use op_conductor_init::raft::LogType;
+use op_conductor_init::testing::SAMPLE_HEAD;
 use quick_junit::{Report, TestCaseStatus};
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -10,8 +10,9 @@ use op_conductor_init::raft::codec::{
 };
 use op_conductor_init::raft::{
     AppendedAt, CONF_BUCKET, Configuration, Index, LOGS_BUCKET, Log, LogType, Server, SnapshotMeta,
-    Suffrage, Term, checksum, decode_meta, encode_meta,
+    Suffrage, Term,
 };
+use op_conductor_init::testing::{checksum, decode_meta, encode_meta};
 
 use super::chain::{Block, BlockTree};
 

@@ -9,10 +9,11 @@ use op_conductor_init::plan::Plan;
 use op_conductor_init::raft::codec::encode_peers;
 use op_conductor_init::raft::{
     CONF_BUCKET, CURRENT_TERM, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, SnapshotMeta,
-    Term, checksum, encode_meta,
+    Term,
 };
-use op_conductor_init::state::SALVAGE_FILE;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use op_conductor_init::testing::SALVAGE_FILE;
+use op_conductor_init::testing::{checksum, encode_meta};
 use serde_json::{Value, json};
 
 use super::database::{Database, Pairs, SMALL_PAGE_SIZE, truncate_unused_pages};

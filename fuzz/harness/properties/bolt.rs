@@ -6,10 +6,12 @@ use std::io;
 use std::time::Duration;
 
 use op_conductor_init::bolt::{
-    self, Bucket, BulkWriter, Db, Error, FoundLeaf, LeafReader, MAX_PAGE_SIZE, PageId, PageKind,
-    ReadAt, Reader, RetryPolicy, TreeItem, guess_page_size, read_committed,
+    self, Bucket, BulkWriter, Db, Error, MAX_PAGE_SIZE, PageId, PageKind, ReadAt, Reader, TreeItem,
 };
 use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET};
+use op_conductor_init::testing::{
+    FoundLeaf, LeafReader, RetryPolicy, guess_page_size, read_committed,
+};
 
 use super::assert_has_message;
 use crate::harness::generators::database::{Database, Pairs};

@@ -1,9 +1,8 @@
 //! The fuzz target for files that list the members of a cluster.
 
-use op_conductor_init::cluster::{
-    ClusterFile, ClusterSpec, MemberList, MembersFile, check_address,
-};
+use op_conductor_init::cluster::{ClusterFile, ClusterSpec, MemberList, MembersFile};
 use op_conductor_init::raft::{Configuration, Term};
+use op_conductor_init::testing::check_address;
 use serde_json::json;
 
 use super::assert_has_message;

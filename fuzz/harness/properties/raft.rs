@@ -6,10 +6,9 @@ use op_conductor_init::raft::codec::{
     decode_configuration, decode_log, decode_peers, encode_configuration, encode_log, encode_peers,
     is_canonical,
 };
-use op_conductor_init::raft::{
-    Configuration, Log, LogChecker, Server, Suffrage, decode_meta, encode_meta,
-};
+use op_conductor_init::raft::{Configuration, Log, Server, Suffrage};
 use op_conductor_init::state::snapshots;
+use op_conductor_init::testing::{LogChecker, decode_meta, encode_meta};
 
 use super::{assert_documented, assert_has_message};
 use crate::harness::files::with_scratch_dir;

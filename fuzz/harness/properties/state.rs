@@ -9,9 +9,10 @@ use op_conductor_init::raft::codec::decode_log;
 use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET};
 use op_conductor_init::report::Finding;
 use op_conductor_init::salvage::{self, WhichLog};
-use op_conductor_init::state::compact::{self, Destination, compact};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::state::{CheckLevel, Node, StateDir};
+use op_conductor_init::state::{Destination, dir};
+use op_conductor_init::testing::compact;
 use op_conductor_init::verify::verify;
 
 use super::bolt::read_log_bucket;
@@ -177,7 +178,7 @@ pub fn long_log(input: &[u8]) {
                     []
                 );
             }
-            Err(compact::Error::MissingEntries { .. }) => assert!(
+            Err(dir::Error::MissingEntries { .. }) => assert!(
                 has_id_prefix(&report.findings, "RAFT-"),
                 "verify missed the gap"
             ),

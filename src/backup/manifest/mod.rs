@@ -23,9 +23,9 @@ use crate::state::dir::BACKUP_MARKER_FILES;
 use crate::text::{UnsupportedVersion, check_version, decode_text};
 
 /// The name of the manifest.
-pub const MANIFEST_FILE: &str = BACKUP_MARKER_FILES[0];
+pub(crate) const MANIFEST_FILE: &str = BACKUP_MARKER_FILES[0];
 /// The name of the checksum file for `sha256sum -c`. It covers all files and the manifest.
-pub const SUMS_FILE: &str = BACKUP_MARKER_FILES[1];
+pub(crate) const SUMS_FILE: &str = BACKUP_MARKER_FILES[1];
 /// The current format version. Version 1 had the key `folders` instead of `directories`, and stored
 /// the configuration inside each server.
 const FORMAT_VERSION: u32 = 2;

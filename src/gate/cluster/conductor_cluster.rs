@@ -40,7 +40,7 @@ pub struct SequencerStart {
 #[derive(Debug)]
 pub struct ConductorCluster {
     /// The sequencer of each op-conductor, by node id.
-    pub(crate) sequencers: BTreeMap<String, Sequencer>,
+    pub(in crate::gate) sequencers: BTreeMap<String, Sequencer>,
     pub(crate) cluster: Cluster,
 }
 
@@ -135,7 +135,7 @@ impl ConductorCluster {
     }
 
     /// Starts nodes concurrently. Flags that the program does not support are omitted.
-    pub(crate) async fn start_nodes(
+    pub(in crate::gate) async fn start_nodes(
         &mut self,
         program: &ConductorImage,
         nodes: &[NodeSpec<'_>],
@@ -179,7 +179,7 @@ impl ConductorCluster {
 
 /// Observing sequencers and leaders.
 impl ConductorCluster {
-    pub(crate) fn sequencer(&self, id: &str) -> Result<&Sequencer, Error> {
+    pub(in crate::gate) fn sequencer(&self, id: &str) -> Result<&Sequencer, Error> {
         self.sequencers
             .get(id)
             .ok_or_else(|| Error::not_started(id))

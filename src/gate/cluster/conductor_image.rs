@@ -172,7 +172,7 @@ impl ConductorImage {
     /// The gate's own arguments and `extra_flags` (each as `--name=value`) are omitted if the image
     /// does not support them. They come last and override the user's arguments, because the
     /// last value of a repeated flag wins.
-    pub(crate) fn arguments(
+    pub(in crate::gate) fn arguments(
         &self,
         node: &NodeSpec<'_>,
         urls: &SequencerUrls,

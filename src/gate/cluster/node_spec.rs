@@ -88,7 +88,7 @@ impl<'a> NodeSpec<'a> {
 
 /// A node to start, together with the arguments of its program.
 #[derive(Debug)]
-pub(crate) struct NodeCommand<'a> {
+pub(in crate::gate) struct NodeCommand<'a> {
     pub node: NodeSpec<'a>,
     pub arguments: Vec<String>,
 }

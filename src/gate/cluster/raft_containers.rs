@@ -117,7 +117,7 @@ impl Cluster {
     }
 
     /// Starts one container per command, all concurrently. Every container receives `files`.
-    pub(crate) async fn start_containers(
+    pub(in crate::gate) async fn start_containers(
         &mut self,
         image: &Image,
         commands: Vec<NodeCommand<'_>>,

@@ -6,7 +6,8 @@ use std::collections::HashMap;
 use rustix::io::Errno;
 use rustix::process::{Pid, getpid, test_kill_process};
 
-use crate::gate::LABEL;
+/// The label of every container and network that the gate creates. Its value is the network's name.
+pub const LABEL: &str = "op-conductor-init.cluster";
 
 /// The label that holds the [`host_identity`] of the process that created the network.
 const HOST_LABEL: &str = "op-conductor-init.home";

@@ -4,7 +4,7 @@ pub(super) mod archive;
 pub(super) mod cleanup;
 pub(super) mod daemon_monitor;
 pub(super) mod docker_endpoint;
-pub(super) mod labels;
+pub(crate) mod labels;
 pub(super) mod network;
 
 use std::collections::HashMap;

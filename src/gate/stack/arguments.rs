@@ -16,7 +16,7 @@ const PEER_IDS: [&str; 9] = [
     "16Uiu2HAmQHeRkhryRnqrQUDeTtWrvCnLtSGPikXFasuM6t8B3RHo",
 ];
 /// The maximum number of servers on the real stack.
-pub const MAX_SERVERS: usize = PEER_IDS.len();
+pub(crate) const MAX_SERVERS: usize = PEER_IDS.len();
 /// The private key that signs gossiped blocks. op-node reads the matching address from the L1,
 /// whose genesis contains it. (op-node/node/runcfg/runtime_config.go)
 const BLOCK_SIGNER_KEY: &str = "ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80";

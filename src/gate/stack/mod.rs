@@ -12,7 +12,8 @@ mod geth_rpc;
 use futures_util::future::{try_join, try_join_all};
 use serde_json::json;
 
-pub use self::arguments::{MAX_SERVERS, StackConfig};
+pub(crate) use self::arguments::MAX_SERVERS;
+pub use self::arguments::StackConfig;
 pub use self::genesis::Genesis;
 use self::geth_rpc::{fetch_block, fetch_enode_url, fetch_genesis_hash, fetch_latest_block};
 use super::cluster::sequencer_containers::Sequencer;

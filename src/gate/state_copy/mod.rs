@@ -4,7 +4,7 @@
 pub(super) mod address_map;
 pub(super) mod host_backups;
 mod reseed;
-pub(super) mod sample_block;
+pub(crate) mod sample_block;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -376,7 +376,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::{ClusterSpec, SpecText};
-    use crate::gate::SAMPLE_HEAD;
+    use crate::gate::state_copy::sample_block::SAMPLE_HEAD;
     use crate::generate::{self, WriteOptions};
     use crate::plan::Plan;
     use crate::raft::{META_FILE, STATE_FILE};

@@ -7,7 +7,6 @@ use crate::gate::{Job, Target};
 use crate::payload::{Layout, Release};
 
 /// An Ecotone block that every known release can decode.
-#[doc(hidden)]
 pub const SAMPLE_HEAD: &[u8] = include_bytes!("../../../tests/vectors/payload/v3.ssz");
 
 /// A sample block, as an encoded envelope.

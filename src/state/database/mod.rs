@@ -3,6 +3,6 @@
 pub(super) mod integrity_scan;
 pub(super) mod log_store;
 mod running_log;
-pub(super) mod stable_store;
+pub(crate) mod stable_store;
 pub(super) mod store;
 pub(super) mod swapped_databases;

@@ -28,7 +28,7 @@ const NEW_FILE_ROOT: PageId = PageId(3);
 const NEW_FILE_HIGH_WATER: PageId = PageId(4);
 
 /// A reader of a database that a running server may be writing to.
-pub type Database = Reader<LiveSource<File>>;
+pub(crate) type Database = Reader<LiveSource<File>>;
 
 /// How thoroughly a server's state is checked while it is read. Each level includes the previous
 /// one.
@@ -156,7 +156,7 @@ impl Store {
 /// # Errors
 /// Fails if the file is not a database, if it changes during every attempt, or if `read` fails
 /// although the file did not change.
-pub fn read_committed<T>(
+pub(crate) fn read_committed<T>(
     path: &Path,
     mut read: impl FnMut(&Database) -> Result<T, bolt::Error>,
 ) -> Result<T, Error> {

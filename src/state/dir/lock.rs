@@ -154,7 +154,7 @@ impl StateLock {
 /// # Errors
 /// Returns [`Error::OtherStore`] if the server's log is not in these databases. Also fails on I/O
 /// errors.
-pub fn lock_shared(dir: &StateDir) -> Result<Option<StateLock>, Error> {
+pub(crate) fn lock_shared(dir: &StateDir) -> Result<Option<StateLock>, Error> {
     refuse_foreign_store(dir)?;
     let mut held = Vec::new();
     for path in [dir.log_path(), dir.stable_path()] {

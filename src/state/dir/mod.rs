@@ -2,8 +2,8 @@
 
 mod error;
 pub(super) mod foreign_store;
-pub(super) mod lock;
-pub(super) mod path_kind;
+pub(crate) mod lock;
+pub(crate) mod path_kind;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -138,19 +138,16 @@ impl StateDir {
     }
 
     /// Returns the path of the log store.
-    #[doc(hidden)]
     pub fn log_path(&self) -> PathBuf {
         self.path.join(LOG_FILE)
     }
 
     /// Returns the path of the stable store.
-    #[doc(hidden)]
     pub fn stable_path(&self) -> PathBuf {
         self.path.join(STABLE_FILE)
     }
 
     /// Returns the path of the snapshots directory.
-    #[doc(hidden)]
     pub fn snapshots_path(&self) -> PathBuf {
         self.path.join(SNAPSHOTS_DIR)
     }
@@ -167,8 +164,7 @@ impl StateDir {
     }
 
     /// Returns the sorted names in the directory, or `None` if the directory does not exist.
-    #[doc(hidden)]
-    pub fn contents(&self) -> Result<Option<Vec<String>>, Error> {
+    pub(crate) fn contents(&self) -> Result<Option<Vec<String>>, Error> {
         let read_error = IoError::context("reading", &self.path);
         let entries = match fs::read_dir(&self.path) {
             Ok(entries) => entries,

@@ -22,7 +22,7 @@ pub(super) const FOREIGN_STORE_NAMES: [&str; 4] =
 
 /// The role of a path that is relative to a server directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PathKind {
+pub(crate) enum PathKind {
     /// The server directory itself.
     Server,
     /// The log store, a database.
@@ -52,7 +52,7 @@ pub enum PathKind {
 impl PathKind {
     /// Classifies `path`, which is relative to a server directory, without accessing the file
     /// system.
-    pub fn from_path(path: impl AsRef<Path>) -> PathKind {
+    pub(crate) fn from_path(path: impl AsRef<Path>) -> PathKind {
         let names: Vec<&OsStr> = path.as_ref().iter().collect();
         if names.iter().any(|name| *name == LOST_FOUND) {
             return PathKind::LostFound;
@@ -79,17 +79,17 @@ impl PathKind {
     }
 
     /// Returns whether this is one of the two databases.
-    pub fn is_database(self) -> bool {
+    pub(crate) fn is_database(self) -> bool {
         matches!(self, PathKind::Log | PathKind::Stable)
     }
 
     /// Returns whether this is a state file: one that Raft reads, or the salvage mark.
-    pub fn is_state_file(self) -> bool {
+    pub(crate) fn is_state_file(self) -> bool {
         self.is_database() || matches!(self, PathKind::SnapshotFile | PathKind::SalvageMark)
     }
 
     /// Returns whether this is a directory that holds state files.
-    pub fn is_state_directory(self) -> bool {
+    pub(crate) fn is_state_directory(self) -> bool {
         matches!(
             self,
             PathKind::Server | PathKind::Snapshots | PathKind::Snapshot

@@ -127,7 +127,6 @@ impl From<Time> for AppendedAt {
 /// A reason why a line is not a valid entry, or does not fit into the imported log.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum LineError {
     #[error(
         "expected one log entry per line, as a JSON object (the parser says: {})",
@@ -313,7 +312,7 @@ fn read_payload(
 
 /// Creates the directory for exported payload files, which must not exist yet, and returns its
 /// path.
-pub fn create_payload_directory(path: &Path) -> io::Result<PathBuf> {
+pub(crate) fn create_payload_directory(path: &Path) -> io::Result<PathBuf> {
     std::fs::create_dir(path)?;
     Ok(path.to_owned())
 }

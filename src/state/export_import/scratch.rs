@@ -7,7 +7,7 @@
 
 use jammdb::{DB, OpenOptions};
 
-pub use super::Error;
+pub(crate) use super::Error;
 use crate::durable::{TempDir, temp_dir};
 
 /// The size at which the buffered pairs are written in one transaction.
@@ -21,7 +21,7 @@ const PAGE_SIZE: u64 = 4096;
 
 /// A temporary on-disk store of sorted pairs. Dropping it deletes its file.
 #[derive(Debug)]
-pub struct Scratch {
+pub(crate) struct Scratch {
     directory: TempDir,
     buffer: Vec<BufferedPair>,
     buffered_len: usize,
@@ -40,7 +40,7 @@ struct BufferedPair {
 
 impl Scratch {
     /// Creates an empty store in the system's temporary directory.
-    pub fn create() -> Result<Scratch, Error> {
+    pub(crate) fn create() -> Result<Scratch, Error> {
         Ok(Scratch {
             directory: temp_dir("scratch")?,
             buffer: Vec::new(),
@@ -50,7 +50,7 @@ impl Scratch {
     }
 
     /// Adds a pair. Pairs with equal keys keep their insertion order.
-    pub fn put(&mut self, key: u64, value: Vec<u8>) -> Result<(), Error> {
+    pub(crate) fn put(&mut self, key: u64, value: Vec<u8>) -> Result<(), Error> {
         self.count += 1;
         self.buffered_len += value.len() + PAIR_OVERHEAD;
         self.buffer.push(BufferedPair {
@@ -66,7 +66,7 @@ impl Scratch {
     }
 
     /// Calls `visit` for all pairs in key order, and stops at the first error.
-    pub fn visit_sorted<E: From<Error>>(
+    pub(crate) fn visit_sorted<E: From<Error>>(
         mut self,
         mut visit: impl FnMut(u64, &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {

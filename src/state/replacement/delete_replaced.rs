@@ -19,7 +19,7 @@ enum OwnFiles {
 /// directories that have become empty.
 ///
 /// Returns the paths that remain: other files, symbolic links and mount points.
-pub fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
+pub(crate) fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
     let remove_error = IoError::context("removing", replaced);
     let (Some(parent), Some(name)) = (replaced.parent(), replaced.file_name()) else {
         return Err(remove_error(std::io::ErrorKind::InvalidInput.into()).into());

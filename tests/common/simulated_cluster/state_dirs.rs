@@ -9,6 +9,7 @@ use op_conductor_init::raft::{
     self, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LOG_FILE, LOGS_BUCKET, Log, LogType,
     META_FILE, SNAPSHOTS_DIR, STABLE_FILE, STATE_FILE, SnapshotMeta, Suffrage, Term,
 };
+use op_conductor_init::testing;
 use tempfile::TempDir;
 
 use super::log::{Content, Entry, ServerLog};
@@ -148,11 +149,11 @@ fn write_snapshot(dir: &Path, world: &World, last: Entry, members: &Configuratio
         configuration: members.clone(),
         configuration_index: Index(1),
         size: state.len() as u64,
-        crc: raft::checksum(&state).to_vec(),
+        crc: testing::checksum(&state).to_vec(),
         peers,
         version: 1,
     };
     fs::create_dir(dir).unwrap();
     fs::write(dir.join(STATE_FILE), state).unwrap();
-    fs::write(dir.join(META_FILE), raft::encode_meta(&meta)).unwrap();
+    fs::write(dir.join(META_FILE), testing::encode_meta(&meta)).unwrap();
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use op_conductor_init::backup::Error;
-use op_conductor_init::state::{StateDir, lock};
+use op_conductor_init::state::StateDir;
+use op_conductor_init::testing::lock;
 
 use super::{
     EIGHT_TIB, back_up, backup_path, cluster_with_snapshots, create_backup, permission_bits,

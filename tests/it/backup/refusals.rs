@@ -6,7 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use op_conductor_init::backup::Error;
-use op_conductor_init::state::{StateDir, lock};
+use op_conductor_init::state::StateDir;
+use op_conductor_init::testing::lock;
 
 use super::{
     EIGHT_TIB, cluster_with_snapshots, create_fifo, has_hint_of, run_backup, set_file_len,

@@ -6,7 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use op_conductor_init::backup::{BackupFormat, Error, NewBackup, backup};
 use op_conductor_init::report::{Finding, Severity};
-use op_conductor_init::state::{StateDir, lock};
+use op_conductor_init::state::StateDir;
+use op_conductor_init::testing::lock;
 
 use super::finding_ids::ORIGINAL_IS_CORRUPT;
 use super::passes::PhaseLog;

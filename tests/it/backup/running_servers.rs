@@ -9,7 +9,8 @@ use std::time::Duration;
 use op_conductor_init::backup::{self, BackupFormat, Error};
 use op_conductor_init::bolt::Reader;
 use op_conductor_init::raft::{CONF_BUCKET, Index, LogType};
-use op_conductor_init::state::{CheckLevel, Node, StateDir, lock};
+use op_conductor_init::state::{CheckLevel, Node, StateDir};
+use op_conductor_init::testing::lock;
 
 use super::passes::PhaseLog;
 use super::{

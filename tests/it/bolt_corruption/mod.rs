@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use op_conductor_init::bolt::{PageError, PageId, Problem, ProblemKind, check};
-use op_conductor_init::state::describe_corruption;
+use op_conductor_init::testing::describe_corruption;
 
 use crate::common::bolt_corruption::{
     BoltFile, CORRUPTION_CASES, SAMPLE_PAGE_SIZE, corrupt_sample_store, find_problems, sample_store,

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use insta::assert_snapshot;
 use op_conductor_init::raft::LogType;
-use op_conductor_init::state::{StateDir, lock};
+use op_conductor_init::state::StateDir;
+use op_conductor_init::testing::lock;
 
 use super::Volume;
 use crate::common::state::append_log_entry;

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::LogType;
+use op_conductor_init::state::StateDir;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::state::{StateDir, lock};
+use op_conductor_init::testing::lock;
 use serde_json::{Value, json};
 
 use super::{

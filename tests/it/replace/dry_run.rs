@@ -4,8 +4,9 @@ use std::fs;
 use std::time::Duration;
 
 use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM};
+use op_conductor_init::state::StateDir;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::state::{StateDir, lock};
+use op_conductor_init::testing::lock;
 use serde_json::Value;
 
 use super::{Fixture, assert_unchanged, stage_interrupted_replacement};

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use op_conductor_init::raft::{LAST_VOTE_CAND, LogType};
 use op_conductor_init::restore::Error;
-use op_conductor_init::state::{StateDir, lock};
+use op_conductor_init::state::StateDir;
+use op_conductor_init::testing::lock;
 use serde_json::json;
 
 use super::finding_ids::{

@@ -8,7 +8,7 @@ use op_conductor_init::raft::{
     CONF_BUCKET, CURRENT_TERM, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, LogType, Term,
 };
 use op_conductor_init::salvage::Salvaged;
-use op_conductor_init::state;
+use op_conductor_init::testing;
 
 use super::finding_ids::{
     ENTRIES_MISSING, ENTRIES_NOT_USED, LAST_TRANSACTION_UNKNOWN, PAGES_OF_ANOTHER_LOG,
@@ -386,7 +386,7 @@ fn newer_vote_on_an_unreachable_page_is_used_and_reported() {
 fn salvage_with_log_term(log_term: u64, stable: &[u8]) -> Salvaged {
     let dir = temp_dir();
     let (salvaged, _) = run_salvage(dir.path(), &log_of_term(log_term, 1..2), stable);
-    let written = state::read_stable_state(&dir.path().join("out/a")).unwrap();
+    let written = testing::read_stable_state(&dir.path().join("out/a")).unwrap();
     assert_eq!(written.current_term, Some(salvaged.current_term));
     salvaged
 }
@@ -424,6 +424,6 @@ fn unknown_keys_in_the_stable_store_are_kept() {
         &build_store(LOGS_BUCKET, &block_entries(1)),
         &build_store(CONF_BUCKET, &pairs),
     );
-    let written = state::read_stable_state(&dir.path().join("out/a")).unwrap();
+    let written = testing::read_stable_state(&dir.path().join("out/a")).unwrap();
     assert_eq!(written.other, pairs);
 }

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use op_conductor_init::backup::{self, BackupFormat};
 use op_conductor_init::report::Progress;
+use op_conductor_init::state::StateDir;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::state::{StateDir, lock};
+use op_conductor_init::testing::lock;
 
 use super::askers::assert_restores_to_valid_state;
 use crate::common::temp_dir;

@@ -8,8 +8,9 @@ use std::time::Duration;
 use op_conductor_init::backup::{BackupFormat, backup};
 use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, Index, LogType, Term};
 use op_conductor_init::report::Finding;
+use op_conductor_init::state::StateDir;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::state::{StateDir, StateLock, lock};
+use op_conductor_init::testing::{StateLock, lock};
 use op_conductor_init::verify::verify;
 
 use crate::common::state::{append_log_entry, put_store_value};

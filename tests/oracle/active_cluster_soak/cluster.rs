@@ -8,8 +8,9 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
-use op_conductor_init::gate::{Image, SAMPLE_HEAD, check_docker};
+use op_conductor_init::gate::{Image, check_docker};
 use op_conductor_init::payload::{Envelope, Head};
+use op_conductor_init::testing::SAMPLE_HEAD;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, sleep_until};

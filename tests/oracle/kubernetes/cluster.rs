@@ -5,8 +5,9 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use op_conductor_init::gate::testing::Network;
-use op_conductor_init::gate::{Image, LABEL, check_docker};
+use op_conductor_init::gate::{Image, check_docker};
 use op_conductor_init::payload::Envelope;
+use op_conductor_init::testing::LABEL;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use tokio::sync::SemaphorePermit;

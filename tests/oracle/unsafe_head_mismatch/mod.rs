@@ -8,7 +8,7 @@ mod cluster;
 
 use std::time::SystemTime;
 
-use op_conductor_init::report::symptoms;
+use op_conductor_init::testing::symptoms;
 use serde_json::Value;
 
 use self::cluster::{BlockId, MismatchCluster};

@@ -14,8 +14,8 @@ use op_conductor_init::raft::{
     LogType,
 };
 use op_conductor_init::report::explain;
-use op_conductor_init::state::SALVAGE_FILE;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use op_conductor_init::testing::SALVAGE_FILE;
 use serde_json::Value;
 
 use crate::common::state::V3_PAYLOAD;
