@@ -23,9 +23,7 @@ const HEADER_LEN: u64 = 1024;
 /// Replaces the reports of an earlier run before this run starts, in case it is killed or cannot
 /// write its own.
 pub(crate) fn invalidate(argv: &Argv<'_>) {
-    let only_cleans_up = argv
-        .flag("--clean")
-        .is_some_and(|flag| argv.is_enabled(flag));
+    let only_cleans_up = argv.flag("--clean").is_some_and(|flag| argv.has(flag));
     if !only_cleans_up {
         let failure = Failure::new(anyhow!(
             "the command did not finish, or could not write this report"

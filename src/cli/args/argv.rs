@@ -173,16 +173,6 @@ impl<'a> Argv<'a> {
             .any(|token| token.is_flag(flag) && token.origin.is_none())
     }
 
-    /// Returns whether a boolean flag is given, and not as `--flag=false`.
-    pub(crate) fn is_enabled(&self, arg: &Arg) -> bool {
-        self.tokens_of(arg).any(|token| {
-            token
-                .text
-                .as_ref()
-                .is_none_or(|value| value != "false" && value != "0")
-        })
-    }
-
     /// Returns the values of a long flag such as `--format`, even if the subcommand lacks that
     /// flag.
     pub(crate) fn values_of(&self, flag: &str) -> Vec<OsString> {

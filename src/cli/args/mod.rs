@@ -5,7 +5,8 @@
 //! 1. [`argv`] splits the command line into tokens, resolves [`aliases`], and links each token to
 //!    its clap definition.
 //! 2. [`positional_directories`] assigns a bare `DIR` to `--state-dir` or `--backup-dir`.
-//! 3. [`mod@env`] adds the values of environment variables and [`config`] files.
+//! 3. [`mod@env`] adds the values of environment variables and [`config`] files, and removes the
+//!    switches that are `false`.
 //! 4. [`normalize`] removes stray quotes and white space, and refuses unexpanded placeholders.
 //! 5. [`default_directory`] chooses a state directory for a read-only subcommand that has none.
 //! 6. clap validates the result, and converts it to the options of the subcommand with the parsers

@@ -4,6 +4,7 @@ use insta::assert_snapshot;
 
 use crate::common::command::{THREE_SERVER_FLAGS, command};
 use crate::common::output::Capture;
+use crate::common::state::{create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::file_names;
 
@@ -101,6 +102,23 @@ fn flag_takes_precedence_over_its_variable() {
 
     command.capture().expect_exit(0);
     assert_eq!(file_names(dir.path()), ["raft-state"]);
+}
+
+#[test]
+fn false_in_place_switch_is_no_destination() {
+    let dir = temp_dir();
+    let state = create_test_cluster(dir.path());
+    let original = read_file_tree(&state);
+    for subcommand in ["compact", "salvage"] {
+        let args = [subcommand, "state/a", "--in-place=false"];
+        let mut command = command(dir.path(), &args);
+        command.capture().expect_exit(2);
+
+        let variable = format!("OP_CONDUCTOR_INIT_{}_OUTPUT_DIR", subcommand.to_uppercase());
+        command.env(variable, subcommand).capture().expect_exit(0);
+        assert!(dir.path().join(subcommand).join("a").is_dir());
+        assert_eq!(read_file_tree(&state), original);
+    }
 }
 
 #[test]

@@ -11,6 +11,7 @@
 
 mod clap_adapter;
 mod default_cluster;
+mod false_switches;
 mod names;
 mod suggest;
 #[cfg(test)]
@@ -25,6 +26,7 @@ use anyhow::anyhow;
 use clap::{Arg, ArgGroup, Command};
 pub(crate) use clap_adapter::{add_env_vars_to_help, allow_switch_values};
 use default_cluster::{CLUSTER_ENV_VAR, CLUSTER_KEYS};
+use false_switches::{is_false_switch, remove_false_switches};
 use names::{ENV_PREFIX, all_flag_names, env_var_for_key, flag_names, to_env_case};
 
 use super::argv::{Argv, is_repeatable};
@@ -153,8 +155,8 @@ impl Environment {
             .any(|name| self.get(name).is_some())
     }
 
-    /// Adds the values of the flags that `argv` lacks. Returns a note for each variable that is
-    /// ignored, and for the default cluster.
+    /// Adds the values of the flags that `argv` lacks, and removes the switches that are false.
+    /// Returns a note for each variable that is ignored, and for the default cluster.
     pub(crate) fn apply(&self, argv: &mut Argv<'_>) -> Vec<String> {
         for settings in self.sources().filter(|settings| !settings.is_empty()) {
             apply_settings(settings, argv);
@@ -163,6 +165,7 @@ impl Environment {
         notes.extend(self.apply_default_cluster(argv));
         notes.extend(self.ignored_members_note(argv));
         notes.extend(self.ignored_force_note(argv));
+        remove_false_switches(argv);
         notes
     }
 
@@ -274,9 +277,12 @@ fn apply_settings(settings: &Settings, argv: &mut Argv<'_>) {
     }
 }
 
-/// Returns the definitions of the arguments that `argv` has.
+/// Returns the definitions of the arguments that `argv` has, except for false switches, which
+/// override no other flag.
 fn given_args<'a>(argv: &Argv<'a>) -> Vec<&'a Arg> {
-    argv.declared_args().filter(|arg| argv.has(arg)).collect()
+    argv.declared_args()
+        .filter(|arg| argv.has(arg) && !is_false_switch(argv, arg))
+        .collect()
 }
 
 /// Returns whether the `given` flag overrides a setting for `other`, because it is the same flag or

@@ -160,8 +160,10 @@ fn flag_overrides_its_env_var() {
         apply(&[("STATE_DIR", "a")], &["info", "--state-dir", "b"]),
         ["info", "--state-dir=b"]
     );
-    let force = ["restore", "--force=false"];
-    assert_eq!(apply(&[("RESTORE_FORCE", "1")], &force), force);
+    assert_eq!(
+        apply(&[("RESTORE_FORCE", "1")], &["restore", "--force=false"]),
+        ["restore"]
+    );
 }
 
 #[test]
@@ -245,7 +247,7 @@ fn env_var_without_the_subcommand_applies_without_a_note() {
 #[test]
 fn general_env_var_of_generate_has_lowest_precedence_and_affects_no_other_command() {
     let both = [("DRY_RUN", "1"), ("GENERATE_DRY_RUN", "0")];
-    assert_eq!(apply(&both, &["generate"]), ["generate", "--dry-run=0"]);
+    assert_eq!(apply(&both, &["generate"]), ["generate"]);
     assert_eq!(apply(&[("DRY_RUN", "1")], &["restore"]), ["restore"]);
 }
 
