@@ -46,15 +46,16 @@ pub(crate) fn is_within<'a>(
 
 /// Opens `path` if it is a directory, and otherwise the deepest existing directory above it.
 fn open_deepest_existing(path: &Path) -> io::Result<Directory> {
-    let mut current = Directory::open_for_traversal(Path::new("."))?;
+    // An absolute path must not need the working directory, which this user may be unable to enter.
+    let start = if path.has_root() { "/" } else { "." };
+    let mut current = Directory::open_for_traversal(Path::new(start))?;
     // The number of components below `current` that do not exist yet. A `..` cancels one of them.
     let mut missing_depth = 0_u32;
     for component in path.components() {
         match component {
-            Component::CurDir => {}
+            Component::RootDir | Component::CurDir => {}
             Component::Normal(_) if missing_depth > 0 => missing_depth += 1,
             Component::ParentDir if missing_depth > 0 => missing_depth -= 1,
-            Component::RootDir => current = Directory::open_for_traversal(Path::new("/"))?,
             component => match current.traverse(component) {
                 Ok(next) => current = next,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => missing_depth += 1,

@@ -89,6 +89,28 @@ fn backup_does_not_omit_a_member_whose_volume_is_not_mounted() {
     host.expect(2, "$SERVICE backup state backups");
 }
 
+#[test]
+#[ignore = "extended: needs root"]
+fn commands_work_from_a_directory_that_the_user_cannot_enter() {
+    let host = Host::new();
+    host.expect(0, "mkdir out; chown 4711:4711 out; mkdir -m 700 root-home");
+    for line in [
+        "generate --nodes a=a.example:1 --initial-leader a --output-dir $TOP/out/generated",
+        "verify $TOP/state",
+        "backup $TOP/state $TOP/out/directories",
+        "backup $TOP/state $TOP/backups --archive",
+        "backup $TOP/state - >$TOP/stream",
+        "backups verify $TOP/backups",
+        "restore $TOP/backups $TOP/out/restored --force",
+        "salvage $TOP/state/a --output-dir $TOP/out/salvaged",
+        "compact $TOP/state --output-dir $TOP/out/compacted",
+        "recover collect $TOP/state --output $TOP/out/facts.json",
+    ] {
+        let service = "setpriv --reuid 4711 --regid 4711 --clear-groups $TOP/tool";
+        host.expect(0, &format!("TOP=$PWD; cd root-home; {service} {line}"));
+    }
+}
+
 /// A preparation, and a command that writes to `state` or `backups`.
 const WRITING_COMMANDS: [(&str, &str); 13] = [
     ("rm -r state/*", "generate $CLUSTER"),
