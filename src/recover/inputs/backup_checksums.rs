@@ -10,9 +10,8 @@ use crate::backup::{self, Backup, BackupContent, MANIFEST_FILE};
 use crate::durable::{Presence, parent, presence};
 use crate::recover::error::Error;
 use crate::report::{Finding, FindingId, Severity};
-use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::origin::real_locations;
-use crate::state::{ServerDirs, StateDir};
+use crate::state::{PathKind, ServerDirs, StateDir};
 
 /// Results of comparing backups with their manifests, so that each backup is hashed only once.
 #[derive(Debug, Default)]
@@ -76,8 +75,8 @@ pub(super) fn add_checksum_mismatches(facts: &mut ServerFacts, findings: &[Findi
 }
 
 /// Returns whether a finding about a backup affects this server: one of its files is changed or
-/// missing, its snapshots include a file that the manifest does not list, or the manifest is
-/// changed.
+/// missing, Raft would read a snapshot file that the manifest does not list, or the manifest is
+/// changed. Other unlisted files, such as the `.DS_Store` of macOS, affect no server.
 fn affects_server(finding: &Finding, id: &str) -> bool {
     let file = finding.place.file.as_deref().unwrap_or_default();
     match file
@@ -86,7 +85,7 @@ fn affects_server(finding: &Finding, id: &str) -> bool {
     {
         Some(relative_path) => {
             finding.severity == Severity::Error
-                || Path::new(relative_path).starts_with(SNAPSHOTS_DIR)
+                || PathKind::from_path(relative_path) == PathKind::SnapshotFile
         }
         None => finding.is(FindingId::BackupSumsMismatch) && finding.severity == Severity::Error,
     }

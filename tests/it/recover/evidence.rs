@@ -389,6 +389,40 @@ fn a_changed_backup_is_detected_however_it_is_passed() {
     }
 }
 
+#[test]
+fn unlisted_file_makes_a_backup_corrupt_only_if_raft_reads_it() {
+    let workspace = Workspace::new();
+    workspace.back_up();
+    let plan = || workspace.run("recover plan saved").json();
+    let add_file = |name: &str| {
+        let path = workspace.path("saved/a").join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, "stray").unwrap();
+    };
+    let untouched = plan();
+
+    for name in [
+        ".DS_Store",
+        "snapshots/.DS_Store",
+        "snapshots/._1-2-3",
+        "snapshots/@eaDir/1-2-3@SynoEAStream",
+        "snapshots/@eaDir/1-2-3/meta.json",
+    ] {
+        add_file(name);
+    }
+    workspace.succeed("backups verify saved");
+    let output = plan();
+    assert_eq!(output["plan"]["inputs"][0]["damage"], json!([]), "{output}");
+    assert_eq!(output["refused_by"], untouched["refused_by"]);
+
+    add_file("snapshots/1-2-3/meta.json");
+    let output = plan();
+    assert_eq!(
+        output["plan"]["inputs"][0]["damage"][0]["id"], "BACKUP-003",
+        "{output}"
+    );
+}
+
 /// Releases up to 0.4.0 did not record whether facts came from a backup.
 #[test]
 fn facts_without_an_origin_count_with_a_warning() {
