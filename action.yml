@@ -20,7 +20,7 @@ inputs:
     description: Set to true to test the container image of the newest op-conductor release.
     default: ""
   deployed:
-    description: The release or image that you run. The action tests the rolling upgrade from it to each of images, and with newest to the newest release.
+    description: The release or image that you run. The action tests the rolling upgrade from it to each of images, and with newest to the newest release. The job fails if there is neither.
     default: ""
   upgrades:
     description: Comma-separated rolling upgrades to test, such as v0.9.3..v0.9.4.
@@ -62,9 +62,12 @@ inputs:
     description: Directory for the JUnit and HTML reports.
     default: reports
   artifact:
-    description: Name of the workflow artifact that contains the reports.
-    default: gate
+    description: Name of the workflow artifact that contains the reports. It must be unique in a workflow run. Defaults to gate-JOB-SUFFIX, with the id of the job and a random suffix.
+    default: ""
 outputs:
+  artifact:
+    description: Name of the workflow artifact that contains the reports.
+    value: ${{ steps.artifact.outputs.name }}
   verdict:
     description: The result of the gate command in one sentence.
     value: ${{ steps.gate.outputs.verdict }}
@@ -121,7 +124,8 @@ runs:
       if: steps.source.outcome == 'success' && steps.program.outputs.cache-hit != 'true'
       shell: bash
       run: |
-        # Build in the action's directory, so that the workspace's rust-toolchain.toml and .cargo/config.toml do not apply.
+        # Build in the action's directory, so that the workspace's rust-toolchain.toml does not apply. Neither does its
+        # .cargo/config.toml, unless the action is a local copy inside the workspace.
         cd "$GITHUB_ACTION_PATH"
         cargo build --release --locked --features gate --target-dir "$RUNNER_TEMP/op-conductor-init"
     # Save the program before the tests, so that a job that fails or is cancelled also keeps it. A pull request saves it too, for
@@ -208,10 +212,20 @@ runs:
       with:
         path: ${{ runner.temp }}/op-conductor-images.tar
         key: ${{ steps.install.outputs.key }}
+    # An upload fails if the run already has an artifact with that name. The jobs of a matrix share their id, so the id is not enough.
+    - name: Name the artifact
+      id: artifact
+      if: always()
+      shell: bash
+      env:
+        ARTIFACT: ${{ inputs.artifact }}
+      run: |
+        suffix=$(od -An -N4 -tx1 /dev/urandom | tr -d ' ')
+        echo "name=${ARTIFACT:-gate-$GITHUB_JOB-$suffix}" >>"$GITHUB_OUTPUT"
     - name: Upload the reports
       if: always()
       uses: actions/upload-artifact@v6
       with:
-        name: ${{ inputs.artifact }}
+        name: ${{ steps.artifact.outputs.name }}
         path: ${{ inputs.reports }}
         if-no-files-found: warn

@@ -18,8 +18,8 @@ from pathlib import Path
 import yaml
 
 OWN_ACTION = "OWNER/op-conductor-init@REF"
-# The host already has the checkout and Go, and the reports stay in the workspace.
-IGNORED_ACTIONS = ("actions/checkout@", "actions/setup-go@", "actions/upload-artifact@")
+# The host already has the checkout and Go.
+IGNORED_ACTIONS = ("actions/checkout@", "actions/setup-go@")
 TOKEN = re.compile(r"'[^']*'|&&|\|\||[=!]=|\w+\(\)|[\w.-]+|\S")
 OPERATORS = {"&&": "and", "||": "or", "!": "not", "==": "==", "!=": "!=", "(": "(", ")": ")"}
 
@@ -65,10 +65,11 @@ class Scope:
 class Runner:
     """The state that lasts for a whole job."""
 
-    def __init__(self, action_dir, cache_dir, temp_dir):
+    def __init__(self, job, action_dir, cache_dir, temp_dir):
         self.action_dir = action_dir
         self.cache_dir = cache_dir
         self.temp_dir = temp_dir
+        self.artifact_names: set[str] = set()
         self.contexts = {
             "runner.temp": str(temp_dir),
             "github.action_repository": "OWNER/op-conductor-init",
@@ -81,6 +82,7 @@ class Runner:
             "RUNNER_ARCH": "X64",
             **os.environ,
             "RUNNER_TEMP": str(temp_dir),
+            "GITHUB_JOB": job,
             "GITHUB_ACTION_PATH": str(action_dir),
             "GITHUB_OUTPUT": str(temp_dir / "output"),
             "GITHUB_PATH": str(temp_dir / "path"),
@@ -122,6 +124,12 @@ class Runner:
                 outputs["cache-hit"] = "true"
         elif action.startswith("actions/cache/save@"):
             shutil.copy(inputs["path"], self.cache_dir / inputs["key"])
+        elif action.startswith("actions/upload-artifact@"):
+            # The reports stay in the workspace. GitHub refuses a name that the run has already used.
+            if inputs["name"] in self.artifact_names:
+                return False
+            self.artifact_names.add(inputs["name"])
+            print(f"artifact: {inputs['name']}", flush=True)
         elif not action.startswith(IGNORED_ACTIONS):
             raise ValueError(f"unknown action {action}")
         return True
@@ -152,7 +160,7 @@ def main():
     workflow, job, action_dir, cache_dir = sys.argv[1:]
     steps = yaml.safe_load(Path(workflow).read_text())["jobs"][job]["steps"]
     with tempfile.TemporaryDirectory() as temp_dir:
-        runner = Runner(Path(action_dir).resolve(), Path(cache_dir).resolve(), Path(temp_dir))
+        runner = Runner(job, Path(action_dir).resolve(), Path(cache_dir).resolve(), Path(temp_dir))
         return 0 if runner.run_steps(steps, runner.contexts) else 1
 
 

@@ -96,6 +96,16 @@ for file in src/lib.rs Cargo.lock .cargo/config.toml docs/guides/ci.md oracle/st
 done
 echo "cache of the action: fine"
 
+# The action runs twice in one job, with a program that always succeeds.
+cache=$scratch/twice-cache
+mkdir "$cache"
+printf '#!/bin/sh\necho op-conductor-init\n' >"$scratch/passing-program"
+chmod +x "$scratch/passing-program"
+echo 'jobs: { twice: { steps: [uses: OWNER/op-conductor-init@REF, uses: OWNER/op-conductor-init@REF] } }' >"$scratch/twice.yml"
+BUILT_PROGRAM=$scratch/passing-program run_github_job "$scratch/empty" "$scratch/twice.yml" twice || fail "the second use of the action failed"
+[ "$(grep -c '^artifact: gate-twice-' "$log")" = 2 ] || fail "expected an artifact for each use of the action"
+echo "two uses of the action: fine"
+
 # The workflow for a fork builds a small Go program with the guide's Dockerfile. In place of gate, a script prints its arguments
 # and its configuration file, and starts the image.
 guide=$root/docs/guides/upgrade-testing.md
@@ -115,7 +125,7 @@ docker run --rm --network none $fork_image
 EOF
 chmod +x "$scratch/fake-program"
 BUILT_PROGRAM=$scratch/fake-program run_github_job "$scratch/fork" "$scratch/fork.yml" upgrade || fail "the job of a fork failed"
-for text in "gate --sample --upgrade v0.9.4..$fork_image --fail-on warning " 'accept = ["shutdown"]' "the fork runs"; do
+for text in "gate --sample=true --upgrade v0.9.4..$fork_image --fail-on warning " 'accept = ["shutdown"]' "the fork runs"; do
     grep -qF "$text" "$log" || fail "the job of a fork did not print: $text"
 done
 
@@ -145,6 +155,8 @@ cp "$root/docs/ci/gitlab-ci.yml" ci
 cat >.gitlab-ci.yml <<EOF
 variables:
   STATE_DIR: state-of-the-project
+  # Only the scheduled job can use this variable, which must not fail the other one.
+  DEPLOYED: v0.9.4
 include:
   - local: ci/gitlab-ci.yml
     inputs: { image: "none", targets: "$targets" }
@@ -158,7 +170,8 @@ echo "op-conductor-state: { services: [] }" >>.gitlab-ci.yml
 # Without the image: its scripts and the program are on the PATH, and Docker is this machine's.
 play() {
     PATH=$program:$root/docs/ci:$PATH gitlab-ci-local --force-shell-executor --no-artifacts-to-source \
-        --variable "DOCKER_HOST=${DOCKER_HOST:-unix:///var/run/docker.sock}" op-conductor-state >"$place/log" 2>&1
+        --variable "DOCKER_HOST=${DOCKER_HOST:-unix:///var/run/docker.sock}" --variable "DOCKER_TLS_VERIFY=${DOCKER_TLS_VERIFY:-}" \
+        --variable "DOCKER_CERT_PATH=${DOCKER_CERT_PATH:-}" op-conductor-state >"$place/log" 2>&1
 }
 if play; then cat "$place/log"; echo "a job without a state passed" >&2; exit 1; fi
 grep -q state-of-the-project "$place/log" || { cat "$place/log" >&2; exit 1; }

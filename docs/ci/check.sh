@@ -9,10 +9,38 @@ reports=${REPORTS:-reports}
 step=${1:-both}
 config=${CONFIG:-}
 [ -n "$config" ] || [ ! -f gate.toml ] || config=gate.toml
-if [ "${SAMPLE:-}" = true ] && [ -n "$config" ] && echo "$config" | tr : '\n' | xargs -r grep -qs '^[^#]*state-dir'; then
-    echo "SAMPLE is true, and $config names a state: remove one of them" >&2
+
+# Ends the job because of a request that the script cannot use. The reports of an earlier run must not stand for this one.
+refuse() {
+    prefix='error: '
+    [ "${FORMAT:-}" != github ] || prefix=::error::
+    echo "$prefix$1" >&2
+    [ "$step" = gate ] || rm -f "$reports/verify.xml" "$reports/verify.html"
+    [ "$step" = verify ] || rm -f "$reports/gate.xml" "$reports/gate.html"
     exit 2
+}
+case $step in verify | gate | both) ;; *) refuse "the argument must be verify or gate" ;; esac
+case ${SAMPLE:-} in true | false | '') ;; *) refuse "SAMPLE must be true, false or empty" ;; esac
+case ${NEWEST:-} in true | false | '') ;; *) refuse "NEWEST must be true, false or empty" ;; esac
+if [ "${SAMPLE:-}" = true ] && [ -n "$config" ] && echo "$config" | tr : '\n' | xargs -r grep -qs '^[^#]*state-dir'; then
+    refuse "SAMPLE is true, and $config names a state: remove one of them"
 fi
+
+if [ -n "${DEPLOYED:-}" ] && [ "$step" != verify ]; then
+    new_images=$(echo "${OP_CONDUCTOR_INIT_GATE_IMAGE:-}" | tr -s ',[:space:]' ' ')
+    # NEWEST and UPGRADES replace the upgrades of a configuration file on request, but DEPLOYED alone must not.
+    if [ "${NEWEST:-}" != true ]; then
+        if [ "$new_images" = ' ' ]; then
+            refuse "DEPLOYED is set, but there is nothing to upgrade to. Name the new image, set NEWEST to true, or remove DEPLOYED"
+        elif [ -z "${UPGRADES:-}" ] && [ -n "$(echo "$config" | tr : '\n' | xargs -r grep -s '^[^#]*upgrade *=')" ]; then
+            refuse "DEPLOYED would replace the upgrades in $config. List those in UPGRADES, or remove DEPLOYED"
+        fi
+    fi
+    for image in $new_images; do
+        [ "$image" = "$DEPLOYED" ] || UPGRADES=${UPGRADES:+$UPGRADES,}$DEPLOYED..$image
+    done
+fi
+
 # Counts where nothing else names a state: without one, gate would boot a sample.
 defaults=$(mktemp) || exit 2
 trap 'rm -f "$defaults"' EXIT
@@ -25,20 +53,6 @@ verified=0
 if [ "$step" != gate ] && [ "${SAMPLE:-}" != true ]; then
     op-conductor-init verify ${state:+--state-dir "$state"} ${FAIL_ON:+--fail-on "$FAIL_ON"} \
         ${reports:+--junit "$reports/verify.xml" --html "$reports/verify.html"} || verified=$?
-fi
-
-if [ -n "${DEPLOYED:-}" ] && [ "$step" != verify ]; then
-    # --upgrade would replace the upgrades of a configuration file.
-    configured=$(echo "$config" | tr : '\n' | xargs -r grep -s '^[^#]*upgrade *=')
-    if [ -n "${OP_CONDUCTOR_INIT_GATE_IMAGE:-}" ] && [ -z "$configured" ]; then
-        for image in $(echo "$OP_CONDUCTOR_INIT_GATE_IMAGE" | tr , ' '); do
-            [ "$image" = "$DEPLOYED" ] || UPGRADES=${UPGRADES:+$UPGRADES,}$DEPLOYED..$image
-        done
-    elif [ "${NEWEST:-}" != true ]; then
-        prefix='warning: '
-        [ "${FORMAT:-}" != github ] || prefix=::warning::
-        echo "${prefix}deployed has no effect. It needs newest, or images and no upgrade in a configuration file" >&2
-    fi
 fi
 
 if [ "${NEWEST:-}" = true ] && [ "$step" != verify ]; then
@@ -63,9 +77,7 @@ fi
 accepted=0
 if [ "$step" != verify ]; then
     [ "${SAMPLE:-}" != true ] || state=
-    sample=
-    [ "${SAMPLE:-}" != true ] || sample=--sample
-    op-conductor-init gate $sample ${state:+--state-dir "$state"} ${TARGETS:+--target "$TARGETS"} \
+    op-conductor-init gate ${SAMPLE:+"--sample=$SAMPLE"} ${state:+--state-dir "$state"} ${TARGETS:+--target "$TARGETS"} \
         ${UPGRADES:+--upgrade "$UPGRADES"} ${FAIL_ON:+--fail-on "$FAIL_ON"} \
         ${reports:+--junit "$reports/gate.xml" --html "$reports/gate.html"} &
     # A cancelled job signals only this script, but gate needs the signal to write its reports. Each signal interrupts wait.

@@ -27,18 +27,22 @@ op-conductor-state:
   services:
     - name: docker:dind
       alias: docker
-      command: [--tls=false]
       # The Kubernetes executor waits for a service only if the service has this variable.
       variables:
-        HEALTHCHECK_TCP_PORT: "2375"
+        HEALTHCHECK_TCP_PORT: "2376"
   variables:
-    DOCKER_HOST: tcp://docker:2375
-    DOCKER_TLS_CERTDIR: ""
+    # The service creates the certificates. The runner must share /certs/client between the service and the job.
+    DOCKER_HOST: tcp://docker:2376
+    DOCKER_TLS_CERTDIR: /certs
+    DOCKER_TLS_VERIFY: "1"
+    DOCKER_CERT_PATH: /certs/client
   script:
     - if [ -n "$[[ inputs.state-dir ]]" ]; then export STATE_DIR="$[[ inputs.state-dir ]]"; fi
     - if [ -n "$[[ inputs.targets ]]" ]; then export TARGETS="$[[ inputs.targets ]]"; fi
     - if [ -n "$[[ inputs.upgrades ]]" ]; then export UPGRADES="$[[ inputs.upgrades ]]"; fi
     - if [ -n "$[[ inputs.config ]]" ]; then export CONFIG="$[[ inputs.config ]]"; fi
+    # A project variable reaches every job, but only a job with a new image can use DEPLOYED. An empty image name must still fail.
+    - if [ "${NEWEST:-}" != true ] && [ -z "${OP_CONDUCTOR_INIT_GATE_IMAGE+set}" ]; then unset DEPLOYED; fi
     - images.sh load .op-conductor-images/images.tar || true
     - check.sh
   after_script:

@@ -169,25 +169,62 @@ fn job_is_inconclusive_if_the_newest_release_cannot_be_listed() {
     assert_eq!(output.stdout, "", "gate must not run");
 }
 
+/// Runs `check.sh` with these environment variables, and a program that only prints its arguments.
+fn run_check_script(dir: &Path, variables: &[(&str, &str)]) -> RunOutput {
+    shell_with_stubs(dir, &[("op-conductor-init", "echo \"$@\"")])
+        .envs(variables.iter().copied())
+        .arg(format!("{ROOT}/docs/ci/check.sh"))
+        .capture()
+}
+
 #[test]
-fn deployed_release_is_upgraded_to_each_image_or_causes_a_warning() {
+fn deployed_release_is_upgraded_to_each_image_or_refused() {
     let dir = temp_dir();
-    let run_with_images = |images| {
-        shell_with_stubs(dir.path(), &[("op-conductor-init", "echo \"$@\"")])
-            .env("DEPLOYED", "v0.9.4")
-            .env("OP_CONDUCTOR_INIT_GATE_IMAGE", images)
-            .args([&format!("{ROOT}/docs/ci/check.sh"), "gate"])
-            .capture()
-            .expect_exit(0)
+    let run = |images, upgrades| {
+        let variables = [
+            ("DEPLOYED", "v0.9.4"),
+            ("OP_CONDUCTOR_INIT_GATE_IMAGE", images),
+            ("UPGRADES", upgrades),
+        ];
+        run_check_script(dir.path(), &variables)
     };
-    let output = run_with_images("a:1,b:2").expect_in_stdout("--upgrade v0.9.4..a:1,v0.9.4..b:2 ");
-    assert_eq!(output.stderr, "");
-    run_with_images("").expect_in_stderr("deployed has no effect");
+    run("a:1,b:2", "")
+        .expect_exit(0)
+        .expect_in_stdout("--upgrade v0.9.4..a:1,v0.9.4..b:2 ");
+    for images in ["", " ", ", \n"] {
+        let output = run(images, "").expect_exit(2).expect_in_stderr("DEPLOYED");
+        assert_eq!(output.stdout, "", "no command may run");
+    }
 
     let config = "[gate]\nupgrade = ['v0.9.3..v0.9.4']\n";
     fs::write(dir.path().join("gate.toml"), config).unwrap();
-    let output = run_with_images("a:1").expect_in_stderr("deployed has no effect");
-    assert!(!output.stdout.contains("--upgrade"), "{output}");
+    run("a:1", "").expect_exit(2).expect_in_stderr("gate.toml");
+    run("a:1", "v0.9.3..v0.9.4")
+        .expect_exit(0)
+        .expect_in_stdout("--upgrade v0.9.3..v0.9.4,v0.9.4..a:1 ");
+}
+
+#[test]
+fn switch_of_the_script_must_be_true_false_or_empty() {
+    let dir = temp_dir();
+    let earlier_report = dir.path().join("reports/gate.xml");
+    for name in ["NEWEST", "SAMPLE"] {
+        for value in ["false", ""] {
+            run_check_script(dir.path(), &[(name, value)])
+                .expect_exit(0)
+                .expect_in_stdout("verify ");
+        }
+        for value in ["True", "1", "no"] {
+            fs::write(&earlier_report, "passed").unwrap();
+            let output = run_check_script(dir.path(), &[(name, value)])
+                .expect_exit(2)
+                .expect_in_stderr(name);
+            assert_eq!(output.stdout, "", "no command may run");
+            assert!(!earlier_report.exists());
+        }
+    }
+    // The flag cancels `sample = true` in a configuration file.
+    run_check_script(dir.path(), &[("SAMPLE", "false")]).expect_in_stdout("gate --sample=false ");
 }
 
 #[test]
