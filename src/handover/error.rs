@@ -50,7 +50,7 @@ pub enum Cause {
         new_head: Block,
     },
     /// The handover failed with `cause`, and was not rolled back, because the old op-node at `url`
-    /// does not report `block`, the last one before the switch.
+    /// does not report `block`, which it must continue.
     #[error("{cause}. {url} cannot take over, because it does not report block {}", block.number)]
     NoFallback {
         url: String,
@@ -79,8 +79,20 @@ pub enum Cause {
         from: String,
         cause: Box<Cause>,
     },
-    /// The handover failed with `cause`, and its rollback has abandoned blocks. No witness has shown
-    /// that the rest of the network lacks them, so the chain may have forked.
+    /// The handover failed with `cause`, and was not rolled back, because the old op-node at `from`
+    /// may lack published blocks after `head`, and no witness shows otherwise.
+    #[error(
+        "{cause}. Other nodes may have blocks after block {} that {from} lacks, and no witness \
+         shows otherwise, so a rollback could fork the chain",
+        head.number
+    )]
+    Unwitnessed {
+        from: String,
+        head: Block,
+        cause: Box<Cause>,
+    },
+    /// The handover failed with `cause`, and the new sequencer turned out to have further blocks after
+    /// the rollback had begun. Other nodes may have them, so the chain may have forked.
     #[error("{cause}. Other nodes may have the abandoned blocks")]
     MayBePublished { cause: Box<Cause> },
 }
@@ -189,7 +201,7 @@ pub enum Error {
         cause: Box<Cause>,
     },
     /// The blocks of the new sequencer, at `url`, could not be confirmed. It was left active,
-    /// because it was active before the handover, or because the old op-node cannot replace it.
+    /// because it was active before the handover, or because the old op-node may lack its blocks.
     LeftActive { url: String, cause: Box<Cause> },
     /// The new sequencer is active, but its op-conductors may still be paused, or those of the old
     /// sequencer may not be.
@@ -234,6 +246,13 @@ pub enum Error {
     TrialStartAccepted { url: String, is_stopped: bool },
     /// The chain is halted, and only the witness at `url` has `block`.
     WitnessHasOtherBlock { url: String, block: Block },
+    /// The chain is halted. The new sequencer cannot run, and the old one, at `url`, was not started,
+    /// because it may lack published blocks. It can be started manually on `block`.
+    HaltedWithoutRollback {
+        url: String,
+        block: Hash,
+        cause: Box<Cause>,
+    },
 }
 
 /// The state in which an error leaves the servers.
@@ -368,6 +387,7 @@ impl Error {
             | Error::StateUnknown { .. }
             | Error::CannotStop { .. }
             | Error::Halted { .. }
+            | Error::HaltedWithoutRollback { .. }
             | Error::LeftPaused { .. }
             | Error::Forked { .. }
             | Error::StoppedUnexpectedly { .. }
@@ -581,22 +601,28 @@ impl Error {
             }
             Error::StateUnknown { url, cause, .. } => {
                 format!(
-                    "cannot determine whether {url} is sequencing, so the other sequencer was not \
-                     started: {cause}"
+                    "the chain is halted unless {url} is sequencing. That op-node does not report \
+                     its state, so the other sequencer was not started: {cause}"
                 )
             }
             Error::CannotStop { url, cause } => {
                 format!(
-                    "the sequencer at {url} was started, but it produces no blocks and cannot be \
-                     stopped: {cause}"
+                    "the chain is halted, because the sequencer at {url} was started, but publishes \
+                     no blocks and cannot be stopped: {cause}"
                 )
             }
             Error::Halted {
                 url, last, cause, ..
             } => {
                 format!(
-                    "there is no active sequencer. The handover failed ({cause}), and the old \
+                    "the chain is halted. The handover failed ({cause}), and the old \
                      sequencer at {url} could not be restarted ({last})"
+                )
+            }
+            Error::HaltedWithoutRollback { cause, .. } => {
+                format!(
+                    "the chain is halted, because the new sequencer has failed, and the old one was \
+                     not restarted: {cause}"
                 )
             }
             Error::LeftActive { url, cause } => {

@@ -6,6 +6,7 @@ use super::ManualCalls;
 use super::error::{Cause, Error};
 use super::initial_state::{InitialState, Side};
 use super::nodes::Block;
+use crate::payload::Hash;
 use crate::rpc::StartRejection;
 use crate::text::one_line;
 
@@ -60,8 +61,7 @@ impl Cause {
                 return format!(
                     "{SHUT_DOWN_HINT}. Then check that the other nodes of the chain follow the old \
                      sequencer. If one has an abandoned block, follow the steps of \
-                     `explain \"Resolve a fork\"`. A --witness that has the blocks prevents that. \
-                     If none has an abandoned block, {fix}"
+                     `explain \"Resolve a fork\"`. If none has an abandoned block, {fix}"
                 );
             }
             Cause::StartPending { .. } => {
@@ -84,7 +84,8 @@ impl Cause {
             | Cause::NotFollowing { .. }
             | Cause::NoFallback { .. }
             | Cause::OldLeaderSequencing { .. }
-            | Cause::Witnessed { .. } => "fix the cause, and run `handover` again",
+            | Cause::Witnessed { .. }
+            | Cause::Unwitnessed { .. } => "fix the cause, and run `handover` again",
         };
         step.to_owned()
     }
@@ -112,7 +113,10 @@ impl Error {
                 match &**cause {
                     Cause::NotFollowing {
                         url: from, head, ..
-                    } => Some(way_back.conditional_hint(from, *head, calls)),
+                    }
+                    | Cause::Unwitnessed { from, head, .. } => {
+                        Some(way_back.conditional_hint(from, *head, calls))
+                    }
                     Cause::Witnessed { from, .. } => Some(way_back.lossless_hint(from, calls)),
                     _ => None,
                 }
@@ -217,30 +221,32 @@ impl Error {
                 url, other, block, ..
             } => {
                 let url = one_line(url);
-                let start = calls.command(other, "admin_startSequencer", &[json!(block)]);
+                let start = manual_start_hint(other, *block, calls);
                 return format!(
                     "if {url} responds again, run `handover` again to complete the handover. \
                      Otherwise, shut down that op-node first, because two active sequencers fork \
                      the chain. Then start the other sequencer, which abandons any blocks that only \
-                     {url} has:\n{start}"
+                     {url} has. {start}"
                 );
             }
             Error::CannotStop { .. } => {
                 "restart that op-node with --sequencer.stopped, and run `handover` again to resume \
-                 the handover"
+                 the handover. To return to the old sequencer instead, also swap --from and --to"
             }
-            Error::Halted { url, block, .. } => {
-                let start = calls.command(url, "admin_startSequencer", &[json!(block)]);
+            Error::Halted { url, block, .. } | Error::HaltedWithoutRollback { url, block, .. } => {
+                let start = manual_start_hint(url, *block, calls);
                 return format!(
-                    "run `handover` again to resume the handover. Or shut down the new op-node and \
-                     start the old sequencer, which abandons any blocks that only the new op-node \
-                     has:\n{start}"
+                    "to complete the handover, restart the new op-node with --sequencer.stopped if \
+                     it has failed, and run `handover` again with another op-node as --witness.\n\
+                     To go back instead, shut down the new op-node and start the old sequencer, \
+                     which abandons any blocks that only the new op-node has. {start}"
                 );
             }
             Error::LeftActive { url, cause } => match &**cause {
                 Cause::NotFollowing {
                     url: from, head, ..
-                } => {
+                }
+                | Cause::Unwitnessed { from, head, .. } => {
                     return WayBack::without_conductors(url).conditional_hint(from, *head, calls);
                 }
                 Cause::Witnessed { from, .. } => {
@@ -323,6 +329,19 @@ impl Error {
         };
         step.to_owned()
     }
+}
+
+/// Returns how to start the sequencer at `url` on `block` without abandoning a published block.
+fn manual_start_hint(url: &str, block: Hash, calls: ManualCalls<'_>) -> String {
+    let check = ManualCalls::head_query_of_other_node();
+    let start = calls.command(url, "admin_startSequencer", &[json!(block)]);
+    let url = one_line(url);
+    format!(
+        "Before the start, read unsafe_l2 on another node of the chain:\n{check}\n\
+         If that node has a later block than {url}, wait until {url} has received it, and put its \
+         hash into the following command, because a start on an earlier block forks the chain. \
+         After the start, resume any op-conductors of that sequencer:\n{start}"
+    )
 }
 
 /// Returns the fix for an op-node that rejects `admin_startSequencer`.
@@ -413,10 +432,14 @@ impl WayBack<'_> {
         let from = one_line(from);
         let to = one_line(self.to);
         let number = head.number;
+        let check = ManualCalls::head_query_of_other_node();
         format!(
-            "check the unsafe head of another node of the chain. If that node receives the blocks \
-             of {to}, keep that sequencer. Wait until {from} has caught up, check that --from and \
-             --to are not swapped, and run `handover` again.\n\
+            "read unsafe_l2 on another node of the chain:\n{check}\n\
+             If that node receives the blocks of {to}, keep that sequencer. Check the p2p peers of \
+             {from}, and that --from and --to are not swapped. When {from} has caught up, run \
+             `handover` again, because op-conductors that are still paused do not fail over.\n\
+             If no node receives those blocks, the chain is halted for its users, and the usual \
+             cause is a wrong --p2p.sequencer.key. \
              Go back to {from} only if it is still at block {number}, and no node other than {to} \
              has a later block. This discards every block that only {to} has. Make sure that no \
              op-conductor restarts that sequencer, and run each command only if the previous one \

@@ -26,19 +26,13 @@ struct CallTarget<'a> {
     description: String,
 }
 
-impl<'a> ManualCalls<'a> {
-    pub(crate) fn new(nodes: &'a Nodes) -> ManualCalls<'a> {
-        ManualCalls { nodes: Some(nodes) }
-    }
-
-    /// Returns an indented command that calls `method` on the server that is displayed as `url`. A
-    /// line about each variable that the command needs comes first.
-    pub(super) fn command(&self, url: &str, method: &str, params: &[Value]) -> String {
-        let target = self.find_target(url);
+impl CallTarget<'_> {
+    /// Returns the command that calls `method` on this server, which is displayed as `url`.
+    fn command(&self, url: &str, method: &str, params: &[Value]) -> String {
         let mut instructions = String::new();
         let mut curl = Curl::new();
 
-        let header_names = target
+        let header_names = self
             .endpoint
             .map(Endpoint::header_names)
             .unwrap_or_default();
@@ -50,18 +44,40 @@ impl<'a> ManualCalls<'a> {
         }
 
         let is_url_secret =
-            url.contains(REDACTED) || target.endpoint.is_some_and(Endpoint::url_may_have_secret);
+            url.contains(REDACTED) || self.endpoint.is_some_and(Endpoint::url_may_have_secret);
         let quoted_address = if is_url_secret {
             instructions += &format!(
                 "Set {} to the complete URL {}.\n",
-                target.variable, target.description
+                self.variable, self.description
             );
-            format!("\"${{{}:?}}\"", target.variable)
+            format!("\"${{{}:?}}\"", self.variable)
         } else {
             Curl::quote_address(url)
         };
         let command = curl.call(&quoted_address, method, params);
         format!("{instructions}  {}", command.replace('\n', "\n  "))
+    }
+}
+
+impl<'a> ManualCalls<'a> {
+    pub(crate) fn new(nodes: &'a Nodes) -> ManualCalls<'a> {
+        ManualCalls { nodes: Some(nodes) }
+    }
+
+    /// Returns an indented command that calls `method` on the server that is displayed as `url`. A
+    /// line about each variable that the command needs comes first.
+    pub(super) fn command(&self, url: &str, method: &str, params: &[Value]) -> String {
+        self.find_target(url).command(url, method, params)
+    }
+
+    /// Returns an indented command that shows the unsafe head of an op-node of the operator's choice.
+    pub(super) fn head_query_of_other_node() -> String {
+        let target = CallTarget {
+            endpoint: None,
+            variable: "OTHER_URL",
+            description: "of an op-node that is neither --from nor --to".to_owned(),
+        };
+        target.command(REDACTED, "optimism_syncStatus", &[])
     }
 
     /// Returns the server that is displayed as `url`.

@@ -4,6 +4,7 @@
 //! decides that a handover is rolled back, and only `rollback` decides how. The other files watch
 //! the chain, ask the witnesses, and control the op-conductors and one sequencer.
 
+mod abandoned_blocks;
 mod chain_checks;
 mod conductors;
 mod rollback;
@@ -15,7 +16,7 @@ use std::fmt::Display;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use sequencer::{SequencerState, StartPoint, WaitError, query_sequencer_state};
+use sequencer::{SequencerState, Start, StartPoint, WaitError, query_sequencer_state};
 
 use super::initial_state::{ExecutionClientCheck, InitialState, Side};
 use super::nodes::{Block, Conductor, OpNode};
@@ -84,6 +85,9 @@ pub(super) fn check_without_changes(
     let work = initial.check_preconditions()?;
     let handover = Handover::new(nodes, initial, timeouts, watcher);
     handover.report_limits(work);
+    if work != RemainingWork::Confirm {
+        handover.report_missing_witness();
+    }
     match work {
         RemainingWork::StopAndStart => {
             handover
@@ -293,7 +297,7 @@ impl<'a> Handover<'a> {
         last_hash: Hash,
         latest: ObservedBlock,
     ) -> Result<ObservedBlock, Error> {
-        match self.start_when_synced(Side::New, StartPoint::Block(last_hash)) {
+        match self.start_when_synced(Start::Switch, StartPoint::Block(last_hash)) {
             // For the same block, the earlier observation gives the more accurate gap.
             Ok(parent) if parent.block == latest.block => Ok(latest),
             Ok(parent) => Ok(parent),
@@ -302,7 +306,7 @@ impl<'a> Handover<'a> {
     }
 
     /// Waits until the new sequencer has produced a block and the old op-node has received it.
-    /// Rolls back if there is no block, or if neither the old op-node nor a witness receives it.
+    /// Tries to roll back if there is no block, or if the old op-node does not receive it.
     fn confirm_first_block(&self, last_old: ObservedBlock) -> Result<ObservedBlock, Error> {
         let to = &self.nodes.to;
         to.control.trigger_event_loop();

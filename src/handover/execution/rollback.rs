@@ -3,7 +3,8 @@
 //!
 //! A rollback undoes only what this handover did. It restarts the old sequencer at or above the
 //! last block before the switch, and stops the new one only if the old op-node has that block.
-//! It never abandons a block that a witness has.
+//! It abandons blocks only on the evidence of a witness, which `abandoned_blocks` judges. Without
+//! that evidence, the new sequencer is neither stopped nor fenced.
 //!
 //! A handover that needs a rollback has failed, even if the rollback succeeds. The methods
 //! therefore return the error that describes the resulting state. Their `cause` is the original
@@ -12,43 +13,19 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::sequencer::{FailedStop, SequencerState, StartError, StartPoint, query_sequencer_state};
-use super::witnesses::{WitnessHead, WitnessHeads};
+use super::abandoned_blocks::{NewBlocks, Rollback, RollbackObstacle};
+use super::sequencer::{
+    FailedStop, SequencerState, Start, StartError, StartPoint, query_sequencer_state,
+};
+use super::witnesses::WitnessHeads;
 use super::{Handover, poll_until};
 use crate::handover::initial_state::Side;
 use crate::handover::nodes::{Block, Conductor, OpNode};
-use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL, Step};
+use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL};
 use crate::payload::Hash;
 
-/// How long a witness is asked again before the new sequencer is stopped without its evidence.
+/// How long a witness is asked again before the handover does without its evidence.
 const WITNESS_RETRY_TIME: Duration = Duration::from_secs(3);
-
-/// The reason why the new sequencer publishes no blocks. The old one is never restarted without
-/// such a reason, because two sequencers fork the chain.
-///
-/// The heads of the witnesses date from after the sequencer's last block.
-#[derive(Debug, Clone, Copy)]
-enum NewSequencer<'a> {
-    /// No call to start it has taken effect.
-    NotStarted,
-    /// It was started, and has been stopped again.
-    Stopped(NewBlocks, &'a WitnessHeads),
-    /// It may be active, but its op-conductor has lost the leadership and accepts no block.
-    Fenced(&'a WitnessHeads),
-    /// Its op-node has exited.
-    Exited(&'a WitnessHeads),
-}
-
-/// The blocks of the new sequencer that the old op-node may lack in a rollback.
-#[derive(Debug, Clone, Copy)]
-enum NewBlocks {
-    /// The new sequencer was not started, or the old op-node has all of its blocks.
-    None,
-    /// The new sequencer has stopped at this block.
-    UpTo(Block),
-    /// The new op-node does not report its last block.
-    Unknown,
-}
 
 impl Handover<'_> {
     /// Ends a handover that has not stopped the old sequencer. Queries that sequencer, because the
@@ -99,7 +76,7 @@ impl Handover<'_> {
             Ok(head) if head.number > latest.number => head,
             _ => latest,
         };
-        self.restart_old_sequencer(StartPoint::AtLeast(lowest), NewSequencer::NotStarted, cause)
+        self.restart_old_sequencer(Rollback::lossless(StartPoint::AtLeast(lowest)), cause)
     }
 
     /// Ends a handover whose new sequencer did not start on the block `last_hash`. `latest` is the
@@ -111,6 +88,10 @@ impl Handover<'_> {
         latest: Block,
     ) -> Error {
         match failure {
+            // A halted chain may have forked before the handover began.
+            StartError::NotStarted(cause) if !self.initial.from.is_active => {
+                self.roll_back_or_halt(latest, NewBlocks::None, cause)
+            }
             StartError::NotStarted(cause) => {
                 // The number of a block that was never observed is unknown, so only it will do.
                 let start_point = if last_hash == latest.hash {
@@ -118,7 +99,7 @@ impl Handover<'_> {
                 } else {
                     StartPoint::Block(last_hash)
                 };
-                self.restart_old_sequencer(start_point, NewSequencer::NotStarted, cause)
+                self.restart_old_sequencer(Rollback::lossless(start_point), cause)
             }
             StartError::StateUnknown { parent, cause } => {
                 self.roll_back_without_stopping(*parent, cause, SequencerState::Unknown)
@@ -139,32 +120,16 @@ impl Handover<'_> {
         }
         self.watcher
             .progress("checking whether the old op-node can take over again");
-        // A brief outage of a witness must not lead to a rollback that forks the chain.
         let witness_heads = self.query_witnesses(last_old_block, WITNESS_RETRY_TIME);
-        let start_point = witness_heads.start_point();
-        if let Some(head) = witness_heads.highest_new_head() {
-            // If the old op-node's delay is the only failure, the new sequencer works.
-            let is_only_late = matches!(cause, Cause::NotFollowing { .. });
-            if is_only_late || !self.wait_for_start_point(Side::Old, start_point) {
-                let cause = head.wrap_cause(from, cause);
-                return match query_sequencer_state(to) {
-                    Ok(_) => Error::left_active(to, cause),
-                    Err(_) => self.unknown_state_error(Side::New, start_point, cause),
-                };
-            }
-        }
-        // If the old op-node cannot take over, stopping the new sequencer would halt the chain.
-        if !self.wait_for_start_point(Side::Old, start_point) {
-            return Error::left_active(
-                &self.nodes.to,
-                Cause::NoFallback {
-                    url: self.nodes.from.to_string(),
-                    block: last_old_block,
-                    cause: cause.into(),
-                },
-            );
+        if let Some(obstacle) = self.find_obstacle_to_stop(last_old_block, &witness_heads, &cause) {
+            let cause = obstacle.wrap_cause(from, cause);
+            return match query_sequencer_state(to) {
+                Ok(_) => Error::left_active(to, cause),
+                Err(_) => self.unknown_state_error(Side::New, obstacle.start_point(), cause),
+            };
         }
 
+        let lowest = witness_heads.highest_block();
         let cause = match cause {
             Cause::NotFollowing { .. } => Cause::Unpublished {
                 url: to.to_string(),
@@ -173,34 +138,56 @@ impl Handover<'_> {
         };
         let last_hash = match self.stop_new_sequencer() {
             Ok(last_hash) => last_hash,
-            Err(state) => return self.roll_back_without_stopping(last_old_block, cause, state),
+            Err(state) => return self.roll_back_without_stopping(lowest, cause, state),
         };
 
         // The new blocks are kept if they arrive in time. The chain is halted meanwhile, so an old
         // op-node that has received none of them so far is not waited for.
-        let are_kept = !matches!(cause, Cause::Unpublished { .. })
-            && last_hash
-                .is_some_and(|hash| self.wait_for_start_point(Side::Old, StartPoint::Block(hash)));
-        let new_blocks = if are_kept {
-            NewBlocks::None
-        } else {
-            self.find_new_blocks(last_hash)
-        };
-
-        // op-node completes a block before it stops, so a witness may have a later one by now.
-        let witness_heads = self.query_witnesses(last_old_block, Duration::ZERO);
-        let start_point = witness_heads.start_point();
-        if let Some(head) = witness_heads.highest_new_head()
-            && !are_kept
-            && !from
-                .client()
-                .unsafe_head()
-                .is_ok_and(|old_head| start_point.admits(old_head))
+        if let Some(last_block) = last_hash.map(StartPoint::Block)
+            && !matches!(cause, Cause::Unpublished { .. })
+            && self.wait_for_start_point(Side::Old, last_block)
         {
-            return self.restart_new_sequencer(head, cause);
+            return self.restart_old_sequencer(Rollback::lossless(last_block), cause);
         }
-        let new_sequencer = NewSequencer::Stopped(new_blocks, &witness_heads);
-        self.restart_old_sequencer(start_point, new_sequencer, cause)
+        // op-node completes a block before it stops, so a witness may have a later one by now.
+        match self.check_rollback(lowest, self.query_blocks_of_stopped_sequencer(last_hash)) {
+            Ok(rollback) => self.restart_old_sequencer(rollback, cause),
+            Err(obstacle) => self.restart_new_sequencer(last_hash, &obstacle, cause),
+        }
+    }
+
+    /// Returns the reason why the old sequencer could not replace the new one, which is still
+    /// active. Stopping the new sequencer would then only halt the chain.
+    fn find_obstacle_to_stop(
+        &self,
+        last_old_block: Block,
+        witness_heads: &WitnessHeads,
+        cause: &Cause,
+    ) -> Option<RollbackObstacle> {
+        // The old op-node has then been waited for already.
+        let is_not_following = matches!(cause, Cause::NotFollowing { .. });
+        let start_point = StartPoint::AtLeast(witness_heads.highest_block());
+        let witness_obstacle = witness_heads
+            .highest_new_head()
+            .map(|head| RollbackObstacle::WitnessIsAhead(head.clone()));
+        if is_not_following && witness_obstacle.is_some() {
+            return witness_obstacle;
+        }
+        let Some(old_head) = self.wait_for_head_at(Side::Old, start_point) else {
+            return witness_obstacle.or(Some(RollbackObstacle::OldNodeLacks(last_old_block)));
+        };
+        if witness_heads.has_third_node() {
+            return None;
+        }
+        if is_not_following {
+            return Some(RollbackObstacle::NoEvidence(old_head));
+        }
+        // If the new op-node does not report its head, the result of the stop may still show it.
+        let new_head = self.nodes.to.client().unsafe_head().ok()?;
+        if self.wait_for_start_point(Side::Old, StartPoint::AtLeast(new_head)) {
+            return None;
+        }
+        Some(RollbackObstacle::NoEvidence(old_head))
     }
 
     /// Ends a handover without stopping the new sequencer. If the old op-node does not follow that
@@ -216,27 +203,25 @@ impl Handover<'_> {
         Error::left_active(&self.nodes.to, cause)
     }
 
-    /// Undoes the stop of the new sequencer, because the old op-node lacks the `head` of a witness.
-    fn restart_new_sequencer(&self, head: &WitnessHead, cause: Cause) -> Error {
+    /// Undoes the stop of the new sequencer, whose last block is `last_hash`, because `obstacle`
+    /// prevents the rollback.
+    fn restart_new_sequencer(
+        &self,
+        last_hash: Option<Hash>,
+        obstacle: &RollbackObstacle,
+        cause: Cause,
+    ) -> Error {
         let Nodes { from, to, .. } = self.nodes;
-        let start_point = StartPoint::AtLeast(head.block);
-        let cause = head.wrap_cause(from, cause);
-        match self.start_when_synced(Side::New, start_point) {
+        let start_point = last_hash.map_or(obstacle.start_point(), StartPoint::Block);
+        match self.start_when_synced(Start::RestartNew, start_point) {
             Ok(_) => {
                 to.control.trigger_event_loop();
-                Error::left_active(to, cause)
+                Error::left_active(to, obstacle.wrap_cause(from, cause))
             }
-            Err(StartError::NotStarted(_)) => Error::Halted {
-                url: from.to_string(),
-                block: hash_for_manual_start(from, start_point),
-                last: Box::new(Cause::Behind {
-                    url: from.to_string(),
-                    block: head.block.hash,
-                }),
-                cause: cause.into(),
-            },
+            Err(StartError::NotStarted(_)) => self.halt_error(obstacle, cause),
             Err(StartError::StateUnknown { .. }) => {
-                self.unknown_state_error(Side::New, start_point, cause)
+                let cause = obstacle.wrap_cause(from, cause);
+                self.unknown_state_error(Side::New, obstacle.start_point(), cause)
             }
         }
     }
@@ -268,49 +253,82 @@ impl Handover<'_> {
         }
     }
 
-    /// Returns the blocks of the new sequencer, which has stopped at the block `last_hash`.
-    fn find_new_blocks(&self, last_hash: Option<Hash>) -> NewBlocks {
-        match self.nodes.to.client().unsafe_head() {
-            Ok(head) if Some(head.hash) == last_hash => NewBlocks::UpTo(head),
-            _ => NewBlocks::Unknown,
-        }
-    }
-
-    /// Rolls back although the new sequencer, which is in `new_state`, cannot be stopped by a call.
+    /// Rolls back, to `lowest` or a later block, although the new sequencer cannot be stopped by a
+    /// call. That sequencer is in `new_state`.
     ///
     /// The old sequencer is restarted only if the new one can be prevented from publishing blocks,
     /// or has exited. Otherwise the error tells the operator what to do.
     fn roll_back_without_stopping(
         &self,
-        last_old_block: Block,
+        lowest: Block,
         cause: Cause,
         new_state: SequencerState,
     ) -> Error {
-        let start_point = self
-            .query_witnesses(last_old_block, Duration::ZERO)
-            .start_point();
-        if self.wait_for_start_point(Side::Old, start_point) {
-            let is_fenced = self.fence_new_sequencer();
-            if is_fenced || self.has_new_op_node_exited() {
-                let witness_heads = self.query_witnesses(last_old_block, Duration::ZERO);
-                let new_sequencer = if is_fenced {
-                    NewSequencer::Fenced(&witness_heads)
-                } else {
-                    NewSequencer::Exited(&witness_heads)
-                };
-                return self.restart_old_sequencer(
-                    witness_heads.start_point(),
-                    new_sequencer,
-                    cause,
-                );
+        let Nodes { from, to, .. } = self.nodes;
+        // Fencing halts the chain, so it must be clear beforehand that the rollback can follow.
+        let lowest = match self.check_before_fencing(lowest) {
+            Ok(old_head) => old_head,
+            Err(obstacle) if self.has_new_sequencer_failed(new_state, &cause) => {
+                return self.halt_error(&obstacle, cause);
             }
-        }
+            Err(obstacle) => {
+                let cause = obstacle.wrap_cause(from, cause);
+                if new_state == SequencerState::Unknown {
+                    return self.unknown_state_error(Side::New, obstacle.start_point(), cause);
+                }
+                return Error::left_active(to, cause);
+            }
+        };
 
-        if new_state == SequencerState::Unknown {
-            self.unknown_state_error(Side::New, start_point, cause)
-        } else {
-            Error::cannot_stop(&self.nodes.to, cause)
+        if self.fence_new_sequencer() {
+            let cause = Cause::Fenced {
+                cause: cause.into(),
+            };
+            return self.roll_back_or_halt(lowest, self.query_blocks_of_active_sequencer(), cause);
         }
+        if self.has_new_op_node_exited() {
+            return self.roll_back_or_halt(lowest, NewBlocks::Unknown, cause);
+        }
+        if new_state == SequencerState::Unknown {
+            self.unknown_state_error(Side::New, StartPoint::AtLeast(lowest), cause)
+        } else if self.has_new_sequencer_failed(new_state, &cause) {
+            Error::cannot_stop(to, cause)
+        } else {
+            Error::incomplete(to, cause)
+        }
+    }
+
+    /// Checks that the old op-node keeps up with a witness or with the new sequencer, which may still
+    /// produce blocks. Returns the old op-node's unsafe head, which is at least `lowest`.
+    fn check_before_fencing(&self, lowest: Block) -> Result<Block, RollbackObstacle> {
+        let old_head = self.nodes.from.client().unsafe_head().ok();
+        let lowest = old_head
+            .filter(|head| StartPoint::AtLeast(lowest).admits(*head))
+            .unwrap_or(lowest);
+        let witness_heads = self.query_witnesses(lowest, self.block_time());
+        let start_point = StartPoint::AtLeast(witness_heads.highest_block());
+        let Some(old_head) = self.wait_for_head_at(Side::Old, start_point) else {
+            return Err(match witness_heads.highest_new_head() {
+                Some(head) => RollbackObstacle::WitnessIsAhead(head.clone()),
+                None => RollbackObstacle::OldNodeLacks(lowest),
+            });
+        };
+        if witness_heads.has_third_node() {
+            return Ok(old_head);
+        }
+        let NewBlocks::UpTo(new_head) = self.query_blocks_of_active_sequencer() else {
+            return Err(RollbackObstacle::NoEvidence(old_head));
+        };
+        self.wait_for_head_at(Side::Old, StartPoint::AtLeast(new_head))
+            .ok_or(RollbackObstacle::NoEvidence(old_head))
+    }
+
+    /// Returns whether the new sequencer, which is in `new_state`, certainly publishes no blocks.
+    fn has_new_sequencer_failed(&self, new_state: SequencerState, cause: &Cause) -> bool {
+        if new_state == SequencerState::Unknown {
+            return self.has_new_op_node_exited();
+        }
+        matches!(cause, Cause::Unpublished { .. }) || self.is_quiet(Side::New)
     }
 
     /// Transfers leadership away from the new sequencer's op-conductor, and returns whether that
@@ -349,7 +367,7 @@ impl Handover<'_> {
         }
         // After `admin_overrideLeader`, op-node bypasses op-conductor, and only its blocks show
         // that. The second attempt allows for a block that was committed before the transfer.
-        (0..2).any(|_| self.is_chain_quiet())
+        (0..2).any(|_| self.is_quiet(Side::Old))
     }
 
     /// Returns whether the new op-node has certainly exited.
@@ -358,7 +376,7 @@ impl Handover<'_> {
     /// connections twice, two block times apart, with no new block in between.
     fn has_new_op_node_exited(&self) -> bool {
         self.new_op_node_refuses_connections()
-            && self.is_chain_quiet()
+            && self.is_quiet(Side::Old)
             && self.new_op_node_refuses_connections()
     }
 
@@ -371,41 +389,39 @@ impl Handover<'_> {
         response.is_err_and(|error| error.is_connection_refused())
     }
 
-    /// Returns whether the old op-node receives no block for two block times.
-    fn is_chain_quiet(&self) -> bool {
-        let old_node = self.nodes.from.client();
-        let Ok(head_before) = old_node.unsafe_head() else {
+    /// Returns whether the unsafe head of an op-node stays the same for two block times.
+    fn is_quiet(&self, side: Side) -> bool {
+        let node = self.op_node(side).client();
+        let Ok(head_before) = node.unsafe_head() else {
             return false;
         };
         sleep(self.block_time() * 2);
-        old_node.unsafe_head().is_ok_and(|head| head == head_before)
+        node.unsafe_head().is_ok_and(|head| head == head_before)
     }
 
-    /// Restarts the old sequencer at `start_point`, and reports the blocks that this abandons.
-    fn restart_old_sequencer(
-        &self,
-        start_point: StartPoint,
-        new_sequencer: NewSequencer<'_>,
-        mut cause: Cause,
-    ) -> Error {
-        let (new_blocks, witness_heads) = match new_sequencer {
-            NewSequencer::NotStarted => (NewBlocks::None, None),
-            NewSequencer::Stopped(new_blocks, witness_heads) => (new_blocks, Some(witness_heads)),
-            NewSequencer::Fenced(witness_heads) => {
-                cause = Cause::Fenced {
-                    cause: cause.into(),
-                };
-                (NewBlocks::Unknown, Some(witness_heads))
-            }
-            NewSequencer::Exited(witness_heads) => (NewBlocks::Unknown, Some(witness_heads)),
-        };
+    /// Restarts the old sequencer at or above `lowest`, or leaves the chain halted if that could
+    /// abandon published blocks. The new sequencer cannot run.
+    fn roll_back_or_halt(&self, lowest: Block, new_blocks: NewBlocks, cause: Cause) -> Error {
+        match self.check_rollback(lowest, new_blocks) {
+            Ok(rollback) => self.restart_old_sequencer(rollback, cause),
+            Err(obstacle) => self.halt_error(&obstacle, cause),
+        }
+    }
 
+    /// Restarts the old sequencer, and reports the blocks that this abandons. The new sequencer must
+    /// be stopped, be fenced or have exited, because two sequencers fork the chain.
+    fn restart_old_sequencer(&self, rollback: Rollback, mut cause: Cause) -> Error {
+        let Rollback {
+            start_point,
+            new_blocks,
+            witnessed_head,
+        } = rollback;
         let from = &self.nodes.from;
-        match self.start_when_synced(Side::Old, start_point) {
+        match self.start_when_synced(Start::RestartOld, start_point) {
             // The rollback has succeeded.
             Ok(parent) => {
                 from.control.trigger_event_loop();
-                self.report_abandoned_blocks(parent.block, new_blocks, witness_heads);
+                self.report_abandoned_blocks(parent.block, new_blocks, witnessed_head);
                 let is_start_pending =
                     matches!(new_blocks, NewBlocks::None) && !self.resolve_pending_start();
                 if self.may_have_forked.get() {
@@ -432,7 +448,7 @@ impl Handover<'_> {
                 cause: restart_cause,
             }) => {
                 // The restart may have taken effect.
-                self.report_abandoned_blocks(*parent, new_blocks, witness_heads);
+                self.report_abandoned_blocks(*parent, new_blocks, witnessed_head);
                 self.unknown_state_error(Side::Old, StartPoint::AtLeast(*parent), restart_cause)
             }
         }
@@ -454,7 +470,8 @@ impl Handover<'_> {
                 Ok(SequencerState::Stopped) => head.is_ok_and(|head| head.number > parent.number),
                 Ok(SequencerState::Active) => {
                     if let Ok(last_hash) = self.stop_new_sequencer() {
-                        self.report_abandoned_blocks(parent, self.find_new_blocks(last_hash), None);
+                        let new_blocks = self.query_blocks_of_stopped_sequencer(last_hash);
+                        self.report_abandoned_blocks(parent, new_blocks, None);
                     }
                     // The call may have been repeated, so another copy of it can still arrive.
                     false
@@ -464,44 +481,15 @@ impl Handover<'_> {
         })
     }
 
-    /// Names the blocks of the new sequencer that the old one, which continues from `parent`, does
-    /// not build on. Other nodes may have those blocks, unless the `witness_heads` show otherwise.
-    fn report_abandoned_blocks(
-        &self,
-        parent: Block,
-        new_blocks: NewBlocks,
-        witness_heads: Option<&WitnessHeads>,
-    ) {
-        let first = parent.number.saturating_add(1);
-        let blocks = match new_blocks {
-            NewBlocks::UpTo(last) if last.number == first => format!("block {first}"),
-            NewBlocks::UpTo(last) if last.number > first => {
-                format!("blocks {first} to {}", last.number)
-            }
-            NewBlocks::Unknown => format!("any blocks after block {}", parent.number),
-            NewBlocks::UpTo(_) | NewBlocks::None => {
-                // A halted chain may have forked before the handover began.
-                let head = self.initial.to.unsafe_head;
-                if self.initial.from.is_active || head == parent {
-                    return;
-                }
-                match self.nodes.from.client().block_at(head.number) {
-                    Ok(block) if block == head => return,
-                    Ok(_) => format!("the branch that ends at block {}", head.number),
-                    Err(_) => format!("any other branch up to block {}", head.number),
-                }
-            }
-        };
-        if !witness_heads.is_some_and(|witness_heads| witness_heads.has_third_node_at(parent)) {
-            self.may_have_forked.set(true);
+    /// Returns the error for a chain that stays halted, because the new sequencer cannot run and
+    /// `obstacle` prevents the rollback.
+    fn halt_error(&self, obstacle: &RollbackObstacle, cause: Cause) -> Error {
+        let from = &self.nodes.from;
+        Error::HaltedWithoutRollback {
+            url: from.to_string(),
+            block: hash_for_manual_start(from, obstacle.start_point()),
+            cause: obstacle.wrap_cause(from, cause).into(),
         }
-        // Since v1.19.9, op-node queues its blocks, and retries publishing them for a minute.
-        // (op-node/rollup/async/asyncgossiper.go)
-        let result = format!(
-            "{blocks}, which the old op-node has not received. Shut down the new op-node now, \
-             because it may still publish abandoned blocks"
-        );
-        self.report(&self.nodes.to, Step::ABANDONED, result);
     }
 
     /// Returns the error for a sequencer whose state is unknown. The operator can start the other

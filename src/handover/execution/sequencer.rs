@@ -49,6 +49,26 @@ impl StartPoint {
     }
 }
 
+/// The occasion on which a sequencer is started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Start {
+    /// The new sequencer takes over. If that fails, the old one can continue.
+    Switch,
+    /// The old sequencer continues in a rollback.
+    RestartOld,
+    /// The new sequencer continues, because the rollback for which it was stopped cannot follow.
+    RestartNew,
+}
+
+impl Start {
+    fn side(self) -> Side {
+        match self {
+            Start::Switch | Start::RestartNew => Side::New,
+            Start::RestartOld => Side::Old,
+        }
+    }
+}
+
 /// The reason why starting a sequencer failed.
 pub(super) enum StartError {
     /// The sequencer is known not to be active.
@@ -167,10 +187,10 @@ impl Handover<'_> {
     /// which the sequencer was started.
     pub(super) fn start_when_synced(
         &self,
-        side: Side,
+        start: Start,
         start_point: StartPoint,
     ) -> Result<ObservedBlock, StartError> {
-        let node = self.op_node(side);
+        let node = self.op_node(start.side());
         let first_attempt_at = Instant::now();
         // The block of the last call that failed, but may still take effect.
         let mut pending_parent = None;
@@ -189,11 +209,11 @@ impl Handover<'_> {
                 }
                 Err(cause) => cause,
             };
-            // Starting the old sequencer is the rollback, which must not be interrupted.
-            if side == Side::New && self.watcher.is_interrupted() {
+            // A restart ends a halt, so it must not be interrupted.
+            if start == Start::Switch && self.watcher.is_interrupted() {
                 break Cause::Interrupted;
             }
-            let is_overdue = first_attempt_at.elapsed() > self.start_timeout(side, &cause);
+            let is_overdue = first_attempt_at.elapsed() > self.start_timeout(start, &cause);
             // Repeating the call is safe, but pointless unless the sequencer is still stopped.
             let may_be_active = pending_parent.is_some()
                 && !matches!(query_sequencer_state(node), Ok(SequencerState::Stopped));
@@ -207,7 +227,7 @@ impl Handover<'_> {
         let Some(parent) = pending_parent else {
             return Err(StartError::NotStarted(cause));
         };
-        if side == Side::New {
+        if start == Start::Switch {
             self.pending_start.set(Some(parent.block));
         }
         let grace_period = self.timeouts.for_delayed_effect();
@@ -223,15 +243,15 @@ impl Handover<'_> {
 
     /// Returns how long to keep trying to start a sequencer that fails with `cause`.
     ///
-    /// A missing block may still arrive, and a gateway may recover. Other failures of the new
-    /// sequencer are retried only briefly, because the old sequencer can continue instead.
-    fn start_timeout(&self, side: Side, cause: &Cause) -> Duration {
+    /// A missing block may still arrive, and a gateway may recover. Other failures of the switch
+    /// are retried only briefly, because the old sequencer can continue instead.
+    fn start_timeout(&self, start: Start, cause: &Cause) -> Duration {
         let is_likely_permanent = match cause {
             Cause::Rpc(error) => !error.is_retryable(),
             Cause::NotEnabled { .. } => true,
             _ => false,
         };
-        if side == Side::New && is_likely_permanent {
+        if start == Start::Switch && is_likely_permanent {
             self.timeouts.for_rejected_start()
         } else {
             self.timeouts.takeover
@@ -281,10 +301,17 @@ impl Handover<'_> {
 
     /// Waits until an op-node has reached `start_point`, and returns whether it has.
     pub(super) fn wait_for_start_point(&self, side: Side, start_point: StartPoint) -> bool {
+        self.wait_for_head_at(side, start_point).is_some()
+    }
+
+    /// Waits until an op-node has reached `start_point`, and returns its unsafe head if it has.
+    pub(super) fn wait_for_head_at(&self, side: Side, start_point: StartPoint) -> Option<Block> {
+        let mut reached = None;
         poll_until(self.timeouts.takeover, || {
-            let head = self.op_node(side).client().unsafe_head();
-            head.is_ok_and(|head| start_point.admits(head))
-        })
+            reached = head_at_start_point(self.op_node(side), start_point).ok();
+            reached.is_some()
+        });
+        reached.map(|head| head.block)
     }
 
     /// Waits until an op-node has an unsafe head that `is_expected` accepts, and returns it.

@@ -6,14 +6,13 @@ use std::time::{Duration, Instant};
 
 use super::Handover;
 use super::chain_checks::Branch;
-use super::sequencer::StartPoint;
 use crate::handover::nodes::{Block, OpNode};
 use crate::handover::witness::{ACTIVE_SEQUENCER_REASON, Identity, Parties, Witness};
 use crate::handover::{Cause, POLL_INTERVAL, Step};
 use crate::payload::Relation;
 
-/// The unsafe head of a witness that has the last block before the switch.
-#[derive(Debug)]
+/// The unsafe head of a witness that has the old op-node's last block.
+#[derive(Debug, Clone)]
 pub(super) struct WitnessHead {
     url: String,
     pub(super) block: Block,
@@ -33,7 +32,7 @@ impl WitnessHead {
     }
 }
 
-/// The unsafe heads of the witnesses at one time, relative to the last block before the switch.
+/// The unsafe heads of the witnesses at one time, relative to the old op-node's last block.
 #[derive(Debug)]
 pub(super) struct WitnessHeads {
     last_old_block: Block,
@@ -41,7 +40,7 @@ pub(super) struct WitnessHeads {
 }
 
 impl WitnessHeads {
-    /// Returns the highest head that is after the switch, if any.
+    /// Returns the highest head that is after the old op-node's last block, if any.
     pub(super) fn highest_new_head(&self) -> Option<&WitnessHead> {
         self.heads
             .iter()
@@ -49,10 +48,15 @@ impl WitnessHeads {
             .max_by_key(|head| head.block.number)
     }
 
-    /// Returns where the old sequencer can be restarted without discarding a block of a witness.
-    pub(super) fn start_point(&self) -> StartPoint {
+    /// Returns the block that the old sequencer must continue, so that no witness loses a block.
+    pub(super) fn highest_block(&self) -> Block {
         let highest = self.highest_new_head();
-        StartPoint::AtLeast(highest.map_or(self.last_old_block, |head| head.block))
+        highest.map_or(self.last_old_block, |head| head.block)
+    }
+
+    /// Returns whether a third op-node has reported its head.
+    pub(super) fn has_third_node(&self) -> bool {
+        self.heads.iter().any(|head| head.is_distinct)
     }
 
     /// Returns whether a third op-node has received `block`, and no block after it.
@@ -89,6 +93,20 @@ impl Handover<'_> {
                 ),
                 Identity::Excluded(reason) => self.report_exclusion(node, reason),
             }
+        }
+    }
+
+    /// Warns if no witness could permit a rollback that abandons blocks.
+    pub(super) fn report_missing_witness(&self) {
+        let mut witnesses = self.initial.witnesses.iter();
+        if !witnesses.any(|witness| matches!(witness.identity, Identity::Distinct { .. })) {
+            self.report(
+                &self.nodes.from,
+                Step::WARNING,
+                "there is no usable --witness, so this sequencer is restarted only if it has every \
+                 block of the new one. If the new op-node crashes or its blocks reach no other \
+                 node, the chain halts until you act",
+            );
         }
     }
 

@@ -559,8 +559,8 @@ impl Outcome {
         }
         let mut third_nodes = self.after.indexes().filter(|&server| server != to);
         let is_forked = third_nodes.any(|server| has_block(&self.after, server, block));
-        if is_forked && self.exit_status != 2 && !self.is_witness_misleading(block, arguments) {
-            return violation("other nodes have it, and the exit status is not 2");
+        if is_forked && !self.is_witness_misleading(block, arguments) {
+            return violation("although other nodes have it");
         }
         Ok(())
     }
@@ -581,7 +581,7 @@ impl Outcome {
     }
 
     /// Checks that a rollback names exactly those blocks of the new node that the old one does not
-    /// build on, whether or not they were published.
+    /// build on, whether or not they were published, and that it loses none without a witness.
     fn check_named_blocks(&self, arguments: &Arguments) -> Result<(), Violation> {
         let Some(parent) = self.rollback_parent(arguments) else {
             return Ok(());
@@ -603,6 +603,13 @@ impl Outcome {
             return Err(Violation::safety(
                 "wrong blocks are named",
                 format!("{named:?} are named, and {lost:?} are lost"),
+            ));
+        }
+        let mut witnesses = arguments.witnesses.iter();
+        if lost.is_some() && !witnesses.any(|&witness| has_block(&self.after, witness, parent)) {
+            return Err(Violation::safety(
+                "rollback without evidence",
+                format!("{lost:?} are lost, and no witness has block {parent}"),
             ));
         }
         Ok(())

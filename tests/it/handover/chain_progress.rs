@@ -12,8 +12,7 @@ use op_conductor_init::handover::{
 use super::network::{BLOCK_TIME_MS, InjectedFault, NetworkState, Role, RpcCall};
 use super::{
     LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, Termination, Terminator,
-    assert_handover_completes, cause_of_unwitnessed_rollback, commands_in, run_handover,
-    run_until_timeout,
+    assert_handover_completes, commands_in, run_handover, run_until_timeout, third_node,
 };
 use crate::common::output::Capture;
 use crate::common::program::launcher;
@@ -151,7 +150,9 @@ fn interruption_before_the_confirmation_rolls_back() {
     // The steps are the stop, the start and the first block.
     let watcher = Terminator::new(3, Termination::Signal);
     let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
-    let error = hand_over(&nodes, SHORT_TIMEOUTS, &watcher).unwrap_err();
+    let witnesses = third_node(&network);
+    let options = HandoverOptions::new(SHORT_TIMEOUTS, &witnesses);
+    let error = hand_over(&nodes, options, &watcher).unwrap_err();
     assert!(error.is_interrupted(), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }
@@ -169,7 +170,11 @@ fn error_shows_both_heads_and_the_commands_to_go_back() {
         "{output}"
     );
 
-    let commands = commands_in(&output.stderr);
+    let mut commands = commands_in(&output.stderr);
+    assert!(
+        commands.remove(0).contains("optimism_syncStatus"),
+        "{output}"
+    );
     let expected = [
         (Role::Conductor, "conductor_pause"),
         (Role::Follower, "conductor_pause"),
@@ -195,6 +200,7 @@ fn commands_to_go_back_work_as_pasted() {
     let script = commands_in(&stderr).concat();
     launcher("sh")
         .args(["-ec", &script])
+        .env("OTHER_URL", network.process_url(Role::ThirdNode))
         .capture()
         .expect_exit(0);
     assert_eq!(network.active_sequencers(), [Role::Single]);
@@ -224,7 +230,10 @@ fn old_sequencer_is_not_started_below_a_head_that_was_seen_before() {
     let (error, _) = run_failing_handover(&network, |_, state| {
         state.node(Role::Leader).flags.has_conductor_url = false;
     });
-    assert!(matches!(error, Error::Halted { .. }), "{error}");
+    assert!(
+        matches!(error, Error::HaltedWithoutRollback { .. }),
+        "{error}"
+    );
     assert_eq!(network.state().starts(), []);
 }
 
@@ -246,14 +255,18 @@ fn old_sequencer_is_not_restarted_below_its_own_last_block() {
 fn rollback_names_the_blocks_that_it_abandons() {
     let network = Network::with(|state| state.node(Role::Leader).flags.has_signing_key = false);
     let last_new_block = Mutex::new(0);
-    let (error, steps) = run_failing_handover(&network, |step, state| {
-        if step.what == "admin_stopSequencer" {
-            *last_new_block.lock().unwrap() = state.node(Role::Leader).head.number;
-        }
-    });
+    let witnesses = third_node(&network);
+    let (error, steps) =
+        run_failing_handover_with_witnesses(&network, &witnesses, |step, state| {
+            if step.what == "admin_stopSequencer" {
+                *last_new_block.lock().unwrap() = state.node(Role::Leader).head.number;
+            }
+        });
 
-    let cause = cause_of_unwitnessed_rollback(&error);
-    assert!(matches!(cause, Cause::Unpublished { .. }), "{error}");
+    assert!(
+        matches!(&error, Error::RolledBack { cause, .. } if matches!(**cause, Cause::Unpublished { .. })),
+        "{error}"
+    );
     let (_, parent) = *network.state().starts().last().unwrap();
     let blocks = format!("{} to {}", parent + 1, last_new_block.lock().unwrap());
     assert!(
@@ -270,11 +283,20 @@ fn rollback_of_a_halted_chain_names_the_head_of_the_new_op_node_only_if_it_may_b
         let network = Network::with(|state| {
             state.set_active([false; 2]);
             state.set_heads([105, 103]);
+            state.set_head(Role::ThirdNode, 105);
             if !is_relation_known {
                 state.reject(Role::Single, "optimism_outputAtBlock", "200 OK", "pruned");
             }
         });
-        let (error, steps) = run_failing_handover(&network, |_, _| {});
+        if !is_relation_known {
+            let (error, _) = run_failing_handover(&network, |_, _| {});
+            assert!(
+                matches!(error, Error::HaltedWithoutRollback { .. }),
+                "{error}"
+            );
+        }
+        let (error, steps) =
+            run_failing_handover_with_witnesses(&network, &third_node(&network), |_, _| {});
         assert!(matches!(error, Error::RolledBack { .. }), "{error}");
         for event in ["not checked", "abandoned"] {
             let is_named = steps
@@ -304,7 +326,10 @@ fn operator_chooses_the_branch_of_a_halted_chain() {
 fn quiet_rollback_names_the_blocks_that_it_abandons() {
     let network = Network::with(|state| state.node(Role::Leader).flags.has_signing_key = false);
     let mut args = network.handover_args();
-    args.push("--quiet".to_owned());
+    args.extend([
+        "--quiet".to_owned(),
+        network.flag("witness", Role::ThirdNode),
+    ]);
     let stderr = run_until_timeout(&args).stderr;
     let (_, parent) = *network.state().starts().last().expect(&stderr);
     assert!(
@@ -326,7 +351,8 @@ fn restart_with_an_unknown_outcome_names_the_blocks_and_the_head_of_the_new_op_n
         takes_effect: false,
         is_permanent: true,
     });
-    let (error, steps) = run_failing_handover(&network, |_, _| {});
+    let (error, steps) =
+        run_failing_handover_with_witnesses(&network, &third_node(&network), |_, _| {});
 
     assert!(
         steps.iter().any(|step| step.what == "abandoned"),
@@ -365,16 +391,18 @@ fn old_sequencer_continues_from_a_later_block_than_the_one_that_its_stop_returne
     });
     inject_fault(&network, "admin_startSequencer", Failure::Crash, true);
     // The new sequencer has published a block before it crashed.
-    let (error, _) = run_failing_handover(&network, |step, state| {
-        if step.what == "admin_startSequencer" && state.starts().len() == 1 {
-            let parent = state.node(Role::Single).head;
-            state.node(Role::Single).head =
-                state
+    let (error, _) =
+        run_failing_handover_with_witnesses(&network, &third_node(&network), |step, state| {
+            if step.what == "admin_startSequencer" && state.starts().len() == 1 {
+                let parent = state.node(Role::Single).head;
+                let block = state
                     .world
                     .blocks
                     .add_child(parent, Role::Leader.server(), true);
-        }
-    });
+                state.node(Role::Single).head = block;
+                state.node(Role::ThirdNode).head = block;
+            }
+        });
     assert!(matches!(error, Error::RolledBack { .. }), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }

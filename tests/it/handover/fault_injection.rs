@@ -8,8 +8,8 @@ use op_conductor_init::handover::{Error, hand_over};
 
 use super::network::{InjectedFault, Role, RpcCall};
 use super::{
-    LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, TARGETS, Termination, Terminator,
-    assert_handover_completes, run_handover,
+    LONG_TIMEOUT, LONG_TIMEOUTS, Network, RunHandover, SHORT_TIMEOUT, TARGETS, Termination,
+    Terminator, assert_handover_completes, run_handover, run_witnessed_handover,
 };
 use crate::common::for_each_concurrently;
 use crate::common::simulated_cluster::Failure;
@@ -84,14 +84,19 @@ fn enumerate_faults(to: Role, start_network: StartNetwork) -> Vec<InjectedFault>
 
 /// Asserts that a handover with one fault is safe, that its result tells which op-node is active,
 /// and that a second handover completes.
-fn assert_fault_is_safe(to: Role, start_network: StartNetwork, injected: &InjectedFault) {
+fn assert_fault_is_safe(
+    to: Role,
+    start_network: StartNetwork,
+    injected: &InjectedFault,
+    run: RunHandover,
+) {
     let network = start_network(to);
     network.state().inject(injected.clone());
 
     // Only a hang needs the short timeout. On a loaded host, other calls may then time out too.
     let hangs = injected.fault == Failure::Hang;
     let call_timeout = if hangs { SHORT_TIMEOUT } else { LONG_TIMEOUT };
-    let outcome = run_handover(&network, to, call_timeout, SHORT_TIMEOUT * 2);
+    let outcome = run(&network, to, call_timeout, SHORT_TIMEOUT * 2);
 
     let active = network.active_sequencers();
     let had_two_sequencers = network.state().had_two_sequencers();
@@ -100,7 +105,14 @@ fn assert_fault_is_safe(to: Role, start_network: StartNetwork, injected: &Inject
     assert!(!had_two_sequencers, "{case}: two op-nodes sequenced");
     match &outcome {
         Ok(_) | Err(Error::Incomplete { .. }) => assert_eq!(active, [to], "{case}"),
-        Err(Error::StateUnknown { .. } | Error::Halted { .. } | Error::CannotStop { .. }) => {
+        // A call that times out on a loaded host can cost the evidence for a rollback.
+        Err(Error::LeftActive { .. }) if hangs => assert_eq!(active, [to], "{case}"),
+        Err(
+            Error::StateUnknown { .. }
+            | Error::Halted { .. }
+            | Error::HaltedWithoutRollback { .. }
+            | Error::CannotStop { .. },
+        ) => {
             assert!(
                 injected.is_permanent || hangs,
                 "{case}: the active sequencer could have been determined"
@@ -129,7 +141,11 @@ fn assert_all_faults_are_safe(to: Role, start_network: StartNetwork) {
     assert!(faults.len() > 60, "only {} faults were found", faults.len());
 
     for_each_concurrently(&faults, WORKER_COUNT, |fault| {
-        assert_fault_is_safe(to, start_network, fault);
+        assert_fault_is_safe(to, start_network, fault, run_handover);
+        // A new op-node that no longer responds is replaced only with a witness.
+        if fault.is_permanent && fault.call.role == to {
+            assert_fault_is_safe(to, start_network, fault, run_witnessed_handover);
+        }
     });
 }
 

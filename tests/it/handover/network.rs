@@ -212,9 +212,14 @@ impl Network {
         &self.urls[role as usize]
     }
 
-    /// Returns the flag `--name=URL` for any process, including those that have no [`Network::url`].
+    /// Returns the URL of any process, including those that have no [`Network::url`].
+    pub(super) fn process_url(&self, role: Role) -> String {
+        self.cluster.url(role.process())
+    }
+
+    /// Returns the flag `--name=URL` for any process.
     pub(super) fn flag(&self, name: &str, role: Role) -> String {
-        format!("--{name}={}", self.cluster.url(role.process()))
+        format!("--{name}={}", self.process_url(role))
     }
 
     pub(super) fn endpoint(&self, role: Role) -> Endpoint {

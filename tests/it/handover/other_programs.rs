@@ -2,9 +2,12 @@
 
 use op_conductor_init::handover::{Cause, Error};
 
-use super::chain_progress::run_failing_handover;
+use super::chain_progress::{run_failing_handover, run_failing_handover_with_witnesses};
 use super::network::Role;
-use super::{LONG_TIMEOUT, Network, assert_handover_completes, dry_run, run_handover, run_program};
+use super::{
+    LONG_TIMEOUT, Network, assert_handover_completes, dry_run, run_handover, run_program,
+    third_node,
+};
 use crate::common::simulated_cluster::Failure;
 
 /// The errors for `rpc_modules` of kona-node, and of a gateway that allows few methods.
@@ -26,11 +29,12 @@ fn leadership_fences_only_op_node() {
         network.state().before("admin_startSequencer", |world| {
             world.servers[Role::Leader.server()].node.is_client_down = true;
         });
-        let (error, steps) = run_failing_handover(&network, |step, state| {
-            if step.result == "started" {
-                state.gateway(Role::Leader.process()).outage = Some(Failure::BAD_GATEWAY);
-            }
-        });
+        let (error, steps) =
+            run_failing_handover_with_witnesses(&network, &third_node(&network), |step, state| {
+                if step.result == "started" {
+                    state.gateway(Role::Leader.process()).outage = Some(Failure::BAD_GATEWAY);
+                }
+            });
         assert!(matches!(error, Error::StateUnknown { .. }), "{error}");
         assert!(!network.state().had_two_sequencers());
         let mut before_stop = steps
@@ -43,13 +47,15 @@ fn leadership_fences_only_op_node() {
 #[test]
 fn op_node_whose_blocks_keep_arriving_is_not_fenced() {
     let network = Network::with(|state| state.node(Role::Leader).has_override = true);
-    let (error, _) = run_failing_handover(&network, |step, state| {
-        if step.result == "started" {
-            state.gateway(Role::Leader.process()).outage = Some(Failure::BAD_GATEWAY);
-            state.catch_up_forever();
-        }
-    });
+    let (error, _) =
+        run_failing_handover_with_witnesses(&network, &third_node(&network), |step, state| {
+            if step.result == "started" {
+                state.gateway(Role::Leader.process()).outage = Some(Failure::BAD_GATEWAY);
+                state.catch_up_forever();
+            }
+        });
     assert!(matches!(error, Error::StateUnknown { .. }), "{error}");
+    assert!(network.state().is_follower_leader(), "{error}");
     assert!(!network.state().had_two_sequencers());
 }
 
@@ -60,6 +66,7 @@ fn dry_run_warns_only_if_the_new_node_cannot_be_fenced() {
         (kona_network(MODULES_ERRORS[0]), true),
     ] {
         let mut args = network.handover_args();
+        args.push(network.flag("witness", Role::ThirdNode));
         args.extend(["--dry-run", "--format=json"].map(str::to_owned));
         let report = run_program(&args).json();
         let steps = report["steps"].as_array().unwrap();

@@ -6,8 +6,8 @@ use op_conductor_init::handover::{Cause, Error, hand_over};
 
 use super::network::{InjectedFault, Role, RpcCall};
 use super::{
-    LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, TARGETS, Termination, Terminator,
-    assert_handover_completes, cause_of_unwitnessed_rollback, run_handover,
+    LONG_TIMEOUT, LONG_TIMEOUTS, Network, RunHandover, SHORT_TIMEOUT, TARGETS, Termination,
+    Terminator, assert_handover_completes, commands_in, run_handover, run_witnessed_handover,
 };
 use crate::common::simulated_cluster::{Failure, Layout};
 
@@ -34,9 +34,26 @@ fn stuck_new_sequencer_is_stopped_if_possible() {
     assert_eq!(network.active_sequencers(), [Role::Single]);
 }
 
+/// op-node publishes a block before its execution client imports it.
+#[test]
+fn stuck_new_sequencer_whose_client_is_down_is_not_fenced_without_a_witness() {
+    let network = Network::with(|state| {
+        state.before("admin_startSequencer", |world| {
+            world.servers[Role::Leader.server()].node.is_client_down = true;
+        });
+    });
+    let error = run_handover(&network, Role::Leader, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
+    assert!(
+        matches!(error, Error::HaltedWithoutRollback { .. }),
+        "{error}"
+    );
+    assert!(!network.state().is_follower_leader());
+    assert_eq!(network.state().starts().len(), 1);
+}
+
 /// Runs a handover in which the new sequencer crashes or hangs right after its start, and returns
 /// the error. A hanging sequencer could continue at any time.
-fn fail_after_start(network: &Network, to: Role, fault: Failure) -> Error {
+fn fail_after_start(network: &Network, to: Role, fault: Failure, run: RunHandover) -> Error {
     let call = RpcCall {
         phase: 1,
         role: to,
@@ -55,7 +72,7 @@ fn fail_after_start(network: &Network, to: Role, fault: Failure) -> Error {
     } else {
         SHORT_TIMEOUT * 3
     };
-    let error = run_handover(network, to, call_timeout, SHORT_TIMEOUT * 3).unwrap_err();
+    let error = run(network, to, call_timeout, SHORT_TIMEOUT * 3).unwrap_err();
     assert!(
         !network.state().had_two_sequencers(),
         "{to:?}, {fault:?}: {error}"
@@ -67,11 +84,40 @@ fn fail_after_start(network: &Network, to: Role, fault: Failure) -> Error {
 fn failed_new_sequencer_loses_leadership_before_the_old_one_resumes() {
     for fault in [Failure::Crash, Failure::Hang] {
         let network = Network::ready_for(Role::Leader);
-        let error = fail_after_start(&network, Role::Leader, fault);
-        let cause = cause_of_unwitnessed_rollback(&error);
-        assert!(matches!(cause, Cause::Fenced { .. }), "{error}");
+        let error = fail_after_start(&network, Role::Leader, fault, run_witnessed_handover);
+        assert!(
+            matches!(&error, Error::RolledBack { cause, .. } if matches!(**cause, Cause::Fenced { .. })),
+            "{error}"
+        );
         assert!(network.state().is_follower_leader());
         assert_eq!(network.active_sequencers(), [Role::Single], "{error}");
+
+        network.clear_faults();
+        assert_handover_completes(&network, Role::Leader, "second attempt");
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
+fn failed_new_sequencer_is_neither_fenced_nor_replaced_without_a_witness() {
+    for fault in [Failure::Crash, Failure::Hang] {
+        let network = Network::with_layout(Layout::SeparateHosts);
+        let error = fail_after_start(&network, Role::Leader, fault, run_handover);
+        assert_eq!(
+            matches!(error, Error::HaltedWithoutRollback { .. }),
+            fault == Failure::Crash,
+            "{error}"
+        );
+        assert!(!error.is_refusal());
+        assert!(
+            error.to_string().starts_with("the chain is halted"),
+            "{error}"
+        );
+        let [check, start] = commands_in(&error.to_string()).try_into().unwrap();
+        assert!(check.contains("optimism_syncStatus"), "{error}");
+        assert!(start.contains(network.url(Role::Single)), "{error}");
+        assert!(!network.state().is_follower_leader());
+        assert_eq!(network.state().starts().len(), 1);
 
         network.clear_faults();
         assert_handover_completes(&network, Role::Leader, "second attempt");
@@ -89,7 +135,7 @@ fn failed_rollback_resumes_the_cluster_only_if_a_remote_port_is_closed() {
         let network = Network::with_layout(layout);
         network.state().make_cluster_active();
 
-        let error = fail_after_start(&network, Role::Single, fault);
+        let error = fail_after_start(&network, Role::Single, fault, run_witnessed_handover);
         assert_eq!(
             matches!(error, Error::RolledBack { .. }),
             old_resumes,
@@ -123,7 +169,8 @@ fn handover_is_rolled_back_if_no_peer_accepts_the_new_blocks() {
     for to in TARGETS {
         let network = Network::ready_for(to);
         network.state().node(to).flags.has_signing_key = false;
-        let error = run_handover(&network, to, LONG_TIMEOUT, SHORT_TIMEOUT * 3).unwrap_err();
+        let error =
+            run_witnessed_handover(&network, to, LONG_TIMEOUT, SHORT_TIMEOUT * 3).unwrap_err();
         assert!(
             error.hint().unwrap().contains("--p2p.sequencer.key"),
             "{error}"

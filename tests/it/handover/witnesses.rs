@@ -1,5 +1,4 @@
-//! A rollback abandons no block that a witness has, and needs attention unless a witness lacks the
-//! blocks that it abandons.
+//! A rollback abandons blocks only if a witness lacks them, and no witness has them.
 
 use std::process::Stdio;
 use std::thread;
@@ -15,17 +14,13 @@ use super::chain_progress::{SHORT_TIMEOUTS, run_failing_handover_with_witnesses}
 use super::network::{BLOCK_TIME_MS, NetworkState, Role};
 use super::{
     LONG_TIMEOUT, Network, Termination, Terminator, assert_handover_completes,
-    cause_of_unwitnessed_rollback, commands_in, run_until_timeout,
+    assert_left_active_without_evidence, commands_in, run_program, run_until_timeout, third_node,
 };
 use crate::common::command::command;
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{empty_dir, launcher};
 use crate::common::simulated_cluster::{Block, Failure};
 use crate::schemas::assert_matches_schema;
-
-fn third_node(network: &Network) -> [OpNode; 1] {
-    [OpNode::new(network.endpoint(Role::ThirdNode), LONG_TIMEOUT)]
-}
 
 /// Returns the op-node of `role` under a URL that does not reveal it.
 fn alias(network: &Network, role: Role) -> [OpNode; 1] {
@@ -105,16 +100,79 @@ fn commands_to_go_back_keep_the_blocks_of_the_witness() {
 }
 
 #[test]
-fn rollback_without_a_witness_exits_2_and_refers_to_the_fork_runbook() {
+fn new_sequencer_stays_active_without_a_witness() {
     let network = network_with_late_old_node();
-    run_until_timeout(&network.handover_args())
-        .expect_exit(2)
-        .expect_in_stderr("Resolve a fork");
-    assert_eq!(network.active_sequencers(), [Role::Single]);
+    let output = run_until_timeout(&network.handover_args()).expect_exit(2);
+    assert_eq!(network.active_sequencers(), [Role::Leader]);
+    assert_eq!(network.state().starts().len(), 1);
+    let commands = commands_in(&output.stderr);
+    assert!(commands[0].contains("optimism_syncStatus"), "{output}");
+    assert!(
+        commands.last().unwrap().contains("admin_startSequencer"),
+        "{output}"
+    );
+
+    network.state().node(Role::Single).lag_ms = 0;
+    assert_handover_completes(&network, Role::Leader, "the old op-node has caught up");
 }
 
 #[test]
-fn interrupted_rollback_without_a_witness_exits_2() {
+fn dry_run_warns_if_no_witness_is_usable() {
+    let network = Network::new();
+    for (witness, expected) in [
+        (None, true),
+        (Some(Role::Single), true),
+        (Some(Role::ThirdNode), false),
+    ] {
+        let mut args = network.handover_args();
+        args.push("--dry-run".to_owned());
+        args.extend(witness.map(|role| network.flag("witness", role)));
+        let output = run_program(&args).expect_exit(0);
+        assert_eq!(output.stderr.contains("--witness"), expected, "{output}");
+    }
+}
+
+#[test]
+fn new_sequencer_is_restarted_if_its_last_block_misses_the_old_op_node_and_there_is_no_witness() {
+    let network = Network::new();
+    // The old op-node follows until the rollback stops the new sequencer. The first restart fails.
+    let mut is_restart_refused = true;
+    network.state().intercept(move |world, call, _| {
+        if call.process != Role::Leader.process() || world.starts.is_empty() {
+            return None;
+        }
+        if call.method == "admin_stopSequencer" {
+            world.servers[Role::Single.server()].node.lag_ms = u64::MAX;
+            world.advance(2 * BLOCK_TIME_MS);
+        }
+        (call.method == "admin_startSequencer" && std::mem::take(&mut is_restart_refused))
+            .then(|| Failure::BAD_GATEWAY.into())
+    });
+    // The steps are the stop, the start and the first block.
+    let watcher = Terminator::new(3, Termination::Signal);
+    let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
+    let error = hand_over(&nodes, SHORT_TIMEOUTS, &watcher).unwrap_err();
+    assert!(!error.is_refusal() && !error.is_interrupted(), "{error}");
+    assert_eq!(network.active_sequencers(), [Role::Leader], "{error}");
+    assert_eq!(network.state().starts().len(), 2);
+}
+
+#[test]
+fn new_sequencer_is_restarted_if_the_witness_fails_after_its_stop() {
+    let network = network_with_wrong_key();
+    let (error, _) =
+        run_failing_handover_with_witnesses(&network, &third_node(&network), |step, state| {
+            if step.what == "admin_stopSequencer" && !state.starts().is_empty() {
+                state.gateway(Role::ThirdNode.process()).outage = Some(Failure::BAD_GATEWAY);
+            }
+        });
+    assert!(matches!(error, Error::LeftActive { .. }), "{error}");
+    assert_eq!(network.active_sequencers(), [Role::Leader]);
+    assert_eq!(network.state().starts().len(), 2);
+}
+
+#[test]
+fn interruption_without_a_witness_leaves_the_new_sequencer_active_and_exits_2() {
     let network = network_with_late_old_node();
     let args = network.handover_args();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
@@ -123,13 +181,17 @@ fn interrupted_rollback_without_a_witness_exits_2() {
         .spawn()
         .unwrap();
 
-    while network.state().starts().is_empty() && child.try_wait().unwrap().is_none() {
+    let has_new_block = || {
+        let mut state = network.state();
+        state.node(Role::Leader).head.number > state.node(Role::Single).head.number
+    };
+    while !has_new_block() && child.try_wait().unwrap().is_none() {
         thread::sleep(Duration::from_millis(10));
     }
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
 
     RunOutput::from_child(child).expect_exit(2);
-    assert_eq!(network.active_sequencers(), [Role::Single]);
+    assert_eq!(network.active_sequencers(), [Role::Leader]);
 }
 
 #[test]
@@ -160,7 +222,7 @@ fn witness_that_is_silent_late_or_forked_proves_nothing() {
         fault(&mut network.state());
         let witnesses = third_node(&network);
         let (error, steps) = run_failing_handover_with_witnesses(&network, &witnesses, |_, _| {});
-        cause_of_unwitnessed_rollback(&error);
+        assert_left_active_without_evidence(&network, &error);
         assert!(has_step(&steps, "not checked", &witnesses[0]), "{steps:?}");
     }
 }
@@ -188,7 +250,7 @@ fn old_or_new_op_node_under_another_url_is_no_witness() {
             let witnesses = alias(&network, role);
             let (error, steps) =
                 run_failing_handover_with_witnesses(&network, &witnesses, |_, _| {});
-            cause_of_unwitnessed_rollback(&error);
+            assert_left_active_without_evidence(&network, &error);
             assert!(has_step(&steps, "warning", &witnesses[0]), "{steps:?}");
         }
     }
@@ -209,7 +271,7 @@ fn witness_that_hides_its_identity_counts_only_if_it_has_the_new_blocks() {
         if has_blocks {
             assert_left_active_for_a_witness(&network, &error);
         } else {
-            cause_of_unwitnessed_rollback(&error);
+            assert_left_active_without_evidence(&network, &error);
         }
     }
 }
@@ -237,7 +299,7 @@ fn op_node_of_another_chain_is_no_witness() {
         .answer(Role::ThirdNode, "optimism_rollupConfig", config);
     let witnesses = third_node(&network);
     let (error, steps) = run_failing_handover_with_witnesses(&network, &witnesses, |_, _| {});
-    cause_of_unwitnessed_rollback(&error);
+    assert_left_active_without_evidence(&network, &error);
     assert!(has_step(&steps, "warning", &witnesses[0]), "{steps:?}");
 }
 

@@ -42,18 +42,18 @@ For the complete migration procedure, run `explain guides/migrate-to-ha`.
 Exit status:
   0  the new op-node is the active sequencer, or the dry run passed
   1  refused or rolled back; the old op-node is still the active sequencer
-  2  a server is unreachable, the handover is incomplete, or a rollback has
-     abandoned blocks that other nodes may have; the error message shows the
-     active sequencer and the next step";
+  2  a server is unreachable, the handover is incomplete, or a rollback could
+     fork the chain; the error message shows the active sequencer and the next
+     step";
 
 /// Move sequencing from one op-node to another without halting the chain
 ///
 /// The command first checks both op-nodes and the op-conductors. It then stops the old sequencer,
 /// starts the new sequencer on the same block, and waits until both op-nodes have the first new
-/// block. If one of these steps fails or you press Ctrl-C, the old sequencer is restarted, unless
-/// that would abandon a block that a --witness has. The two sequencers are never active at the same
-/// time. If the command is killed, run it again to complete the handover. If the op-node in --to is
-/// already the active sequencer, it is never stopped.
+/// block. If one of these steps fails or you press Ctrl-C, the old sequencer is restarted. If it may
+/// lack blocks of the new sequencer, it is restarted only if a --witness lacks them too. The two
+/// sequencers are never active at the same time. If the command is killed, run it again to complete
+/// the handover. If the op-node in --to is already the active sequencer, it is never stopped.
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
@@ -90,8 +90,8 @@ pub(crate) struct Options {
     )]
     old_conductor: Vec<Secret>,
 
-    /// RPC URL of another op-node of the chain, such as that of a follower. If it has new blocks
-    /// that the old op-node lacks, the handover is not rolled back. Can be repeated
+    /// RPC URL of another op-node of the chain, such as that of a follower. A rollback abandons
+    /// blocks of the new sequencer only if a witness lacks them too. Can be repeated
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     witness: Vec<Secret>,
 
