@@ -84,6 +84,15 @@ impl Conductor {
         self.client().endpoint()
     }
 
+    /// Returns the URL, if a printed command needs nothing else to reach this op-conductor.
+    pub(crate) fn printable_url(&self) -> Option<String> {
+        let endpoint = self.endpoint();
+        if endpoint.url_may_have_secret() || !endpoint.header_names().is_empty() {
+            return None;
+        }
+        Some(endpoint.to_string())
+    }
+
     /// Returns whether both URLs lead to the same op-conductor.
     pub(super) fn is_same_server(&self, other: &Conductor) -> bool {
         self.endpoint().is_same_server(other.endpoint())

@@ -240,6 +240,27 @@ impl InitialState {
             .is_some_and(|leader| cluster.len() >= leader.members.servers.len())
     }
 
+    /// Returns the ids of the new cluster's voters whose op-conductors are not known to be listed,
+    /// and are therefore not resumed.
+    ///
+    /// A follower does not report its own id. If the hosts in the URLs do not identify the listed
+    /// followers, and a member is omitted, the result includes every voter that could be that one.
+    pub(crate) fn unlisted_new_voters(&self) -> Vec<&str> {
+        let cluster = self.cluster(Side::New);
+        let Some(leader) = cluster.first() else {
+            return Vec::new();
+        };
+        if self.is_new_cluster_complete() {
+            return Vec::new();
+        }
+        leader
+            .members
+            .voters()
+            .filter(|voter| voter.id != leader.leader_id && !is_listed_follower(voter, &cluster))
+            .map(|voter| voter.id.as_str())
+            .collect()
+    }
+
     /// Returns whether the listed voters of the new cluster are more than a quorum.
     pub(crate) fn has_spare_new_voter(&self) -> bool {
         let cluster = self.cluster(Side::New);
@@ -639,6 +660,18 @@ mod tests {
             check_with_nonvoter(&["b", "c"], true),
             Err(Error::NoQuorum { .. })
         ));
+    }
+
+    #[test]
+    fn every_voter_that_may_be_omitted_is_unlisted() {
+        let mut state = migration_state();
+        assert_eq!(state.unlisted_new_voters(), ["a"]);
+
+        state.conductors[1].rpc_address = "gateway:443".to_owned();
+        assert_eq!(state.unlisted_new_voters(), ["a", "c"]);
+
+        state.conductors.push(conductor("a", "b", &["a", "b", "c"]));
+        assert!(state.unlisted_new_voters().is_empty());
     }
 
     #[test]

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use insta::assert_snapshot;
 use op_conductor_init::handover::{Cause, Error};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::network::{FROM_ARG, Role, TO_ARG};
 use super::{Network, run_program, run_until_timeout};
 use crate::common::command::command;
 use crate::common::output::RunOutput;
 use crate::common::program::empty_dir;
+use crate::common::simulated_cluster::Layout;
 use crate::schemas::assert_matches_schema;
 
 /// Replaces each run of whitespace with one space.
@@ -132,6 +133,37 @@ fn success_warns_of_a_halt_only_if_the_new_cluster_has_no_spare_voter() {
         assert!(stdout.contains("--sequencer.stopped"), "{stdout}");
         assert_eq!(stdout.contains("chain halts"), !is_complete, "{stdout}");
     }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
+fn voter_that_is_not_resumed_is_named_with_the_command_that_resumes_it() {
+    let network = Network::with_layout(Layout::SeparateHosts);
+    let is_paused = || {
+        let state = network.state();
+        state.world.servers[Role::ThirdConductor.server()]
+            .conductor
+            .is_paused
+    };
+    let third = network.flag("follower", Role::ThirdConductor);
+    for (args, expected) in [
+        (vec!["--dry-run"], json!(["a"])),
+        (vec!["--dry-run", &third], json!([])),
+        (vec![], json!(["a"])),
+    ] {
+        assert_eq!(
+            run_with_json(&network, &args, 0)["unlisted_voters"],
+            expected
+        );
+    }
+
+    let output = run_program(&network.handover_args()).expect_exit(0);
+    assert!(is_paused());
+    let mut lines = output.stdout.lines();
+    let resume = lines.find_map(|line| line.trim().strip_prefix("op-conductor-init "));
+    let args = Vec::from_iter(resume.unwrap().split(' ').map(str::to_owned));
+    run_program(&args).expect_exit(0);
+    assert!(!is_paused());
 }
 
 #[test]

@@ -129,8 +129,8 @@ impl Options {
                 .map_err(|error| handover_failure(&error, &nodes, initial.get()))?;
             let steps = recorder.steps();
             self.format.print(
-                || text::render_dry_run(&calls, &query_status(&nodes)),
-                || HandoverOutput::from_dry_run(&steps, &calls),
+                || text::render_dry_run(&calls, &query_status(&nodes), &unlisted_voters(&initial)),
+                || HandoverOutput::from_dry_run(&steps, &calls, unlisted_voters(&initial)),
             )?;
             return Ok(Verdict::Passed);
         }
@@ -154,8 +154,8 @@ impl Options {
 
         let steps = recorder.steps();
         self.format.print(
-            || text::render_success(&outcome, initial.get()),
-            || HandoverOutput::from_success(&steps, &outcome),
+            || text::render_success(&outcome, &nodes, initial.get()),
+            || HandoverOutput::from_success(&steps, &outcome, unlisted_voters(&initial)),
         )?;
         Ok(Verdict::Passed)
     }
@@ -210,6 +210,13 @@ impl Options {
         }
         Err(failure.after_printed_result())
     }
+}
+
+/// Returns the voters of the new cluster that the handover is not known to resume.
+fn unlisted_voters(initial: &OnceLock<InitialState>) -> Vec<&str> {
+    initial
+        .get()
+        .map_or_else(Vec::new, InitialState::unlisted_new_voters)
 }
 
 /// Converts an error into a failure that also shows the current status of the servers.

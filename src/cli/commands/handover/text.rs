@@ -2,8 +2,9 @@
 
 use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::text::{ResultWord, paragraph, result_line, table};
-use crate::handover::{HandoverOutcome, InitialState, PlannedCalls, SequencingStatus};
-use crate::text::one_line;
+use crate::handover::nodes::Conductor;
+use crate::handover::{HandoverOutcome, InitialState, Nodes, PlannedCalls, SequencingStatus};
+use crate::text::{one_line, shell_quote};
 
 /// The advice if `--to` is already active. The op-nodes do not show whether an earlier run
 /// completed the handover or the flags are swapped.
@@ -11,7 +12,11 @@ const ALREADY_ACTIVE: &str = "The op-node in --to is already the active sequence
                               old sequencer, swap --from and --to, and run the command again.";
 
 /// Renders the current status of the servers, and the RPC calls that a handover would make.
-pub(super) fn render_dry_run(calls: &PlannedCalls, status: &SequencingStatus) -> String {
+pub(super) fn render_dry_run(
+    calls: &PlannedCalls,
+    status: &SequencingStatus,
+    unlisted_voters: &[&str],
+) -> String {
     let mut text = result_line(
         ResultWord::Ok,
         "all checks passed (dry run, nothing was changed)",
@@ -28,11 +33,23 @@ pub(super) fn render_dry_run(calls: &PlannedCalls, status: &SequencingStatus) ->
         text += "\n";
         text += &paragraph(ALREADY_ACTIVE);
     }
+    if !unlisted_voters.is_empty() {
+        text += "\n";
+        text += &paragraph(&format!(
+            "The handover resumes only the listed op-conductors, and no URL is known to belong to \
+             these voters: {}. Pass each running op-conductor with --follower.",
+            unlisted_voters.join(", ")
+        ));
+    }
     text
 }
 
 /// Renders the result of a completed handover, and the next steps.
-pub(super) fn render_success(done: &HandoverOutcome, initial: Option<&InitialState>) -> String {
+pub(super) fn render_success(
+    done: &HandoverOutcome,
+    nodes: &Nodes,
+    initial: Option<&InitialState>,
+) -> String {
     let mut text;
     if done.is_moved {
         text = result_line(ResultWord::Ok, "the new op-node is the active sequencer");
@@ -49,16 +66,46 @@ pub(super) fn render_success(done: &HandoverOutcome, initial: Option<&InitialSta
     }
     if done.is_cluster {
         text += &paragraph(
-            "The op-conductors of the new sequencer are resumed, and now select the active \
+            "The listed op-conductors of the new sequencer are resumed, and now select the active \
              sequencer.",
         );
     }
-    let steps = initial.map_or_else(Vec::new, |initial| remaining_steps(done, initial));
+    let mut steps = Vec::new();
+    if let Some(initial) = initial {
+        steps.extend(resume_step(&initial.unlisted_new_voters(), nodes));
+        steps.extend(remaining_steps(done, initial));
+    }
     if !steps.is_empty() {
         text += "\n";
         text += &next_steps(&steps);
     }
     text
+}
+
+/// Returns the step that resumes the `voters` that the handover has not resumed, if there are any.
+fn resume_step(voters: &[&str], nodes: &Nodes) -> Option<NextStep> {
+    if voters.is_empty() {
+        return None;
+    }
+    let mut step = NextStep::new(format!(
+        "Resume each of these voters whose op-conductor is running, because no listed URL is known \
+         to belong to it: {}. A paused voter can win an election, and then halts the chain.",
+        voters.join(", ")
+    ));
+    let leader_url = nodes.conductors.first().and_then(Conductor::printable_url);
+    if leader_url.is_none() {
+        step = step.with_line(
+            "List the servers in config.toml, and add any --rpc-header that they need.".to_owned(),
+        );
+    }
+    for id in voters {
+        let id = shell_quote(id);
+        step = step.with_command(match leader_url.as_deref().map(shell_quote) {
+            Some(url) => format!("op-conductor-init member resume {id} --conductor-rpc {url}"),
+            None => format!("op-conductor-init member resume {id} --members config.toml"),
+        });
+    }
+    Some(step)
 }
 
 /// Returns what the operator must still do to make a successful handover permanent.

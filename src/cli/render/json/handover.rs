@@ -17,12 +17,18 @@ pub(crate) struct HandoverOutput<'a> {
     steps: Vec<ExecutedStep<'a>>,
     /// The RPC calls that a dry run would make. A real run has none.
     calls: Vec<PlannedCall<'a>>,
+    /// The voters of the new cluster that the handover is not known to resume.
+    unlisted_voters: Vec<&'a str>,
     error: Option<ErrorJson>,
 }
 
 impl<'a> HandoverOutput<'a> {
     /// Returns the output of a dry run.
-    pub(crate) fn from_dry_run(steps: &'a [Step], calls: &'a PlannedCalls) -> Self {
+    pub(crate) fn from_dry_run(
+        steps: &'a [Step],
+        calls: &'a PlannedCalls,
+        unlisted_voters: Vec<&'a str>,
+    ) -> Self {
         let calls = calls
             .iter()
             .map(|(url, method)| PlannedCall { url, method })
@@ -30,14 +36,20 @@ impl<'a> HandoverOutput<'a> {
         HandoverOutput {
             steps: steps.iter().map(ExecutedStep::new).collect(),
             calls,
+            unlisted_voters,
             ..HandoverOutput::default()
         }
     }
 
     /// Returns the output of a handover that completed.
-    pub(crate) fn from_success(steps: &'a [Step], done: &HandoverOutcome) -> Self {
+    pub(crate) fn from_success(
+        steps: &'a [Step],
+        done: &HandoverOutcome,
+        unlisted_voters: Vec<&'a str>,
+    ) -> Self {
         HandoverOutput {
             is_done: true,
+            unlisted_voters,
             first_block: Some(FirstBlock {
                 number: done.block.number,
                 hash: done.block.hash,
