@@ -7,7 +7,7 @@ use super::error::{Cause, Error};
 use super::initial_state::{InitialState, Side};
 use super::nodes::Block;
 use crate::payload::Hash;
-use crate::rpc::StartRejection;
+use crate::rpc::{CERTIFICATE_HINT, StartRejection};
 use crate::text::one_line;
 
 /// The next step if an op-conductor of the old cluster is not listed.
@@ -128,6 +128,9 @@ impl Error {
     /// Returns what the operator should do next. Every error has a next step.
     pub(crate) fn next_step(&self, calls: ManualCalls<'_>) -> String {
         let step = match self {
+            Error::Node { cause } | Error::Conductor { cause } if cause.is_tls_failure() => {
+                CERTIFICATE_HINT
+            }
             Error::Node { .. } => "check the URL, and check that op-node is running",
             Error::Conductor { .. } => {
                 "check the URL, and check that op-conductor is running. If the server has failed, \

@@ -2,6 +2,7 @@
 
 use super::BlockRange;
 use crate::payload::UPGRADE_HINT;
+use crate::rpc::CERTIFICATE_HINT;
 use crate::status::next_step::NO_OTHER_SEQUENCER;
 use crate::status::observation::NoResponse;
 
@@ -176,6 +177,9 @@ impl Obstacle {
             Obstacle::OpNodeWithoutHead => {
                 "if op-node has `--syncmode=execution-layer`, restart it without that flag. \
                  Otherwise it is still starting, so read its log"
+            }
+            Obstacle::ClientDown(NoResponse::Tls(_)) | Obstacle::OpNodeDown(NoResponse::Tls(_)) => {
+                CERTIFICATE_HINT
             }
             Obstacle::ClientDown(_) => "start the execution client, or correct --execution-rpc",
             Obstacle::ClientSyncing => {

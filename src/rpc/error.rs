@@ -296,6 +296,19 @@ impl RpcError {
             .any(|unknown_host| message.ends_with(unknown_host))
     }
 
+    /// Returns whether TLS has failed, as it does for a certificate that is rejected.
+    pub(crate) fn is_tls_failure(&self) -> bool {
+        let RpcError::Exchange {
+            url,
+            cause: TransportError::Http(error),
+            ..
+        } = self
+        else {
+            return false;
+        };
+        url.starts_with("https:") && tls_failure_reason(error).is_some()
+    }
+
     /// Returns whether a gateway is temporarily overloaded (HTTP status 429 or 503).
     pub(crate) fn is_retryable(&self) -> bool {
         matches!(
@@ -345,6 +358,16 @@ impl TransportError {
             }
             _ => false,
         }
+    }
+}
+
+/// Returns why TLS has failed, if that is the `error` of a request to an HTTPS URL.
+pub(super) fn tls_failure_reason(error: &ureq::Error) -> Option<String> {
+    match error {
+        ureq::Error::Rustls(cause) => Some(cause.to_string()),
+        // rustls reports a failed handshake as an I/O error of this kind.
+        ureq::Error::Io(cause) if cause.kind() == ErrorKind::InvalidData => Some(cause.to_string()),
+        _ => None,
     }
 }
 

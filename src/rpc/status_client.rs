@@ -18,7 +18,8 @@ use ureq::{Agent, Body};
 
 use super::address::RpcAddress;
 use super::error::{
-    CallError, JsonError, SERVICE_UNAVAILABLE, TOO_MANY_REQUESTS, truncate_message,
+    CallError, JsonError, SERVICE_UNAVAILABLE, TOO_MANY_REQUESTS, tls_failure_reason,
+    truncate_message,
 };
 use super::identify_program::NodeProgram;
 use super::jsonrpc::{decode_result, request_object};
@@ -330,16 +331,16 @@ fn encode_queries(queries: &[Query]) -> String {
 }
 
 fn request_error(error: &ureq::Error, address: &RpcAddress) -> BatchError {
+    if address.is_https()
+        && let Some(reason) = tls_failure_reason(error)
+    {
+        return BatchError::Tls(truncate_message(&reason));
+    }
     match error {
         ureq::Error::Timeout(_) => BatchError::Timeout,
-        ureq::Error::Rustls(cause) => BatchError::Tls(truncate_message(&cause.to_string())),
         ureq::Error::Io(cause) => match cause.kind() {
             ErrorKind::ConnectionRefused => BatchError::Refused,
             ErrorKind::TimedOut => BatchError::Timeout,
-            // rustls reports a failed handshake as an I/O error of this kind.
-            ErrorKind::InvalidData if address.is_https() => {
-                BatchError::Tls(truncate_message(&cause.to_string()))
-            }
             _ => BatchError::ConnectionFailed,
         },
         ureq::Error::Protocol(_) | ureq::Error::BodyExceedsLimit(_) => BatchError::InvalidResponse,

@@ -13,6 +13,14 @@ const DEFAULT_CERT_FILE: &str = "/etc/ssl/cert.pem";
 /// OpenSSL's default certificate directory on Linux.
 const DEFAULT_CERT_DIR: &str = "/etc/ssl/certs";
 
+/// The fix for a certificate that is rejected. Unlike curl, rustls rejects an authority's certificate
+/// from a server even if it is trusted, and `openssl req -x509` creates such a certificate by default.
+/// (rustls-webpki src/verify_cert.rs)
+pub(crate) const CERTIFICATE_HINT: &str = "check that the port serves HTTPS, and that its \
+    certificate has not expired and names the host in the URL. To trust a private authority, name \
+    its certificate in SSL_CERT_FILE, or in cert_path if you use config.toml. A self-signed \
+    certificate needs the extension basicConstraints=critical,CA:FALSE";
+
 /// The built-in root certificates, together with those in `SSL_CERT_FILE` or, if that variable is
 /// unset or empty, those of the system.
 #[derive(Debug)]

@@ -141,6 +141,8 @@ pub(crate) enum Action {
         servers: Vec<ServerKey>,
         is_quorum_at_risk: bool,
     },
+    /// Check the certificates of these servers, because TLS fails. The servers may well be running.
+    CheckCertificate { servers: Vec<ServerKey> },
     /// Check that the Raft ports of these servers and of the other members can reach each other.
     CheckRaftConnectivity {
         servers: Vec<ServerKey>,

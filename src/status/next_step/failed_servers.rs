@@ -5,7 +5,8 @@ use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::status::cluster_status::ClusterStatus;
 use crate::status::cluster_view::{ClusterView, server_keys};
 use crate::status::observation::{
-    Backend, DeletedState, Identity, LocalServer, ServerKey, ServerObservation, StateCondition,
+    Backend, DeletedState, Identity, LocalServer, NoResponse, ServerKey, ServerObservation,
+    StateCondition,
 };
 use crate::status::problem::ProblemCause;
 
@@ -115,13 +116,28 @@ fn repair_remote_servers(
     let servers = server_keys(affected);
     if *cause == ProblemCause::ServerUnreachable {
         let is_quorum_at_risk = view.leader.is_none() && !view.is_quorum_up();
-        return Some(Action::CheckReachability {
-            servers,
-            is_quorum_at_risk,
-        });
+        return Some(
+            check_certificates(affected).unwrap_or(Action::CheckReachability {
+                servers,
+                is_quorum_at_risk,
+            }),
+        );
     }
     // A server that has lost its state must not simply be started, and only its host shows that.
     Some(Action::RunStatusOn { servers })
+}
+
+/// Returns a check of the certificates, if TLS fails for any of the `silent` servers. Such a failure
+/// is no sign that a server is lost.
+pub(super) fn check_certificates(silent: &[&ServerObservation]) -> Option<Action> {
+    let mut rejected = silent.to_vec();
+    rejected.retain(|server| matches!(server.conductor, Err(NoResponse::Tls(_))));
+    if rejected.is_empty() {
+        return None;
+    }
+    Some(Action::CheckCertificate {
+        servers: server_keys(&rejected),
+    })
 }
 
 /// Returns a check of the state files, if `action` is about a server that belongs on this host but

@@ -97,6 +97,7 @@ impl<'a> SequencerEffect<'a> {
             | Action::BringBackVoters { .. }
             | Action::RunStatusAsRoot
             | Action::CheckReachability { .. }
+            | Action::CheckCertificate { .. }
             | Action::CheckRaftConnectivity { .. }
             | Action::CheckDependency { .. }
             | Action::ReadConductorLog { .. }

@@ -18,8 +18,8 @@ mod waiting;
 
 pub(crate) use action::{Action, Dependency, KeepRunningReason, PauseReason, Runbook};
 use failed_servers::{
-    before_restoring_quorum, check_election, inspect_absent_server, repair_servers,
-    update_raft_address,
+    before_restoring_quorum, check_certificates, check_election, inspect_absent_server,
+    repair_servers, update_raft_address,
 };
 use final_check::{can_raft_commit, can_start_sequencer};
 pub(crate) use final_check::{deposed_sequencer, is_safe};
@@ -374,10 +374,11 @@ fn isolated_server_with_head<'a>(
 /// Returns the action for a cluster that is not healthy, but has no problem with a known fix.
 fn action_without_cause(view: &ClusterView<'_>, status: &ClusterStatus) -> Action {
     if view.observations.is_empty() {
-        return Action::CheckReachability {
-            servers: server_keys(&Vec::from_iter(view.servers())),
+        let servers = Vec::from_iter(view.servers());
+        return check_certificates(&servers).unwrap_or(Action::CheckReachability {
+            servers: server_keys(&servers),
             is_quorum_at_risk: false,
-        };
+        });
     }
     if status.production == BlockProduction::External {
         return Action::KeepPaused;

@@ -367,6 +367,7 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
         | Action::BringBackVoters { .. }
         | Action::RunStatusAsRoot
         | Action::CheckReachability { .. }
+        | Action::CheckCertificate { .. }
         | Action::CheckRaftConnectivity { .. }
         | Action::CheckDependency { .. }
         | Action::ReadConductorLog { .. }

@@ -7,8 +7,10 @@ use serde_json::json;
 
 use super::test_cluster::{ClosedPort, IDS, TestCluster};
 use super::{assert_state, run_json, status};
+use crate::common::http_server::{Response, serve_tls};
 use crate::common::simulated_cluster::{Failure, Process};
 use crate::common::temp_dir;
+use crate::fixtures::command_line::run_line;
 
 #[test]
 fn url_of_the_leader_suffices_for_a_healthy_cluster() {
@@ -242,4 +244,31 @@ fn leader_of_another_cluster_on_the_same_chain_is_a_split_brain() {
         "split_brain",
         1,
     );
+}
+
+#[test]
+fn tls_error_leads_to_the_certificate_and_not_to_a_recovery() {
+    // No authority that the program trusts has signed the certificate of this server.
+    let url = serve_tls(|_| Response::new("200 OK", "[]"));
+    let dir = temp_dir();
+    let mut config = "[networks.test]\nsequencers = ['n1', 'n2', 'n3']\n".to_owned();
+    for number in 1..=3 {
+        config += &format!(
+            "[sequencers.n{number}]\nraft_addr = '127.0.0.1:{number}'\nvoting = true\n\
+             conductor_rpc_url = '{url}/n{number}'\nnode_rpc_url = '{url}/node{number}'\n"
+        );
+    }
+    std::fs::write(dir.path().join("config.toml"), config).unwrap();
+
+    for line in [
+        "status --members config.toml".to_owned(),
+        format!("status {url}"),
+        format!("handover --from {url}/old --to {url}/new"),
+    ] {
+        let transcript = run_line(dir.path(), &line).expect_exit(2).transcript();
+        assert!(
+            transcript.contains("cert_path") && !transcript.contains("disaster-recovery"),
+            "{transcript}"
+        );
+    }
 }

@@ -4,6 +4,7 @@ use super::{DISCARD_BLOCKS, MANUAL_START, hosts_of, manual_step, step};
 use crate::cli::render::actions::{ActionId, RenderedStep};
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::shell_quote;
+use crate::rpc::CERTIFICATE_HINT;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{Dependency, Runbook, UNBLOCK_LEADER, may_be_blocked_leader};
 use crate::status::observation::{NoResponse, Observations, ServerKey};
@@ -120,6 +121,14 @@ pub(super) fn bring_back_voters(servers: &[ServerKey]) -> RenderedStep {
         hosts_of(servers)
     );
     manual_step(ActionId::VerifyOtherServers, &text)
+}
+
+pub(super) fn check_certificate(servers: &[ServerKey]) -> RenderedStep {
+    let text = format!(
+        "Because TLS fails for {}, {CERTIFICATE_HINT}",
+        join_with_and(servers)
+    );
+    manual_step(ActionId::CheckRunningCluster, &text)
 }
 
 pub(super) fn check_reachability(

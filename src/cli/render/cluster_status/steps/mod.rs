@@ -14,9 +14,10 @@ use calls::{
     transfer_leadership, update_raft_address,
 };
 use checks::{
-    bring_back_voters, check_dependency, check_leader_log, check_link, check_raft_connectivity,
-    check_reachability, check_urls, compare_heads, expose_op_node, follow_runbook, keep_override,
-    keep_paused, read_conductor_log, run_status_on, wait_for_catch_up, watch_cluster,
+    bring_back_voters, check_certificate, check_dependency, check_leader_log, check_link,
+    check_raft_connectivity, check_reachability, check_urls, compare_heads, expose_op_node,
+    follow_runbook, keep_override, keep_paused, read_conductor_log, run_status_on,
+    wait_for_catch_up, watch_cluster,
 };
 use fork::{abandon_other_branches, abandon_raft_branch, choose_branch};
 use server::{
@@ -177,6 +178,7 @@ fn render_action(
             servers,
             is_quorum_at_risk,
         } => check_reachability(servers, *is_quorum_at_risk, observations),
+        Action::CheckCertificate { servers } => check_certificate(servers),
         Action::CheckRaftConnectivity { servers, leader } => {
             check_raft_connectivity(servers, leader.as_ref(), status)
         }
