@@ -23,6 +23,9 @@ pub(crate) struct Report {
     pub posts_client_head: bool,
     /// Raft's head, if the client lacks it and it is not known to be committed.
     pub left_to_conductor: Option<u64>,
+    /// Whether an op-conductor has responded. Without one, nothing shows that the last block of a
+    /// backup is committed, however far the chain advances.
+    pub has_seen_cluster: bool,
     /// Whether op-node was reset, or would be.
     pub resets_op_node: bool,
     /// Whether the operator must confirm that no other sequencer is active.
@@ -165,6 +168,8 @@ fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
     report.blocks = plan.blocks;
     report.posts_client_head = situation.is_client_at_raft_head();
     report.left_to_conductor = plan.left_to_conductor;
+    let servers = &situation.cluster.servers;
+    report.has_seen_cluster = servers.iter().any(|server| server.is_confirmed);
     report.resets_op_node = plan.needs_reset;
     report.needs_confirmation = plan.blocks.is_some() && plan.assurance != Assurance::CatchUp;
     if let Assurance::Doubt(doubt) = plan.assurance {

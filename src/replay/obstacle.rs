@@ -150,9 +150,9 @@ impl Obstacle {
             }
             Obstacle::BlocksMissing(_) => &format!(
                 "if a watcher has saved these blocks, give its directory in --saved-blocks. \
-                 Otherwise run `replay` on the other servers or on a backup, or let the execution \
-                 client sync from a replica. If no copy exists, give the blocks up, and follow \
-                 {MANUAL_START}"
+                 Otherwise run `replay` on the other servers or on a backup whose log still has \
+                 them, or let the execution client sync from a replica. If no copy exists, give the \
+                 blocks up, and follow {MANUAL_START}"
             ),
             Obstacle::CorruptBlock { .. } => "replay from the state of another server",
             Obstacle::NewerFormat => UPGRADE_HINT,

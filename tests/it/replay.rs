@@ -204,6 +204,43 @@ fn dry_run_and_refusal_post_nothing_and_agree_with_the_replay() {
 }
 
 #[test]
+fn advice_for_the_last_block_of_a_backup_gets_that_block_imported() {
+    let outage = Outage::new(|_| {});
+    let backups = temp_dir();
+    let state_dir = outage.cluster.state_dir(1);
+    run_in(
+        backups.path(),
+        &["backup", state_dir.to_str().unwrap(), "backups"],
+    )
+    .expect_exit(0);
+    let source = backups.path().join("backups");
+    let last_block = outage.replay_from(&source, &[], 0)["raft_head"]
+        .as_u64()
+        .unwrap();
+    {
+        let world = &mut outage.cluster.state().world;
+        world.advance(5_000);
+        let head = world
+            .blocks
+            .ancestor(world.servers[0].node.head, last_block - 1);
+        let node = &mut world.servers[1].node;
+        node.head = head.unwrap();
+        node.forget_received_blocks();
+    }
+
+    let mut arguments = outage.arguments(&source, &["--yes"]);
+    arguments.retain(|flag| !flag.starts_with("--conductor-rpc") && !flag.starts_with("--format"));
+    let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
+    run_in(Path::new("/"), &arguments)
+        .expect_exit(0)
+        .expect_in_stdout("--conductor-rpc");
+    assert_eq!(outage.client_number(), last_block - 1);
+
+    outage.replay_from(&source, &["--yes"], 0);
+    assert!(outage.client_number() >= last_block);
+}
+
+#[test]
 fn healthy_server_needs_nothing() {
     let outage = Outage::new(|_| {});
     assert_eq!(outage.replay(&[], 0)["result"], "up_to_date");

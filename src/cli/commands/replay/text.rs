@@ -30,9 +30,16 @@ pub(super) fn render(report: &Report, is_dry_run: bool) -> String {
     }
 
     if let Some(number) = report.left_to_conductor {
+        let next_step = if report.has_seen_cluster {
+            "run `replay` again. If the block is still missing then, replay from the current state \
+             of the leader"
+        } else {
+            "run `replay` again with the running cluster in --members or --conductor-rpc, so that \
+             the leader can confirm the block"
+        };
         text += &paragraph(&format!(
             "Block {number} is not known to be committed, so the leader's op-conductor posts it. If \
-             this op-node does not follow once the chain advances, run `replay` again."
+             this op-node does not follow once the chain advances, {next_step}."
         ));
     }
     if report.needs_confirmation {
