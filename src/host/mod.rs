@@ -7,6 +7,7 @@ mod conductor_process;
 mod database_lock;
 mod directory_id;
 mod discovery;
+mod evicted_volume;
 #[cfg(test)]
 mod fake_proc;
 mod file_probe;

@@ -232,15 +232,21 @@ impl ProcessDir {
     fn lock_table_id(&self, fd: u32) -> Option<String> {
         let fdinfo = self.read_text(&format!("fdinfo/{fd}"));
         let inode = field(&fdinfo, "ino")?;
-        let mount_id = field(&fdinfo, "mnt_id")?;
-        let mounts = self.read_text("mountinfo");
-        let mount = mounts
-            .lines()
-            .find(|line| line.split(' ').next() == Some(mount_id))?;
+        let mount = self.mount_entry(fd)?;
         let (major, minor) = mount.split(' ').nth(2)?.split_once(':')?;
         let major: u32 = major.parse().ok()?;
         let minor: u32 = minor.parse().ok()?;
         Some(format!("{major:02x}:{minor:02x}:{inode}"))
+    }
+
+    /// Returns the line of `mountinfo` for the mount of the file that is open as `fd`.
+    pub(super) fn mount_entry(&self, fd: u32) -> Option<String> {
+        let fdinfo = self.read_text(&format!("fdinfo/{fd}"));
+        let mount_id = field(&fdinfo, "mnt_id")?;
+        self.read_text("mountinfo")
+            .lines()
+            .find(|line| line.split(' ').next() == Some(mount_id))
+            .map(str::to_owned)
     }
 
     /// Returns the command name, which the kernel truncates to 15 bytes.

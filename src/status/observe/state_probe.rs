@@ -74,7 +74,8 @@ pub(super) enum ProbeRequest {
     Presence,
     /// Checks whether the log starts at index 1 or a snapshot covers the entries before it.
     History,
-    /// Finds the open databases of the op-conductor `pid` that are no longer in its directory.
+    /// Finds the open databases of the op-conductor `pid` that are no longer in its directory. Fails
+    /// if their volume has evicted this host.
     MovedDatabases { pid: u32 },
 }
 
@@ -154,7 +155,11 @@ impl ProbeRequest {
                 response.has_complete_history = Some(has_complete_history(dir)?);
             }
             ProbeRequest::MovedDatabases { pid } => {
-                let moved = Processes::local().moved_stores(*pid);
+                let processes = Processes::local();
+                if processes.has_evicted_store(*pid) {
+                    return Err(ProbeError::VolumeFailed);
+                }
+                let moved = processes.moved_stores(*pid);
                 response.moved_fds = moved.iter().map(|store| store.fd).collect();
             }
         }

@@ -29,7 +29,7 @@ fn known_risk(file_system: &str) -> Option<(Severity, &'static str)> {
              stale data"
         }
         // bbolt #257, boltdb #690
-        "nfs" | "nfs4" | "cifs" | "smb3" | "smbfs" | "afs" | "ncpfs" => NETWORK_RISK,
+        "nfs" | "nfs4" | "cifs" | "smb3" | "smbfs" | "afs" | "ncpfs" | "ceph" => NETWORK_RISK,
         "tmpfs" | "ramfs" => {
             "which is held in memory, so the server loses its votes and entries when the host \
              restarts"
