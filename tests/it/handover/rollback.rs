@@ -38,8 +38,10 @@ fn stuck_new_sequencer_is_stopped_if_possible() {
 #[test]
 fn stuck_new_sequencer_whose_client_is_down_is_not_fenced_without_a_witness() {
     let network = Network::with(|state| {
-        state.before("admin_startSequencer", |world| {
-            world.servers[Role::Leader.server()].node.is_client_down = true;
+        state.intercept(|world, call, _| {
+            let is_start = call.method == "admin_startSequencer" && !call.is_trial_start();
+            world.servers[Role::Leader.server()].node.is_client_down |= is_start;
+            None
         });
     });
     let error = run_handover(&network, Role::Leader, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
