@@ -176,6 +176,7 @@ gate-defects DEFECTS="":
 pages *ARGS:
     ./tests/pages.sh {{ARGS}}
 
+# The only breaking changes between these releases are flags that upstream has removed, which need no --accept.
 # The first run also builds each release, which takes about two minutes. docs/development/measurements.md has the results.
 # Test every buildable op-conductor release, and the upgrades and rollbacks between them (about 15 minutes).
 releases:

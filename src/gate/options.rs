@@ -26,6 +26,8 @@ pub struct GateOptions {
     pub stack: Stack,
     /// How long the `soak` check keeps the tested release running. `None` omits the check.
     pub soak: Option<Duration>,
+    /// Whether a warning about the release or a skipped check fails the job.
+    pub fails_on_warnings: bool,
     /// The optional checks to run.
     pub(crate) checks: CheckSelection,
 }
@@ -37,6 +39,7 @@ impl Default for GateOptions {
             keep: false,
             stack: Stack::Stub,
             soak: None,
+            fails_on_warnings: false,
             checks: CheckSelection::ALL,
         }
     }

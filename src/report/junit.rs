@@ -27,18 +27,30 @@ pub(crate) fn test_case(
     case
 }
 
-/// Serializes test suites as a complete JUnit XML document.
+/// Serializes test suites as a complete JUnit XML document, which is well-formed for any text.
+/// Each suite names the version of this program.
 pub(crate) fn to_xml(
     name: &str,
     suites: impl IntoIterator<Item = TestSuite>,
 ) -> Result<String, SerializeError> {
     let mut report = Report::new(name);
-    report.add_test_suites(suites);
+    for mut suite in suites {
+        suite.add_property(("program_version", env!("CARGO_PKG_VERSION")));
+        report.add_test_suite(suite);
+    }
 
     // The schema of Jenkins's xUnit plugin (junit-10.xsd) forbids `skipped` on the root element, and
     // quick-junit always writes it. The root comes first, and quotes in its name are escaped.
     let skipped_attribute = format!(" skipped=\"{}\"", report.skipped);
-    Ok(report.to_string()?.replacen(&skipped_attribute, "", 1))
+    let xml = report.to_string()?.replacen(&skipped_attribute, "", 1);
+    Ok(escape_noncharacters(&xml))
+}
+
+/// Escapes the two characters that XML forbids, and that quick-junit does not remove. (XML 1.0,
+/// section 2.2)
+pub(crate) fn escape_noncharacters(text: &str) -> String {
+    text.replace('\u{fffe}', "\\u{fffe}")
+        .replace('\u{ffff}', "\\u{ffff}")
 }
 
 #[cfg(test)]
@@ -63,6 +75,19 @@ mod tests {
             let element = format!("<{tag} message=\"a &lt; b\">a &lt; b\nhint: c</{tag}>");
             assert!(xml.contains(&element), "{xml}");
         }
+    }
+
+    #[test]
+    fn no_text_adds_a_character_that_xml_forbids() {
+        // The text after an escape character would be removed as a terminal's control sequence.
+        let mut text: String = ('\0'..='\u{10000}').filter(|&c| c != '\u{1b}').collect();
+        text.push('\u{1b}');
+        let xml = xml_with_case(TestCaseStatus::non_success(NonSuccessKind::Failure), &text);
+        let forbidden = xml.chars().find(
+            |c| !matches!(c, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..=char::MAX),
+        );
+        assert_eq!(forbidden, None);
+        assert!(xml.contains("\\u{fffe}\\u{ffff}"));
     }
 
     #[test]

@@ -50,9 +50,11 @@ pub(crate) fn indented_lines(items: impl IntoIterator<Item = impl Display>) -> S
     text
 }
 
-/// Appends a character, or its escape sequence if it is a control character or invisible.
+/// Appends a character, or its escape sequence if it is a control character, is invisible, or is
+/// forbidden in XML.
 fn push_escaped(text: &mut String, character: char) {
-    if character.is_control() || is_invisible(character) {
+    let is_forbidden = matches!(character, '\u{fffe}' | '\u{ffff}');
+    if character.is_control() || is_invisible(character) || is_forbidden {
         text.extend(character.escape_default());
     } else {
         text.push(character);

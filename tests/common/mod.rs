@@ -28,6 +28,7 @@ pub(crate) mod promtool;
 pub(crate) mod put_sequence;
 mod random;
 pub(crate) mod regression_seeds;
+pub(crate) mod reports;
 pub(crate) mod salvage;
 mod schema;
 pub(crate) mod simulated_cluster;

@@ -823,7 +823,13 @@ fn html_report_matches_the_json_report() {
     for check in target["checks"].as_array().unwrap() {
         assert!(html.contains(check["detail"].as_str().unwrap()), "{check}");
     }
-    assert!(html.find("</table>").unwrap() < html.find("Note: ").unwrap());
+    let parts = [
+        "</table>",
+        "Note: ",
+        "<details><summary>Timelines",
+        "<figure>",
+    ];
+    assert!(parts.map(|part| html.find(part).unwrap()).is_sorted());
     for external_reference in ["<script", "http://", "https://", "src=", "url("] {
         assert!(
             !html.contains(external_reference),
@@ -871,7 +877,10 @@ fn unknown_rollup_field_or_flag_fails_the_release_and_rpc_urls_are_ignored() {
     let output = run_gate(&[&["--target", "v0.7.3,v0.9.4"][..], &flags].concat()).expect_exit(1);
     let report = parse_report(&output);
     let sentence = verdict(&report);
-    assert!(sentence.starts_with("v0.7.3 does not accept"), "{sentence}");
+    assert!(
+        sentence.starts_with("v0.7.3 fails the check boot: "),
+        "{sentence}"
+    );
     assert!(sentence.contains("a_fork_of_next_year_time"), "{sentence}");
     assert!(
         sentence.ends_with("v0.9.4 accepts the sample cluster"),

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
+use op_conductor_init::gate::{self, GateOptions, Job, StateCopy, Status};
 use op_conductor_init::raft::LogType;
 use op_conductor_init::testing::SAMPLE_HEAD;
 use quick_junit::{Report, TestCaseStatus};
@@ -11,6 +12,7 @@ use tempfile::TempDir;
 
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{program, program_with_docker};
+use crate::common::reports::assert_reports_agree;
 use crate::common::state::append_log_entry;
 use crate::common::{strict_schema, temp_dir};
 use crate::gate_defects::BrokenRelease;
@@ -73,13 +75,15 @@ impl Workspace {
         command.args(args).capture()
     }
 
-    /// Runs `gate`, checks its exit status and the schema of its JSON output, and returns that
-    /// output.
+    /// Runs `gate`, and returns its JSON output. Checks the schema of that output, the exit status,
+    /// and that the reports gate.xml and gate.html agree with it.
     pub(crate) fn run_gate_json(&self, args: &[&str], exit_code: i32) -> Value {
-        let report = self
-            .run_gate(&[args, &["--format", "json"]].concat())
-            .expect_exit(exit_code)
-            .json();
+        let formats = ["--format=json", "--junit=gate.xml", "--html=gate.html"];
+        let output = self
+            .run_gate(&[args, &formats].concat())
+            .expect_exit(exit_code);
+        assert_reports_agree(&self.path("gate.xml"), &self.path("gate.html"), &output);
+        let report = output.json();
         assert_eq!(
             report["outcome"],
             ["passed", "failed", "unknown"][usize::try_from(exit_code).unwrap()]
@@ -182,11 +186,15 @@ fn a_failover_without_a_sequencer_is_listed_as_not_tested() {
 }
 
 #[test]
-fn an_upgrade_that_removes_the_flag_of_a_check_warns() {
+fn an_upgrade_that_removes_the_flag_of_a_check_fails_and_warns_about_that_check() {
     let release = BrokenRelease::build("renames-proxy-flag");
     let upgrade = format!("--upgrade=v0.9.4..{}", release.image);
     let args = [upgrade.as_str(), "--no-rollback", "--checks=proxy"];
-    let report = Workspace::new(&["a"]).run_gate_json(&args, 0);
+    let report = Workspace::new(&["a"]).run_gate_json(&args, 1);
+    assert!(
+        verdict(&report).ends_with("--accept=flag:rpc.enable-proxy"),
+        "{report:#}"
+    );
     assert_eq!(checks_with_outcome(&report, "skipped"), ["proxy"]);
     let warning = report["targets"][0]["warnings"][0].as_str().unwrap();
     assert!(warning.contains("--rpc.enable-proxy"), "{report:#}");
@@ -538,29 +546,59 @@ fn large_state_is_compacted_after_the_release_has_committed_on_it() {
 }
 
 #[test]
-fn renamed_variable_is_a_warning_that_can_fail_the_run() {
+fn renamed_variable_of_the_settings_fails_the_release_until_it_is_accepted() {
     let release = BrokenRelease::build("renames-variable");
     let workspace = Workspace::new(&["a"]);
     fs::write(workspace.path("settings"), "OP_CONDUCTOR_PAUSED=false").unwrap();
+    let target = format!("--target={}", release.image);
+    let upgrade = format!("--upgrade=v0.9.4..{}", release.image);
+    let flags = ["--conductor-settings=settings", "--checks=none"];
+    let accept = "--accept=env:OP_CONDUCTOR_PAUSED";
+
     let summary = workspace
-        .run_gate(&[
-            &format!("--target={}", release.image),
-            "--conductor-settings=settings",
-            "--checks=none",
-            "--fail-on=warning",
-            "--format=markdown",
-        ])
+        .run_gate(&[&flags[..], &[&target, "--format=markdown"]].concat())
         .expect_exit(1)
         .stdout;
     let parts = [
         "gate: FAILED",
+        "** line 1",
+        accept,
         "| passed | state-left",
-        "**Warning:** line 1",
         "- Date: ",
         "- State: ",
     ];
     let positions = parts.map(|part| summary.find(part).expect(&summary));
     assert!(positions.is_sorted(), "{summary}");
+
+    // The comparison of the releases finds the same change, which is listed once.
+    let args = [&flags[..], &[&upgrade, "--no-rollback", accept]].concat();
+    let report = workspace.run_gate_json(&args, 0);
+    let changes = report["targets"][0]["changes"].as_array().unwrap();
+    let accepted = changes
+        .iter()
+        .filter(|change| change["status"] == "accepted");
+    assert_eq!(accepted.count(), 1, "{report:#}");
+}
+
+#[test]
+fn the_library_fails_a_breaking_change_until_it_is_accepted() {
+    let release = BrokenRelease::build("changes-default-port");
+    let workspace = Workspace::new(&["a"]);
+    let state = StateCopy::copy(&workspace.path("raft-state")).unwrap();
+    let job = Job::Upgrade(format!("v0.9.4..{}", release.image).parse().unwrap());
+    let options = GateOptions::default();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+
+    let report = runtime.block_on(gate::run(&state, &job, options, &|_| ()));
+    assert_eq!(report.outcome, Status::Failed);
+    let reason = report.failure_reason().unwrap();
+    assert!(reason.ends_with("--accept=default:rpc.port"), "{reason}");
+
+    let accepted = ["default:rpc.port".parse().unwrap()];
+    let options = options.accepting(&accepted);
+    let report = runtime.block_on(gate::run(&state, &job, options, &|_| ()));
+    assert_eq!(report.failure_reason(), None);
+    assert_eq!(report.outcome, Status::Passed);
 }
 
 #[test]
@@ -592,16 +630,7 @@ fn files_without_usable_content_are_refused_before_the_run() {
 #[test]
 fn without_an_unsafe_head_sequencing_is_skipped_and_the_warning_is_shown() {
     let workspace = Workspace::generate(&["a"], &[]);
-    let report = workspace.run_gate_json(
-        &[
-            "--junit",
-            "gate.xml",
-            "--html",
-            "gate.html",
-            "--checks=none",
-        ],
-        0,
-    );
+    let report = workspace.run_gate_json(&["--checks=none"], 0);
     assert_eq!(
         checks_with_outcome(&report, "skipped"),
         ["sequencing"],

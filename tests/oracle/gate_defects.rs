@@ -1,5 +1,5 @@
 //! Tests that every check of `gate` can fail. Each broken release of oracle/broken must be rejected
-//! by the check that is meant for it, or cause the warning that is meant for it.
+//! by the check that is meant for it, or be rejected for the change that it makes.
 
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -151,7 +151,7 @@ const DEFECTS: &[Defect] = &[
 ];
 
 /// The new releases that pass every check, each with the `--checks` that the defect needs, and the
-/// name of the only change that must cause a warning.
+/// name of the only change that `gate` must find.
 #[rustfmt::skip]
 const CHANGES: [(&str, &str, &str); 7] = [
     ("renames-advertised-flag", "none", "flag:consensus.advertised"),
@@ -208,28 +208,30 @@ impl Defect {
     }
 }
 
-/// Upgrades to a broken release, and asserts that only the warning about `change` fails the run.
-fn assert_warns(defect: &str, checks: &str, change: &str) {
+/// Upgrades to a broken release, and asserts that only `change` fails the run. Every change but the
+/// shutdown must fail it without `--fail-on`.
+fn assert_fails_on_change(defect: &str, checks: &str, change: &str) {
     let release = BrokenRelease::build(defect);
-    let args = [
-        &format!("--upgrade=v0.9.4..{}", release.image),
-        "--checks",
-        checks,
-        "--no-rollback",
-        "--fail-on=warning",
-    ];
+    let upgrade = format!("--upgrade=v0.9.4..{}", release.image);
+    let mut args = vec![upgrade.as_str(), "--checks", checks, "--no-rollback"];
+    let mut kind = "breaking-change";
+    if change == "shutdown" {
+        args.push("--fail-on=warning");
+        kind = "warning";
+    }
     let report = Workspace::new(&["a", "b", "c"]).run_gate_json(&args, 1);
-    let target = &report["targets"][0];
-    assert_eq!(target["outcome"], "passed", "{}", verdict(&report));
-    let [warning] = target["warnings"].as_array().unwrap().as_slice() else {
-        panic!("{}", target["warnings"]);
+    let verdict = verdict(&report);
+    let [blocker] = report["targets"][0]["blockers"]
+        .as_array()
+        .unwrap()
+        .as_slice()
+    else {
+        panic!("{verdict}");
     };
+    assert_eq!(blocker["kind"], kind, "{verdict}");
     assert!(
-        warning
-            .as_str()
-            .unwrap()
-            .ends_with(&format!("--accept={change}")),
-        "{warning}"
+        verdict.ends_with(&format!("--accept={change}")),
+        "{verdict}"
     );
 }
 
@@ -322,9 +324,9 @@ fn sampled_defects_fail_their_checks() {
 }
 
 #[test]
-fn renamed_label_is_a_warning() {
+fn renamed_label_fails_the_upgrade() {
     let (defect, checks, change) = CHANGES[4];
-    assert_warns(defect, checks, change);
+    assert_fails_on_change(defect, checks, change);
 }
 
 #[test]
@@ -345,7 +347,7 @@ fn every_defect_fails_its_check() {
         cases.push((
             name,
             change,
-            Box::new(move || assert_warns(name, checks, change)),
+            Box::new(move || assert_fails_on_change(name, checks, change)),
         ));
     }
     if !selection.is_empty() {

@@ -34,7 +34,12 @@ enum Verdict {
 impl Verdict {
     /// Classifies the verdict sentence that `gate` prints.
     fn from_sentence(sentence: &str) -> Verdict {
-        if sentence.contains(" not accept ") || sentence.contains(" has errors, ") {
+        let failures = [
+            " fails the check ",
+            " cannot read the blocks ",
+            " has errors, ",
+        ];
+        if failures.iter().any(|words| sentence.contains(words)) {
             Rejected
         } else if sentence.contains(" accepts ") {
             Accepted
@@ -321,7 +326,10 @@ impl GateCase {
         if reports.junit.contains("<error") != (self.verdict == Inconclusive) {
             mismatches.push("JUnit error");
         }
-        if !reports.html.contains(&escape_html(sentence)) {
+        let reason = sentence
+            .split_once(": ")
+            .map_or(sentence, |(_, reason)| reason);
+        if !reports.html.contains(&escape_html(reason)) {
             mismatches.push("HTML report");
         }
 

@@ -241,6 +241,15 @@ impl Failure {
         }
     }
 
+    /// Returns the verdict that a report shows for the failure.
+    pub(crate) fn verdict(&self) -> Verdict {
+        if self.is_refusal() {
+            Verdict::Failed
+        } else {
+            Verdict::Inconclusive
+        }
+    }
+
     /// Returns the escaped message, followed by the hint on a line of its own.
     pub(crate) fn message_and_hint(&self) -> String {
         match self.effective_hint() {

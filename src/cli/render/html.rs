@@ -3,33 +3,44 @@
 //! A page follows the reader's light or dark theme, and can be printed. Color is never the only
 //! signal.
 
-use crate::cli::failure::Failure;
+use crate::cli::failure::{Failure, Verdict};
 use crate::text::{escape_except_newlines, one_line};
 
 const STYLE: &str = include_str!("page.css");
 
 /// Returns a complete page. `body` is markup that follows the heading. It must close `<header>` and
 /// open `<main>`, which this function closes.
-pub(crate) fn page(subcommand: &str, title: &str, body: &str) -> String {
+pub(crate) fn page(subcommand: &str, verdict: Verdict, title: &str, body: &str) -> String {
+    let class = match verdict {
+        Verdict::Passed => "passed",
+        Verdict::Failed => "failed",
+        Verdict::Inconclusive => "unknown",
+    };
     let title = escape(&format!("op-conductor-init {subcommand}: {title}"));
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <meta name=\"color-scheme\" content=\"light dark\">\n<title>{title}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n\
-         <header>\n<h1>{title}</h1>\n{body}</main>\n<footer>op-conductor-init {}</footer>\n</body>\n</html>\n",
+         <header>\n<h1 class=\"{class}\">{title}</h1>\n{body}</main>\n<footer>op-conductor-init {}</footer>\n</body>\n</html>\n",
         env!("CARGO_PKG_VERSION")
     )
 }
 
 /// Returns the page of a run that failed before it had a result.
 pub(crate) fn failure_page(subcommand: &str, failure: &Failure) -> String {
-    text_page(subcommand, failure.title(), &failure.to_string())
+    text_page(
+        subcommand,
+        failure.verdict(),
+        failure.title(),
+        &failure.to_string(),
+    )
 }
 
 /// Returns a page that shows plain text.
-pub(crate) fn text_page(subcommand: &str, title: &str, text: &str) -> String {
+pub(crate) fn text_page(subcommand: &str, verdict: Verdict, title: &str, text: &str) -> String {
     page(
         subcommand,
+        verdict,
         title,
         &format!("</header>\n<main>\n{}\n", preformatted(text)),
     )

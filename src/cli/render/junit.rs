@@ -76,12 +76,7 @@ fn finding_case(finding: &Finding, name: &str, fail_on: Severity) -> TestCase {
 /// Returns the suite of a run that failed before it had a result. A refusal is a JUnit failure, and
 /// anything else is a JUnit error.
 pub(crate) fn failure_suite(suite_name: &str, failure: &Failure) -> TestSuite {
-    let verdict = if failure.is_refusal() {
-        Verdict::Failed
-    } else {
-        Verdict::Inconclusive
-    };
-    verdict_suite(suite_name, "state", verdict, &failure.to_string())
+    verdict_suite(suite_name, "state", failure.verdict(), &failure.to_string())
 }
 
 /// Returns a suite with a single test case, for a result that has no findings.
@@ -91,14 +86,26 @@ pub(crate) fn verdict_suite(
     verdict: Verdict,
     text: &str,
 ) -> TestSuite {
-    let status = match verdict {
+    let mut suite = TestSuite::new(suite_name);
+    suite.add_test_case(test_case(suite_name, case_name, case_status(verdict), text));
+    suite
+}
+
+/// Adds a test case with the `verdict` and its `reason`, unless the cases of `suite` already show it.
+pub(crate) fn with_verdict(mut suite: TestSuite, verdict: Verdict, reason: &str) -> TestSuite {
+    if verdict != Verdict::Passed && suite.failures + suite.errors == 0 {
+        let status = case_status(verdict);
+        suite.add_test_case(test_case("cluster", "verdict", status, &one_line(reason)));
+    }
+    suite
+}
+
+fn case_status(verdict: Verdict) -> TestCaseStatus {
+    match verdict {
         Verdict::Passed => TestCaseStatus::success(),
         Verdict::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
         Verdict::Inconclusive => TestCaseStatus::non_success(NonSuccessKind::Error),
-    };
-    let mut suite = TestSuite::new(suite_name);
-    suite.add_test_case(test_case(suite_name, case_name, status, text));
-    suite
+    }
 }
 
 /// Returns the XML of a report with one suite.

@@ -7,7 +7,7 @@ use super::name::ChangeName;
 pub(crate) struct AcceptedNames(Vec<ChangeName>);
 
 impl AcceptedNames {
-    /// Creates the list, without duplicates. The advice of several warnings repeats names.
+    /// Creates the list, without duplicates. The advice of several changes repeats names.
     pub(crate) fn new(names: &[ChangeName]) -> AcceptedNames {
         let mut accepted = AcceptedNames::default();
         for name in names {

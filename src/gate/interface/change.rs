@@ -1,23 +1,26 @@
-//! A change of op-conductor's interface, and the decision whether it is a warning.
+//! A change of op-conductor's interface, and the decision whether it fails a release.
 
 use serde::Serialize;
 
 use super::accepted::AcceptedNames;
 use super::name::{ChangeKind, ChangeName};
 
-/// The changes between upstream's own releases. They are listed by name and not by version, because
-/// a fork can report any version.
-const UPSTREAM_CHANGES: [(ChangeKind, &str); 2] = [
+/// The flags that upstream has removed. They are listed by name and not by version, because a fork
+/// can report any version.
+const UPSTREAM_REMOVALS: [&str; 2] = [
     // v0.9.4
-    (ChangeKind::Flag, "supervisor.rpc"),
+    "supervisor.rpc",
     // v1.19.6
-    (ChangeKind::Flag, "override.interop"),
+    "override.interop",
 ];
 
-/// Whether a change is a warning, or why it is only a note.
+/// Whether a change fails the release or is a warning, or why it is only a note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(in crate::gate) enum ChangeStatus {
+    /// The change can break a deployment, so it fails the release.
+    Breaking,
+    /// The change deserves attention, but does not show that the release breaks a deployment.
     Warning,
     /// The user has accepted the change by its name.
     Accepted,
@@ -37,15 +40,20 @@ pub(in crate::gate) enum ChangeStatus {
 pub(crate) struct Change {
     pub(in crate::gate) name: ChangeName,
     pub(in crate::gate) status: ChangeStatus,
-    description: String,
+    pub(in crate::gate) description: String,
 }
 
 impl Change {
-    /// Creates a change that is a warning.
+    /// Creates a change that the user has not accepted.
     pub(in crate::gate) fn new(kind: ChangeKind, subject: &str, description: String) -> Change {
+        let status = match kind {
+            // A slow shutdown only delays a restart, and the servers' settings are the user's own.
+            ChangeKind::Shutdown | ChangeKind::Setting => ChangeStatus::Warning,
+            _ => ChangeStatus::Breaking,
+        };
         Change {
             name: ChangeName::new(kind, subject),
-            status: ChangeStatus::Warning,
+            status,
             description,
         }
     }
@@ -56,7 +64,7 @@ impl Change {
         Change::new(kind, subject, description).with_status(ChangeStatus::Added)
     }
 
-    pub(super) fn with_status(self, status: ChangeStatus) -> Change {
+    pub(in crate::gate) fn with_status(self, status: ChangeStatus) -> Change {
         Change { status, ..self }
     }
 
@@ -66,7 +74,7 @@ impl Change {
             name, description, ..
         } = self;
         match self.status {
-            ChangeStatus::Warning => {
+            ChangeStatus::Breaking | ChangeStatus::Warning => {
                 let flag = accepted.flag_with(std::slice::from_ref(name));
                 format!("{description}. If that is intended, pass {flag}")
             }
@@ -78,18 +86,23 @@ impl Change {
     }
 }
 
-/// Turns the warnings that the user has `accepted`, and those about upstream's changes, into notes.
+/// Returns whether upstream has removed `flag`, which is given without its dashes.
+pub(in crate::gate) fn is_removed_upstream(flag: &str) -> bool {
+    UPSTREAM_REMOVALS.contains(&flag)
+}
+
+/// Turns the changes that the user has `accepted`, and upstream's removals of flags, into notes.
 pub(in crate::gate) fn review(mut changes: Vec<Change>, accepted: &AcceptedNames) -> Vec<Change> {
     for change in &mut changes {
-        if change.status != ChangeStatus::Warning {
+        if ![ChangeStatus::Breaking, ChangeStatus::Warning].contains(&change.status) {
             continue;
         }
         let name = &change.name;
         if accepted.contains(name) {
             change.status = ChangeStatus::Accepted;
-        } else if UPSTREAM_CHANGES
+        } else if UPSTREAM_REMOVALS
             .iter()
-            .any(|(kind, subject)| name.is(*kind, subject))
+            .any(|flag| name.is(ChangeKind::Flag, flag))
         {
             change.status = ChangeStatus::Upstream;
         }
@@ -113,11 +126,7 @@ mod tests {
     #[test]
     fn printed_flag_accepts_its_change_and_no_other() {
         let changes = ChangeKind::ALL.map(|kind| {
-            let subject = if kind == ChangeKind::Shutdown {
-                ""
-            } else {
-                "a.b"
-            };
+            let subject = if kind.has_subject() { "a.b" } else { "" };
             Change::new(kind, subject, String::new())
         });
         for (index, change) in changes.iter().enumerate() {
@@ -131,11 +140,29 @@ mod tests {
     }
 
     #[test]
+    fn every_kind_of_change_is_breaking_except_settings_and_the_shutdown() {
+        for kind in ChangeKind::ALL {
+            let is_warning = ["setting", "shutdown"].contains(&kind.prefix());
+            let status = Change::new(kind, "a", String::new()).status;
+            assert_eq!(status == ChangeStatus::Warning, is_warning, "{kind:?}");
+            assert_eq!(status == ChangeStatus::Breaking, !is_warning, "{kind:?}");
+        }
+    }
+
+    #[test]
     fn name_may_have_dashes_spaces_and_another_letter_case() {
         let change = Change::new(ChangeKind::Flag, "--rpc.port", String::new());
         let reviewed = review(vec![change], &AcceptedNames::parse(" Flag: --RPC.port"));
         assert_eq!(reviewed[0].status, ChangeStatus::Accepted);
-        for text in ["", "rpc.port", "flag", "flag:--", "shutdown:a", "all"] {
+        for text in [
+            "",
+            "rpc.port",
+            "flag",
+            "flag:--",
+            "shutdown:a",
+            "user:a",
+            "all",
+        ] {
             assert!(text.parse::<ChangeName>().is_err(), "{text}");
         }
     }
@@ -146,7 +173,7 @@ mod tests {
             .map(|kind| Change::new(kind, "--supervisor.rpc", String::new()));
         insta::assert_snapshot!(summarize(&review(changes.to_vec(), &AcceptedNames::default())), @r"
         flag:supervisor.rpc Upstream
-        default:supervisor.rpc Warning
+        default:supervisor.rpc Breaking
         ");
     }
 }

@@ -41,7 +41,7 @@ pub(in crate::gate) fn compare_flags(
         let status = if is_set_for_every_server(&names) {
             ChangeStatus::Unaffected
         } else {
-            ChangeStatus::Warning
+            ChangeStatus::Breaking
         };
         let description = format!(
             "the default of {flag} has changed from {} to {}",
@@ -103,13 +103,13 @@ mod tests {
     }
 
     #[test]
-    fn without_settings_every_change_is_a_warning() {
+    fn without_settings_every_change_is_breaking() {
         assert_snapshot!(compare(""), @r"
-        flag:raft.gone Warning
-        flag:raft.renamed Warning
-        env:OP_CONDUCTOR_FIRST Warning
-        env:OP_CONDUCTOR_SECOND Warning
-        default:raft.port Warning
+        flag:raft.gone Breaking
+        flag:raft.renamed Breaking
+        env:OP_CONDUCTOR_FIRST Breaking
+        env:OP_CONDUCTOR_SECOND Breaking
+        default:raft.port Breaking
         ");
     }
 
@@ -129,29 +129,29 @@ mod tests {
         const SHARED: &str = "x-shared: &shared\n  OP_CONDUCTOR_PORT: 2\n";
         for (file, status) in [
             ("OP_CONDUCTOR_PORT=1".to_owned(), "Unaffected"),
-            ("OP_CONDUCTOR_PORT=".to_owned(), "Warning"),
-            ("OP_CONDUCTOR_PORT".to_owned(), "Warning"),
-            ("OP_CONDUCTOR_PORT=${PORT:-}".to_owned(), "Warning"),
+            ("OP_CONDUCTOR_PORT=".to_owned(), "Breaking"),
+            ("OP_CONDUCTOR_PORT".to_owned(), "Breaking"),
+            ("OP_CONDUCTOR_PORT=${PORT:-}".to_owned(), "Breaking"),
             (
                 "OP_CONDUCTOR_PORT=1\nOP_CONDUCTOR_PORT=".to_owned(),
-                "Warning",
+                "Breaking",
             ),
             ("--raft.port=1\nOP_CONDUCTOR_PORT".to_owned(), "Unaffected"),
-            (format!("services:\n{FLAG}{FORK}"), "Warning"),
+            (format!("services:\n{FLAG}{FORK}"), "Breaking"),
             (format!("services:\n{FLAG}{VARIABLE}{NODE}"), "Unaffected"),
-            (format!("services:\n{FLAG}{VARIABLE}{SILENT}"), "Warning"),
-            (format!("{SHARED}services:\n{FLAG}{SILENT}"), "Warning"),
+            (format!("services:\n{FLAG}{VARIABLE}{SILENT}"), "Breaking"),
+            (format!("{SHARED}services:\n{FLAG}{SILENT}"), "Breaking"),
             (
                 "op-conductor --raft.port=1 &\nop-conductor --raft.port=2".to_owned(),
                 "Unaffected",
             ),
             (
                 "op-conductor --raft.port=1 &\nop-conductor --paused".to_owned(),
-                "Warning",
+                "Breaking",
             ),
             (
                 "--raft.server.id=a --raft.port=1\n--raft.server.id=b".to_owned(),
-                "Warning",
+                "Breaking",
             ),
         ] {
             let expected = format!("default:raft.port {status}\n");

@@ -193,13 +193,13 @@ op_conductor_sequencer_stops_count{success="true"} 1
     }
 
     #[test]
-    fn absent_labelled_metric_is_a_warning_only_after_its_event() {
+    fn absent_labelled_metric_is_breaking_only_after_its_event() {
         let mut new = scrape(NEW);
         assert_snapshot!(summarize(&new.changes_since(&scrape(OLD))), @r"
-        label:op_conductor_healthchecks_count.success Warning
+        label:op_conductor_healthchecks_count.success Breaking
         label:op_conductor_healthchecks_count.ok Added
         metric:op_conductor_leader_transfers_count Unconfirmed
-        metric:op_conductor_loop_execution_time Warning
+        metric:op_conductor_loop_execution_time Breaking
         metric:op_conductor_of_a_fork Unconfirmed
         metric:op_conductor_loop_seconds Added
         ");
@@ -211,7 +211,7 @@ op_conductor_sequencer_stops_count{success="true"} 1
         assert!(!new.awaits(MetricEvent::LeadershipTransfer));
         let changes = summarize(&new.changes_since(&scrape(OLD)));
         assert!(
-            changes.contains("leader_transfers_count Warning"),
+            changes.contains("leader_transfers_count Breaking"),
             "{changes}"
         );
     }

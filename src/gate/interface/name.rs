@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
 
-/// The subject of a warning that the user can accept.
+/// The subject of a change that the user can accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::gate) enum ChangeKind {
     Flag,
@@ -19,10 +19,12 @@ pub(in crate::gate) enum ChangeKind {
     /// A setting differs between the user's servers.
     Setting,
     Shutdown,
+    /// The two images of an upgrade run as different users.
+    User,
 }
 
 impl ChangeKind {
-    pub(super) const ALL: [ChangeKind; 9] = [
+    pub(super) const ALL: [ChangeKind; 10] = [
         ChangeKind::Flag,
         ChangeKind::Default,
         ChangeKind::Variable,
@@ -32,6 +34,7 @@ impl ChangeKind {
         ChangeKind::Feature,
         ChangeKind::Setting,
         ChangeKind::Shutdown,
+        ChangeKind::User,
     ];
 
     /// Returns the first part of the name of such a change.
@@ -46,15 +49,21 @@ impl ChangeKind {
             ChangeKind::Feature => "feature",
             ChangeKind::Setting => "setting",
             ChangeKind::Shutdown => "shutdown",
+            ChangeKind::User => "user",
         }
+    }
+
+    /// Returns whether the name of such a change has a second part.
+    pub(super) const fn has_subject(self) -> bool {
+        !matches!(self, ChangeKind::Shutdown | ChangeKind::User)
     }
 }
 
 /// The name by which a user accepts a change, such as `flag:rpc.port`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ChangeName {
+pub struct ChangeName {
     kind: ChangeKind,
-    /// The flag without its dashes, the variable, the metric or the key. A shutdown has none.
+    /// The flag without its dashes, the variable, the metric or the key. It may be empty.
     subject: String,
 }
 
@@ -62,9 +71,10 @@ pub(crate) struct ChangeName {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "expected a name that gate has printed: flag:NAME, default:NAME, env:NAME, \
-     metric:NAME, label:METRIC.NAME, key:METHOD.NAME, feature:NAME, setting:NAME or shutdown"
+     metric:NAME, label:METRIC.NAME, key:METHOD.NAME, feature:NAME, setting:NAME, shutdown or user"
 )]
-pub(crate) struct ParseChangeNameError;
+#[non_exhaustive]
+pub struct ParseChangeNameError;
 
 impl ChangeName {
     pub(in crate::gate) fn new(kind: ChangeKind, subject: &str) -> ChangeName {
@@ -95,7 +105,7 @@ impl FromStr for ChangeName {
             .find(|kind| kind.prefix().eq_ignore_ascii_case(prefix.trim()))
             .ok_or(ParseChangeNameError)?;
         let name = ChangeName::new(kind, subject.trim());
-        if name.subject.is_empty() != (kind == ChangeKind::Shutdown) {
+        if name.subject.is_empty() == kind.has_subject() {
             return Err(ParseChangeNameError);
         }
         Ok(name)

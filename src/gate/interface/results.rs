@@ -72,7 +72,7 @@ mod tests {
     use crate::gate::interface::change::summarize;
 
     #[test]
-    fn removed_key_and_changed_type_are_warnings() {
+    fn removed_key_and_changed_type_are_breaking() {
         let mut old = ResultShapes::default();
         old.add(
             "members",
@@ -85,8 +85,8 @@ mod tests {
             &json!({"servers": [{"id": "b", "address": "b:1"}], "version": "0x1"}),
         );
         insta::assert_snapshot!(summarize(&new.changes_since(&old)), @r"
-        key:members.servers.addr Warning
-        key:members.version Warning
+        key:members.servers.addr Breaking
+        key:members.version Breaking
         key:members.servers.address Added
         ");
     }

@@ -1,18 +1,22 @@
 //! The gate's report, which lists the checks and their outcomes for each target.
 
+#[cfg(test)]
+pub(super) mod examples;
 pub(super) mod overall_status;
 mod report_notes;
 pub(super) mod sequencing_periods;
 pub(super) mod unmatched_names;
+pub(super) mod verdict;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite};
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
+use self::verdict::{Blocker, BlockerKind};
 use super::boot_or_upgrade::{Job, Upgrade};
 use super::checks::{CheckKind, PlannedCheck, UntestedCheck};
 use super::image::Image;
@@ -96,11 +100,11 @@ impl Check {
     }
 }
 
-/// The cause of a failed check.
+/// The cause of a failed check or of a breaking change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Fault {
-    /// The release misbehaved on the state.
+    /// The release misbehaved on the state, or can break a deployment.
     Release,
     /// The state has a fault that is independent of the release.
     State,
@@ -200,9 +204,13 @@ pub struct TargetReport {
     /// A known limitation of Raft that applies while both sides of an upgrade are running.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known_limit: Option<&'static str>,
-    /// The overall outcome.
+    /// The verdict. A target can fail although none of its checks has failed, for example because
+    /// the new release has removed a flag. [`TargetReport::failure_reason`] gives the reason.
     pub outcome: Status,
-    /// The reason why the result is inconclusive.
+    /// The reasons why the target does not pass, sorted by their kind.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) blockers: Vec<Blocker>,
+    /// The error that kept the checks from finishing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The total duration of the job.
@@ -225,7 +233,7 @@ pub struct TargetReport {
     /// The name of the network, which is also the value of its label, if the containers were kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kept: Option<String>,
-    /// The cause of the failure, if a check failed.
+    /// The cause of the failure, if a check failed or a change is breaking.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fault: Option<Fault>,
     /// The checks that the options left out, and those that the state or the release cannot
@@ -313,6 +321,7 @@ impl TargetReport {
             unused_settings: Vec::new(),
             known_limit: job.known_limit(),
             outcome: Status::Unknown,
+            blockers: Vec::new(),
             reason: None,
             seconds: 0.0,
             checks: Vec::new(),
@@ -369,12 +378,10 @@ impl TargetReport {
         let has_problem = forward
             .iter()
             .any(|check| check.kind != CheckKind::CleanUp && check.is_decisive());
-        self.upgrade.is_some() && !has_problem
-    }
-
-    /// Returns the reason why the target did not pass.
-    pub fn failure_reason(&self) -> Option<&str> {
-        self.decisive_check().map(|check| check.detail.as_str())
+        let is_blocked = [BlockerKind::BreakingChange, BlockerKind::Warning]
+            .into_iter()
+            .any(|kind| !self.blockers_of(kind).is_empty());
+        self.upgrade.is_some() && !has_problem && !is_blocked
     }
 
     /// Returns the check that failed or was inconclusive.
@@ -402,9 +409,9 @@ impl TargetReport {
     }
 
     /// Returns the report as a JUnit test suite with one case per check. An inconclusive check is
-    /// an error.
+    /// an error. Each breaking change adds a failed case, and so do warnings that fail the target.
     pub fn to_junit(&self) -> TestSuite {
-        let mut suite = TestSuite::new(self.target.as_str());
+        let mut suite = TestSuite::new(one_line(&self.target));
         suite.set_time(Duration::from_secs_f64(self.seconds));
         for check in &self.checks {
             let status = match check.outcome {
@@ -418,6 +425,14 @@ impl TargetReport {
             case.set_time(Duration::from_secs_f64(check.seconds));
             suite.add_test_case(case);
         }
+        for change in self.blockers_of(BlockerKind::BreakingChange) {
+            suite.add_test_case(self.failed_case(&change.name, &self.explain_blocker(change)));
+        }
+        let warnings = self.blockers_of(BlockerKind::Warning);
+        if !warnings.is_empty() {
+            suite.add_test_case(self.failed_case("warnings", &self.explain_blockers(warnings)));
+        }
+
         let mut output: Vec<String> = self
             .state_warnings
             .iter()
@@ -431,8 +446,17 @@ impl TargetReport {
         if !output.is_empty() {
             suite.system_out = Some(output.join("\n").into());
         }
-        suite.system_err = self.logs.as_deref().map(Into::into);
+        suite.system_err = self
+            .logs
+            .as_deref()
+            .map(|logs| junit::escape_noncharacters(logs).into());
         suite
+    }
+
+    /// Returns a JUnit test case for a failure that belongs to no check.
+    fn failed_case(&self, name: &str, reason: &str) -> TestCase {
+        let status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+        junit::test_case(&self.target, name, status, &one_line(reason))
     }
 }
 

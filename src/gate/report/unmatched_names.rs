@@ -1,6 +1,6 @@
 //! Finds the values of `--accept` that have had no effect.
 
-use super::{Status, TargetReport};
+use super::TargetReport;
 use crate::gate::interface::{AcceptedNames, Change, ChangeName, ChangeStatus};
 
 /// Records in the `reports` of a run which accepted names match no change of any of them. If a
@@ -8,7 +8,7 @@ use crate::gate::interface::{AcceptedNames, Change, ChangeName, ChangeStatus};
 pub(crate) fn record_unmatched_names(reports: &mut [TargetReport]) {
     let mut changes = Vec::new();
     for report in &*reports {
-        if report.outcome != Status::Passed {
+        if report.decisive_check().is_some() {
             return;
         }
         changes.extend_from_slice(&report.changes);

@@ -24,14 +24,17 @@ use super::docker::labels::Retention;
 use super::docker::network::Network;
 use super::image::{Image, ensure_buildable};
 use super::interface::conductor_help::FlagChanges;
-use super::interface::{ChangeStatus, Observations, compare_flags, review};
+use super::interface::{
+    AcceptedNames, Change, ChangeKind, ChangeName, ChangeStatus, Observations, compare_flags,
+    review,
+};
 use super::options::{GateOptions, Stack};
 use super::report::{BootedImage, Check, Fault, Status, TargetReport};
 use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
 use super::timeline::{CheckStart, ClusterRole, longest_uptime, record_removal};
-use super::{Error, OnProgress, SampleBlock, lock};
+use super::{Error, OnProgress, SampleBlock, Target, lock};
 use crate::report::with_sources;
 use cluster_run::{
     ClusterResults, FinishedCheck, receive_result, run_beside, run_checks, seconds_since,
@@ -42,10 +45,13 @@ use hidden_flags::probe_unlisted_flags;
 /// The reason why an interrupted job is inconclusive.
 const INTERRUPTED: &str = "the run was interrupted";
 
-/// The options of [`run()`], into which [`GateOptions`] converts. Only the command sets more.
+/// The options of [`run()`], into which [`GateOptions`] converts, directly or with
+/// [`GateOptions::accepting`]. Only the command sets more.
 #[derive(Debug, Clone, Copy)]
 pub struct RunOptions<'a> {
     pub(crate) options: GateOptions,
+    /// The changes that the user intends, and that are therefore only notes.
+    pub(crate) accepted: &'a [ChangeName],
     /// The user's op-conductor settings, if there are any.
     pub(crate) settings: Option<&'a Settings>,
     /// The receiver of the results. Without one, each check is reported as a progress message.
@@ -54,8 +60,17 @@ pub struct RunOptions<'a> {
 
 impl From<GateOptions> for RunOptions<'_> {
     fn from(options: GateOptions) -> Self {
+        options.accepting(&[])
+    }
+}
+
+impl GateOptions {
+    /// Returns the options of a run that the `accepted` changes do not fail. Each is parsed from a
+    /// value of `--accept`, such as `flag:rpc.port`.
+    pub fn accepting(self, accepted: &[ChangeName]) -> RunOptions<'_> {
         RunOptions {
-            options,
+            options: self,
+            accepted,
             settings: None,
             observer: None,
         }
@@ -66,7 +81,8 @@ impl From<GateOptions> for RunOptions<'_> {
 /// [`GateOptions::keep`] is set.
 ///
 /// The job needs Docker and a Tokio runtime. If it cannot be run, its outcome is
-/// [`Status::Unknown`], so accept only [`Status::Passed`].
+/// [`Status::Unknown`], so accept only [`Status::Passed`]. The outcome is that of the `gate` command,
+/// so a breaking change of the interface fails an upgrade, unless [`GateOptions::accepting`] names it.
 ///
 /// # Examples
 ///
@@ -95,9 +111,11 @@ pub async fn run<'a>(
 ) -> TargetReport {
     let RunOptions {
         options,
+        accepted,
         settings,
         observer,
     } = options.into();
+    let accepted = AcceptedNames::new(accepted);
     let default_settings = Settings::default();
     let settings = settings.unwrap_or(&default_settings);
     let default_observer = Observer {
@@ -113,6 +131,7 @@ pub async fn run<'a>(
         state: state.for_sample(SampleBlock::for_job(job)),
         job,
         options,
+        accepted: &accepted,
         settings,
         progress,
         observer,
@@ -122,7 +141,7 @@ pub async fn run<'a>(
         start,
     };
     runner.report.not_tested = plan.omitted;
-    runner.report.accepted = settings.accepted.clone();
+    runner.report.accepted = accepted.clone();
     runner.record_settings(&settings.select(&[]));
     if let Err(error) = runner.run().await {
         runner.report.reason = Some(with_sources(&error));
@@ -130,7 +149,7 @@ pub async fn run<'a>(
     runner.record_observations();
     TargetReport {
         seconds: seconds_since(start),
-        ..conclude(runner.report, runner.pending)
+        ..conclude(runner.report, runner.pending, options)
     }
 }
 
@@ -153,7 +172,7 @@ pub(crate) fn report_before_start(
     let mut report = TargetReport::new(job, state);
     report.reason = Some(INTERRUPTED.to_owned());
     let plan = Plan::new(job, options, state.nodes.len());
-    conclude(report, plan.checks.into())
+    conclude(report, plan.checks.into(), options)
 }
 
 /// The progress of a job. Its `Display` form is like "14 of 25".
@@ -189,6 +208,7 @@ struct Runner<'a> {
     state: &'a StateCopy,
     job: &'a Job,
     options: GateOptions,
+    accepted: &'a AcceptedNames,
     settings: &'a Settings,
     progress: OnProgress<'a>,
     observer: Observer<'a>,
@@ -353,14 +373,14 @@ impl Runner<'_> {
             let help = FlagChanges::between(&old.flag_defaults, &new.flag_defaults)
                 .without_hidden(&new.hidden_flags)
                 .with_variables(&old.variables, &new.variables);
-            let changes = compare_flags(&help, &old.variables, &new.variables, |names| {
+            let mut changes = compare_flags(&help, &old.variables, &new.variables, |names| {
                 self.settings.sets_for_every_server(names)
             });
-            self.report.changes = review(changes, &self.settings.accepted);
-            self.report.flag_changes = Some(help);
             if self.settings.deployment.user.is_none() && old.uid != new.uid {
-                self.report.warnings.push(describe_user_change(old, new));
+                changes.push(user_change(self.job, old, new));
             }
+            self.report.changes = review(changes, self.accepted);
+            self.report.flag_changes = Some(help);
         }
         self.publish_interim_report();
     }
@@ -368,7 +388,7 @@ impl Runner<'_> {
     /// Adds the results of the checks' observations to the report.
     fn record_observations(&mut self) {
         let observations = lock(self.observations);
-        let changes = review(observations.changes(), &self.settings.accepted);
+        let changes = review(observations.changes(), self.accepted);
         self.report.changes.extend(changes);
         self.report
             .absent_capabilities
@@ -403,8 +423,14 @@ impl Runner<'_> {
             });
         }
         self.report.warnings.extend(selection.warnings);
-        let differences = review(selection.differences, &self.settings.accepted);
+        let differences = review(selection.differences, self.accepted);
         self.report.changes.extend(differences);
+        for variable in review(selection.unread_variables, self.accepted) {
+            // The comparison of the releases may have found the same change, without its line.
+            let changes = &mut self.report.changes;
+            changes.retain(|change| !change.name.matches(&variable.name));
+            changes.push(variable);
+        }
 
         let has_bootstrap_flag = selection
             .releases
@@ -480,7 +506,7 @@ impl Runner<'_> {
                 self.job,
                 programs,
                 self.options,
-                &self.settings.accepted,
+                self.accepted,
                 cluster,
                 self.observations,
             ));
@@ -637,7 +663,7 @@ impl Runner<'_> {
         if !self.has_failed() {
             report.reason = Some(INTERRUPTED.to_owned());
         }
-        (self.observer.on_interim_report)(conclude(report, self.pending.clone()));
+        (self.observer.on_interim_report)(conclude(report, self.pending.clone(), self.options));
     }
 
     fn has_failed(&self) -> bool {
@@ -649,22 +675,21 @@ impl Runner<'_> {
     }
 }
 
-/// Sets the outcome, and adds the warnings about changes. It also adds the checks that did not run,
-/// so that every report of a job lists the same checks.
-fn conclude(mut report: TargetReport, mut pending: VecDeque<PlannedCheck>) -> TargetReport {
-    let change_warnings = report.explain_changes(&[ChangeStatus::Warning]);
-    report.warnings.extend(change_warnings);
-    if report.fault.is_some() {
-        report.outcome = Status::Failed;
-    } else if let Some(reason) = report.reason.clone() {
-        report.outcome = Status::Unknown;
+/// Decides the outcome. It also adds the checks that did not run, so that every report of a job
+/// lists the same checks.
+fn conclude(
+    mut report: TargetReport,
+    mut pending: VecDeque<PlannedCheck>,
+    options: GateOptions,
+) -> TargetReport {
+    if report.fault.is_none()
+        && let Some(reason) = report.reason.clone()
+    {
         // If no check is pending, the error occurred while the containers were removed.
         let planned = pending.pop_front().unwrap_or(CheckKind::CleanUp.into());
         report
             .checks
             .push(Check::new(planned, Status::Unknown, reason, 0.0));
-    } else {
-        report.outcome = Status::Passed;
     }
     for planned in pending {
         report.checks.push(Check::new(
@@ -674,7 +699,7 @@ fn conclude(mut report: TargetReport, mut pending: VecDeque<PlannedCheck>) -> Ta
             0.0,
         ));
     }
-    report
+    report.with_verdict(options.fails_on_warnings)
 }
 
 fn interface(program: &ConductorImage) -> Interface<'_> {
@@ -685,14 +710,25 @@ fn interface(program: &ConductorImage) -> Interface<'_> {
     }
 }
 
-/// Returns the warning for an upgrade between images that run as different users. No check can
+/// Returns the change for an upgrade between images that run as different users. No check can
 /// fail for this reason, because each server gets a copy of the state that its user owns.
-fn describe_user_change(old: &ConductorImage, new: &ConductorImage) -> String {
-    format!(
+fn user_change(job: &Job, old: &ConductorImage, new: &ConductorImage) -> Change {
+    let description = format!(
         "the old image runs as {} and the new image as {}, so one may be unable to open the \
-         other's files. Change the owner of the state together with the image, or pass --user if \
-         your deployment sets the user",
+         other's files, unless your deployment sets the user (--user) or changes the owner of the \
+         state",
         old.image.user.describe(old.uid),
         new.image.user.describe(new.uid)
-    )
+    );
+    let change = Change::new(ChangeKind::User, "", description);
+    let targets = job.targets();
+    if targets
+        .iter()
+        .all(|target| matches!(target, Target::Image(_)))
+    {
+        change
+    } else {
+        // The user of an image that the gate has built says nothing about the deployment.
+        change.with_status(ChangeStatus::Warning)
+    }
 }

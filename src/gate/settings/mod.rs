@@ -20,7 +20,7 @@ pub(super) use self::release_settings::{Phase, ReleaseSettings};
 use self::words::VARIABLE_PREFIX;
 use super::RPC_PORT;
 use super::interface::conductor_help::FlagVariables;
-use super::interface::{AcceptedNames, Change, ChangeKind};
+use super::interface::{Change, ChangeKind, ChangeStatus, is_removed_upstream};
 use crate::host::SWITCHES;
 
 /// Flags that the gate sets itself, because they describe the test network or the log that it reads.
@@ -77,8 +77,6 @@ pub(crate) struct Settings {
     /// The content of the rollup configuration file.
     pub rollup: Option<Vec<u8>>,
     pub deployment: super::Deployment,
-    /// The changes that the user intends, and that therefore cause no warning.
-    pub accepted: AcceptedNames,
     /// Whether the user gave a settings file.
     has_file: bool,
     from_file: Vec<Setting>,
@@ -199,6 +197,8 @@ pub(super) struct Selection {
     pub warnings: Vec<String>,
     /// The settings that differ between the servers. The user can accept these warnings.
     pub differences: Vec<Change>,
+    /// The variables that are meant for the tested release, but that it does not read.
+    pub unread_variables: Vec<Change>,
 }
 
 impl Settings {
@@ -223,7 +223,6 @@ impl Settings {
         Ok(Settings {
             rollup,
             deployment: super::Deployment::default(),
-            accepted: AcceptedNames::default(),
             has_file: !text.is_empty(),
             roles: assign_roles(&file.settings, server_count),
             server_count,
@@ -262,6 +261,7 @@ impl Settings {
         self.select_verbatim(&mut selection, releases);
         self.select_chain(&mut selection, releases);
         selection.differences = self.find_differences(releases);
+        selection.unread_variables = self.find_unread_variables(releases);
         if self.has_file && self.from_file.is_empty() {
             let warning = "the settings file contains no flag and no variable of op-conductor";
             selection.warnings.push(warning.to_owned());
@@ -427,8 +427,8 @@ impl Settings {
         unsupported.map(|setting| setting.name.as_str())
     }
 
-    /// Describes a flag that may belong to another program, or a variable that the newest release
-    /// may silently ignore although it is meant for it.
+    /// Describes a flag that may belong to another program, or the variable of a flag that the
+    /// newest release hides.
     fn find_warning(&self, setting: &Setting, releases: &[Interface<'_>]) -> Option<String> {
         let Setting { name, line, .. } = setting;
         let newest = releases
@@ -448,28 +448,47 @@ impl Settings {
                 )
             });
         }
-        if is_flag(setting) {
-            return (!self.is_conductor_flag(setting, releases)).then(|| {
-                format!(
-                    "line {line} of the settings: the release has no flag {name}, and would exit \
-                     on it unless it belongs to another program"
-                )
-            });
-        }
-        let was_read = releases
-            .iter()
-            .any(|release| release.flag_of(setting).is_some());
-        let has_flag = newest
-            .flags
-            .iter()
-            .filter(|flag| !BUILT_IN_FLAGS.contains(&flag.as_str()))
-            .any(|flag| canonical_name(flag) == canonical_name(name));
-        (was_read || has_flag).then(|| {
+        (is_flag(setting) && !self.is_conductor_flag(setting, releases)).then(|| {
             format!(
-                "line {line} of the settings: the release does not read {name}, which was renamed \
-                 or removed, so the setting would have no effect"
+                "line {line} of the settings: the release has no flag {name}, and would exit on \
+                 it unless it belongs to another program"
             )
         })
+    }
+
+    /// Returns one change for each variable of the file that the newest release ignores, although
+    /// the old release reads it, or the newest has its flag. Any other variable may be the user's own.
+    fn find_unread_variables(&self, releases: &[Interface<'_>]) -> Vec<Change> {
+        let Some(newest) = releases.last() else {
+            return Vec::new();
+        };
+        let mut changes = Vec::new();
+        let mut seen_names = BTreeSet::new();
+        for setting in &self.from_file {
+            let Setting { name, line, .. } = setting;
+            let has_effect = newest.flag_of(setting).is_some() || self.is_verbatim(name);
+            if is_flag(setting) || has_effect || !seen_names.insert(name) {
+                continue;
+            }
+            let has_flag = newest
+                .flags
+                .iter()
+                .filter(|flag| !BUILT_IN_FLAGS.contains(&flag.as_str()))
+                .any(|flag| canonical_name(flag) == canonical_name(name));
+            let old_flag = releases.iter().find_map(|release| release.flag_of(setting));
+            let status = match old_flag {
+                _ if has_flag => ChangeStatus::Breaking,
+                Some(flag) if is_removed_upstream(flag) => ChangeStatus::Upstream,
+                Some(_) => ChangeStatus::Breaking,
+                None => continue,
+            };
+            let description = format!(
+                "line {line} of the settings: the release does not read {name}, which was renamed \
+                 or removed, so the setting would have no effect"
+            );
+            changes.push(Change::new(ChangeKind::Variable, name, description).with_status(status));
+        }
+        changes
     }
 
     /// Returns the value of the file's setting at `index`, or the reason why no release receives

@@ -1,4 +1,5 @@
 use super::*;
+use crate::gate::interface::AcceptedNames;
 
 /// The `--help` of a release.
 struct Help {
@@ -144,17 +145,42 @@ fn variable_of_a_hidden_flag_is_passed_but_not_known_to_be_read() {
 }
 
 #[test]
-fn renamed_variable_is_a_warning_and_does_not_set_its_flag() {
+fn renamed_variable_is_breaking_and_does_not_set_its_flag() {
     let mut renamed = Help::new(&["paused"]);
     renamed.variables = [("OP_CONDUCTOR_START_PAUSED".to_owned(), "paused".to_owned())].into();
     let selection = parse_settings("OP_CONDUCTOR_PAUSED=true\nOP_CONDUCTOR_SERVICE_PORT=1")
         .select(&[renamed.interface()]);
     assert_eq!(selection.releases[0].boolean("paused"), None);
-    let warnings = selection.warnings;
-    assert!(
-        matches!(&warnings[..], [warning] if warning.contains("OP_CONDUCTOR_PAUSED")),
-        "{warnings:?}"
+    assert_eq!(
+        unread_variables(&selection),
+        ["env:OP_CONDUCTOR_PAUSED Breaking"]
     );
+    assert_eq!(selection.warnings, [""; 0]);
+}
+
+fn unread_variables(selection: &Selection) -> Vec<String> {
+    let changes = selection.unread_variables.iter();
+    changes
+        .map(|change| format!("{} {:?}", change.name, change.status))
+        .collect()
+}
+
+#[test]
+fn variable_that_only_the_old_release_reads_is_breaking_unless_upstream_has_removed_it() {
+    let old = Help::new(&["paused", "gone", "supervisor.rpc"]);
+    let new = Help::new(&["paused"]);
+    let settings = parse_settings(
+        "OP_CONDUCTOR_PAUSED=true\nOP_CONDUCTOR_GONE=1\nOP_CONDUCTOR_GONE=2\n\
+         OP_CONDUCTOR_SUPERVISOR_RPC=http://supervisor:8545",
+    );
+    assert_eq!(
+        unread_variables(&settings.select(&[old.interface(), new.interface()])),
+        [
+            "env:OP_CONDUCTOR_GONE Breaking",
+            "env:OP_CONDUCTOR_SUPERVISOR_RPC Upstream"
+        ]
+    );
+    assert_eq!(settings.select(&[new.interface()]).unread_variables, []);
 }
 
 #[test]
@@ -289,7 +315,7 @@ fn variable_for_the_tag_of_the_image_is_not_a_renamed_one() {
     let mut release = Help::new(&["paused"]);
     release.flags.insert("version".to_owned());
     let selection = parse_settings("OP_CONDUCTOR_VERSION=v0.9.4").select(&[release.interface()]);
-    assert_eq!(selection.warnings, [""; 0]);
+    assert_eq!(selection.unread_variables, []);
 }
 
 /// Returns a Compose file with one service for each of the `commands`, in lines 3, 5 and so on.

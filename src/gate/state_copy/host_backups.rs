@@ -39,7 +39,7 @@ pub(crate) struct RestoredBackup {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct BackupUse {
     #[serde(serialize_with = "lossy_path")]
-    backup: PathBuf,
+    pub(crate) backup: PathBuf,
     #[serde(flatten)]
     method: Method,
 }

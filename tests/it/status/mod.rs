@@ -6,6 +6,7 @@
 mod arguments;
 mod output;
 mod repetition;
+mod report_formats;
 mod state_files;
 mod states;
 mod takeover;

@@ -154,7 +154,9 @@ fn ci_reports(cluster: &Cluster) -> String {
 
     github.transcript()
         + &fs::read_to_string(summary).unwrap()
-        + &fs::read_to_string(junit).unwrap()
+        + &fs::read_to_string(junit)
+            .unwrap()
+            .replace(env!("CARGO_PKG_VERSION"), "VERSION")
 }
 
 #[test]

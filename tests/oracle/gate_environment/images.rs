@@ -169,7 +169,7 @@ fn image_that_cannot_be_run_is_inconclusive_and_identified() {
 }
 
 #[test]
-fn upgrade_that_changes_the_user_gets_a_warning_unless_the_user_is_set() {
+fn change_of_the_user_from_a_built_release_is_a_warning_unless_the_user_is_set() {
     let image = TestImage::build(&["USER 65532:65532"]);
     let upgrade = format!("--upgrade=v0.9.4..{}", image.name);
 
@@ -182,6 +182,19 @@ fn upgrade_that_changes_the_user_gets_a_warning_unless_the_user_is_set() {
 
     let target = run_upgrade(&[&upgrade, "--user=1000"]);
     assert_eq!(target["warnings"], Value::Null);
+}
+
+#[test]
+fn change_of_the_user_between_named_images_fails_until_it_is_accepted() {
+    let old = TestImage::build(&[]);
+    let new = TestImage::build(&["USER 65532:65532"]);
+    let upgrade = format!("--upgrade={}..{}", old.name, new.name);
+
+    let target = run_target(&[&upgrade, "--no-rollback"], 1);
+    assert_eq!(target["blockers"][0]["accept"], "user", "{target:#}");
+    assert_eq!(target["fault"], "release");
+
+    run_target(&[&upgrade, "--no-rollback", "--accept=user"], 0);
 }
 
 #[test]

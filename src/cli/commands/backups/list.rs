@@ -163,7 +163,7 @@ fn backup_row(backup: &BackupInfo, backup_dir: &Path, now: Timestamp) -> Vec<Str
 }
 
 /// Formats an age in minutes, hours or days, rounded down.
-fn format_age(seconds: i64) -> String {
+pub(crate) fn format_age(seconds: i64) -> String {
     const MINUTE: i64 = 60;
     const HOUR: i64 = 60 * MINUTE;
     const DAY: i64 = 24 * HOUR;

@@ -1,6 +1,6 @@
 //! The `backups` subcommand, which lists, verifies and prunes existing backups.
 
-mod list;
+pub(super) mod list;
 mod metrics;
 mod prune;
 mod verify;

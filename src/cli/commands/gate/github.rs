@@ -12,11 +12,11 @@ use crate::text::one_line;
 pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
     let mut annotations = Vec::new();
     for report in outcome.reports {
-        if let Some(check) = report.decisive_check() {
+        for blocker in &report.blockers {
             annotations.push((
                 Severity::Error,
-                format!("{} {}", report.target, check.name),
-                one_line(&check.detail),
+                format!("{} {}", report.target, blocker.name),
+                one_line(&report.explain_blocker(blocker)),
             ));
         }
         for check in report.untested_checks() {
@@ -74,7 +74,7 @@ pub(super) fn outputs(outcome: &GateOutcome<'_>) -> [(&'static str, String); 2] 
     let failed = outcome
         .reports
         .iter()
-        .filter(|report| outcome.is_rejected(report));
+        .filter(|report| report.outcome != Status::Passed);
     let failed: Vec<&str> = failed.map(|report| report.target.as_str()).collect();
     [
         ("verdict", outcome.verdict_sentence()),

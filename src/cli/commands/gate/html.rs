@@ -1,4 +1,5 @@
-//! The HTML report of `gate`: a timeline and the checks of each target.
+//! The HTML report of `gate`: the reasons for a failure, and then the checks and the timelines of
+//! each target.
 
 use std::fmt::Write;
 
@@ -10,7 +11,15 @@ use crate::gate::{Check, CheckStart, ClusterRole, Status, TargetReport};
 
 /// Renders the complete HTML page.
 pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
-    let mut body = summary_list(outcome);
+    let mut body: String = outcome.reports.iter().map(blocker_box).collect();
+    if let Some(command) = outcome.help_command() {
+        _ = writeln!(
+            body,
+            "<p>For help, run <code>{}</code></p>",
+            escape(&command)
+        );
+    }
+    body += &summary_list(outcome);
     if outcome.reports.len() > 1 {
         body += &target_index(outcome.reports);
     }
@@ -18,10 +27,35 @@ pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
     for (number, report) in outcome.reports.iter().enumerate() {
         write_target(&mut body, number, report);
     }
-    html::page("gate", &outcome.headline(), &body)
+    html::page("gate", outcome.exit_verdict(), &outcome.headline(), &body)
 }
 
-/// Renders the verdict and the tested state as a definition list.
+/// Renders the reasons why a target did not pass, or nothing if it passed.
+fn blocker_box(report: &TargetReport) -> String {
+    if report.blockers.is_empty() {
+        return String::new();
+    }
+    let mut markup = format!(
+        "<div class=\"blockers {}\">\n<p>{} {}</p>\n",
+        report.outcome.as_str(),
+        badge(report.outcome),
+        escape(&report.target)
+    );
+    for blocker in &report.blockers {
+        _ = writeln!(
+            markup,
+            "<p><b>{}</b><br>{}</p>",
+            escape(&blocker.name),
+            escape(&report.explain_blocker(blocker))
+        );
+    }
+    if let Some(advice) = report.advice_for_all_changes() {
+        _ = writeln!(markup, "<p>{}</p>", escape(&advice));
+    }
+    markup + "</div>\n"
+}
+
+/// Renders the tested state as a definition list.
 fn summary_list(outcome: &GateOutcome<'_>) -> String {
     let copy = outcome.copy;
     let servers: Vec<String> = copy
@@ -30,11 +64,9 @@ fn summary_list(outcome: &GateOutcome<'_>) -> String {
         .iter()
         .map(|server| format!("{} ({})", server.id, server.suffrage))
         .collect();
-    let mut fields = vec![
-        ("Verdict", outcome.verdict_sentence()),
-        ("State", outcome.tested_state.to_string()),
-        ("Servers", servers.join(", ")),
-    ];
+    let mut fields = vec![("State", outcome.tested_state.to_string())];
+    fields.extend(outcome.backup_age.map(|age| ("Backup", age.to_string())));
+    fields.push(("Servers", servers.join(", ")));
     for warning in &copy.warnings {
         fields.push(("Warning", describe_warning(warning)));
     }
@@ -62,7 +94,7 @@ fn target_index(reports: &[TargetReport]) -> String {
     table(["Target", "Outcome", "Seconds"], rows)
 }
 
-/// Appends the section of one target, with its timeline, checks, notes and container logs.
+/// Appends the section of one target, with its checks, notes, timelines and container logs.
 fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     let title = format!(
         "{} {} <small>{:.1} s</small>",
@@ -77,7 +109,9 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     for warning in &report.warnings {
         _ = writeln!(body, "<p>Warning: {}</p>", escape(warning));
     }
-    write_timelines(body, report);
+    if report.outcome != Status::Passed && report.decisive_check().is_none() {
+        body.push_str("<p>No check has failed. The reasons are at the top of the page.</p>\n");
+    }
     let rows = report.checks.iter().map(|check| {
         [
             escape(&check.name),
@@ -90,6 +124,11 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     *body += &table(["Check", "Cluster", "Outcome", "Seconds", "Detail"], rows);
     for note in report.notes() {
         _ = writeln!(body, "<p>Note: {}</p>", escape(&note));
+    }
+    if !report.timeline.is_empty() || !report.second_timeline.is_empty() {
+        body.push_str("<details><summary>Timelines</summary>\n");
+        write_timelines(body, report);
+        body.push_str("</details>\n");
     }
     if let Some(logs) = &report.logs {
         _ = writeln!(

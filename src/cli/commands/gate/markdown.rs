@@ -28,6 +28,7 @@ pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
         outcome.tested_state,
         summarize_state(outcome.copy)
     ));
+    details.extend(outcome.backup_age.map(|age| format!("Backup: {age}")));
     details.extend(outcome.copy.warnings.iter().map(describe_warning));
     for report in outcome.reports {
         let notes = report.notes().into_iter();
@@ -47,7 +48,7 @@ pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
     text
 }
 
-/// Renders the table of checks of one target, and its warnings.
+/// Renders the blockers of one target, the table of its checks, and its warnings.
 fn render_checks(report: &TargetReport) -> String {
     let mut text = format!(
         "\n### {}: {} ({:.1} s)\n\n",
@@ -55,6 +56,17 @@ fn render_checks(report: &TargetReport) -> String {
         report.outcome.as_str(),
         report.seconds
     );
+    for blocker in &report.blockers {
+        _ = writeln!(
+            text,
+            "**{}:** {}\n",
+            escape_markdown(&blocker.name),
+            escape_markdown(&report.explain_blocker(blocker))
+        );
+    }
+    if let Some(advice) = report.advice_for_all_changes() {
+        _ = writeln!(text, "{}\n", escape_markdown(&advice));
+    }
     let rows = report.checks.iter().map(|check| {
         [
             check.outcome.as_str().to_owned(),

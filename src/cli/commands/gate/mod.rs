@@ -1,9 +1,13 @@
 //! The `gate` subcommand, which tests op-conductor releases on a copy of the state, in containers.
 
+mod backup_age;
 mod clean;
 mod cluster_options;
+#[cfg(test)]
+mod format_tests;
 mod github;
 mod html;
+mod junit;
 mod markdown;
 mod outcome;
 mod progress;
@@ -28,6 +32,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use self::backup_age::BackupAge;
 use self::cluster_options::ClusterOptions;
 use self::progress::ProgressPrinter;
 use self::signals::{Interrupt, LEFTOVER_HINT, Signals};
@@ -39,8 +44,8 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output_file::check_distinct_reports;
 use crate::cli::render::text::pluralize;
 use crate::gate::{
-    self, AcceptedNames, ChangeName, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS,
-    Observer, SampleBlock, Settings, Stack, StateCopy, Target, TargetReport, Upgrade, VerbatimFlag,
+    self, ChangeName, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer,
+    SampleBlock, Settings, Stack, StateCopy, Target, TargetReport, Upgrade, VerbatimFlag,
 };
 use crate::payload::Release;
 
@@ -64,7 +69,7 @@ Examples:
 
 Exit status:
   0    every target passed; the result names any check that was skipped
-  1    a check failed, the state has errors, or --fail-on warning applies
+  1    a failed check, a breaking change, invalid state, or --fail-on warning
   2    not tested: no Docker, no image, a fault of the host, a locked state, an
        undecodable unsafe head, invalid usage, or an I/O error
   130  interrupted by Ctrl-C; a second signal skips the clean-up
@@ -193,7 +198,8 @@ pub(crate) struct Options {
     /// Accept an intended change, by the name that gate prints, as in --accept=flag:rpc.port.
     /// Repeatable
     ///
-    /// The flag replaces the list of the configuration file.
+    /// A change that can break a deployment fails the run unless it is accepted. The flag replaces
+    /// the list of the configuration file.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     accept: Vec<ChangeName>,
 
@@ -245,6 +251,7 @@ pub(crate) fn restrict_head_flag(arg: clap::Arg) -> clap::Arg {
 struct TestRun {
     tested_state: TestedState,
     copy: StateCopy,
+    backup_age: Option<BackupAge>,
     settings: Settings,
     /// One report per job. Until a job has finished, its report says that it was interrupted.
     reports: Mutex<Vec<TargetReport>>,
@@ -328,6 +335,7 @@ impl Options {
         }
         self.check_stack(&copy)?;
         Ok(TestRun {
+            backup_age: BackupAge::read(&tested_state, &copy),
             tested_state,
             copy,
             settings,
@@ -411,7 +419,6 @@ impl Options {
             self.conductor_flag.clone(),
         )
         .map_err(|error| Failure::new(error).context("--conductor-settings"))?;
-        settings.accepted = AcceptedNames::new(&self.accept);
         settings.deployment = Deployment {
             user: self.user.clone(),
             is_read_only: self.read_only,
@@ -488,6 +495,7 @@ impl Options {
             keep: self.keep,
             stack: self.stack,
             soak: self.soak,
+            fails_on_warnings: self.fail_on == FailOn::Warning,
             checks: self.checks,
         }
     }
@@ -509,6 +517,7 @@ impl Options {
                 };
                 let options = gate::RunOptions {
                     options: self.gate_options(),
+                    accepted: &self.accept,
                     settings: Some(&run.settings),
                     observer: Some(observer),
                 };

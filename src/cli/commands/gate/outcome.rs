@@ -2,15 +2,19 @@
 
 use std::path::Path;
 
+use super::backup_age::BackupAge;
 use super::signals::Interrupt;
 use super::state_source::TestedState;
-use crate::cli::args::values::FailOn;
 use crate::cli::failure::Verdict;
 use crate::cli::render::json::gate::GateOutput;
 use crate::cli::render::text::ResultWord;
 use crate::gate::{
-    Check, CheckKind, Fault, StateCopy, Status, TargetReport, Upgrade, overall_status,
+    Blocker, BlockerKind, CheckKind, Fault, StateCopy, Status, Target, TargetReport, Upgrade,
+    overall_status,
 };
+
+/// The number of breaking changes that a headline names.
+const MAX_NAMED_CHANGES: usize = 3;
 
 /// The state that was tested, and the report of each target.
 #[derive(Debug, Clone, Copy)]
@@ -18,24 +22,25 @@ pub(super) struct GateOutcome<'a> {
     pub(super) tested_state: &'a TestedState,
     /// The temporary copy of that state, from which the targets were started.
     pub(super) copy: &'a StateCopy,
+    pub(super) backup_age: Option<BackupAge>,
     pub(super) reports: &'a [TargetReport],
     /// Commands that test releases which this run did not test.
     pub(super) suggested_commands: &'a [String],
     /// The signal that ended the run early.
     pub(super) interrupt: Option<Interrupt>,
-    pub(super) fail_on: FailOn,
 }
 
 /// How much of a failure's cause a verdict contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CauseDetail {
-    CheckName,
+    /// The name of the check or of the changes.
+    Name,
     Reason,
 }
 
 impl GateOutcome<'_> {
     /// Returns the result word and a short verdict. The line is not wrapped, because it is also the
-    /// title of the HTML report.
+    /// title of the HTML report. Unless all targets have passed, it omits those that have.
     pub(super) fn headline(&self) -> String {
         let has_warnings =
             !self.copy.warnings.is_empty() || self.reports.iter().any(TargetReport::has_warnings);
@@ -45,37 +50,34 @@ impl GateOutcome<'_> {
             Status::Failed => ResultWord::Failed,
             Status::Skipped | Status::Unknown => ResultWord::Incomplete,
         };
-        format!(
-            "{}: {}",
-            result_word.as_str(),
-            self.summarize(CauseDetail::CheckName)
-        )
+        let has_passed = self.status() == Status::Passed;
+        let reports = self
+            .reports
+            .iter()
+            .filter(|report| has_passed || report.outcome != Status::Passed);
+        let summary = self.summarize(reports, CauseDetail::Name);
+        format!("{}: {summary}", result_word.as_str())
     }
 
     /// Returns the verdict in one sentence, with the reason for each failure.
     pub(super) fn verdict_sentence(&self) -> String {
-        self.summarize(CauseDetail::Reason)
+        self.summarize(self.reports.iter(), CauseDetail::Reason)
     }
 
     /// Returns the status of the entire run.
     pub(super) fn status(&self) -> Status {
-        if self.fails_only_on_warnings() {
-            Status::Failed
+        overall_status(self.reports)
+    }
+
+    /// Returns the command that explains the first failure, if a target has failed.
+    pub(super) fn help_command(&self) -> Option<String> {
+        let mut blockers = self.reports.iter().flat_map(|report| &report.blockers);
+        let failure = blockers.find(|blocker| blocker.kind.outcome() == Status::Failed)?;
+        Some(if failure.kind == BlockerKind::FailedCheck {
+            format!("op-conductor-init explain gate {}", failure.name)
         } else {
-            overall_status(self.reports)
-        }
-    }
-
-    /// Returns whether a target keeps the run from passing.
-    pub(super) fn is_rejected(&self, report: &TargetReport) -> bool {
-        report.outcome != Status::Passed
-            || (self.fail_on == FailOn::Warning && report.has_warnings())
-    }
-
-    /// Returns whether every target passed, and `--fail-on warning` rejects one.
-    fn fails_only_on_warnings(&self) -> bool {
-        overall_status(self.reports) == Status::Passed
-            && self.reports.iter().any(|report| self.is_rejected(report))
+            "op-conductor-init explain guides/upgrade-testing#when-the-gate-is-red".to_owned()
+        })
     }
 
     /// Returns the verdict that determines the exit status.
@@ -87,11 +89,15 @@ impl GateOutcome<'_> {
         }
     }
 
-    /// Describes the results of all targets in one sentence.
-    fn summarize(&self, detail: CauseDetail) -> String {
+    /// Describes the results of the `reports` in one sentence.
+    fn summarize<'r>(
+        &self,
+        reports: impl Iterator<Item = &'r TargetReport>,
+        detail: CauseDetail,
+    ) -> String {
         // Targets with the same result share one clause.
         let mut groups: Vec<(&TargetReport, Vec<&str>)> = Vec::new();
-        for report in self.reports {
+        for report in reports {
             let name = short_name(&report.target);
             match groups
                 .iter_mut()
@@ -105,11 +111,7 @@ impl GateOutcome<'_> {
             .iter()
             .map(|(report, names)| self.describe_result(report, names, detail))
             .collect();
-        let mut sentence = clauses.join("; ");
-        if self.fails_only_on_warnings() {
-            sentence += ", but with warnings (--fail-on warning)";
-        }
-        sentence
+        clauses.join("; ")
     }
 
     /// Describes the result that the targets `names` have in common.
@@ -119,13 +121,39 @@ impl GateOutcome<'_> {
         names: &[&str],
         detail: CauseDetail,
     ) -> String {
-        match report.decisive_check() {
-            None => self.describe_success(report, names) + &describe_coverage(report),
-            Some(check) if report.fault == Some(Fault::State) => {
-                self.describe_state_fault(check, names, detail)
+        let Some(first) = report.blockers.first() else {
+            return self.describe_success(report, names) + &describe_coverage(report);
+        };
+        let blockers = report.blockers_of(first.kind);
+        let subject = describe_subject(report, names);
+        let (clause, short_cause) = match first.kind {
+            BlockerKind::FailedCheck => self.describe_failed_check(report, first, names),
+            BlockerKind::BreakingChange => {
+                let has = if names.len() > 1 { "have" } else { "has" };
+                let clause = match blockers.len() {
+                    1 => format!("{subject} {has} a breaking change"),
+                    count => format!("{subject} {has} {count} breaking changes"),
+                };
+                (clause, format!(": {}", name_changes(blockers)))
             }
-            Some(check) => {
-                self.describe_failure(report, check, names) + &describe_cause(check, detail)
+            BlockerKind::InconclusiveCheck => (
+                format!("{subject} could not be tested on {}", self.describe_state()),
+                format!(" (check {})", first.name),
+            ),
+            BlockerKind::Warning => {
+                let mut cause = format!(": {}", first.description);
+                if blockers.len() > 1 {
+                    cause += &format!(" (and {} more)", blockers.len() - 1);
+                }
+                let clause =
+                    format!("{subject} ran the checks, but with warnings (--fail-on warning)");
+                (clause, cause)
+            }
+        };
+        match detail {
+            CauseDetail::Name => clause + &short_cause,
+            CauseDetail::Reason => {
+                format!("{clause}: {}", report.failure_reason().unwrap_or_default())
             }
         }
     }
@@ -145,59 +173,45 @@ impl GateOutcome<'_> {
         }
     }
 
-    /// Describes targets whose `check` did not pass because of the state, not because of the
-    /// release.
-    fn describe_state_fault(&self, check: &Check, names: &[&str], detail: CauseDetail) -> String {
+    /// Returns a clause that blames the state or the release for the failed `check`, and a suffix
+    /// that names the check if the clause does not.
+    fn describe_failed_check(
+        &self,
+        report: &TargetReport,
+        check: &Blocker,
+        names: &[&str],
+    ) -> (String, String) {
         let state = self.describe_state();
-        let cause = describe_cause(check, detail);
-        match (check.kind, detail) {
-            (CheckKind::State, CauseDetail::CheckName) => {
-                format!("{state} has errors, so no release was tested")
-            }
-            (CheckKind::State, CauseDetail::Reason) => {
-                format!("{state} has errors, so no release was tested{cause}")
-            }
-            _ => format!(
-                "{state} is inconsistent, so the test of {} was not completed{cause}",
-                join_names(names)
-            ),
+        let subject = describe_subject(report, names);
+        if report.fault == Some(Fault::State) && !ended_at_state_check(report) {
+            let clause =
+                format!("{state} is inconsistent, so the test of {subject} was not completed");
+            return (clause, format!(" (check {})", check.name));
         }
-    }
-
-    /// Describes targets whose `check` failed or was inconclusive.
-    fn describe_failure(&self, report: &TargetReport, check: &Check, names: &[&str]) -> String {
-        let has_failed = check.outcome == Status::Failed;
-        if let Some(upgrade) = &report.upgrade {
-            let result = if !has_failed {
-                "could not be tested"
-            } else if report.upgrade_passed() {
-                "passed, but the rollback failed"
-            } else {
-                "failed"
-            };
-            return format!("{} {result}", self.describe_upgrade(upgrade));
-        }
-
-        let targets = join_names(names);
-        let state = self.describe_state();
-        if !has_failed {
-            format!("{targets} could not be tested on {state}")
-        } else if names.len() > 1 {
-            format!("{targets} do not accept {state}")
+        let clause = if has_invalid_state(report) {
+            format!("{state} has errors, so no release was tested")
+        } else if ended_at_state_check(report) && report.upgrade.is_some() {
+            format!("{subject} has a release that cannot read the blocks of {state}")
+        } else if ended_at_state_check(report) {
+            format!("{subject} cannot read the blocks of {state}")
+        } else if let Some(upgrade) = &report.upgrade
+            && report.upgrade_passed()
+        {
+            let direction = describe_direction(&upgrade.to, &upgrade.from);
+            format!("the rollback {direction} fails the check {}", check.name)
         } else {
-            format!("{targets} does not accept {state}")
-        }
+            let fail = if names.len() > 1 { "fail" } else { "fails" };
+            format!("{subject} {fail} the check {}", check.name)
+        };
+        (clause, String::new())
     }
 
     /// Returns the name of an upgrade of this state.
     fn describe_upgrade(&self, upgrade: &Upgrade) -> String {
-        let from = upgrade.from.to_string();
-        let to = upgrade.to.to_string();
+        let direction = describe_direction(&upgrade.from, &upgrade.to);
         format!(
-            "the rolling upgrade of {} from {} to {}",
-            self.describe_state(),
-            short_name(&from),
-            short_name(&to)
+            "the rolling upgrade of {} {direction}",
+            self.describe_state()
         )
     }
 
@@ -218,10 +232,13 @@ impl GateOutcome<'_> {
     /// Returns the JSON output. `state_dir` is `None` if the state was generated for this run.
     pub(super) fn json_output<'a>(&'a self, state_dir: Option<&'a Path>) -> GateOutput<'a> {
         GateOutput {
+            program_version: env!("CARGO_PKG_VERSION"),
             outcome: self.status(),
             state_dir: state_dir.map(Path::to_string_lossy),
             state: self.tested_state.to_string(),
             built_from: self.copy.backup_use.as_ref(),
+            backup_created: self.backup_age.map(|age| age.created),
+            backup_age_seconds: self.backup_age.map(|age| age.seconds),
             servers: &self.copy.members.servers,
             started: &self.copy.nodes,
             first_leaders: &self.copy.candidates,
@@ -238,12 +255,35 @@ impl GateOutcome<'_> {
     }
 }
 
-/// Returns the suffix of a clause that names the decisive check or gives its reason.
-fn describe_cause(check: &Check, detail: CauseDetail) -> String {
-    match detail {
-        CauseDetail::CheckName => format!(" (check {})", check.name),
-        CauseDetail::Reason => format!(": {}", check.detail),
+/// Names the upgrade of `report`, or else the targets `names`, without the state. A reader would
+/// suspect the state if the failure of a release mentioned it.
+fn describe_subject(report: &TargetReport, names: &[&str]) -> String {
+    match &report.upgrade {
+        Some(upgrade) => format!(
+            "the rolling upgrade {}",
+            describe_direction(&upgrade.from, &upgrade.to)
+        ),
+        None => join_names(names),
     }
+}
+
+fn describe_direction(from: &Target, to: &Target) -> String {
+    format!(
+        "from {} to {}",
+        short_name(&from.to_string()),
+        short_name(&to.to_string())
+    )
+}
+
+/// Names the first breaking changes, and counts the others.
+fn name_changes(changes: &[Blocker]) -> String {
+    let named = changes.iter().take(MAX_NAMED_CHANGES);
+    let mut names: Vec<&str> = named.map(|change| change.name.as_str()).collect();
+    let others = format!("{} more", changes.len() - names.len());
+    if changes.len() > names.len() {
+        names.push(&others);
+    }
+    join_names(&names)
 }
 
 /// Returns whether one clause of the verdict can describe both reports.
@@ -253,8 +293,7 @@ fn have_same_result(first: &TargetReport, second: &TargetReport) -> bool {
     }
     first.upgrade.is_none()
         && second.upgrade.is_none()
-        && first.outcome == second.outcome
-        && first.failure_reason() == second.failure_reason()
+        && first.blockers == second.blockers
         && first
             .untested_checks()
             .map(|check| check.kind)
@@ -263,10 +302,14 @@ fn have_same_result(first: &TargetReport, second: &TargetReport) -> bool {
 
 /// Returns whether the target was not tested, because the state failed verification.
 fn has_invalid_state(report: &TargetReport) -> bool {
-    report.fault == Some(Fault::State)
-        && report
-            .decisive_check()
-            .is_some_and(|check| check.kind == CheckKind::State)
+    report.fault == Some(Fault::State) && ended_at_state_check(report)
+}
+
+/// Returns whether the job ended before it started a release.
+fn ended_at_state_check(report: &TargetReport) -> bool {
+    report
+        .decisive_check()
+        .is_some_and(|check| check.kind == CheckKind::State)
 }
 
 /// Describes what a passed target was tested on, and which checks did not run.

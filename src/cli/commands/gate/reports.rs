@@ -4,7 +4,7 @@ use super::outcome::GateOutcome;
 use super::signals::Interrupt;
 use super::state_source::TestedState;
 use super::target_names::{self, Spelled};
-use super::{Format, Options, TestRun, github, html, markdown, text};
+use super::{Format, Options, TestRun, github, html, junit, markdown, text};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::{add_output, add_summary};
 use crate::cli::render::output::{error_if_quiet, print, print_json, print_workflow_commands};
@@ -13,7 +13,6 @@ use crate::cli::render::text::shell_quote_path;
 use crate::cli::render::verbosity::Verbosity;
 use crate::gate::{Job, Stack, Status, Target, TargetReport, record_unmatched_names};
 use crate::payload::Release;
-use crate::report::junit;
 
 impl Options {
     /// Prints the results of the run so far, and writes the report files.
@@ -33,16 +32,17 @@ impl Options {
         let outcome = GateOutcome {
             tested_state: &run.tested_state,
             copy: run.tested_copy(),
+            backup_age: run.backup_age,
             reports: &reports,
             suggested_commands: &suggested_commands,
             interrupt,
-            fail_on: self.fail_on,
         };
         let printed = self.print_outcome(&outcome);
         // The reports are written even if standard output is closed.
         self.write_reports(&outcome);
         for report in &reports {
-            if let Some(reason) = &report.reason {
+            for blocker in &report.blockers {
+                let reason = report.explain_blocker(blocker);
                 error_if_quiet(format_args!("error: {}: {reason}", report.target));
             }
         }
@@ -147,10 +147,8 @@ impl Options {
     fn write_reports(&self, outcome: &GateOutcome<'_>) {
         let mut errors = Vec::new();
         if let Some(path) = &self.junit {
-            let suites = outcome.reports.iter().map(TargetReport::to_junit);
-            let result = junit::to_xml("op-conductor-init gate", suites)
-                .map_err(Into::into)
-                .and_then(|xml| try_write_report("--junit", path, &xml));
+            let result =
+                junit::render(outcome).and_then(|xml| try_write_report("--junit", path, &xml));
             errors.extend(result.err());
         }
         if let Some(path) = &self.html {

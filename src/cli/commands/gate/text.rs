@@ -5,7 +5,7 @@ use std::fmt::Write;
 use super::outcome::GateOutcome;
 use crate::cli::render::text::{pluralize, table, wrap};
 use crate::cli::render::verbosity::Verbosity;
-use crate::gate::{Check, StateCopy, Status, TargetReport};
+use crate::gate::{BlockerKind, Check, StateCopy, Status, TargetReport};
 use crate::report::Finding;
 use crate::text::one_line;
 
@@ -15,10 +15,16 @@ const DETAIL_COLUMN: usize = 18;
 /// Renders the complete output, which begins and ends with the verdict.
 pub(super) fn render(outcome: &GateOutcome<'_>, verbosity: Verbosity) -> String {
     let headline = one_line(&outcome.headline());
-    let mut text = format!("{headline}\n\n{}", describe_state(outcome.copy, verbosity));
+    let version = env!("CARGO_PKG_VERSION");
+    let mut text = format!("{headline}\n\nTested with: op-conductor-init {version}\n");
+    if let Some(age) = outcome.backup_age {
+        _ = writeln!(text, "Backup: {age}");
+    }
+    text += &describe_state(outcome.copy, verbosity);
     for report in outcome.reports {
         text += &describe_target(report);
         text += &check_rows(report, verbosity);
+        text += &breaking_changes(report);
         text += &target_notes(report, verbosity);
     }
     format!("{text}{}\n{headline}\n", follow_up_text(outcome))
@@ -129,6 +135,19 @@ fn names_row(checks: &[Check], status: Status) -> String {
     wrap(&label, 4, &names.join(", "))
 }
 
+/// Renders each breaking change of a target, with the flag that accepts it.
+fn breaking_changes(report: &TargetReport) -> String {
+    let label = format!("  {} breaking change: ", status_symbol(Status::Failed));
+    let mut text = String::new();
+    for change in report.blockers_of(BlockerKind::BreakingChange) {
+        text += &wrap(&label, 4, &report.explain_blocker(change));
+    }
+    if let Some(advice) = report.advice_for_all_changes() {
+        text += &wrap("  ", 4, &advice);
+    }
+    text
+}
+
 /// Renders what was not tested, the warnings and the notes of a target.
 fn target_notes(report: &TargetReport, verbosity: Verbosity) -> String {
     let mut text = String::new();
@@ -154,20 +173,11 @@ fn target_notes(report: &TargetReport, verbosity: Verbosity) -> String {
     text
 }
 
-/// Renders where to find help for the first failed check, and the suggested commands.
+/// Renders where to find help for the first failure, and the suggested commands.
 fn follow_up_text(outcome: &GateOutcome<'_>) -> String {
     let mut text = String::new();
-    let failed = outcome
-        .reports
-        .iter()
-        .flat_map(|report| &report.checks)
-        .find(|check| check.outcome == Status::Failed);
-    if let Some(check) = failed {
-        _ = writeln!(
-            text,
-            "\nFor help, run: op-conductor-init explain gate {}",
-            check.name
-        );
+    if let Some(command) = outcome.help_command() {
+        _ = writeln!(text, "\nFor help, run: {command}");
         if outcome.reports.iter().any(|report| report.logs.is_some()) {
             text += "The full logs are in the HTML report, which --html writes.\n";
         }

@@ -107,7 +107,7 @@ pub(super) fn render_page(
         );
     }
     _ = writeln!(body, "<h2>Full report</h2>\n{}", preformatted(full_report));
-    html::page("verify", word, &body)
+    html::page("verify", headline.verdict, word, &body)
 }
 
 /// Renders a colored label. `text` is not escaped.

@@ -17,6 +17,7 @@ use crate::cli::render::{json, junit};
 use crate::cli::repair::Diagnosis;
 use crate::host::StoreUser;
 use crate::report::Severity;
+use crate::text::one_line;
 use crate::verify::{Report, VolumeForecast};
 
 /// Everything that a check of state files has found and concluded.
@@ -151,14 +152,15 @@ pub(super) fn write_outcome(
     outcome: &StateCheckOutcome<'_>,
 ) -> Result<(), Failure> {
     let report = &outcome.report;
+    let headline = outcome.headline();
     if let Some(file) = &options.junit {
+        let suite = junit::verify_suite(report, options.failing_severity());
         junit::write(
             file,
-            junit::verify_suite(report, options.failing_severity()),
+            junit::with_verdict(suite, outcome.verdict, &headline.summary),
         )?;
     }
 
-    let headline = outcome.headline();
     set_quiet_report(report, &headline);
     if let Some(file) = &options.html {
         let next_steps = outcome.plan.to_text(Verbosity::Normal);
@@ -197,7 +199,14 @@ fn print_outcome(
                 &headline.summary,
                 findings,
             ))?;
-            print_workflow_commands(&github::finding_annotations(findings))
+            let mut annotations = github::finding_annotations(findings);
+            // Otherwise, the annotations of a failed step would not say why it failed.
+            if outcome.verdict != Verdict::Passed && outcome.report.counts().errors == 0 {
+                let title = format!("verify: {}", headline.word.as_str());
+                let reason = one_line(&headline.summary);
+                annotations += &github::render_annotations([(Severity::Error, title, reason)]);
+            }
+            print_workflow_commands(&annotations)
         }
     }
 }

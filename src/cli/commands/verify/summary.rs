@@ -180,6 +180,7 @@ fn has_problems(report: &Report) -> bool {
 
 /// The first line of the output.
 pub(super) struct Headline {
+    pub verdict: Verdict,
     pub word: ResultWord,
     pub summary: String,
 }
@@ -194,10 +195,11 @@ impl Headline {
         other_backup_count: usize,
     ) -> Headline {
         let word = result_word(report, verdict);
-        if word != ResultWord::Failed
+        if verdict == Verdict::Passed
             && let Some(problem) = live.problem()
         {
             return Headline {
+                verdict,
                 word: ResultWord::Warning,
                 summary: format!("{problem}. The state files have no errors."),
             };
@@ -228,7 +230,11 @@ impl Headline {
                 error_summary(&rows, &checked) + quorum_suffix(report, repair)
             }
         };
-        Headline { word, summary }
+        Headline {
+            verdict,
+            word,
+            summary,
+        }
     }
 }
 

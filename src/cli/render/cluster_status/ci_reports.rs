@@ -33,14 +33,18 @@ pub(crate) fn write_report_files(
         let title = reports
             .first()
             .map_or(result_word(verdict), |report| state_word(report.state()));
-        write_report("--html", file, &html::text_page("status", title, text))?;
+        write_report(
+            "--html",
+            file,
+            &html::text_page("status", verdict, title, text),
+        )?;
     }
     Ok(())
 }
 
 /// Prints `text` as an annotation for GitHub Actions, and appends it to the summary of the job.
 pub(crate) fn print_for_github(verdict: Verdict, text: &str) -> Result<(), Failure> {
-    let title = format!("{REPORT_NAME}: {}", result_word(verdict));
+    let title = format!("status: {}", result_word(verdict));
     github::add_summary(&format!(
         "## {title}\n\n{}\n",
         github::escape_markdown(text)

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::cli::failure::ErrorJson;
@@ -14,6 +15,8 @@ use crate::report::Finding;
 /// The output of `gate`.
 #[derive(Serialize)]
 pub(crate) struct GateOutput<'a> {
+    /// The version of this program.
+    pub(crate) program_version: &'static str,
     /// The overall status of all targets.
     pub(crate) outcome: Status,
     /// The state directory, or `None` if the state was generated for this run.
@@ -23,6 +26,12 @@ pub(crate) struct GateOutput<'a> {
     /// How the state was built, if the latest backup holds no quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) built_from: Option<&'a BackupUse>,
+    /// The time at which the tested backup was created, if the state is from a backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backup_created: Option<Timestamp>,
+    /// The age of that backup when the run began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backup_age_seconds: Option<i64>,
     /// All members of the cluster.
     pub(crate) servers: &'a [Arc<Server>],
     /// The ids of the servers that have state and were started.

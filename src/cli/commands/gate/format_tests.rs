@@ -1,0 +1,168 @@
+//! Crosses every outcome of `gate` with every format. tests/it/status/report_formats.rs does the same
+//! with the program, for the outcomes that need no containers.
+
+use super::outcome::GateOutcome;
+use super::state_source::TestedState;
+use super::{github, html, junit, markdown, text};
+use crate::cli::render::verbosity::Verbosity;
+use crate::cluster::{ClusterSpec, SpecText};
+use crate::gate::ExampleResult::{
+    FailedCheck, FailedRollback, IgnoredSigterm, IgnoredVariable, InconclusiveCheck,
+    InconsistentState, RemovedMetric, SkippedCheck, Warning,
+};
+use crate::gate::{ExampleResult, Job, SampleBlock, StateCopy, Status, TargetReport};
+use crate::plan::Plan;
+
+/// The results of a job, and the exit status by default and with `--fail-on warning`.
+const CASES: [(&[ExampleResult], u8, u8); 14] = [
+    (&[], 0, 0),
+    (&[Warning], 0, 1),
+    (&[SkippedCheck], 0, 1),
+    (&[IgnoredSigterm], 0, 1),
+    (&[FailedCheck], 1, 1),
+    (&[FailedRollback], 1, 1),
+    (&[InconsistentState], 1, 1),
+    (&[RemovedMetric], 1, 1),
+    (&[RemovedMetric, IgnoredVariable], 1, 1),
+    (&[RemovedMetric, FailedCheck], 1, 1),
+    (&[RemovedMetric, Warning], 1, 1),
+    (&[RemovedMetric, InconclusiveCheck], 1, 1),
+    (&[InconclusiveCheck], 2, 2),
+    (&[Warning, InconclusiveCheck], 2, 2),
+];
+
+fn sample_state() -> StateCopy {
+    let spec = ClusterSpec::parse(&SpecText::new("a:1,b:1,c:1", "a,b,c", "a")).unwrap();
+    StateCopy::from_plan(&Plan::new(&spec).with_payload(SampleBlock::CURRENT.envelope)).unwrap()
+}
+
+fn boot() -> Job {
+    Job::Boot("fork:new".parse().unwrap())
+}
+
+fn upgrade() -> Job {
+    Job::Upgrade("fork:old..fork:new".parse().unwrap())
+}
+
+fn outcome<'a>(copy: &'a StateCopy, reports: &'a [TargetReport]) -> GateOutcome<'a> {
+    GateOutcome {
+        tested_state: &TestedState::Sample,
+        copy,
+        backup_age: None,
+        reports,
+        suggested_commands: &[],
+        interrupt: None,
+    }
+}
+
+/// Asserts that every format shows the verdict of `exit_status`, and the reason of the last target.
+fn assert_formats_agree(outcome: &GateOutcome<'_>, exit_status: u8) {
+    let headline = outcome.headline();
+    let (words, status): (&[&str], _) = match exit_status {
+        0 => (&["OK", "WARNING"], Status::Passed),
+        1 => (&["FAILED"], Status::Failed),
+        _ => (&["INCOMPLETE"], Status::Unknown),
+    };
+    let has_passed = exit_status == 0;
+    assert_eq!(
+        outcome.exit_verdict().exit_code(),
+        exit_status,
+        "{headline}"
+    );
+    assert!(words.iter().any(|word| headline.starts_with(word)));
+    let mentions_success = headline.contains("accept") || headline.contains("passed");
+    assert_eq!(mentions_success, has_passed, "{headline}");
+
+    let report = outcome.reports.last().unwrap();
+    assert_eq!(report.outcome, status, "{headline}");
+    assert_eq!(report.failure_reason().is_none(), has_passed, "{headline}");
+
+    let text = text::render(outcome, Verbosity::Normal);
+    assert!(text.starts_with(&headline), "{text}");
+    let markdown = markdown::render(outcome);
+    assert!(markdown.starts_with(&format!("## gate: {headline}")));
+
+    let json = serde_json::json!(outcome.json_output(None));
+    assert_eq!(json["outcome"], status.as_str(), "{headline}");
+
+    let annotations = github::annotations(outcome);
+    assert_eq!(annotations.contains("::error"), !has_passed, "{headline}");
+    let [_, (_, failed_targets)] = github::outputs(outcome);
+    assert_eq!(failed_targets.is_empty(), has_passed, "{headline}");
+
+    let xml = junit::render(outcome).unwrap();
+    let junit = quick_junit::Report::deserialize_from_str(&xml).unwrap();
+    assert_eq!(junit.failures > 0, exit_status == 1, "{xml}");
+    assert_eq!(junit.failures + junit.errors == 0, has_passed, "{xml}");
+
+    let page = html::render(outcome);
+    let (header, _) = page.split_once("</header>").unwrap();
+    assert!(header.contains(&format!("<h1 class=\"{}\">", status.as_str())));
+
+    // The text wraps its lines.
+    let text = Vec::from_iter(text.split_whitespace()).join(" ");
+    let json = json.to_string();
+    for blocker in &report.blockers {
+        for output in [&text, &markdown, &json, &annotations, &xml, header] {
+            assert!(output.contains(&blocker.description), "{output}");
+        }
+    }
+}
+
+#[test]
+fn every_format_has_the_verdict_and_the_reason_of_every_outcome() {
+    let copy = sample_state();
+    for (results, default_status, strict_status) in CASES {
+        for (fails_on_warnings, exit_status) in [(false, default_status), (true, strict_status)] {
+            for job in [boot(), upgrade()] {
+                let reports = [
+                    TargetReport::example(&boot(), &copy, &[], fails_on_warnings),
+                    TargetReport::example(&job, &copy, results, fails_on_warnings),
+                ];
+                assert_formats_agree(&outcome(&copy, &reports), exit_status);
+                assert_formats_agree(&outcome(&copy, &reports[1..]), exit_status);
+            }
+        }
+    }
+}
+
+#[test]
+fn headline_says_what_failed() {
+    let copy = sample_state();
+    let mut headlines = String::new();
+    for (job, results) in [
+        (boot(), &[FailedCheck][..]),
+        (boot(), &[InconsistentState]),
+        (boot(), &[IgnoredVariable]),
+        (boot(), &[SkippedCheck, Warning]),
+        (upgrade(), &[FailedCheck]),
+        (upgrade(), &[FailedRollback]),
+        (upgrade(), &[RemovedMetric, IgnoredVariable]),
+    ] {
+        let reports = [TargetReport::example(&job, &copy, results, true)];
+        headlines += &(outcome(&copy, &reports).headline() + "\n");
+    }
+    insta::assert_snapshot!(headlines, @r"
+    FAILED: fork:new fails the check transfer
+    FAILED: the sample cluster is inconsistent, so the test of fork:new was not completed (check members)
+    FAILED: fork:new has a breaking change: env:PORT
+    FAILED: fork:new ran the checks, but with warnings (--fail-on warning): a server starts paused (and 1 more)
+    FAILED: the rolling upgrade from fork:old to fork:new fails the check transfer
+    FAILED: the rollback from fork:new to fork:old fails the check rollback
+    FAILED: the rolling upgrade from fork:old to fork:new has 2 breaking changes: metric:up and env:PORT
+    ");
+}
+
+#[test]
+fn each_breaking_change_has_its_own_flag_and_the_reason_has_one_for_all() {
+    let copy = sample_state();
+    let results = [RemovedMetric, IgnoredVariable];
+    let reports = [TargetReport::example(&upgrade(), &copy, &results, false)];
+    let text = text::render(&outcome(&copy, &reports), Verbosity::Normal);
+    for flag in ["metric:up\n", "env:PORT\n", "metric:up,env:PORT\n"] {
+        assert!(text.contains(&format!("--accept={flag}")), "{text}");
+    }
+    let reason = reports[0].failure_reason().unwrap();
+    assert!(reason.ends_with("--accept=metric:up,env:PORT"), "{reason}");
+    assert!(!reports[0].upgrade_passed());
+}
