@@ -15,7 +15,8 @@ use super::inputs::lineage::Lineage;
 use crate::raft::Configuration;
 use block_lead::{find_block_beyond, lacks_parent_of};
 use source_server::SourceServer;
-use trust::{Exclusion, Trust};
+use staleness::{Staleness, find_staleness};
+use trust::{Exclusion, Trust, is_proven};
 
 /// An input, and what the other inputs show about it.
 #[derive(Debug)]
@@ -23,6 +24,10 @@ pub(super) struct ClassifiedInput<'a> {
     pub(super) input: &'a Input,
     pub(super) lineage: Lineage,
     pub(super) trust: Trust,
+    /// Whether the chain has run on this state, or a recovery has just written it. That can be true
+    /// of state that does not count toward the quorum.
+    is_proven: bool,
+    staleness: Option<Staleness>,
 }
 
 /// Whether the voters that count are a majority.
@@ -61,10 +66,9 @@ impl<'a> Classification<'a> {
             .filter(|(_, lineage)| *lineage == Lineage::Present)
             .map(|(input, _)| *input)
             .collect();
-        let source = SourceServer::choose(&present, |candidate| {
-            Classification::with_source(candidate, &lineages, &present).has_quorum()
-        })?;
-        let mut classification = Classification::with_source(source, &lineages, &present);
+        let classify = |source| Classification::with_source(source, &lineages, &present);
+        let source = SourceServer::choose(&present, |candidate| classify(candidate).has_quorum())?;
+        let mut classification = classify(source);
         classification.exclude_contradicted(inputs);
         Ok(classification)
     }
@@ -78,6 +82,8 @@ impl<'a> Classification<'a> {
             input,
             lineage,
             trust: Trust::of(input, lineage, &source, present),
+            is_proven: is_proven(input, present),
+            staleness: find_staleness(input, present),
         });
         Classification {
             source,

@@ -4,11 +4,10 @@
 use std::collections::BTreeSet;
 
 use super::block_lead::find_block_beyond;
-use super::staleness::{Staleness, find_staleness};
-use super::trust::{Exclusion, is_proven};
+use super::staleness::Staleness;
+use super::trust::Exclusion;
 use super::{Classification, ClassifiedInput};
 use crate::recover::inputs::input::Input;
-use crate::recover::inputs::lineage::Lineage;
 
 /// Returns the ids of the servers whose last disk is among `inputs`.
 ///
@@ -18,17 +17,11 @@ pub(crate) fn find_survivors<'a>(
     classification: &Classification<'a>,
     inputs: &[Input],
 ) -> BTreeSet<&'a str> {
-    let present: Vec<&Input> = classification
-        .inputs
-        .iter()
-        .filter(|own| own.lineage == Lineage::Present)
-        .map(|own| own.input)
-        .collect();
     let is_cluster_current = classification.inputs.iter().any(|own| {
         own.trust
             .exclusion()
             .is_none_or(Exclusion::may_be_last_disk)
-            && is_proven(own.input, &present)
+            && own.is_proven
             && find_block_beyond(own.input, inputs).is_none()
     });
     let is_last_disk = |own: &&ClassifiedInput<'a>| match own.trust.exclusion() {
@@ -37,8 +30,7 @@ pub(crate) fn find_survivors<'a>(
             !classification.may_be_used()
         }
         Some(Exclusion::Corrupt | Exclusion::UnknownHead) => {
-            is_cluster_current
-                && find_staleness(own.input, &present) != Some(Staleness::UnchangedCopy)
+            is_cluster_current && own.staleness != Some(Staleness::UnchangedCopy)
         }
         Some(exclusion) => exclusion.may_be_last_disk(),
     };

@@ -1,6 +1,8 @@
 //! Compares the inputs with each other to find servers whose state was rolled back or lost.
 //!
 //! Such a server may have lost entries that it acknowledged, so it cannot count toward the quorum.
+//! The evidence becomes part of each server's facts, which `recover collect` stores and the
+//! classification reads. This comparison therefore comes first, and shares only `lineage` with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
