@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::Value;
 
 const MARK_FILE: &str = ".copy.json";
 /// The keys of a mark that release 0.12.0 wrote.
 const OLDER_KEYS: [&str; 4] = ["format_version", "last_entry", "appended_until", "backup"];
-/// A time before every entry of a simulated history, in the year 2000.
-const EARLY_TIME: Duration = Duration::from_secs(946_684_800);
+/// A time before every entry of a simulated history.
+const EARLY_TIME: &str = "2000-01-01T00:00:00Z";
 
 /// Turns the mark in a server's directory into one that release 0.12.0 wrote.
 pub(super) fn downgrade_mark(server_dir: &Path) {
@@ -22,8 +21,9 @@ pub(super) fn downgrade_mark(server_dir: &Path) {
 
 /// Dates the mark in a server's directory before the history, whose clock is behind the host's.
 pub(super) fn backdate_mark(server_dir: &Path) {
-    let file = fs::File::open(server_dir.join(MARK_FILE)).unwrap();
-    file.set_modified(UNIX_EPOCH + EARLY_TIME).unwrap();
+    let mut mark = read_mark(server_dir);
+    mark.insert("copied_at".to_owned(), EARLY_TIME.into());
+    write_mark(server_dir, &mark);
 }
 
 fn read_mark(server_dir: &Path) -> BTreeMap<String, Value> {

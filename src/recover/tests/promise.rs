@@ -1,6 +1,6 @@
 //! Tests of the rule that only a block, and never an election, shows that state is current.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
 
@@ -370,13 +370,32 @@ fn block_from_the_backup_of_a_peer_is_not_new() {
 }
 
 #[test]
-fn mark_that_has_lost_its_file_time_proves_nothing() {
+fn older_mark_that_has_lost_its_file_time_proves_nothing() {
     let cluster = create_cluster(Start::Own, Activity::Block);
     for id in ABC {
         let path = cluster.dir(id).join(COPY_MARK_FILE);
         fs::write(path, older_mark(100).to_string()).unwrap();
     }
     assert_eq!(verdict_of(&cluster, ABC), UNPROVEN);
+}
+
+#[test]
+fn recorded_time_of_a_restore_outranks_the_file_time() {
+    // The blocks of the cluster were appended at 22:13:20.
+    for (copied_at, file_time, expected) in [
+        ("2023-11-14T22:13:19Z", SystemTime::now(), PROVEN),
+        ("2023-11-14T22:13:21Z", UNIX_EPOCH, UNPROVEN),
+    ] {
+        let cluster = create_cluster(Start::Own, Activity::Block);
+        let mut mark = older_mark(100);
+        mark["copied_at"] = json!(copied_at);
+        for id in ABC {
+            store_mark(&cluster, id, &mark);
+            let file = fs::File::open(cluster.dir(id).join(COPY_MARK_FILE)).unwrap();
+            file.set_modified(file_time).unwrap();
+        }
+        assert_eq!(verdict_of(&cluster, ABC), expected, "{copied_at}");
+    }
 }
 
 /// Only `a` was restored. The others started empty, and have received its log.

@@ -42,12 +42,12 @@ pub(crate) struct CopyMark {
     /// The unsafe head of the copy, if it had one. Releases up to 0.12.0 did not record it.
     #[serde(skip_serializing_if = "Option::is_none")]
     head: Option<CopiedHead>,
-    /// The modification time of the file. It is not stored, so that equal copies have equal marks.
+    /// The time of the copy. Releases up to 0.13.0 did not record it, so [`CopyMark::find`] takes the
+    /// modification time of their marks.
     ///
     /// If the time is too late, the state is unproven or stale, which is safe. If it is too early, for
     /// example because an archive has reset file times, old blocks received from a restored peer can
     /// count as new.
-    #[serde(skip)]
     copied_at: Option<Timestamp>,
     /// `None` unless the state was restored from a backup during which a server was running.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -93,7 +93,7 @@ impl CopyMark {
                 number: stored.head.number,
                 hash: stored.head.hash,
             }),
-            copied_at: None,
+            copied_at: Some(utc_now()),
             backup,
         }
     }
@@ -108,10 +108,11 @@ impl CopyMark {
     /// Returns the mark in `directory`, whether or not it has expired. State with an invalid mark is an
     /// unused copy, which the caller must check.
     pub(crate) fn find(directory: &Path) -> Option<CopyMark> {
-        Some(CopyMark {
-            copied_at: modified_at(&directory.join(COPY_MARK_FILE)),
-            ..CopyMark::read(directory)?
-        })
+        let mut mark = CopyMark::read(directory)?;
+        if mark.copied_at.is_none() {
+            mark.copied_at = modified_at(&directory.join(COPY_MARK_FILE));
+        }
+        Some(mark)
     }
 
     /// Returns the term and the index of the last copied entry, if they are known.

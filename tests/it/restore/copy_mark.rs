@@ -68,12 +68,15 @@ fn restored_server_counts_only_after_it_has_received_a_block() {
 }
 
 #[test]
-fn mark_records_the_head_and_does_not_outlive_a_recovery() {
+fn mark_records_the_head_and_the_time_and_does_not_outlive_a_recovery() {
     let temp = backed_up_cluster();
     let dir = temp.path();
+    let started_at = jiff::Timestamp::now();
     run_line(dir, "restore backups new --force").expect_exit(0);
     let mark = fs::read(dir.join("new/a").join(COPY_MARK)).unwrap();
     let mark: Value = serde_json::from_slice(&mark).unwrap();
+    let copied_at: jiff::Timestamp = mark["copied_at"].as_str().unwrap().parse().unwrap();
+    assert!(copied_at >= started_at, "{mark}");
 
     let line = "recover plan new --allow RECOVER-001,RECOVER-002 --output plan.json --json";
     let head = &run_line(dir, line).expect_exit(0).json()["plan"]["head"];
