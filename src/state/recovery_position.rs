@@ -1,8 +1,7 @@
 //! The distance between the terms and indexes of a recovered cluster and those of older state.
 //!
-//! Indexes are divided into epochs, which are longer than any real log. A recovery that lacks a
-//! member's state skips the length of one epoch, so two indexes show whether such a recovery lies
-//! between them.
+//! Indexes are divided into epochs, which are longer than any real log. A recovery skips the length
+//! of one or two epochs, so two indexes show whether a recovery lies between them.
 
 use crate::raft::{Index, Term};
 

@@ -10,7 +10,9 @@ use super::host::{Outcome, items, text};
 use super::world::World;
 
 /// The distance that puts the index of a plan beyond the reach of a log that the plan has not seen.
-const LARGE_INDEX_DISTANCE: u64 = 1 << 32;
+const INDEX_DISTANCE: u64 = 1 << 32;
+/// The distance that also puts it above a plan from the current state of all members.
+const LARGE_INDEX_DISTANCE: u64 = 2 * INDEX_DISTANCE;
 
 /// The evidence that a server's state is current, from weakest to strongest.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
@@ -146,6 +148,10 @@ impl World {
         self.check(
             "recover: stale state does not count toward the quorum",
             counted.all(|id| inputs.has(text(id), Evidence::Unproven)),
+        );
+        self.check(
+            "recover: every plan is beyond the reach of a log that it has not seen",
+            plan["index"].as_u64() > Some(inputs.highest_index + INDEX_DISTANCE),
         );
         if inputs.is_contradicted() {
             self.count("situation: an input contradicts the others".to_owned(), 1);

@@ -6,7 +6,7 @@ use crate::recover::classification::Classification;
 use crate::recover::inputs::facts::Position;
 use crate::state::{EPOCH_LEN, TERM_DISTANCE};
 
-/// Distance between the highest known index and the snapshot's index, apart from the skipped epoch,
+/// Distance between the highest known index and the snapshot's index, apart from the skipped epochs,
 /// if the inputs lack the current, intact state of a member.
 ///
 /// That member may be a failed leader, whose last entries no other server has received. Those must
@@ -23,9 +23,12 @@ const OVERFLOW_THRESHOLD: u64 = MAX_INDEX_OR_TERM - 2 * TERM_DISTANCE;
 
 /// Returns an index and a term above everything that any input has stored.
 ///
-/// If a member's state is missing, the index is also beyond the reach of that member's log. With an
-/// entry at the snapshot's index, the member would reject all later entries. (hashicorp/raft raft.go
-/// appendEntries, state.go getLastEntry)
+/// The index is also beyond the reach of any log that the plan has not seen, because the inputs may
+/// be copies. With an entry at the snapshot's index, a member would reject all later entries.
+/// (hashicorp/raft raft.go appendEntries, state.go getLastEntry)
+///
+/// A plan that lacks a member's log skips a second epoch, so that it is above a plan from all logs,
+/// even if those were longer.
 ///
 /// The position must not depend on the head. README.md gives the reason.
 pub(crate) fn choose_snapshot_position(
@@ -48,13 +51,14 @@ pub(crate) fn choose_snapshot_position(
         highest_term = highest_term.max(facts.highest_term.0);
     }
 
-    let index_distance = if classification.has_every_log() {
-        1
-    } else if highest_index < MAX_SHIFTED_INDEX {
-        MISSING_MEMBER_INDEX_DISTANCE + EPOCH_LEN
+    let (mut index_distance, epoch_count) = if classification.has_every_log() {
+        (1, 1)
     } else {
-        MISSING_MEMBER_INDEX_DISTANCE
+        (MISSING_MEMBER_INDEX_DISTANCE, 2)
     };
+    if highest_index < MAX_SHIFTED_INDEX {
+        index_distance += epoch_count * EPOCH_LEN;
+    }
     Ok(Position {
         term: Term(highest_term + TERM_DISTANCE),
         index: Index(highest_index + index_distance),

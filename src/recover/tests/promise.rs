@@ -42,18 +42,18 @@ struct Verdict {
     promises: bool,
     may_lose_entries: bool,
     risks_split_brain: bool,
-    skips_epoch: bool,
+    skips_two_epochs: bool,
 }
 
 const PROVEN: Verdict = Verdict {
     promises: true,
     may_lose_entries: false,
     risks_split_brain: false,
-    skips_epoch: false,
+    skips_two_epochs: false,
 };
 const UNPROVEN: Verdict = Verdict {
     promises: false,
-    skips_epoch: true,
+    skips_two_epochs: true,
     ..PROVEN
 };
 const NEVER_STARTED: Verdict = Verdict {
@@ -67,11 +67,14 @@ const STALE: Verdict = Verdict {
 
 impl Verdict {
     fn of(outcome: &PlanOutcome) -> Verdict {
+        let inputs = outcome.file.inputs.iter();
+        let highest_index = inputs.map(|own| own.facts.highest_index.0).max().unwrap();
+        assert!(outcome.file.index.0 > highest_index + EPOCH_LEN);
         Verdict {
             promises: outcome.file.coverage.covered,
             may_lose_entries: outcome.refused_by.contains(&"RECOVER-001"),
             risks_split_brain: outcome.refused_by.contains(&"RECOVER-002"),
-            skips_epoch: outcome.file.index > Index(EPOCH_LEN),
+            skips_two_epochs: outcome.file.index.0 - highest_index > 2 * EPOCH_LEN,
         }
     }
 }
@@ -610,7 +613,7 @@ fn generated_directory_beside_a_grown_cluster_is_not_another_cluster() {
     assert_eq!(
         Verdict::of(&outcome),
         Verdict {
-            skips_epoch: true,
+            skips_two_epochs: true,
             ..PROVEN
         }
     );

@@ -121,7 +121,7 @@ fn outdated_configuration_of_a_corrupt_source_gives_no_members_and_no_quorum() {
     );
     assert!(outcome.file.members_before.is_empty());
     // The log of b can be longer than that of every input.
-    assert!(outcome.file.index > Index(1 << 32));
+    assert!(outcome.file.index > Index(2 << 32));
 }
 
 #[test]

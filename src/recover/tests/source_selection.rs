@@ -29,7 +29,7 @@ fn source_has_the_highest_last_term_rather_than_the_highest_index() {
     );
     assert_eq!(
         (file.index, file.term),
-        (Index(6), Term(5 + TERM_DISTANCE)),
+        (Index(EPOCH_LEN + 6), Term(5 + TERM_DISTANCE)),
         "the snapshot is also above the log of c"
     );
     assert_eq!(file.leader, "a");
@@ -41,7 +41,10 @@ fn snapshot_term_exceeds_terms_that_have_only_votes() {
     cluster.set_current_term("b", 6);
     let file = cluster.plan(ABC).file;
     // The logs end at index 3 in term 5, but server c has voted for b in term 6.
-    assert_eq!((file.index, file.term), (Index(4), Term(6 + TERM_DISTANCE)));
+    assert_eq!(
+        (file.index, file.term),
+        (Index(EPOCH_LEN + 4), Term(6 + TERM_DISTANCE))
+    );
 }
 
 #[test]
@@ -52,7 +55,7 @@ fn snapshot_index_leaves_a_gap_if_a_member_has_no_input() {
     for ids in [&["a", "c"], ABC] {
         let file = cluster.plan(ids).file;
         // The inputs have reached index 3 and term 6.
-        assert_eq!(file.index, Index(EPOCH_LEN + 3 + 16));
+        assert_eq!(file.index, Index(2 * EPOCH_LEN + 3 + 16));
         assert_eq!(file.term, Term(6 + TERM_DISTANCE));
     }
 }

@@ -53,7 +53,8 @@ impl AppliedPlan<'_> {
 
 /// Warns about members whose state is from before a recovery from which the cluster has continued.
 ///
-/// Only a recovery that lacked a member's state is detected, because it skips an epoch.
+/// A recovery is detected by the epochs that it skips. Plans of releases up to 0.13.0 skipped none
+/// if they had the state of every member.
 pub(crate) fn check_missed_recovery(nodes: &[Node]) -> Vec<Finding> {
     let used = nodes
         .iter()
