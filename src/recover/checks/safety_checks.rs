@@ -15,7 +15,7 @@ use crate::payload::{EnvelopeError, Head, Release, detect_layout};
 use crate::raft::{Index, Server};
 use crate::recover::choices::head_choice::{ChosenHead, ExecutionClient, SeenBlocks};
 use crate::recover::classification::block_lead::find_block_beyond;
-use crate::recover::classification::quorum_coverage::Coverage;
+use crate::recover::classification::quorum_coverage::{Coverage, describe_missing_proof};
 use crate::recover::classification::source_server::SourceServer;
 use crate::recover::classification::trust::Exclusion;
 use crate::recover::classification::{Classification, ClassifiedInput, Quorum};
@@ -126,7 +126,7 @@ fn check_quorum(
 ) -> Option<Finding> {
     match classification.quorum() {
         Quorum::Proven => return None,
-        Quorum::Unproven => return Some(unproven_quorum_finding()),
+        Quorum::Unproven => return Some(unproven_quorum_finding(classification)),
         Quorum::Missing => {}
     }
     let source = &classification.source;
@@ -149,23 +149,37 @@ fn check_quorum(
             source.index
         ),
     };
+    let has_own_input = uncounted.iter().any(|id| {
+        let mut own_inputs = classification.inputs_of(id);
+        own_inputs.any(|own| !own.input.is_copy() && own.input.facts.is_from_used_cluster())
+    });
+    let search = if has_own_input {
+        "keep the inputs, and add any newer state of these servers. If there is none"
+    } else {
+        "add their current state to this command. If that state is lost"
+    };
     let hint = if !classification.may_be_used() {
         "none of this state has been used. To create a new cluster, run `generate` instead"
+            .to_owned()
     } else if source.facts().has_unknown_head() {
         "confirm that no node has a later block than the planned head, and allow this check"
+            .to_owned()
     } else if clients.iter().any(|client| client.latest.is_ok()) {
-        "add their current state to this command. If that state is lost, confirm that no other \
-         node has a later block, and allow this check"
+        format!("{search}, confirm that no other node has a later block, and allow this check")
     } else {
-        "add their current state to this command. If that state is lost, keep the blocks of the \
-         execution clients with --execution-rpc ID=URL,..."
+        format!(
+            "{search}, keep the blocks of the execution clients with --execution-rpc ID=URL,..."
+        )
     };
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
 
-fn unproven_quorum_finding() -> Finding {
-    let message = "cannot check that these servers were the last to run the chain, because their \
-                   logs show no committed block";
+fn unproven_quorum_finding(classification: &Classification<'_>) -> Finding {
+    let message = format!(
+        "cannot check that these servers were the last to run the chain, because their logs show \
+         {}",
+        describe_missing_proof(classification)
+    );
     let hint = "add the state or the backups of any earlier cluster, and compare the plan with the \
                 execution clients (--execution-rpc ID=URL,...)";
     Finding::warning(FindingId::RecoveryNotChecked, message).hint(hint)

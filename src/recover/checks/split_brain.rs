@@ -49,36 +49,39 @@ pub(super) fn check_split_brain(
         return None;
     }
 
-    let mut message = format!(
-        "a lost server ({}) that returns with its old state can form a second cluster, or \
-         overwrite the recovered log",
-        lost.join(", ")
-    );
+    let mut with_inputs = lost.clone();
+    with_inputs.retain(|id| {
+        let mut own_facts = classification.inputs_of(id).map(|own| &own.input.facts);
+        own_facts.any(|facts| !facts.is_intact() || facts.is_from_used_cluster())
+    });
+    let lost = lost.join(", ");
+    let mut message = if with_inputs.is_empty() {
+        format!("a lost server ({lost}) that returns with its old state")
+    } else {
+        format!("a server ({lost}) that returns with other state than the inputs")
+    };
+    message += " can form a second cluster, or overwrite the recovered log";
     if is_any_address_dropped {
         message += &format!(" at {}", kept_addresses.join(", "));
     }
-    let mut unreadable = lost;
-    unreadable.retain(|id| {
-        let mut own_inputs = classification.inputs_of(id);
-        own_inputs.any(|own| !own.input.facts.is_intact())
-    });
-    let hint = describe_fix(&unreadable, !unlisted.is_empty());
+    let hint = describe_fix(&with_inputs, !unlisted.is_empty());
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 
 /// Returns the hint of RECOVER-002. It ends with the new addresses, because the command line
 /// appends the flag that sets them.
-fn describe_fix(unreadable_ids: &[&str], has_unlisted_members: bool) -> String {
-    if !unreadable_ids.is_empty() {
+fn describe_fix(ids_with_inputs: &[&str], has_unlisted_members: bool) -> String {
+    if !ids_with_inputs.is_empty() {
         format!(
-            "do not delete the state of {}, because it may have the latest blocks. Allow this check \
-             if no old member can start from a disk that is not an input of this plan. Otherwise, \
-             give every member a new address",
-            unreadable_ids.join(", ")
+            "do not delete the inputs of {}, which may have the latest blocks. Allow this check if \
+             no old member can start from a disk that is not an input of this plan. Otherwise, give \
+             every member a new address",
+            ids_with_inputs.join(", ")
         )
     } else if has_unlisted_members {
-        "the source server may not list all old members. Allow this check if their state is gone \
-         or cannot start, or if every member has an address that they do not know"
+        "the source server may not list all old members. Allow this check if none of them can \
+         start from a disk that is not an input of this plan, or if every member has an address \
+         that they do not know"
             .to_owned()
     } else {
         "confirm that this state is gone or cannot start, and allow this check. Otherwise, give \

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Classification, Quorum};
 use crate::raft::Index;
+use crate::recover::inputs::block_evidence::BlockEvidence;
 
 /// The voters that have usable state among the inputs, and whether they are a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,8 +117,8 @@ impl Coverage {
                  comes from a backup. {tally}"
             ),
             Quorum::Unproven => format!(
-                "The logs show no committed block on {}, so the chain may have later blocks. \
-                 {tally}",
+                "The logs show {} on {}, so the chain may have later blocks. {tally}",
+                describe_missing_proof(classification),
                 classification.unproven_voters().join(", ")
             ),
             Quorum::Missing if classification.members.is_none() => format!(
@@ -134,5 +135,20 @@ impl Coverage {
             }
             Quorum::Missing => format!("{loss} {tally}"),
         }
+    }
+}
+
+/// Describes what the logs of an unproven quorum lack.
+pub(in crate::recover) fn describe_missing_proof(
+    classification: &Classification<'_>,
+) -> &'static str {
+    let has_undated_blocks = classification.unproven_voters().iter().any(|id| {
+        let mut own_inputs = classification.inputs_of(id);
+        own_inputs.any(|own| own.input.block_evidence == BlockEvidence::CaughtUp)
+    });
+    if has_undated_blocks {
+        "no block that is known to be later than the restore"
+    } else {
+        "no committed block"
     }
 }

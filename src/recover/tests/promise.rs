@@ -470,6 +470,23 @@ fn empty_directory_has_not_survived_beside_used_state() {
     assert_eq!(verdict_of(&cluster, ABC), STALE);
 }
 
+/// Server `b` has just received the leader's snapshot, so it does not count.
+#[test]
+fn refusal_says_to_keep_an_input_that_does_not_count() {
+    let cluster = create_cluster(Start::Own, Activity::Nothing);
+    cluster.write_server("b", &[], 7, None);
+    write_snapshot(&cluster, "b", 3, 5, BLOCK_100);
+
+    let findings = cluster.plan(&["a", "b"]).findings;
+    for (id, advice) in [
+        ("RECOVER-001", "keep the inputs"),
+        ("RECOVER-002", "do not delete the inputs of b,"),
+    ] {
+        let hint = first_finding(&findings, id).unwrap().hint.as_ref().unwrap();
+        assert!(hint.starts_with(advice), "{hint}");
+    }
+}
+
 /// A trial of a backup of `a` has held elections. Block 101 was committed by `b` and the lost `a`.
 #[test]
 fn stale_source_does_not_show_that_a_block_was_never_committed() {
@@ -553,7 +570,7 @@ fn corruption_does_not_hide_that_the_real_disks_may_return() {
                 assert_eq!(Verdict::of(&outcome), STALE, "{start:?}, {corrupt_ids:?}");
                 let finding = first_finding(&outcome.findings, "RECOVER-002").unwrap();
                 let hint = finding.hint.as_ref().unwrap();
-                assert!(hint.starts_with("do not delete the state of"), "{hint}");
+                assert!(hint.starts_with("do not delete the inputs of"), "{hint}");
             }
         }
     }
