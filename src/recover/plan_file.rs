@@ -35,7 +35,7 @@ pub struct PlanFile {
     /// The source server, on whose log the plan is based.
     #[serde(rename = "base")]
     pub(crate) source_server: PlannedSource,
-    /// Whether the inputs cover a quorum, so that no committed entry can be lost.
+    /// Whether the inputs cover a quorum, and whether a committed entry can be lost.
     pub(crate) coverage: Coverage,
     /// The members in the source server's latest configuration.
     pub(crate) members_before: Vec<Arc<Server>>,

@@ -12,6 +12,7 @@ use super::choices::head_choice::{ExecutionClient, HeadChoice, SeenBlocks, choos
 use super::choices::members::{Members, build_cluster_spec, require_member};
 use super::choices::snapshot_position::choose_snapshot_position;
 use super::classification::quorum_coverage::Coverage;
+use super::classification::witness::ClientTip;
 use super::classification::{Classification, ClassifiedInput};
 use super::clients::{ClientAddress, ClientKind, ObservedClient, observe_clients};
 use super::inputs::input::Input;
@@ -40,7 +41,8 @@ pub struct PlanOptions<'a> {
     pub release: Option<Release>,
     /// The ids of the safety checks to override.
     pub allow: &'a [String],
-    /// The clients to query. The plan keeps their blocks, or is refused.
+    /// The clients to query. The plan keeps their blocks, or is refused. Without a block from one of
+    /// them or from [`PlanOptions::client`], the plan does not promise that nothing is lost.
     pub clients: &'a [ClientAddress],
     /// Directories whose cluster is queried for a leader, if an op-conductor of this host uses one
     /// of them. Planning changes no state, so another leader is only a warning (GUARD-013).
@@ -206,7 +208,7 @@ fn draft_plan<'a>(
         inputs.is_sorted_by_key(|input| Reverse(input.facts.last_log_id())),
         "ties are broken by the order of the inputs"
     );
-    let classification = Classification::new(inputs)?;
+    let classification = Classification::new(inputs, highest_client_block(clients, options))?;
     let source = classification.source;
     let foreign_inputs = find_foreign_inputs(&classification)?;
     let snapshot = choose_snapshot_position(&classification)?;
@@ -247,6 +249,21 @@ fn draft_plan<'a>(
         chosen_head: chosen_head?,
         seen,
     })
+}
+
+/// Returns the highest block of the clients that were queried, and of [`PlanOptions::client`].
+fn highest_client_block(
+    clients: &[ObservedClient],
+    options: &PlanOptions<'_>,
+) -> Option<ClientTip> {
+    let given = options.client.map(|client| ClientTip {
+        client: "the execution client".to_owned(),
+        number: client.head.number,
+    });
+    given
+        .into_iter()
+        .chain(ClientTip::find_highest(clients))
+        .max_by_key(|tip| tip.number)
 }
 
 /// Describes the draft as a plan file, with the hashes of the state that it would write.

@@ -32,9 +32,10 @@ pub fn unchecked_file(outcome: PlanOutcome) -> PlanFile {
     outcome.file
 }
 
-/// Returns whether `plan` guarantees that no committed entry is lost.
+/// Returns whether `plan` guarantees that no committed entry is lost, if its inputs are the servers'
+/// own disks.
 pub fn is_covered(plan: &PlanFile) -> bool {
-    plan.coverage.covered
+    plan.coverage.covered_by_inputs
 }
 
 /// Returns the text with which `plan` describes what can be lost.

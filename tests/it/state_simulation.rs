@@ -7,8 +7,13 @@ use crate::stored_state::{World, run_seeds, seeds_from_env};
 const FIRST_LIFETIME_SEED: u64 = 1_000_000;
 /// The seeds from this one on plan a recovery after a halt.
 const FIRST_HALT_SEED: u64 = 2_000_000;
+/// The seeds from this one on plan a recovery from plain copies.
+const FIRST_COPY_SEED: u64 = 10_000_000;
 
 fn simulate(world: &mut World) {
+    if world.seed >= FIRST_COPY_SEED {
+        return world.recover_from_plain_copies();
+    }
     if world.seed >= FIRST_HALT_SEED {
         return world.halt_and_recover();
     }
@@ -48,9 +53,21 @@ fn restored_state_that_only_holds_elections_is_not_a_quorum() {
             'attempt: RestoredWithElections',
             'check: recover: a plan without a quorum needs RECOVER-001',
             'check: recover: a quorum that may return needs RECOVER-002',
-            'check: recover: only a proven quorum can do without the clients',
+            'check: recover: clients that are all down need RECOVER-020',
         ]",
     ));
+}
+
+#[test]
+fn plain_copies_get_no_false_promise() {
+    let counts = run_seeds(FIRST_COPY_SEED..FIRST_COPY_SEED + 16, simulate);
+    for reached in [
+        "check: copies: a client that is ahead needs RECOVER-001 and RECOVER-002",
+        "check: copies: a quorum that the clients confirm gets the promise",
+        "clients: NotGiven",
+    ] {
+        assert!(counts.get(reached) > Some(&0), "never reached: {reached}");
+    }
 }
 
 #[test]
@@ -81,8 +98,12 @@ fn rules_hold_for_many_seeds() {
         .step_by(5)
         .map(|seed| FIRST_LIFETIME_SEED + seed);
     let halts = seeds.clone().step_by(2).map(|seed| FIRST_HALT_SEED + seed);
+    let copies = seeds.clone().step_by(5).map(|seed| FIRST_COPY_SEED + seed);
     let mut counts = if seeds.start < FIRST_LIFETIME_SEED {
-        run_seeds(seeds.clone().chain(lifetimes).chain(halts), simulate)
+        run_seeds(
+            seeds.clone().chain(lifetimes).chain(halts).chain(copies),
+            simulate,
+        )
     } else {
         run_seeds(seeds.clone(), simulate)
     };

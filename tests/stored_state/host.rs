@@ -172,9 +172,21 @@ impl Outcome {
         ids
     }
 
+    /// Returns whether a plan is accepted, or is refused only because its clients are down.
+    pub(super) fn needs_no_override(&self, are_clients_down: bool) -> bool {
+        self.is_success()
+            || are_clients_down && self.refused_by() == BTreeSet::from(["RECOVER-020"])
+    }
+
     /// Returns whether a plan says that no committed entry can be lost.
     pub(super) fn has_promise(&self) -> bool {
         self.json["plan"]["coverage"]["covered"] == true
+    }
+
+    /// Returns whether a plan says that no committed entry can be lost, or would say so if a client
+    /// agreed.
+    pub(super) fn trusts_inputs(&self) -> bool {
+        self.has_promise() || self.json["plan"]["coverage"]["covered_by_inputs"] == true
     }
 
     /// Returns whether a finding with one of `ids` has the number of one of `blocks`.

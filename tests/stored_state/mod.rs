@@ -14,6 +14,7 @@ mod halt;
 mod history;
 mod host;
 mod lifetime;
+mod plain_copies;
 mod promise;
 mod tasks;
 mod world;

@@ -124,11 +124,15 @@ impl PlanInputs {
     /// Returns whether an input is more than one block ahead of all state that could count. op-node
     /// builds a block only on a committed one, so that state lacks a committed block.
     fn is_contradicted(&self) -> bool {
+        let highest = self.blocks.last();
+        highest.is_some_and(|highest| self.is_far_behind(*highest))
+    }
+
+    /// Returns whether `block` is more than one block ahead of all state that could count.
+    pub(super) fn is_far_behind(&self, block: Block) -> bool {
         let counted = self.disks_with(Evidence::Unproven);
         let best = counted.filter_map(Disk::head).max();
-        let highest = self.blocks.last();
-        best.zip(highest)
-            .is_some_and(|(best, highest)| highest.number > best.number + 1)
+        best.is_some_and(|best| block.number > best.number + 1)
     }
 
     /// Returns whether the voters with at least `evidence` are a quorum of any input's members, and
@@ -165,18 +169,29 @@ impl World {
         }
 
         let rule = "recover: only a proven quorum gets the promise";
-        self.check(rule, !outcome.has_promise());
+        self.check(rule, !outcome.trusts_inputs());
         let rule = "recover: only a proven quorum gets the small index";
         let large_index = inputs.highest_index + LARGE_INDEX_DISTANCE;
         self.check(rule, plan["index"].as_u64() >= Some(large_index));
     }
 
     /// Checks a plan for which the operator has passed execution clients that are all down.
-    pub(super) fn check_clients_down(&mut self, outcome: &Outcome, inputs: &PlanInputs) {
-        if !inputs.may_be_quorum(Evidence::Proven) {
-            let rule = "recover: only a proven quorum can do without the clients";
-            self.check(rule, outcome.risks().contains("RECOVER-020"));
-        }
+    pub(super) fn check_clients_down(&mut self, outcome: &Outcome) {
+        let rule = "recover: clients that are all down need RECOVER-020";
+        self.check(rule, outcome.risks().contains("RECOVER-020"));
+    }
+
+    /// Checks that a plan promises nothing unless the `highest` block of the clients that answer
+    /// confirms its `inputs`.
+    pub(super) fn check_witness(
+        &mut self,
+        outcome: &Outcome,
+        inputs: &PlanInputs,
+        highest: Option<Block>,
+    ) {
+        let is_confirmed = highest.is_some_and(|block| !inputs.is_far_behind(block));
+        let rule = "recover: the promise needs a client that is not ahead";
+        self.check(rule, is_confirmed || !outcome.has_promise());
     }
 
     /// Checks that a plan for `members`, which keep their addresses, names the risk of a second

@@ -14,10 +14,10 @@ use crate::live_checks::{OtherLeader, explain_head_mismatch};
 use crate::payload::{EnvelopeError, Head, Release, detect_layout};
 use crate::raft::{Index, Server};
 use crate::recover::choices::head_choice::{ChosenHead, ExecutionClient, SeenBlocks};
-use crate::recover::classification::block_lead::find_block_beyond;
 use crate::recover::classification::quorum_coverage::{Coverage, describe_missing_proof};
 use crate::recover::classification::source_server::SourceServer;
 use crate::recover::classification::trust::Exclusion;
+use crate::recover::classification::witness::{ClientTip, Witness};
 use crate::recover::classification::{Classification, ClassifiedInput, Quorum};
 use crate::recover::clients::ObservedClient;
 use crate::recover::inputs::facts::Position;
@@ -77,7 +77,7 @@ impl DraftPlan<'_> {
             inputs,
             spec.configuration(),
         ));
-        findings.extend(check_any_client_answered(&self.seen));
+        findings.extend(check_any_client_answered(self.seen.clients));
         // A client that responds shows that the leader's host has survived.
         let clients = ClientComparison::new(&self.seen, head);
         let ready_voters = clients.ready_voters(spec.configuration());
@@ -129,6 +129,9 @@ fn check_quorum(
         Quorum::Unproven => return Some(unproven_quorum_finding(classification)),
         Quorum::Missing => {}
     }
+    if let Witness::Ahead(tip) = &classification.witness {
+        return Some(behind_chain_finding(tip));
+    }
     let source = &classification.source;
     let uncounted: Vec<&str> = classification
         .voter_ids()
@@ -174,6 +177,20 @@ fn check_quorum(
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
 
+/// Refuses a quorum that a client contradicts (RECOVER-001). Only the operator knows the cause.
+fn behind_chain_finding(tip: &ClientTip) -> Finding {
+    let message = format!(
+        "{} has block {}, which is more than one block ahead of the quorum. Either the inputs are \
+         copies of older state, or the chain has advanced without this Raft log, as after an \
+         override, a handover or a long halt",
+        tip.client, tip.number
+    );
+    let hint = "if the inputs are the servers' own disks, allow RECOVER-001 and RECOVER-002. If \
+                they are copies, add the current state. If that is lost, confirm that no other \
+                node has a later block, and allow this check";
+    Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint)
+}
+
 fn unproven_quorum_finding(classification: &Classification<'_>) -> Finding {
     let message = format!(
         "cannot check that these servers were the last to run the chain, because their logs show \
@@ -185,24 +202,20 @@ fn unproven_quorum_finding(classification: &Classification<'_>) -> Finding {
     Finding::warning(FindingId::RecoveryNotChecked, message).hint(hint)
 }
 
-/// Refuses a plan that may lack committed blocks if clients were given and none has answered
-/// (RECOVER-020).
+/// Refuses a plan if clients were given and none has answered (RECOVER-020).
 ///
-/// Without a proven quorum, the operator relies on the clients for the later blocks.
-fn check_any_client_answered(seen: &SeenBlocks<'_>) -> Option<Finding> {
-    let clients = seen.clients;
-    let has_committed_blocks =
-        seen.has_proven_quorum && find_block_beyond(seen.source.input, seen.inputs).is_none();
+/// Only the clients can show that the inputs are current, or supply the blocks that they lack.
+fn check_any_client_answered(clients: &[ObservedClient]) -> Option<Finding> {
     let has_answer = clients
         .iter()
         .any(|client| client.is_requested && client.latest.is_ok());
     let expects_answer = clients.iter().any(|client| client.is_requested);
-    if has_committed_blocks || !expects_answer || has_answer {
+    if !expects_answer || has_answer {
         return None;
     }
     let message = "no client has answered, so the plan may lack blocks that they have";
     let hint = "correct the URLs or --rpc-header, or start the clients. Allow this check only if \
-                all of them are lost";
+                all of them are lost, or if the inputs are the own disks of a quorum";
     Some(Finding::error(FindingId::RecoveryNoClientAnswered, message).hint(hint))
 }
 

@@ -28,12 +28,12 @@ pub(crate) fn find_block_beyond(input: &Input, inputs: &[Input]) -> Option<Store
     }
     tips.into_iter()
         .max_by_key(|tip| tip.number)
-        .filter(|tip| lacks_parent_of(input, tip))
+        .filter(|tip| lacks_parent_of(input, tip.number))
 }
 
-/// Returns whether the head of `input` is below the parent of `tip`.
-pub(super) fn lacks_parent_of(input: &Input, tip: &StoredTip) -> bool {
+/// Returns whether the head of `input` is below the parent of the block `number`.
+pub(super) fn lacks_parent_of(input: &Input, number: u64) -> bool {
     input
         .tip()
-        .is_none_or(|own| own.number < tip.number.saturating_sub(1))
+        .is_none_or(|own| own.number < number.saturating_sub(1))
 }

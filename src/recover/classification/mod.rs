@@ -8,6 +8,7 @@ pub(super) mod source_server;
 mod staleness;
 pub(super) mod survivors;
 pub(super) mod trust;
+pub(super) mod witness;
 
 use super::Error;
 use super::inputs::input::Input;
@@ -17,6 +18,7 @@ use block_lead::{find_block_beyond, lacks_parent_of};
 use source_server::SourceServer;
 use staleness::{Staleness, find_staleness};
 use trust::{Exclusion, Trust, is_proven};
+use witness::{ClientTip, Witness};
 
 /// An input, and what the other inputs show about it.
 #[derive(Debug)]
@@ -49,14 +51,19 @@ pub(super) struct Classification<'a> {
     /// configuration.
     pub(super) members: Option<Configuration>,
     pub(super) inputs: Vec<ClassifiedInput<'a>>,
+    /// What the clients show about the voters that the inputs alone let pass for a quorum.
+    pub(super) witness: Witness,
 }
 
 impl<'a> Classification<'a> {
-    /// Classifies `inputs`, and keeps their order.
+    /// Classifies `inputs`, and keeps their order. `client_tip` is the highest block of any client.
     ///
     /// # Errors
     /// Fails if no input has a log entry or a snapshot.
-    pub(super) fn new(inputs: &'a [Input]) -> Result<Classification<'a>, Error> {
+    pub(super) fn new(
+        inputs: &'a [Input],
+        client_tip: Option<ClientTip>,
+    ) -> Result<Classification<'a>, Error> {
         let lineages: Vec<(&Input, Lineage)> = inputs
             .iter()
             .map(|input| (input, Lineage::of(input, inputs)))
@@ -70,6 +77,7 @@ impl<'a> Classification<'a> {
         let source = SourceServer::choose(&present, |candidate| classify(candidate).has_quorum())?;
         let mut classification = classify(source);
         classification.exclude_contradicted(inputs);
+        classification.compare_with_chain(client_tip);
         Ok(classification)
     }
 
@@ -89,34 +97,63 @@ impl<'a> Classification<'a> {
             source,
             members: known_members(&source, present),
             inputs: inputs.collect(),
+            witness: Witness::Absent,
         }
     }
 
     /// Excludes the servers that lack a committed block, if they would pass for a quorum. Fewer
     /// servers may merely have lagged.
     fn exclude_contradicted(&mut self, inputs: &[Input]) {
-        if !self.has_quorum() {
-            return;
-        }
-        let best_voter = self
-            .voter_ids()
-            .flat_map(|id| self.inputs_of(id))
-            .filter(|voter| voter.trust.exclusion().is_none())
-            .map(|voter| voter.input)
-            .max_by_key(|voter| (voter.facts.last_log_id(), voter.facts.head_number()));
         // The plan that wrote unused state may have lowered the head on purpose.
-        let Some(tip) = best_voter
+        let Some(tip) = self
+            .best_voter_of_quorum()
             .filter(|voter| voter.facts.has_been_used())
             .and_then(|voter| find_block_beyond(voter, inputs))
         else {
             return;
         };
+        let exclusion = Exclusion::Contradicted {
+            path: tip.path,
+            number: tip.number,
+        };
+        self.exclude_without_parent_of(tip.number, &exclusion);
+    }
+
+    /// Records what the clients show, and excludes the servers of a proven quorum that a client
+    /// contradicts.
+    ///
+    /// Unproven and unused state does not claim to have run the chain, so the clients may be ahead of
+    /// it, as when a plan stores the first unsafe head.
+    fn compare_with_chain(&mut self, client_tip: Option<ClientTip>) {
+        let Some(best_voter) = self.best_voter_of_quorum() else {
+            return;
+        };
+        self.witness = Witness::of(client_tip, best_voter);
+        if let Witness::Ahead(tip) = self.witness.clone()
+            && self.quorum() == Quorum::Proven
+            && best_voter.facts.has_been_used()
+        {
+            self.exclude_without_parent_of(tip.number, &Exclusion::BehindChain(tip));
+        }
+    }
+
+    /// Returns the most up-to-date log among the voters that count, if they are a quorum.
+    fn best_voter_of_quorum(&self) -> Option<&'a Input> {
+        if !self.has_quorum() {
+            return None;
+        }
+        self.voter_ids()
+            .flat_map(|id| self.inputs_of(id))
+            .filter(|voter| voter.trust.exclusion().is_none())
+            .map(|voter| voter.input)
+            .max_by_key(|voter| (voter.facts.last_log_id(), voter.facts.head_number()))
+    }
+
+    /// Excludes each input that still counts, and lacks the parent of the block `number`.
+    fn exclude_without_parent_of(&mut self, number: u64, exclusion: &Exclusion) {
         for classified in &mut self.inputs {
-            if classified.trust.exclusion().is_none() && lacks_parent_of(classified.input, &tip) {
-                classified.trust = Trust::Excluded(Exclusion::Contradicted {
-                    path: tip.path.clone(),
-                    number: tip.number,
-                });
+            if classified.trust.exclusion().is_none() && lacks_parent_of(classified.input, number) {
+                classified.trust = Trust::Excluded(exclusion.clone());
             }
         }
     }

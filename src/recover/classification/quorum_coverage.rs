@@ -8,9 +8,12 @@
 //! These voters could then have elected the source server by themselves. The recovery is thus
 //! equivalent to one Raft election, and leader completeness holds across all membership changes.
 //! Half of the voters is not enough.
+//!
+//! The inputs may be plain copies, so the promise also needs the chain as a witness.
 
 use serde::{Deserialize, Serialize};
 
+use super::witness::Witness;
 use super::{Classification, Quorum};
 use crate::raft::Index;
 use crate::recover::inputs::block_evidence::BlockEvidence;
@@ -18,9 +21,13 @@ use crate::recover::inputs::block_evidence::BlockEvidence;
 /// The voters that have usable state among the inputs, and whether they are a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Coverage {
-    /// Whether the counted voters are a quorum on whose state the chain has run, and the planned head
-    /// provably keeps their blocks, so that no committed entry can be lost.
+    /// Whether no committed entry can be lost. That needs [`Coverage::covered_by_inputs`], an answer
+    /// from a client, and no client that is more than one block ahead of the quorum.
     pub(crate) covered: bool,
+    /// Whether the counted voters are a quorum on whose state the chain has run, and the planned head
+    /// provably keeps their blocks. Releases up to 0.13.0 did not record this.
+    #[serde(default)]
+    pub(crate) covered_by_inputs: bool,
     /// The index of the source server's latest configuration, or 0 if the members are unknown.
     pub(crate) configuration: Index,
     /// The number of voters in that configuration.
@@ -63,8 +70,10 @@ impl Coverage {
             Some(latest) if classification.members.is_some() => latest.index,
             _ => Index(0),
         };
+        let is_proven = classification.quorum() == Quorum::Proven;
         let mut coverage = Coverage {
-            covered: classification.quorum() == Quorum::Proven,
+            covered: is_proven && classification.witness == Witness::Agrees,
+            covered_by_inputs: is_proven,
             configuration,
             voter_count: counted.len() + uncounted.len(),
             quorum: classification.required_votes(),
@@ -79,13 +88,14 @@ impl Coverage {
     /// Withdraws the promise that nothing can be lost, because the planned head does not keep it.
     /// `advanced_to` is the number of a later block that a client has received in the meantime.
     pub(crate) fn withdraw_promise(&mut self, advanced_to: Option<u64>) {
-        if !self.covered {
+        if !self.covered_by_inputs {
             return;
         }
         let reason = advanced_to.map_or_else(String::new, |number| {
             format!(", because a client has advanced to block {number}")
         });
         self.covered = false;
+        self.covered_by_inputs = false;
         self.summary = format!(
             "The planned head may discard committed blocks{reason}. {}",
             self.tally()
@@ -106,16 +116,8 @@ impl Coverage {
         let tally = self.tally();
         let source = &classification.source;
         let loss = format!("Entries after index {} may be lost.", source.index);
-        let unconfirmed = classification.unconfirmed_voters().join(", ");
         match classification.quorum() {
-            Quorum::Proven if unconfirmed.is_empty() => format!(
-                "No committed entry can be lost, provided that these servers were the last to run \
-                 the chain, and that none has lost state since. {tally}"
-            ),
-            Quorum::Proven => format!(
-                "Committed entries are kept unless the `recover collect` output for {unconfirmed} \
-                 comes from a backup. {tally}"
-            ),
+            Quorum::Proven => format!("{} {tally}", describe_proven_quorum(classification)),
             Quorum::Unproven => format!(
                 "The logs show {} on {}, so the chain may have later blocks. {tally}",
                 describe_missing_proof(classification),
@@ -135,6 +137,31 @@ impl Coverage {
             }
             Quorum::Missing => format!("{loss} {tally}"),
         }
+    }
+}
+
+/// Returns the promise of a proven quorum, or says why the plan makes none.
+fn describe_proven_quorum(classification: &Classification<'_>) -> String {
+    let unconfirmed = classification.unconfirmed_voters().join(", ");
+    match &classification.witness {
+        Witness::Absent => {
+            "The plan keeps every block of its inputs, and was not compared with the chain."
+                .to_owned()
+        }
+        Witness::Ahead(tip) => format!(
+            "The chain has advanced beyond the inputs, because {} has block {}.",
+            tip.client, tip.number
+        ),
+        Witness::Agrees if unconfirmed.is_empty() => {
+            "No committed entry can be lost, provided that these servers were the last to run the \
+             chain, that none has lost state since, and that the clients were not restored from \
+             snapshots."
+                .to_owned()
+        }
+        Witness::Agrees => format!(
+            "Committed entries are kept unless the `recover collect` output for {unconfirmed} \
+             comes from a backup, or the clients were restored from snapshots."
+        ),
     }
 }
 

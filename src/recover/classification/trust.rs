@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use super::source_server::SourceServer;
 use super::staleness::{Staleness, find_staleness, has_head_of_restored_peer};
+use super::witness::ClientTip;
 use crate::raft::Term;
 use crate::recover::inputs::block_evidence::BlockEvidence;
 use crate::recover::inputs::facts::History;
@@ -35,6 +36,8 @@ pub(crate) enum Exclusion {
     Stale(Staleness),
     #[error("the state is outdated, because {} has block {number}", path.display())]
     Contradicted { path: PathBuf, number: u64 },
+    #[error("the state is behind the chain, because {} has block {}", .0.client, .0.number)]
+    BehindChain(ClientTip),
     #[error("another input has newer state of this server")]
     Superseded,
     #[error("the server is running")]
@@ -110,6 +113,7 @@ impl Exclusion {
             | Exclusion::Copy(_)
             | Exclusion::Stale(_)
             | Exclusion::Contradicted { .. }
+            | Exclusion::BehindChain(_)
             | Exclusion::Superseded
             | Exclusion::Running
             | Exclusion::Corrupt

@@ -138,9 +138,9 @@ fn backup_of_a_past_history_is_not_the_source_despite_its_higher_term() {
     }
     inputs.extend(live.inputs(&["b", "c"]));
 
-    let coverage = Coverage::new(&Classification::new(&inputs).unwrap());
+    let coverage = Coverage::new(&Classification::new(&inputs, None).unwrap());
     assert_eq!((coverage.counted.len(), coverage.voter_count), (2, 5));
-    assert!(!coverage.covered);
+    assert!(!coverage.covered_by_inputs);
 }
 
 #[test]
@@ -184,5 +184,5 @@ fn corrupt_backup_from_before_a_reset_does_not_contradict_a_quorum() {
     assert_eq!(inputs.skipped_backups[0].blocks_lost, Some(2));
     let outcome = default_plan(inputs.list);
     assert_eq!(outcome.refused_by, NO_IDS);
-    assert!(outcome.file.coverage.covered);
+    assert!(outcome.file.coverage.covered_by_inputs);
 }

@@ -341,7 +341,7 @@ fn mark_corrupt(input: &mut Input) {
 
 /// Returns why the input at `position` does not count toward the quorum.
 fn exclusion_at(inputs: &[Input], position: usize) -> Option<Exclusion> {
-    let classification = Classification::new(inputs).unwrap();
+    let classification = Classification::new(inputs, None).unwrap();
     classification.inputs[position].trust.exclusion().cloned()
 }
 

@@ -39,20 +39,20 @@ enum Backup {
 /// What a plan concludes from its inputs.
 #[derive(Debug, PartialEq, Eq)]
 struct Verdict {
-    promises: bool,
+    is_proven: bool,
     may_lose_entries: bool,
     risks_split_brain: bool,
     skips_two_epochs: bool,
 }
 
 const PROVEN: Verdict = Verdict {
-    promises: true,
+    is_proven: true,
     may_lose_entries: false,
     risks_split_brain: false,
     skips_two_epochs: false,
 };
 const UNPROVEN: Verdict = Verdict {
-    promises: false,
+    is_proven: false,
     skips_two_epochs: true,
     ..PROVEN
 };
@@ -71,7 +71,7 @@ impl Verdict {
         let highest_index = inputs.map(|own| own.facts.highest_index.0).max().unwrap();
         assert!(outcome.file.index.0 > highest_index + EPOCH_LEN);
         Verdict {
-            promises: outcome.file.coverage.covered,
+            is_proven: outcome.file.coverage.covered_by_inputs,
             may_lose_entries: outcome.refused_by.contains(&"RECOVER-001"),
             risks_split_brain: outcome.refused_by.contains(&"RECOVER-002"),
             skips_two_epochs: outcome.file.index.0 - highest_index > 2 * EPOCH_LEN,
@@ -252,6 +252,49 @@ fn plan_promises_only_for_own_state_or_after_a_block() {
     assert!(wrong_rows.is_empty(), "{}", wrong_rows.join("\n"));
 }
 
+/// Plans from all three voters, and continues from a client that is at the block `number`.
+fn plan_with_client(cluster: &TestCluster, number: u64) -> PlanOutcome {
+    let bytes = block_number(number);
+    let client = ExecutionClient {
+        head: Head::peek(&bytes).unwrap(),
+    };
+    let head = HeadChoice::Client {
+        bytes,
+        source: "a client".to_owned(),
+    };
+    let mut options = options_with_head(&head);
+    options.client = Some(client);
+    plan(cluster.inputs(ABC), &options).unwrap()
+}
+
+#[test]
+fn promise_needs_a_client_that_is_at_most_one_block_ahead() {
+    let cluster = create_cluster(Start::Own, Activity::Block);
+    let without_client = cluster.plan(ABC);
+    assert_eq!(without_client.refused_by, NO_IDS);
+    assert!(!without_client.file.coverage.covered);
+
+    for (number, expected) in [(100, PROVEN), (101, PROVEN), (102, PROVEN), (103, STALE)] {
+        let outcome = plan_with_client(&cluster, number);
+        assert_eq!(outcome.file.coverage.covered, expected.is_proven);
+        assert_eq!(Verdict::of(&outcome), expected, "block {number}");
+    }
+}
+
+#[test]
+fn client_does_not_contradict_unproven_or_unused_state() {
+    for cluster in [
+        create_cluster(Start::Bootstrapped, Activity::Election),
+        create_cluster(Start::Generated, Activity::Election),
+        halted_cluster(100),
+        TestCluster::recovered().0,
+    ] {
+        let outcome = plan_with_client(&cluster, 102);
+        assert_eq!(outcome.refused_by, NO_IDS);
+        assert!(!outcome.file.coverage.covered);
+    }
+}
+
 /// Plans from the `recover collect` file of all three voters, without the keys in `removed`.
 fn plan_from_collected(cluster: &TestCluster, removed: &[&str]) -> PlanOutcome {
     let mut file = serde_json::to_value(collect(cluster.path()).unwrap()).unwrap();
@@ -416,7 +459,7 @@ fn copy_that_was_never_started_does_not_discredit_its_peers() {
     write_mark(&cluster, "c", 101);
     let outcome = cluster.plan(ABC);
     assert_eq!(outcome.refused_by, NO_IDS);
-    assert!(outcome.file.coverage.covered);
+    assert!(outcome.file.coverage.covered_by_inputs);
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn assert_counts(coverage: &Coverage, counted: &[&str], uncounted: &[&str], quor
 #[test]
 fn majority_of_the_source_configuration_is_a_quorum() {
     let outcome = TestCluster::with_three_voters().plan(&["a", "b"]);
-    assert!(outcome.file.coverage.covered);
+    assert!(outcome.file.coverage.covered_by_inputs);
     assert_eq!(outcome.refused_by, NO_IDS);
     assert_counts(&outcome.file.coverage, &["a", "b"], &["c"], 2);
 }
@@ -35,7 +35,7 @@ fn two_of_four_voters_are_not_a_quorum() {
     cluster.write_server("b", &log, 1, None);
 
     let coverage = cluster.plan(&["a", "b"]).file.coverage;
-    assert!(!coverage.covered);
+    assert!(!coverage.covered_by_inputs);
     assert_counts(&coverage, &["a", "b"], &["c", "d"], 3);
 }
 
@@ -114,7 +114,7 @@ fn outdated_configuration_of_a_corrupt_source_gives_no_members_and_no_quorum() {
         ..default_options()
     };
     let outcome = plan(cluster.inputs(&["a", "c"]), &options).unwrap();
-    assert!(!outcome.file.coverage.covered);
+    assert!(!outcome.file.coverage.covered_by_inputs);
     assert_eq!(
         outcome.refused_by,
         ["RECOVER-001", "RECOVER-002", "RECOVER-005"]
@@ -130,7 +130,7 @@ fn sole_voter_is_a_quorum() {
     cluster.write_server("a", &[bootstrap(&["a"]), block(2, 2, BLOCK_100)], 2, None);
 
     let coverage = cluster.plan(&["a"]).file.coverage;
-    assert!(coverage.covered);
+    assert!(coverage.covered_by_inputs);
     assert_counts(&coverage, &["a"], &[], 1);
 }
 
@@ -142,7 +142,7 @@ fn running_sole_voter_is_not_a_quorum() {
     input.facts.running = true;
 
     let coverage = default_plan(vec![input]).file.coverage;
-    assert!(!coverage.covered);
+    assert!(!coverage.covered_by_inputs);
     assert_eq!(uncounted_ids(&coverage), ["a"]);
 }
 
@@ -157,7 +157,7 @@ fn one_of_two_voters_is_not_a_quorum() {
     );
 
     let coverage = cluster.plan(&["a"]).file.coverage;
-    assert!(!coverage.covered);
+    assert!(!coverage.covered_by_inputs);
     assert_eq!(uncounted_ids(&coverage), ["b"]);
 }
 
@@ -175,7 +175,7 @@ fn latest_configuration_of_the_source_counts_even_if_uncommitted() {
 
     let coverage = cluster.plan(&["a", "b"]).file.coverage;
     assert!(
-        !coverage.covered,
+        !coverage.covered_by_inputs,
         "a and b are a majority only of the old configuration"
     );
     assert_eq!(coverage.configuration, Index(3));
@@ -223,13 +223,13 @@ fn empty_state_is_not_counted_and_is_not_a_rollback() {
 fn unused_recovered_state_is_not_counted_once_another_server_is_used() {
     let (cluster, file) = TestCluster::recovered();
     assert!(
-        cluster.plan(&["a", "c"]).file.coverage.covered,
+        cluster.plan(&["a", "c"]).file.coverage.covered_by_inputs,
         "no server has been used"
     );
 
     cluster.simulate_first_election("a", &file);
     let outcome = cluster.plan(&["a", "c"]);
-    assert!(!outcome.file.coverage.covered);
+    assert!(!outcome.file.coverage.covered_by_inputs);
     assert_eq!(
         outcome.refused_by,
         ["RECOVER-001", "RECOVER-002", "RECOVER-004"]
@@ -283,7 +283,7 @@ fn plan_beside_backup(lead: u64) -> PlanOutcome {
 fn quorum_promises_nothing_if_a_backup_is_two_blocks_ahead() {
     let outcome = plan_beside_backup(2);
     assert_eq!(outcome.refused_by, ["RECOVER-001", "RECOVER-002"]);
-    assert!(!outcome.file.coverage.covered);
+    assert!(!outcome.file.coverage.covered_by_inputs);
     assert_eq!(outcome.file.source_server.term, Term(9));
     assert_counts(&outcome.file.coverage, &[], ABC, 2);
 
@@ -299,5 +299,5 @@ fn quorum_promises_nothing_if_a_backup_is_two_blocks_ahead() {
 fn uncommitted_block_in_a_backup_does_not_contradict_a_quorum() {
     let outcome = plan_beside_backup(1);
     assert_eq!(outcome.refused_by, NO_IDS);
-    assert!(outcome.file.coverage.covered);
+    assert!(outcome.file.coverage.covered_by_inputs);
 }

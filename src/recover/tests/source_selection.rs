@@ -65,7 +65,7 @@ fn snapshot_index_stays_exact_in_json() {
     let mut inputs = TestCluster::with_three_voters().inputs(&["a"]);
     let highest = (1 << 53) - EPOCH_LEN;
     inputs[0].facts.highest_index = Index(highest);
-    let position = choose_snapshot_position(&Classification::new(&inputs).unwrap()).unwrap();
+    let position = choose_snapshot_position(&Classification::new(&inputs, None).unwrap()).unwrap();
     assert!((highest + 1..1 << 53).contains(&position.index.0));
 }
 

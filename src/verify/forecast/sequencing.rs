@@ -230,6 +230,10 @@ fn client_mismatch_finding(
     } else if can_catch_up {
         "wait until this execution client reaches the unsafe head or its parent, or send it the \
          missing blocks with `replay`"
+    } else if number > head.number.saturating_add(1) {
+        "leave this execution client unchanged, and store its latest block as the unsafe head with \
+         `recover plan --execution-rpc URL`. If the inputs of the plan are the servers' own disks, \
+         allow RECOVER-001 and RECOVER-002"
     } else {
         "leave this execution client unchanged, and store its latest block as the unsafe head with \
          `recover plan --execution-rpc URL`"

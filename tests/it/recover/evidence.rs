@@ -109,7 +109,7 @@ impl Workspace {
             .expect_exit(1)
             .json();
         let coverage = &output["plan"]["coverage"];
-        assert_eq!(coverage["covered"], false, "{inputs}");
+        assert_eq!(coverage["covered_by_inputs"], false, "{inputs}");
         assert_eq!(coverage["counted"], json!([]), "{inputs}");
         assert_eq!(output["refused_by"][0], ENTRIES_MAY_BE_LOST, "{inputs}");
         assert_eq!(
@@ -178,7 +178,7 @@ fn servers_inside_a_backup_do_not_count() {
     workspace.assert_only_copies("saved/a saved/b saved/c saved/manifest.json saved/SHA256SUMS");
     workspace.assert_only_copies("saved/a/raft-log.db saved/a/../b saved/c/.");
     assert_eq!(
-        workspace.succeed("recover plan state")["plan"]["coverage"]["covered"],
+        workspace.succeed("recover plan state")["plan"]["coverage"]["covered_by_inputs"],
         true
     );
 }
@@ -208,7 +208,10 @@ fn skipped_backup_with_later_blocks_disproves_the_quorum() {
     let by_path = workspace
         .run(&format!("recover plan state {}", old_backup.display()))
         .json();
-    assert_eq!(output["plan"]["coverage"]["covered"], false, "{output}");
+    assert_eq!(
+        output["plan"]["coverage"]["covered_by_inputs"], false,
+        "{output}"
+    );
     assert_eq!(output["refused_by"][0], ENTRIES_MAY_BE_LOST, "{output}");
     assert_eq!(output["refused_by"], by_path["refused_by"]);
     assert_eq!(output["skipped"], by_path["skipped"]);
@@ -217,7 +220,10 @@ fn skipped_backup_with_later_blocks_disproves_the_quorum() {
     fs::write(old_backup.join("a").join(LOG_FILE), "").unwrap();
     let output = workspace.run("recover plan state backups").json();
     assert_eq!(output["skipped"][0]["cause"], "corrupt", "{output}");
-    assert_eq!(output["plan"]["coverage"]["covered"], false, "{output}");
+    assert_eq!(
+        output["plan"]["coverage"]["covered_by_inputs"], false,
+        "{output}"
+    );
     assert_eq!(
         output["refused_by"],
         json!([ENTRIES_MAY_BE_LOST, LOST_SERVERS_MAY_RETURN])
@@ -282,7 +288,7 @@ fn an_unrelated_manifest_or_checksum_list_does_not_make_a_backup() {
         let workspace = Workspace::new();
         fs::write(workspace.path("state").join(name), content).unwrap();
         assert_eq!(
-            workspace.succeed("recover plan state")["plan"]["coverage"]["covered"],
+            workspace.succeed("recover plan state")["plan"]["coverage"]["covered_by_inputs"],
             true,
             "{name}"
         );
@@ -357,7 +363,7 @@ fn facts_collected_from_copies_do_not_count() {
     // Facts from the original state do count.
     workspace.succeed("recover collect state --output state.json");
     let output = workspace.succeed("recover plan state.json");
-    assert_eq!(output["plan"]["coverage"]["covered"], true);
+    assert_eq!(output["plan"]["coverage"]["covered_by_inputs"], true);
     assert_eq!(output["findings"], json!([]));
 }
 

@@ -19,6 +19,8 @@ pub(super) const CLIENT_BLOCKS_DISCARDED: &str = "RECOVER-016";
 const UNCOMMITTED_BLOCK_DISCARDED: &str = "RECOVER-017";
 const STILL_RUNNING: &str = "RECOVER-008";
 const NOT_CHECKED: &str = "RECOVER-018";
+/// The override for the own disks of a quorum, if a client is more than one block ahead of them.
+const ALLOW_CLIENTS_AHEAD: &str = "--allow RECOVER-001,RECOVER-002";
 
 /// Returns the blocks from 100 to `last`, which include those of a [`StoppedCluster`].
 pub(super) fn main_branch(last: u64) -> Vec<Envelope> {
@@ -142,7 +144,11 @@ impl StoppedCluster {
         }
         let direct = self.recover("plan state").json();
         let collected = self.recover("plan a.json b.json c.json").json();
-        for key in ["/refused_by", "/plan/head/hash", "/plan/coverage/covered"] {
+        for key in [
+            "/refused_by",
+            "/plan/head/hash",
+            "/plan/coverage/covered_by_inputs",
+        ] {
             assert_eq!(direct.pointer(key), collected.pointer(key), "{key}");
         }
         direct
@@ -159,7 +165,7 @@ fn blocks_of_a_corrupt_input_are_kept_and_can_disprove_the_quorum() {
 
         let plan = &cluster.plan_both_ways()["plan"];
         assert_eq!(plan["head"]["number"], last);
-        assert_eq!(plan["coverage"]["covered"], is_covered, "{last}");
+        assert_eq!(plan["coverage"]["covered_by_inputs"], is_covered, "{last}");
     }
 }
 
@@ -179,14 +185,14 @@ fn plan_is_refused_while_the_chain_advances_and_no_override_is_offered() {
 #[test]
 fn plan_promises_nothing_if_a_client_advances_past_its_head() {
     let cluster = StoppedCluster::new();
-    let client = start_advancing_client(103, 106);
+    let client = start_advancing_client(101, 102);
     let line = format!("plan state --execution-rpc b={client} --allow {STILL_RUNNING}");
 
     let output = cluster.recover(&line).expect_exit(0).json();
     let coverage = &output["plan"]["coverage"];
     assert_eq!(coverage["covered"], false);
     assert!(
-        coverage["sentence"].as_str().unwrap().contains("block 106"),
+        coverage["sentence"].as_str().unwrap().contains("block 102"),
         "{coverage}"
     );
 }
@@ -197,7 +203,9 @@ fn client_that_catches_up_with_the_head_is_no_running_chain() {
     let ahead = start_client(main_branch(104));
     let syncing = start_advancing_client(101, 104);
 
-    let output = cluster.recover(&format!("plan state --execution-rpc a={ahead},b={syncing}"));
+    let output = cluster.recover(&format!(
+        "plan state --execution-rpc a={ahead},b={syncing} {ALLOW_CLIENTS_AHEAD}"
+    ));
     assert_eq!(severity(&output.expect_exit(0).json(), STILL_RUNNING), None);
 }
 
@@ -291,12 +299,13 @@ fn head_from_a_stale_term_is_refused() {
 fn higher_head_on_another_branch_is_refused() {
     let cluster = StoppedCluster::new();
     fs::write(cluster.path("head"), other_branch(102)[2].encode()).unwrap();
-    let client = format!("--execution-rpc {}", start_client(other_branch(150)));
+    let url = start_client(other_branch(150));
+    let client = format!("--execution-rpc {url} {ALLOW_CLIENTS_AHEAD}");
 
     for flag in ["--unsafe-head head", &client] {
         let output = cluster.recover(&format!("plan state {flag}")).json();
         assert_eq!(output["refused_by"], json!([HEAD_REPLACED]));
-        assert_eq!(output["plan"]["coverage"]["covered"], false);
+        assert_eq!(output["plan"]["coverage"]["covered_by_inputs"], false);
     }
 }
 
@@ -310,7 +319,7 @@ fn head_of_unknown_ancestry_is_accepted_without_a_promise() {
         .expect_exit(0)
         .json();
     assert_eq!(severity(&output, NOT_CHECKED), Some("warning"));
-    assert_eq!(output["plan"]["coverage"]["covered"], false);
+    assert_eq!(output["plan"]["coverage"]["covered_by_inputs"], false);
 }
 
 #[test]
@@ -326,7 +335,7 @@ fn backup_of_a_missing_member_keeps_the_index_margin() {
 fn highest_client_gives_the_head_and_the_leader() {
     let output = StoppedCluster::new()
         .recover(&format!(
-            "plan state --execution-rpc a={},b={} --execution-rpc c={}",
+            "plan state --execution-rpc a={},b={} --execution-rpc c={} {ALLOW_CLIENTS_AHEAD}",
             start_client(main_branch(101)),
             start_dead_client(),
             start_client(main_branch(108)),
@@ -358,7 +367,7 @@ fn operator_chooses_the_branch_of_a_fork() {
     let cluster = StoppedCluster::new();
     let main = start_client(main_branch(104));
     let other = start_client(other_branch(109));
-    let plan = format!("plan state --execution-rpc a={main},b={other}");
+    let plan = format!("plan state --execution-rpc a={main},b={other} {ALLOW_CLIENTS_AHEAD}");
     assert_eq!(
         cluster.recover(&plan).json()["refused_by"],
         json!([CLIENT_BLOCKS_DISCARDED])
@@ -417,7 +426,16 @@ fn op_nodes_of_the_same_chain_are_checked_and_do_not_change_the_members() {
     for (blocks, is_active, refused_by) in [
         (main_branch(101), false, json!([])),
         (main_branch(101), true, json!([SERVER_RUNNING])),
-        (main_branch(104), false, json!([CLIENT_BLOCKS_DISCARDED])),
+        (main_branch(102), false, json!([CLIENT_BLOCKS_DISCARDED])),
+        (
+            main_branch(104),
+            false,
+            json!([
+                ENTRIES_MAY_BE_LOST,
+                LOST_SERVERS_MAY_RETURN,
+                CLIENT_BLOCKS_DISCARDED
+            ]),
+        ),
         (other_branch(101), false, json!([CLIENT_BLOCKS_DISCARDED])),
         (other_chain, true, json!([])),
     ] {
@@ -463,15 +481,60 @@ fn op_node_of_the_members_does_not_answer_for_a_requested_client() {
 
 /// Server `c` has not received any block, so a quorum that depends on it proves nothing.
 #[test]
-fn unproven_quorum_needs_an_answer_from_a_client() {
+fn any_quorum_needs_an_answer_if_clients_are_given() {
     let cluster = StoppedCluster::new();
     let clients = format!("--execution-rpc a={}", start_dead_client());
-    for (inputs, refused_by) in [
-        ("state/a state/b", json!([])),
-        ("state/a state/c", json!(["RECOVER-020"])),
+    for inputs in ["state/a state/b", "state/a state/c"] {
+        let output = cluster.recover(&format!("plan {inputs} {clients}")).json();
+        assert_eq!(output["refused_by"], json!(["RECOVER-020"]), "{output}");
+        assert_eq!(output["plan"]["coverage"]["covered"], false, "{output}");
+    }
+}
+
+/// The directories may be volume snapshots, which nothing in their files shows.
+#[test]
+fn promise_needs_the_chain_as_a_witness() {
+    let cluster = StoppedCluster::new();
+    let dead = start_dead_client();
+    let at_head = start_client(main_branch(101));
+    let at_child = start_client(main_branch(102));
+    let ahead = start_client(main_branch(103));
+    let both_codes = json!([ENTRIES_MAY_BE_LOST, LOST_SERVERS_MAY_RETURN]);
+    for (clients, is_covered, refused_by) in [
+        (format!("a={at_head},b={dead}"), true, json!([])),
+        (format!("a={at_head},b={at_child}"), true, json!([])),
+        (at_child.clone(), true, json!([])),
+        (format!("a={at_head},b={ahead}"), false, both_codes.clone()),
+        (ahead.clone(), false, both_codes.clone()),
     ] {
-        let output = cluster.recover(&format!("plan {inputs} {clients}"));
-        assert_eq!(output.json()["refused_by"], refused_by, "{output}");
+        let line = format!("plan state --execution-rpc {clients}");
+        let output = cluster.recover(&line).json();
+        assert_eq!(output["refused_by"], refused_by, "{output}");
+        assert_eq!(
+            output["plan"]["coverage"]["covered"], is_covered,
+            "{output}"
+        );
+    }
+
+    let output = cluster.recover("plan state").expect_exit(0).json();
+    assert_eq!(output["plan"]["coverage"]["covered"], false);
+    assert_eq!(output["plan"]["coverage"]["covered_by_inputs"], true);
+
+    let line = format!("plan state --execution-rpc a={ahead} {ALLOW_CLIENTS_AHEAD}");
+    let output = cluster.recover(&line).expect_exit(0).json();
+    assert_eq!(output["plan"]["head"]["number"], 103);
+    assert_eq!(output["plan"]["coverage"]["covered"], false);
+}
+
+#[test]
+fn verify_names_the_override_for_clients_that_are_ahead() {
+    let cluster = StoppedCluster::new();
+    let client = start_client(main_branch(105));
+    let line = format!("verify state --execution-rpc {client} --format json");
+    let report = run_line(cluster.dir.path(), &line).expect_exit(1).json();
+    for part in [&report["findings"], &report["what_to_do"]["steps"]] {
+        let text = part.to_string();
+        assert!(text.contains("allow RECOVER-001 and RECOVER-002"), "{text}");
     }
 }
 

@@ -29,7 +29,7 @@ fn named_file_that_may_hold_state_is_an_error_and_a_text_file_is_listed() {
 }
 
 #[test]
-fn silent_clients_refuse_a_plan_only_without_a_quorum() {
+fn silent_clients_need_an_override_of_their_own() {
     let cluster = StoppedCluster::new();
     let client = format!("a={}", start_dead_client());
     let refusals = |input: &str, allowed: &str| {
@@ -37,7 +37,10 @@ fn silent_clients_refuse_a_plan_only_without_a_quorum() {
         run_json(&[&["recover", "plan", input], &flags[..]].concat()).json()["refused_by"].clone()
     };
     let survivor = cluster.server("a");
-    assert_eq!(refusals(cluster.state_dir(), "RECOVER-001"), json!([]));
+    assert_eq!(
+        refusals(cluster.state_dir(), "RECOVER-001"),
+        json!(["RECOVER-020"])
+    );
     assert_eq!(
         refusals(&survivor, "RECOVER-001,RECOVER-002"),
         json!(["RECOVER-020"])

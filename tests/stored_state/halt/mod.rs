@@ -81,7 +81,8 @@ impl World {
         self.check_plan_after_halt(&other, halted, survivors, clients);
         self.check(
             "recover: directories and their collect files give the same promise",
-            other.has_promise() == outcome.has_promise(),
+            other.has_promise() == outcome.has_promise()
+                && other.trusts_inputs() == outcome.trusts_inputs(),
         );
     }
 
@@ -102,9 +103,11 @@ impl World {
         self.check_evidence(outcome, &survivors.inputs);
         self.check_lost_quorum(outcome, &survivors.inputs, &halted.now.members);
         if clients == Clients::Down {
-            self.check_clients_down(outcome, &survivors.inputs);
+            self.check_clients_down(outcome);
         }
-        if outcome.has_promise() {
+        let client_head = (clients == Clients::Current).then_some(halted.acknowledged);
+        self.check_witness(outcome, &survivors.inputs, client_head);
+        if outcome.trusts_inputs() {
             self.check(
                 "recover: the promise that no committed entry can be lost is true",
                 self.tree.branch(planned).contains(&halted.acknowledged),
@@ -130,7 +133,9 @@ impl World {
         if intact.is_quorum_of_all(&configurations, Evidence::Proven) {
             self.check(
                 "recover: a proven quorum needs no --allow, and gets the promise",
-                outcome.is_success() && outcome.has_promise(),
+                outcome.needs_no_override(clients == Clients::Down)
+                    && outcome.trusts_inputs()
+                    && (outcome.has_promise() || clients != Clients::Current),
             );
         } else if intact.is_quorum_of_all(&configurations, Evidence::Unproven) {
             let mut risks = outcome.risks();

@@ -91,15 +91,20 @@ impl Site<'_> {
         let first = self.run(&command);
         self.check_findings(&first);
         if has_quorum {
+            let mut refused_by = first.refused_by();
+            if clients == Clients::Unreachable {
+                refused_by.remove("RECOVER-020");
+            }
             let is_justified =
-                self.is_refusal_for_missed_reorg(&first.refused_by(), &before.disks, &before);
+                self.is_refusal_for_missed_reorg(&refused_by, &before.disks, &before);
             let rule = "recover: an intact quorum needs no --allow";
-            if !self.check(rule, first.is_success() || is_justified) {
+            let is_accepted = first.needs_no_override(clients == Clients::Unreachable);
+            if !self.check(rule, is_accepted || is_justified) {
                 return;
             }
         }
         // Exemption: a command that fails without a plan has no head to compare with the clients.
-        if !has_quorum && (first.is_success() || planned_head(&first).is_some()) {
+        if first.is_success() || planned_head(&first).is_some() {
             // The runbook accepts the first two risks on the strength of the clients' answers.
             let mut refusals = first.refused_by().into_iter();
             let goes_beyond_runbook =
@@ -279,7 +284,7 @@ impl Site<'_> {
         let acknowledged = self.now().head;
         let head = planned_head(&plan.outcome).unwrap();
         let keeps_all = self.world().tree.branch(head).contains(&acknowledged);
-        if has_quorum || plan.outcome.has_promise() {
+        if has_quorum || plan.outcome.trusts_inputs() {
             let rule = "recover: the promise that no committed entry can be lost is true";
             self.check(rule, keeps_all);
         }

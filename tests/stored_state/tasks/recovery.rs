@@ -60,18 +60,13 @@ pub(super) fn recover(world: &mut World) {
     let command = plan_command(&inputs, &head);
     let outcome = world.run(&command);
     check_plan(world, &outcome, &inputs, &head);
-    let required_evidence = if head.are_clients_down {
-        Evidence::Proven
-    } else {
-        Evidence::Unproven
-    };
     if origins == INTACT_ORIGINS
         && world.present().have_all_run()
-        && has_quorum(&inputs, required_evidence)
+        && has_quorum(&inputs, Evidence::Unproven)
         && !head.may_refuse
     {
         let rule = "recover: an intact quorum needs no --allow";
-        world.check(rule, outcome.is_success());
+        world.check(rule, outcome.needs_no_override(head.are_clients_down));
     }
 
     match world.choose("after the plan", FOLLOW_UPS) {
@@ -305,13 +300,18 @@ fn check_plan(world: &mut World, outcome: &Outcome, inputs: &[Input], head: &Hea
     let plan_inputs = classify_inputs(inputs);
     world.check_evidence(outcome, &plan_inputs);
     if head.are_clients_down {
-        world.check_clients_down(outcome, &plan_inputs);
+        world.check_clients_down(outcome);
     }
+    world.check_witness(outcome, &plan_inputs, head.highest_client_block);
 
     // Exemption: the promise is about Raft's head, so it does not hold if the operator has chosen
     // another head or has accepted a loss.
     let is_about_raft_head = !admits_loss && !head.may_refuse;
-    if outcome.has_promise() && is_about_raft_head && !may_rest_on_plain_copy(world, inputs) {
+    let is_witnessed = outcome.has_promise() && head.blocks.contains(&acknowledged);
+    if outcome.trusts_inputs()
+        && is_about_raft_head
+        && (is_witnessed || !may_rest_on_plain_copy(world, inputs))
+    {
         world.check(
             "recover: the promise that no committed entry can be lost is true",
             world.tree.branch(planned).contains(&acknowledged),
@@ -322,8 +322,9 @@ fn check_plan(world: &mut World, outcome: &Outcome, inputs: &[Input], head: &Hea
 /// Returns whether an input looks like a server's own disk although it is not, and the true disks
 /// alone are not a quorum.
 ///
-/// Exemption: the promise may then be false. A plain copy, or the disk of another cluster with the
-/// same ids, has blocks of its own, and is detected only if another input contradicts it.
+/// Exemption: without a current client, the plan may then trust its inputs wrongly. A plain copy, or
+/// the disk of another cluster with the same ids, has blocks of its own, and is detected only if
+/// another input or a client contradicts it.
 fn may_rest_on_plain_copy(world: &World, inputs: &[Input]) -> bool {
     let mut own_ids = Vec::new();
     let mut has_plain_copy = false;

@@ -196,6 +196,8 @@ pub(super) struct HeadFlags {
     pub(super) may_refuse: bool,
     /// Whether the flags name clients, and all of them are down.
     pub(super) are_clients_down: bool,
+    /// The highest block of the clients that answer.
+    pub(super) highest_client_block: Option<Block>,
     clients: Vec<Client>,
 }
 
@@ -252,6 +254,7 @@ impl HeadFlags {
         if let Some(head) = head {
             self.blocks.extend(world.tree.branch(head));
         }
+        self.highest_client_block = self.highest_client_block.max(head);
         self.clients.push(client);
     }
 }

@@ -151,7 +151,7 @@ impl DryRun<'_> {
                 let node = self.context.node(&member.id);
                 node.is_some_and(|node| node.known_log().is_some())
             });
-        let may_lack_blocks = !planned.file.coverage.covered && !has_every_log;
+        let may_lack_blocks = !planned.file.coverage.covered_by_inputs && !has_every_log;
         if self.head_source != RecoveryHead::Stored {
             self.flags.clients = PlanClients::SourceOfHead(planned.file.ids());
         } else if may_lack_blocks || self.context.invocation.has_clients {

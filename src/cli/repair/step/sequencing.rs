@@ -53,7 +53,9 @@ pub(crate) fn replay_blocks(state_dir: &Path) -> RepairStep {
 pub(crate) fn leave_clients_unchanged() -> RepairStep {
     let text = "Do not change the execution clients or wait for them. If the servers are running, \
                 `explain 'unsafe head mismatch'` describes a fix without a restart. Otherwise, \
-                continue with the next step.";
+                continue with the next step. If `recover plan` refuses because the clients are \
+                ahead, and its inputs are the servers' own disks, allow RECOVER-001 and \
+                RECOVER-002.";
     RepairStep::new(
         ActionId::LeaveExecutionClientsUnchanged,
         Starts::NoServer,

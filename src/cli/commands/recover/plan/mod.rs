@@ -68,6 +68,9 @@ A backup can be the source, but never counts toward the quorum. The same applies
 to .replaced-<time> directories, and to restored or salvaged state on which the
 server has not run yet.
 
+Files cannot show that they are current, so the plan promises that nothing is
+lost only if a client answers, and none is more than one block ahead.
+
 Each safety check has an id. Run `explain ID` for details, and add --allow ID to
 accept the risk.
 

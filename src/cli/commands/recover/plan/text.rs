@@ -79,7 +79,7 @@ impl PlanReport<'_> {
 /// Renders the first line, which states whether the plan was refused, written or only previewed.
 fn headline(planned: &PlanOutcome, output: Option<&Path>) -> String {
     if !planned.refused_by.is_empty() {
-        let reason = if planned.file.coverage.covered {
+        let reason = if planned.file.coverage.covered_by_inputs {
             "the plan failed a safety check"
         } else {
             "blocks may be lost"

@@ -1,0 +1,57 @@
+//! Compares a quorum with the chain, as the execution clients and op-nodes report it.
+//!
+//! Files cannot show that they are current, because a plain copy or a volume snapshot of a server
+//! equals the disk that the server had at that time. Only the chain can. A lead of one block proves
+//! nothing, as between two logs.
+
+use super::block_lead::lacks_parent_of;
+use crate::recover::clients::ObservedClient;
+use crate::recover::inputs::input::Input;
+
+/// The highest block that a client has reported.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ClientTip {
+    /// The name of the client in messages, such as `the op-node of sequencer-1`.
+    pub(crate) client: String,
+    pub(crate) number: u64,
+}
+
+/// What the clients show about the most up-to-date log of a quorum.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Witness {
+    /// No client has answered, or there is no quorum to compare.
+    Absent,
+    /// A client has answered, and none is more than one block ahead.
+    Agrees,
+    /// A client is more than one block ahead.
+    Ahead(ClientTip),
+}
+
+impl ClientTip {
+    /// Returns the highest block of `clients`, or `None` if none has answered.
+    ///
+    /// The branch does not matter, because the chain may have reorged since a copy was made.
+    pub(crate) fn find_highest(clients: &[ObservedClient]) -> Option<ClientTip> {
+        let blocks = clients.iter().flat_map(|client| {
+            let numbers = client.reported_blocks().map(|block| block.number);
+            numbers.map(move |number| (client, number))
+        });
+        // Among equally high clients, the first one is named.
+        let (client, number) = blocks.min_by_key(|(_, number)| std::cmp::Reverse(*number))?;
+        Some(ClientTip {
+            client: client.to_string(),
+            number,
+        })
+    }
+}
+
+impl Witness {
+    /// Compares the `highest` block of the clients with the head of `best_voter`.
+    pub(super) fn of(highest: Option<ClientTip>, best_voter: &Input) -> Witness {
+        match highest {
+            None => Witness::Absent,
+            Some(tip) if lacks_parent_of(best_voter, tip.number) => Witness::Ahead(tip),
+            Some(_) => Witness::Agrees,
+        }
+    }
+}
