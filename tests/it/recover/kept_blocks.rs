@@ -430,11 +430,7 @@ fn op_nodes_of_the_same_chain_are_checked_and_do_not_change_the_members() {
         (
             main_branch(104),
             false,
-            json!([
-                ENTRIES_MAY_BE_LOST,
-                LOST_SERVERS_MAY_RETURN,
-                CLIENT_BLOCKS_DISCARDED
-            ]),
+            json!([ENTRIES_MAY_BE_LOST, CLIENT_BLOCKS_DISCARDED]),
         ),
         (other_branch(101), false, json!([CLIENT_BLOCKS_DISCARDED])),
         (other_chain, true, json!([])),
@@ -448,13 +444,17 @@ fn op_nodes_of_the_same_chain_are_checked_and_do_not_change_the_members() {
         }
         fs::write(cluster.path("config.toml"), config).unwrap();
 
-        let output = cluster.recover("plan state --op-nodes config.toml").json();
+        // RECOVER-002 depends on the addresses, which --members changes.
+        let plan = format!("plan state --allow {LOST_SERVERS_MAY_RETURN}");
+        let output = cluster
+            .recover(&format!("{plan} --op-nodes config.toml"))
+            .json();
         assert_eq!(output["refused_by"], refused_by, "{output}");
         assert_eq!(output["plan"]["members"], output["plan"]["members_before"]);
 
         for flags in ["", " --op-nodes config.toml"] {
             let with_members = cluster
-                .recover(&format!("plan state --members config.toml{flags}"))
+                .recover(&format!("{plan} --members config.toml{flags}"))
                 .json();
             assert_eq!(with_members["refused_by"], refused_by, "{with_members}");
             assert_eq!(with_members["clients"], output["clients"]);

@@ -110,7 +110,7 @@ fn salvage_that_may_have_lost_data_is_not_lossless() {
 #[test]
 fn plan_keeps_the_blocks_of_its_clients() {
     let cluster = StoppedCluster::new();
-    let clients = [ClientAddress::execution_client("a", client_at(103))];
+    let clients = [ClientAddress::execution_client("a", client_at(102))];
     assert_eq!(
         plan_with_clients(&cluster.state, &[])
             .accepted_file()
@@ -125,7 +125,7 @@ fn plan_keeps_the_blocks_of_its_clients() {
             .unwrap()
             .head()
             .number,
-        103
+        102
     );
 }
 
