@@ -215,7 +215,8 @@ fn check_any_client_answered(clients: &[ObservedClient]) -> Option<Finding> {
     }
     let message = "no client has answered, so the plan may lack blocks that they have";
     let hint = "correct the URLs or --rpc-header, or start the clients. Allow this check only if \
-                all of them are lost, or if the inputs are the own disks of a quorum";
+                all of them are lost, or if the inputs are the disks on which a quorum last ran \
+                the chain";
     Some(Finding::error(FindingId::RecoveryNoClientAnswered, message).hint(hint))
 }
 
