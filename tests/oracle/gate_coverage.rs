@@ -174,15 +174,25 @@ fn checks_that_need_more_voters_are_skipped_and_listed_as_not_tested() {
 }
 
 #[test]
-fn a_failover_without_a_sequencer_is_listed_as_not_tested() {
+fn a_release_that_halts_after_a_failover_fails_on_state_without_a_head() {
+    let release = BrokenRelease::build("drops-transactions");
     let workspace = Workspace::generate(&["a", "b", "c"], &[]);
-    let report = workspace.run_gate_json(&["--checks=failover"], 0);
+    let args = [
+        "--target",
+        &release.image,
+        "--checks=failover",
+        "--timeout=30s",
+    ];
+    let report = workspace.run_gate_json(&args, 1);
     assert_eq!(
-        checks_with_outcome(&report, "skipped"),
-        ["sequencing", "failover"],
+        checks_with_outcome(&report, "failed"),
+        ["failover"],
         "{report:#}"
     );
-    assert!(verdict(&report).contains("failover"), "{report:#}");
+    assert!(
+        verdict(&report).contains("has not started its sequencer"),
+        "{report:#}"
+    );
 }
 
 #[test]
@@ -628,15 +638,14 @@ fn files_without_usable_content_are_refused_before_the_run() {
 }
 
 #[test]
-fn without_an_unsafe_head_sequencing_is_skipped_and_the_warning_is_shown() {
-    let workspace = Workspace::generate(&["a"], &[]);
-    let report = workspace.run_gate_json(&["--checks=none"], 0);
+fn without_an_unsafe_head_no_check_is_skipped_and_the_warning_is_shown() {
+    let workspace = Workspace::generate(&["a", "b"], &[]);
+    let report = workspace.run_gate_json(&["--checks=pause,crash"], 0);
     assert_eq!(
         checks_with_outcome(&report, "skipped"),
-        ["sequencing"],
+        [""; 0],
         "{report:#}"
     );
-    assert!(verdict(&report).contains("sequencing"), "{report:#}");
     assert!(
         report["warnings"]
             .as_array()
@@ -654,7 +663,7 @@ fn without_an_unsafe_head_sequencing_is_skipped_and_the_warning_is_shown() {
         .find(|case| case.name.as_str() == "sequencing")
         .unwrap();
     assert!(
-        matches!(case.status, TestCaseStatus::Skipped { .. }),
+        matches!(case.status, TestCaseStatus::Success { .. }),
         "{xml}"
     );
     assert!(xml.contains("PAY-002"), "{xml}");

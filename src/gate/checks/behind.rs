@@ -36,7 +36,6 @@ impl CheckContext<'_> {
     /// The first block and a sibling of the last one are also committed late. A release that takes
     /// one of them as the unsafe head does not sequence on the last block.
     pub(super) async fn check_behind(&mut self) -> CheckResult {
-        self.require_sequencer()?;
         let leader = self.wait_for_leader().await?;
         let id = self.other_voter(&leader)?;
         let election_count = self.cluster.won_elections().await?.len();

@@ -138,14 +138,7 @@ impl CheckContext<'_> {
     async fn commit_without_gossip(&mut self, size: BlockSize) -> CheckResult<Commit> {
         self.publish_withheld_block().await?;
         let block = self.build_next_block(size)?;
-        let (leader, duration) = self
-            .call_leader(|leader| {
-                let block = &block;
-                let cluster = &self.cluster;
-                let timeout = self.options.timeout;
-                async move { cluster.commit(&leader, block, timeout).await }
-            })
-            .await?;
+        let (leader, duration) = self.submit_to_leader(&block).await?;
         let head = block.head();
         self.record_commit(&leader, head, block.encode());
         self.withheld_block = Some(block);
@@ -154,6 +147,28 @@ impl CheckContext<'_> {
             number: head.number,
             duration,
         })
+    }
+
+    /// Commits the block on which the stubs have started, which gives an unsafe head to a state that
+    /// has none. Like the head of any other state, it does not count as the last block of a check.
+    pub(super) async fn commit_sample_block(&self) -> CheckResult<Head> {
+        let block = Envelope::decode(self.head_payload())
+            .or_else(|error| fail(format!("cannot decode the sample block: {error}")))?;
+        let (leader, _) = self.submit_to_leader(&block).await?;
+        let head = block.head();
+        self.cluster
+            .record_event(&leader, TimelineEventKind::Committed { block: head.number });
+        Ok(head)
+    }
+
+    /// Commits `block` through the leader. Returns the leader, and the time until its acknowledgement.
+    async fn submit_to_leader(&self, block: &Envelope) -> CheckResult<(String, Duration)> {
+        self.call_leader(|leader| async move {
+            self.cluster
+                .commit(&leader, block, self.options.timeout)
+                .await
+        })
+        .await
     }
 
     /// Fails if the active sequencer lacks the withheld block, and otherwise gives that block to

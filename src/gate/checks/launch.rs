@@ -6,7 +6,6 @@ use tokio::time::Instant;
 
 use super::{CheckContext, CheckResult, DetailSuffix, Side};
 use crate::durable::temp_dir;
-use crate::gate::cluster::conductor_cluster::ConductorCluster;
 use crate::gate::cluster::conductor_image::{ConductorImage, parse_flag_name};
 use crate::gate::cluster::node_spec::NodeSpec;
 use crate::gate::container::Storage;
@@ -33,6 +32,8 @@ pub(super) enum Profile {
     Boot,
     /// The user's settings, with the overrides that all checks share.
     Checks,
+    /// Like `Checks`, with [`PAUSED_FLAG`], which a state without an unsafe head requires.
+    WithoutHead,
     /// Like `Checks`, with the user's bootstrap flag.
     Bootstrap,
     /// Like `Checks`, with [`SNAPSHOT_FLAGS`].
@@ -42,26 +43,34 @@ pub(super) enum Profile {
 }
 
 impl Profile {
-    /// Returns the profile of a cluster that `program` has just booted.
-    pub(super) fn at_boot(program: &ConductorImage, cluster: &ConductorCluster) -> Profile {
-        let is_same = program.settings.overridden(Phase::Checks).is_empty();
-        if is_same || cluster.has_real_stack() {
-            Profile::Checks
-        } else {
-            Profile::Boot
-        }
-    }
-
     fn phase(self) -> Phase {
         match self {
             Profile::Boot => Phase::Boot,
-            Profile::Checks | Profile::FrequentSnapshots | Profile::StartsPaused => Phase::Checks,
+            Profile::Checks
+            | Profile::WithoutHead
+            | Profile::FrequentSnapshots
+            | Profile::StartsPaused => Phase::Checks,
             Profile::Bootstrap => Phase::Bootstrap,
         }
     }
 }
 
 impl<'a> CheckContext<'a> {
+    /// Returns whether the first start has one of the user's settings that the checks override.
+    pub(super) fn boots_with_overridden_settings(&self) -> bool {
+        let overridden = self.old_program.settings.overridden(Phase::Checks);
+        !overridden.is_empty() && !self.cluster.has_real_stack()
+    }
+
+    /// Returns the profile for a check that needs no settings of its own.
+    pub(super) fn running_profile(&self) -> Profile {
+        if self.awaits_head {
+            Profile::WithoutHead
+        } else {
+            Profile::Checks
+        }
+    }
+
     /// Returns the image and the settings of the old or the new release.
     pub(super) fn program(&self, side: Side) -> &'a ConductorImage {
         match side {
@@ -105,13 +114,13 @@ impl<'a> CheckContext<'a> {
 
     /// Starts each server at its address, with its release, on a copy of its directory in `root`.
     pub(super) async fn start_servers(&mut self, ids: &[String], root: &Path) -> Result<(), Error> {
-        let mut flags = self.state.required_flags().to_vec();
+        let mut flags = Vec::new();
         match self.profile {
             Profile::FrequentSnapshots => flags.extend(SNAPSHOT_FLAGS),
             Profile::StartsPaused if self.can_use_round_robin() => {
                 flags.extend([PAUSED_FLAG, ROUND_ROBIN_FLAG]);
             }
-            Profile::StartsPaused => flags.push(PAUSED_FLAG),
+            Profile::StartsPaused | Profile::WithoutHead => flags.push(PAUSED_FLAG),
             Profile::Boot | Profile::Checks | Profile::Bootstrap => {}
         }
         // A real op-node needs its op-conductor at the same IP address, which requires the order

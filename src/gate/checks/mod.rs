@@ -50,7 +50,7 @@ use self::capability::Absence;
 use self::launch::Profile;
 use self::refusal::refusal_message;
 use self::standalone::StandaloneOutcome;
-use self::table::{Servers, Stacks, Stage, WithoutHead};
+use self::table::{Servers, Stacks, Stage};
 use super::boot_or_upgrade::Job;
 use super::cluster::conductor_cluster::ConductorCluster;
 use super::cluster::conductor_image::ConductorImage;
@@ -186,8 +186,11 @@ pub(super) struct CheckContext<'a> {
     pub cluster: ConductorCluster,
     /// The first leader. `boot` sets it.
     first_leader: Option<Campaign>,
-    /// The time at which the first leader was observed.
+    /// The time from which the first leader could start its sequencer.
     elected_at: Instant,
+    /// Whether op-conductor must stay paused, because the state has no unsafe head and `sequencing`
+    /// has yet to commit one.
+    awaits_head: bool,
     /// The envelope of the last block of the chain. `next-block` sets it.
     last_committed_envelope: Option<Vec<u8>>,
     /// The last block that was found in the files of all servers.
@@ -233,16 +236,18 @@ impl<'a> CheckContext<'a> {
     ) -> CheckContext<'a> {
         let old_program = &programs[0];
         let new_program = programs.last().unwrap_or(old_program);
-        CheckContext {
+        let awaits_head = job.initial_target().has_conductor() && state.head.is_none();
+        let mut context = CheckContext {
             state,
             job,
             old_program,
             new_program,
             options,
-            profile: Profile::at_boot(old_program, &cluster),
+            profile: Profile::Boot,
             cluster,
             first_leader: None,
             elected_at: Instant::now(),
+            awaits_head,
             last_committed_envelope: None,
             last_replicated_block: None,
             withheld_block: None,
@@ -257,7 +262,11 @@ impl<'a> CheckContext<'a> {
             accepted,
             missing_capabilities: Mutex::default(),
             isolated_logs: String::new(),
+        };
+        if !context.boots_with_overridden_settings() {
+            context.profile = context.running_profile();
         }
+        context
     }
 
     /// Runs one check of the [`Plan`]. No earlier check may have failed.
@@ -292,19 +301,12 @@ impl<'a> CheckContext<'a> {
     async fn run_attempts(&mut self, check: PlannedCheck) -> CheckResult {
         self.prepare_cluster(check).await?;
         let mut attempt = 1;
-        let detail = loop {
+        loop {
             match self.run_once(check.kind).await {
                 Err(CheckError::Disturbed(_)) if attempt < MAX_ATTEMPTS => attempt += 1,
-                result => break result?,
+                result => return result,
             }
-        };
-
-        // The check can still fail without a sequencer, but its success proves only a part.
-        let is_paused = self.job.initial_target().has_conductor() && !self.expects_sequencer();
-        if is_paused && check.kind.properties().without_head == WithoutHead::Partial {
-            return skip("the state has no unsafe head, so only Raft was tested");
         }
-        Ok(detail)
     }
 
     /// Gives the servers the state, the releases and the settings that `check` is meant to test.
@@ -318,7 +320,7 @@ impl<'a> CheckContext<'a> {
             }
             Servers::Running | Servers::Restarting => {
                 self.replace_large_state().await?;
-                self.use_profile(Profile::Checks).await?;
+                self.use_profile(self.running_profile()).await?;
             }
         }
 
@@ -369,7 +371,7 @@ impl<'a> CheckContext<'a> {
     /// Returns whether the leader should start its sequencer. Raft alone and a paused op-conductor
     /// do not.
     fn expects_sequencer(&self) -> bool {
-        self.job.initial_target().has_conductor() && self.state.head.is_some()
+        self.job.initial_target().has_conductor() && !self.awaits_head
     }
 
     fn is_voter(&self, id: &str) -> bool {
@@ -401,15 +403,6 @@ impl<'a> CheckContext<'a> {
             Ok(())
         } else {
             skip("the quorum requires every started voter")
-        }
-    }
-
-    /// Skips the check unless the leader runs a sequencer.
-    fn require_sequencer(&self) -> CheckResult<()> {
-        if self.expects_sequencer() {
-            Ok(())
-        } else {
-            skip("the state has no unsafe head")
         }
     }
 

@@ -112,7 +112,6 @@ impl CheckContext<'_> {
             && self.observe(&leader, |old| {
                 old.metrics.awaits(MetricEvent::LeadershipTransfer)
             })
-            && self.expects_sequencer()
             && self.state.present_voter_count() > 1
         {
             self.cause_transfer(&leader).await?;

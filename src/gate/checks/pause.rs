@@ -11,7 +11,6 @@ impl CheckContext<'_> {
     /// Checks that a paused op-conductor leads without starting its sequencer, and starts it when
     /// it is resumed, also if the sequencer was stopped during the pause.
     pub(super) async fn check_pause(&mut self) -> CheckResult {
-        self.require_sequencer()?;
         let leader = self.wait_for_leader().await?;
         let id = self.other_voter(&leader)?;
         self.set_paused(&id, true).await?;

@@ -72,9 +72,7 @@ impl CheckContext<'_> {
         if fault.is_none() {
             fault = self.find_hidden_error(&leader).await?;
         }
-        if self.expects_sequencer() {
-            self.call_server(&leader, "conductor_resume").await?;
-        }
+        self.call_server(&leader, "conductor_resume").await?;
 
         // In a disaster recovery, op-batcher reads from a server that only an override makes the leader.
         if let Some(id) = followers.first()

@@ -6,8 +6,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::launch::Profile;
 use super::state::membership_warning;
-use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail, skip};
+use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail};
 use crate::gate::cluster::reported_member::Member;
+use crate::payload::Head;
 use crate::raft::Configuration;
 
 impl CheckContext<'_> {
@@ -141,11 +142,33 @@ impl CheckContext<'_> {
     }
 
     /// Checks that only the leader starts its sequencer, and that it starts on the unsafe head.
-    pub(super) async fn check_sequencing(&self) -> CheckResult {
+    /// A state without an unsafe head first gets one, as it does in a migration.
+    pub(super) async fn check_sequencing(&mut self) -> CheckResult {
+        if let Some((head, _)) = &self.state.head {
+            return self.expect_sequencer_start(head).await;
+        }
+        self.expect_no_sequencer_start().await?;
+        let head = self
+            .commit_sample_block()
+            .await
+            .map_err(|error| error.after("a sample block was submitted as the first block"))?;
+
+        self.awaits_head = false;
+        for id in &self.state.nodes {
+            self.call_server(id, "conductor_resume").await?;
+        }
+        self.elected_at = Instant::now();
+        let event = "a sample block was committed and all servers were resumed";
+        let detail = self
+            .expect_sequencer_start(&head)
+            .await
+            .map_err(|error| error.after(event))?;
+        Ok(format!("{detail}, after {event}"))
+    }
+
+    /// Fails unless a sequencer starts, and every start is that of a leader on `head`.
+    async fn expect_sequencer_start(&self, head: &Head) -> CheckResult {
         let leader = self.first_leader_id();
-        let Some((head, _)) = &self.state.head else {
-            return self.check_no_sequencer_starts().await;
-        };
         let first_start = self
             .poll(|| async { Ok(self.cluster.sequencer_starts().await?.into_iter().next()) })
             .await?;
@@ -181,9 +204,8 @@ impl CheckContext<'_> {
         Ok(format!("{}, from block {}", first_start.node, head.number))
     }
 
-    /// Fails if a paused op-conductor starts its sequencer. Otherwise, the `sequencing` check
-    /// counts as skipped.
-    async fn check_no_sequencer_starts(&self) -> CheckResult {
+    /// Fails if a paused op-conductor starts its sequencer.
+    async fn expect_no_sequencer_start(&self) -> CheckResult<()> {
         sleep_until(self.elected_at + SETTLE_TIME).await;
         if let Some(start) = self.cluster.sequencer_starts().await?.first() {
             return fail(format!(
@@ -191,7 +213,7 @@ impl CheckContext<'_> {
                 start.node
             ));
         }
-        skip("the state has no unsafe head")
+        Ok(())
     }
 
     /// Returns the id of the first leader, or an empty string if none has been elected.

@@ -9,7 +9,7 @@ use super::{CheckContext, CheckResult};
 macro_rules! checks {
     ($(
         $variant:ident = $name:literal, $method:ident, $jobs:ident, $stage:ident, $selection:ident,
-        $subject:ident, $without_head:ident, $clusters:ident, $stacks:ident, $servers:ident;
+        $subject:ident, $clusters:ident, $stacks:ident, $servers:ident;
     )*) => {
         /// A check of the gate.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,6 @@ macro_rules! checks {
                         stage: Stage::$stage,
                         selection: Selection::$selection,
                         subject: Subject::$subject,
-                        without_head: WithoutHead::$without_head,
                         clusters: Clusters::$clusters,
                         stacks: Stacks::$stacks,
                         servers: Servers::$servers,
@@ -56,51 +55,51 @@ macro_rules! checks {
 }
 
 checks! {
-    //            name            method              jobs     stage     selection  subject    no head  clusters         stacks  servers
-    State       = "state",        check_state,        All,     Start,    Always,    Raft,      Valid,   Each,            Stub,   AsBooted;
-    Boot        = "boot",         check_boot,         All,     Start,    Always,    Raft,      Valid,   Each,            Stub,   AsBooted;
-    FirstLeader = "first-leader", check_first_leader, All,     Start,    Always,    Raft,      Valid,   Each,            Stub,   AsBooted;
-    Members     = "members",      check_members,      All,     Start,    Always,    Raft,      Valid,   Each,            Stub,   AsBooted;
-    Health      = "health",       check_health,       All,     Start,    Always,    Conductor, Valid,   Each,            Stub,   Running;
-    Sequencing  = "sequencing",   check_sequencing,   All,     Start,    Always,    Conductor, Valid,   Each,            Stub,   Running;
-    NextBlock   = "next-block",   check_next_block,   All,     Start,    Always,    Raft,      Valid,   Each,            Stub,   Running;
-    Chain       = "chain",        check_chain,        All,     Start,    Always,    Conductor, Valid,   First,           Real,   Running;
+    //            name            method              jobs     stage     selection  subject    clusters         stacks  servers
+    State       = "state",        check_state,        All,     Start,    Always,    Raft,      Each,            Stub,   AsBooted;
+    Boot        = "boot",         check_boot,         All,     Start,    Always,    Raft,      Each,            Stub,   AsBooted;
+    FirstLeader = "first-leader", check_first_leader, All,     Start,    Always,    Raft,      Each,            Stub,   AsBooted;
+    Members     = "members",      check_members,      All,     Start,    Always,    Raft,      Each,            Stub,   AsBooted;
+    Health      = "health",       check_health,       All,     Start,    Always,    Conductor, Each,            Stub,   Running;
+    Sequencing  = "sequencing",   check_sequencing,   All,     Start,    Always,    Conductor, Each,            Stub,   Running;
+    NextBlock   = "next-block",   check_next_block,   All,     Start,    Always,    Raft,      Each,            Stub,   Running;
+    Chain       = "chain",        check_chain,        All,     Start,    Always,    Conductor, First,           Real,   Running;
 
-    OldSnapshot = "snapshot",     check_snapshot,     Upgrade, Start,    Optional,  Conductor, Valid,   First,           Any,    Snapshotting;
-    Upgrade     = "upgrade",      check_upgrade,      Upgrade, Upgrade,  Always,    Raft,      Valid,   Each,            Any,    Running;
-    MixedLead   = "mixed-lead",   check_mixed_lead,   Upgrade, Mixed,    Optional,  Raft,      Valid,   First,           Stub,   Running;
-    MixedVote   = "mixed-vote",   check_mixed_vote,   Upgrade, Mixed,    Optional,  Raft,      Valid,   First,           Stub,   Running;
-    MixedSync   = "mixed-sync",   check_mixed_sync,   Upgrade, Mixed,    Optional,  Conductor, Partial, First,           Stub,   Snapshotting;
-    OwnLog      = "own-log",      check_own_log,      Upgrade, Upgraded, Optional,  Raft,      Valid,   First,           Any,    AsLeft;
-    NewHealth   = "new-health",   check_health,       Upgrade, Upgraded, Always,    Conductor, Valid,   First,           Any,    Running;
+    OldSnapshot = "snapshot",     check_snapshot,     Upgrade, Start,    Optional,  Conductor, First,           Any,    Snapshotting;
+    Upgrade     = "upgrade",      check_upgrade,      Upgrade, Upgrade,  Always,    Raft,      Each,            Any,    Running;
+    MixedLead   = "mixed-lead",   check_mixed_lead,   Upgrade, Mixed,    Optional,  Raft,      First,           Stub,   Running;
+    MixedVote   = "mixed-vote",   check_mixed_vote,   Upgrade, Mixed,    Optional,  Raft,      First,           Stub,   Running;
+    MixedSync   = "mixed-sync",   check_mixed_sync,   Upgrade, Mixed,    Optional,  Conductor, First,           Stub,   Snapshotting;
+    OwnLog      = "own-log",      check_own_log,      Upgrade, Upgraded, Optional,  Raft,      First,           Any,    AsLeft;
+    NewHealth   = "new-health",   check_health,       Upgrade, Upgraded, Always,    Conductor, First,           Any,    Running;
 
-    Soak        = "soak",         check_soak,         All,     Release,  Soak,      Raft,      Valid,   First,           Any,    Running;
-    Follower    = "follower",     check_follower,     All,     Release,  Optional,  Conductor, Valid,   Second,          Stub,   Running;
-    Proxy       = "proxy",        check_proxy,        All,     Release,  Optional,  Conductor, Valid,   Second,          Stub,   Running;
-    LargeBlock  = "large-block",  check_large_block,  All,     Release,  Optional,  Raft,      Valid,   Second,          Stub,   Running;
-    Transfer    = "transfer",     check_transfer,     All,     Release,  Optional,  Raft,      Partial, Second,          Any,    Running;
-    Behind      = "behind",       check_behind,       All,     Release,  Optional,  Conductor, Valid,   Second,          Stub,   Running;
-    Pause       = "pause",        check_pause,        All,     Release,  Optional,  Conductor, Valid,   Second,          Stub,   Running;
-    Unhealthy   = "unhealthy",    check_unhealthy,    All,     Release,  Optional,  Conductor, Valid,   Second,          Stub,   Running;
-    Failover    = "failover",     check_failover,     All,     Release,  Optional,  Raft,      Partial, Second,          Any,    Running;
-    Quorum      = "quorum",       check_quorum,       All,     Release,  Optional,  Raft,      Partial, Second,          Stub,   Running;
-    Restart     = "restart",      check_restart,      All,     Release,  Optional,  Raft,      Valid,   SecondInUpgrade, Any,    Running;
-    Crash       = "crash",        check_crash,        All,     Release,  Optional,  Raft,      Partial, SecondInUpgrade, Stub,   Restarting;
-    Vote        = "vote",         check_vote,         All,     Release,  Optional,  Raft,      Valid,   SecondInUpgrade, Stub,   Restarting;
-    Restored    = "restored",     check_restored,     All,     Release,  Optional,  Conductor, Valid,   First,           Real,   Running;
-    Snapshot    = "snapshot",     check_snapshot,     Target,  Release,  Optional,  Conductor, Valid,   First,           Any,    Snapshotting;
-    NewSnapshot = "new-snapshot", check_snapshot,     Upgrade, Release,  Optional,  Conductor, Valid,   First,           Any,    Snapshotting;
-    OwnSnapshot = "own-snapshot", check_own_snapshot, All,     Release,  Optional,  Conductor, Partial, First,           Stub,   Snapshotting;
-    CatchUp     = "catch-up",     check_catch_up,     All,     Release,  Optional,  Conductor, Partial, First,           Stub,   Snapshotting;
+    Soak        = "soak",         check_soak,         All,     Release,  Soak,      Raft,      First,           Any,    Running;
+    Follower    = "follower",     check_follower,     All,     Release,  Optional,  Conductor, Second,          Stub,   Running;
+    Proxy       = "proxy",        check_proxy,        All,     Release,  Optional,  Conductor, Second,          Stub,   Running;
+    LargeBlock  = "large-block",  check_large_block,  All,     Release,  Optional,  Raft,      Second,          Stub,   Running;
+    Transfer    = "transfer",     check_transfer,     All,     Release,  Optional,  Raft,      Second,          Any,    Running;
+    Behind      = "behind",       check_behind,       All,     Release,  Optional,  Conductor, Second,          Stub,   Running;
+    Pause       = "pause",        check_pause,        All,     Release,  Optional,  Conductor, Second,          Stub,   Running;
+    Unhealthy   = "unhealthy",    check_unhealthy,    All,     Release,  Optional,  Conductor, Second,          Stub,   Running;
+    Failover    = "failover",     check_failover,     All,     Release,  Optional,  Raft,      Second,          Any,    Running;
+    Quorum      = "quorum",       check_quorum,       All,     Release,  Optional,  Raft,      Second,          Stub,   Running;
+    Restart     = "restart",      check_restart,      All,     Release,  Optional,  Raft,      SecondInUpgrade, Any,    Running;
+    Crash       = "crash",        check_crash,        All,     Release,  Optional,  Raft,      SecondInUpgrade, Stub,   Restarting;
+    Vote        = "vote",         check_vote,         All,     Release,  Optional,  Raft,      SecondInUpgrade, Stub,   Restarting;
+    Restored    = "restored",     check_restored,     All,     Release,  Optional,  Conductor, First,           Real,   Running;
+    Snapshot    = "snapshot",     check_snapshot,     Target,  Release,  Optional,  Conductor, First,           Any,    Snapshotting;
+    NewSnapshot = "new-snapshot", check_snapshot,     Upgrade, Release,  Optional,  Conductor, First,           Any,    Snapshotting;
+    OwnSnapshot = "own-snapshot", check_own_snapshot, All,     Release,  Optional,  Conductor, First,           Stub,   Snapshotting;
+    CatchUp     = "catch-up",     check_catch_up,     All,     Release,  Optional,  Conductor, First,           Stub,   Snapshotting;
     // After the snapshot checks, the new member receives a snapshot instead of a log of any length.
-    Membership  = "membership",   check_membership,   All,     Release,  Optional,  Conductor, Valid,   First,           Stub,   Running;
-    Standalone  = "standalone",   check_standalone,   All,     Release,  Optional,  Conductor, Valid,   Own,             Stub,   Running;
+    Membership  = "membership",   check_membership,   All,     Release,  Optional,  Conductor, First,           Stub,   Running;
+    Standalone  = "standalone",   check_standalone,   All,     Release,  Optional,  Conductor, Own,             Stub,   Running;
 
-    Rollback    = "rollback",     check_rollback,     Upgrade, Rollback, Always,    Raft,      Valid,   First,           Any,    Running;
-    RollbackLog = "rollback-log", check_rollback_log, Upgrade, Reverted, Optional,  Raft,      Valid,   First,           Any,    AsLeft;
-    StateLeft   = "state-left",   check_final_state,  All,     End,      Always,    Raft,      Valid,   Each,            Any,    AsLeft;
+    Rollback    = "rollback",     check_rollback,     Upgrade, Rollback, Always,    Raft,      First,           Any,    Running;
+    RollbackLog = "rollback-log", check_rollback_log, Upgrade, Reverted, Optional,  Raft,      First,           Any,    AsLeft;
+    StateLeft   = "state-left",   check_final_state,  All,     End,      Always,    Raft,      Each,            Any,    AsLeft;
     // A report has this check only if Docker fails to remove the containers.
-    CleanUp     = "clean-up",     check_clean_up,     None,    End,      Always,    Raft,      Valid,   First,           Stub,   AsLeft;
+    CleanUp     = "clean-up",     check_clean_up,     None,    End,      Always,    Raft,      First,           Stub,   AsLeft;
 }
 
 /// The columns of a check's row.
@@ -110,7 +109,6 @@ pub(super) struct Properties {
     pub stage: Stage,
     pub selection: Selection,
     pub subject: Subject,
-    pub without_head: WithoutHead,
     pub clusters: Clusters,
     pub stacks: Stacks,
     pub servers: Servers,
@@ -162,16 +160,6 @@ pub(super) enum Subject {
     Raft,
     /// The check needs a sequencer, the JSON-RPC API or the snapshots of op-conductor.
     Conductor,
-}
-
-/// What a check proves on a state without an unsafe head, on which op-conductor stays paused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum WithoutHead {
-    /// The check's result holds. A check that needs a sequencer skips itself.
-    Valid,
-    /// The check tests only Raft, and not the control of the sequencer. It can fail, but its success
-    /// is reported as a skip.
-    Partial,
 }
 
 /// The clusters that run a check, if the job starts two.

@@ -34,7 +34,6 @@ impl CheckContext<'_> {
     /// Makes the leader's sequencer fail in each way that the settings let op-conductor detect, while
     /// op-conductor keeps running.
     pub(super) async fn check_unhealthy(&mut self) -> CheckResult {
-        self.require_sequencer()?;
         let leader = self.wait_for_leader().await?;
         self.other_voter(&leader)?;
         let mut descriptions = Vec::new();

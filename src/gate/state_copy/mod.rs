@@ -194,8 +194,8 @@ impl StateCopy {
         Ok(())
     }
 
-    /// Returns the op-conductor flags that this state requires. Without an unsafe head,
-    /// op-conductor must stay paused until `handover`.
+    /// Returns the op-conductor flags that the first start on this state requires. Without an
+    /// unsafe head, op-conductor must stay paused until the first block is committed.
     pub(super) fn required_flags(&self) -> &'static [&'static str] {
         if self.head.is_none() {
             &["--paused"]

@@ -36,7 +36,7 @@ pub(super) fn summarize_state(copy: &StateCopy) -> String {
     let head = match (&copy.head, &copy.head_error) {
         (Some((head, _)), _) => format!("unsafe head {}", head.number),
         (None, Some(_)) => "undecodable unsafe head".to_owned(),
-        (None, None) => "no unsafe head (op-conductor runs with --paused)".to_owned(),
+        (None, None) => "no unsafe head (the test commits a sample block)".to_owned(),
     };
     let servers = pluralize(members.servers.len() as u64, "server", "servers");
     let voters = pluralize(members.voters().count() as u64, "voter", "voters");
