@@ -233,6 +233,15 @@ var defects = map[string]func(*release){
 			return c.forward()
 		})
 	},
+	"never-retries-transfer": func(r *release) {
+		// The pause ends the attempts of an unhealthy leader before it has a voter to transfer to.
+		r.interceptAPI("conductor_addServerAsVoter", func(c call) reply {
+			if c.send("conductor_sequencerHealthy").Result == false {
+				c.send("conductor_pause")
+			}
+			return c.forward()
+		})
+	},
 	"never-retries-start": func(r *release) {
 		// op-conductor reads the latest block for each attempt. The first answer makes all attempts fail alike.
 		var first atomic.Pointer[reply]

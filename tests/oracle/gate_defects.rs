@@ -120,6 +120,7 @@ const DEFECTS: &[Defect] = &[
     defect("relays-no-flashblocks", Target, "standalone", "does not relay flashblocks").with(&["--checks=standalone"]),
     defect("relays-to-one-subscriber", Target, "standalone", "to a second subscriber").with(&["--checks=standalone"]),
     defect("restarts-after-failed-handover", Target, "standalone", "started its sequencer again").with(&["--checks=standalone"]),
+    defect("never-retries-transfer", Target, "standalone", "did not try again").with(&["--checks=standalone"]),
     defect("ignores-stop", Target, "standalone", "after conductor_stop").with(&["--checks=standalone"]),
     defect("crashes-at-shutdown", Target, "state-left", "crashed at shutdown").with(&["--checks=none"]),
     defect("refuses-old-entries", New, "upgrade-1", "did not store block"),

@@ -16,7 +16,7 @@ use crate::gate::cluster::reported_member::Member;
 use crate::gate::{Error, POLL_INTERVAL};
 
 /// The configuration version that makes a change unconditional. (hashicorp/raft api.go `AddVoter`)
-const ANY_VERSION: u64 = 0;
+pub(super) const ANY_VERSION: u64 = 0;
 /// A configuration version that is out of date after any change, because it is the first index.
 pub(super) const STALE_VERSION: u64 = 1;
 /// A port on which no server listens.

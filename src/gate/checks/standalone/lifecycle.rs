@@ -28,13 +28,7 @@ impl Server<'_> {
     /// Checks that the server leads its new cluster at the given address, and leaves it paused.
     pub(super) async fn check_bootstrap(&self) -> CheckResult<Option<Absence>> {
         let id = self.id;
-        self.check_rpc_port().await?;
-        self.require("did not lead after --raft.bootstrap", || async {
-            self.call("conductor_leader")
-                .await
-                .is_ok_and(|result| result == true)
-        })
-        .await?;
+        self.wait_until_bootstrapped().await?;
         self.check_raft_port().await?;
 
         // An older release stores the IP address on which it listens.
@@ -57,6 +51,17 @@ impl Server<'_> {
         Ok(Some(Absence::new(Capability::BOOTSTRAP_PAUSE, reason)))
     }
 
+    /// Waits until the server, which was told to bootstrap itself, leads.
+    pub(super) async fn wait_until_bootstrapped(&self) -> CheckResult<()> {
+        self.check_rpc_port().await?;
+        self.require("did not lead after --raft.bootstrap", || async {
+            self.call("conductor_leader")
+                .await
+                .is_ok_and(|result| result == true)
+        })
+        .await
+    }
+
     /// Checks that the server, which was not told to bootstrap itself, can be added to a cluster.
     pub(super) async fn check_waiting(&self) -> CheckResult<()> {
         if !self.members().await?.is_empty() {
@@ -68,14 +73,14 @@ impl Server<'_> {
         self.check_raft_port().await
     }
 
-    async fn check_rpc_port(&self) -> CheckResult<()> {
+    pub(super) async fn check_rpc_port(&self) -> CheckResult<()> {
         self.require(&format!("did not serve --rpc.port={RPC_PORT}"), || async {
             self.call("conductor_paused").await.is_ok()
         })
         .await
     }
 
-    async fn check_raft_port(&self) -> CheckResult<()> {
+    pub(super) async fn check_raft_port(&self) -> CheckResult<()> {
         let stub = self.stub()?;
         self.require(
             &format!("did not listen on --consensus.port={RAFT_PORT}"),

@@ -1,9 +1,10 @@
-//! The `standalone` check: three new servers without peers must follow their settings.
+//! The `standalone` check: four new servers without peers must follow their settings.
 //!
-//! One server bootstraps itself, and the others wait to be added to a cluster, so no election can
+//! Two servers bootstrap themselves, and the others wait to be added to a cluster, so no election can
 //! disturb them. The check mostly waits for health checks, and therefore runs beside the other
 //! checks, in a network of its own.
 
+mod handover;
 mod health;
 mod health_rules;
 mod lifecycle;
@@ -140,19 +141,24 @@ async fn test_servers(
         (Role::Leader, &OTHER_RULES),
         (Role::Waiting, &DEFAULT_RULES),
         (Role::Stopping, &DEFAULT_RULES),
+        // This server starts last, so that its first health check does not pass unused.
+        (Role::HandingOver, &DEFAULT_RULES),
     ];
     for (role, rules) in setups {
         start_server(cluster, program, payload, role, rules).await?;
     }
-    let [leader, waiting, stopping] = setups.map(|(role, rules)| Server {
+    let [leader, waiting, stopping, handing_over] = setups.map(|(role, rules)| Server {
         cluster,
         program,
         id: role.id(),
         rules,
         timeout,
     });
-    let (mut absences, ()) =
-        tokio::try_join!(test_leader(&leader, payload), test_waiting_server(&waiting))?;
+    let (mut absences, (), ()) = tokio::try_join!(
+        test_leader(&leader, payload),
+        test_waiting_server(&waiting),
+        handing_over.check_repeated_transfer(&stopping, payload)
+    )?;
     absences.extend(waiting.check_op_node_without_conductor().await?);
     absences.extend(stopping.check_stop().await?);
     Ok(absences)

@@ -34,10 +34,7 @@ impl Server<'_> {
             .await
             .map_err(|error| error.after("a leader was resumed before its first block"))?;
 
-        let block = Envelope::decode(payload)
-            .or_else(|error| fail(format!("cannot decode the unsafe head: {error}")))?;
-        self.expect_response(self.cluster.commit(self.id, &block, self.timeout).await)
-            .await?;
+        self.commit(payload).await?;
         self.wait_for_sequencer(true, "did not start its sequencer")
             .await
             .map_err(|error| {
@@ -100,7 +97,20 @@ impl Server<'_> {
         Ok(())
     }
 
-    async fn wait_for_sequencer(&self, expected: bool, failure: &str) -> CheckResult<()> {
+    /// Commits the block in `payload` through the server, which must lead.
+    pub(super) async fn commit(&self, payload: &[u8]) -> CheckResult<()> {
+        let block = Envelope::decode(payload)
+            .or_else(|error| fail(format!("cannot decode the unsafe head: {error}")))?;
+        self.expect_response(self.cluster.commit(self.id, &block, self.timeout).await)
+            .await?;
+        Ok(())
+    }
+
+    pub(super) async fn wait_for_sequencer(
+        &self,
+        expected: bool,
+        failure: &str,
+    ) -> CheckResult<()> {
         let stub = self.stub()?;
         self.require(failure, || async {
             stub.is_active()

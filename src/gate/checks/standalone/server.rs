@@ -26,11 +26,21 @@ pub(super) const WEBSOCKET_PORT: u16 = 17314;
 
 pub(super) const ADVERTISED_FLAG: &str = "--consensus.advertised";
 pub(super) const NO_PROXY_FLAG: &str = "--rpc.enable-proxy=false";
+const BOOTSTRAP_FLAG: &str = "--raft.bootstrap=true";
 const WEBSOCKET_PORT_FLAG: &str = "--websocket.server-port";
 pub(super) const FLASHBLOCKS_FLAG: &str = "--rollupboost.ws-url";
 
 /// Overrides the user's interval, because every release crashes at a snapshot without a block.
 const NO_SNAPSHOT_FLAG: &str = "--raft.snapshot-interval=24h";
+
+/// The flags of [`Role::HandingOver`]. With round-robin transfers, upstream takes the lack of another
+/// voter for a successful transfer. (op-conductor/conductor/service.go `transferLeaderRoundRobin`)
+const HANDOVER_FLAGS: [&str; 2] = [
+    "--healthcheck.interval=20",
+    "--raft.round-robin-leader-transfer=false",
+];
+/// The value of `--healthcheck.interval` in [`HANDOVER_FLAGS`].
+pub(super) const HANDOVER_HEALTH_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Flags on which op-conductor exits, or which are of no use, without the second flag of the pair.
 /// If a release has renamed the second one, the first is left out. (op-conductor/conductor/config.go)
@@ -50,9 +60,12 @@ pub(super) enum Role {
     Leader,
     /// The server is paused, and waits to be added to a cluster.
     Waiting,
-    /// The server waits too, and is then stopped. It relays no flashblocks, because upstream's
-    /// shutdown races with that relay and can panic. (op-conductor/rpc/ws/flashblocks_handler.go Stop)
+    /// The server waits too, takes over from `HandingOver`, and is then stopped. It relays no
+    /// flashblocks, because upstream's shutdown races with that relay and can panic.
+    /// (op-conductor/rpc/ws/flashblocks_handler.go Stop)
     Stopping,
+    /// The server bootstraps itself, and becomes unhealthy before it has a peer.
+    HandingOver,
 }
 
 impl Role {
@@ -62,6 +75,7 @@ impl Role {
             Role::Leader => "standalone-leader",
             Role::Waiting => "standalone-follower",
             Role::Stopping => "standalone-stop",
+            Role::HandingOver => "standalone-handover",
         }
     }
 }
@@ -87,9 +101,10 @@ pub(super) async fn start_server(
     let relay_source = format!("{FLASHBLOCKS_FLAG}={}", stub.flashblocks_url());
     let relay_port = format!("{WEBSOCKET_PORT_FLAG}={WEBSOCKET_PORT}");
     let mut flags = match role {
-        Role::Leader => vec!["--raft.bootstrap=true", &relay_source, &relay_port],
+        Role::Leader => vec![BOOTSTRAP_FLAG, &relay_source, &relay_port],
         Role::Waiting => vec![PAUSED_FLAG, &relay_source, &relay_port],
         Role::Stopping => vec![PAUSED_FLAG],
+        Role::HandingOver => [&[BOOTSTRAP_FLAG, PAUSED_FLAG][..], &HANDOVER_FLAGS].concat(),
     };
     flags.extend([&storage, NO_PROXY_FLAG, NO_SNAPSHOT_FLAG]);
     flags.extend(LIMIT_FLAGS);
@@ -138,7 +153,7 @@ pub(super) fn untestable_flags(program: &ConductorImage) -> BTreeSet<String> {
         .collect()
 }
 
-/// A running server without peers.
+/// A running server that has started without peers.
 pub(super) struct Server<'a> {
     pub cluster: &'a ConductorCluster,
     pub program: &'a ConductorImage,
