@@ -106,6 +106,11 @@ pub enum Error {
         "Docker did not respond for {seconds} s; the next run removes any containers that are left"
     )]
     DockerHangs { seconds: u64 },
+    /// The Docker daemon is reachable, but one request got no response in time.
+    #[error(
+        "a request to Docker timed out; check the load and the disk of the daemon's host, and the connection to it"
+    )]
+    DockerRequestTimeout,
     /// A check ended with `failure`, but the host had a `fault` that can explain it.
     #[error("{fault}, so this failure may not be the release's: {failure}")]
     HostFault { fault: String, failure: String },
@@ -137,9 +142,10 @@ pub enum Error {
 impl From<DockerError> for Error {
     fn from(error: DockerError) -> Error {
         match error {
-            DockerError::HyperLegacyError { .. }
-            | DockerError::HyperResponseError { .. }
-            | DockerError::RequestTimeoutError => Error::no_docker(error),
+            DockerError::HyperLegacyError { .. } | DockerError::HyperResponseError { .. } => {
+                Error::no_docker(error)
+            }
+            DockerError::RequestTimeoutError => Error::DockerRequestTimeout,
             _ => Error::Docker(error),
         }
     }

@@ -12,7 +12,7 @@ use testcontainers::bollard::{Docker, body_try_stream};
 use super::spec::{ContainerSpec, DataDir, Storage};
 use crate::gate::docker::archive::{ArchiveBuilder, FileOwner};
 use crate::gate::docker::network::Network;
-use crate::gate::docker::{is_not_found, remove_container};
+use crate::gate::docker::{is_not_found, remove_container, with_upload_timeout};
 use crate::gate::image::Image;
 use crate::gate::{Cause, Error};
 
@@ -67,13 +67,22 @@ async fn upload_files(
         archive.add_directory(path, source)?;
     }
     archive.add_files(spec.files)?;
+    upload_archive(docker, container, archive).await?;
+    Ok(owner)
+}
 
+/// Unpacks `archive` in the root directory of a container.
+async fn upload_archive(
+    docker: &Docker,
+    container: &str,
+    archive: ArchiveBuilder,
+) -> Result<(), Error> {
     let body = body_try_stream(archive.into_stream()?);
     let options = UploadToContainerOptionsBuilder::new().path("/").build();
-    docker
+    with_upload_timeout(docker)
         .upload_to_container(container, Some(options), body)
         .await?;
-    Ok(owner)
+    Ok(())
 }
 
 /// Returns the ids of the user that `image` runs as. A name is looked up in `container`.
@@ -139,4 +148,46 @@ fn parse_first_entry(archive: &[u8]) -> Option<Entry> {
     let mut content = Vec::new();
     entry.read_to_end(&mut content).ok()?;
     Some(Entry::File(String::from_utf8_lossy(&content).into_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use testcontainers::bollard::API_DEFAULT_VERSION;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Returns a client with a timeout of one second, whose daemon takes longer for its one response.
+    async fn connect_to_slow_daemon() -> Docker {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("tcp://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            let (mut connection, _) = listener.accept().await.unwrap();
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            let response = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
+            connection.write_all(response).await.unwrap();
+            connection.read_to_end(&mut Vec::new()).await.unwrap();
+        });
+        Docker::connect_with_http(&url, 1, API_DEFAULT_VERSION).unwrap()
+    }
+
+    #[tokio::test]
+    async fn upload_may_take_longer_than_other_requests() {
+        let docker = connect_to_slow_daemon().await;
+        let archive = ArchiveBuilder::new(FileOwner::ROOT).unwrap();
+        upload_archive(&docker, "server", archive).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn request_that_times_out_is_not_a_missing_daemon() {
+        // The connection is established, but never accepted.
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("tcp://{}", listener.local_addr().unwrap());
+        let docker = Docker::connect_with_http(&url, 1, API_DEFAULT_VERSION).unwrap();
+        let error = remove_container(&docker, "server").await.unwrap_err();
+        assert!(matches!(error, Error::DockerRequestTimeout), "{error}");
+    }
 }

@@ -25,6 +25,9 @@ use docker_endpoint::Endpoint;
 /// The time within which the daemon completes a request, even if the client has cancelled it.
 pub(super) const MAX_REQUEST_DURATION: Duration = Duration::from_secs(5);
 
+/// Timeout for an upload. A daemon that hangs is noticed much sooner, because it stops answering pings.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
+
 const HTTP_NOT_FOUND: u16 = 404;
 const HTTP_CONFLICT: u16 = 409;
 
@@ -44,6 +47,12 @@ pub(super) async fn connect() -> Result<Docker, Error> {
         Some(endpoint) => endpoint.connect(),
         None => docker_client_instance().await.map_err(Error::no_docker),
     }
+}
+
+/// Returns a client for requests that upload an archive. The daemon responds only when it has
+/// received the whole archive, so the timeout of other requests would limit the archive's size.
+pub(super) fn with_upload_timeout(docker: &Docker) -> Docker {
+    docker.clone().with_timeout(UPLOAD_TIMEOUT)
 }
 
 /// Returns whether the daemon responded that an object does not exist.

@@ -17,6 +17,7 @@ use super::proxies::proxy_arguments;
 use super::recipe::Recipe;
 use crate::durable::{IoError, temp_dir};
 use crate::gate::docker::archive::{ArchiveBuilder, FileOwner};
+use crate::gate::docker::with_upload_timeout;
 use crate::gate::{Cause, Error, OnProgress};
 use crate::text::redact_urls;
 
@@ -119,6 +120,7 @@ impl<'a> ImageBuilder<'a> {
             .buildargs(&build_args)
             .build();
 
+        let docker = with_upload_timeout(docker);
         let mut updates = docker.build_image(options, None, Some(body));
         while let Some(update) = updates.next().await {
             let update = update.map_err(|error| self.docker_build_error(&error.to_string()))?;
