@@ -134,7 +134,7 @@ impl Report {
 
     /// Compares the unsafe head with the latest blocks of `clients`, and updates the findings and
     /// the forecast.
-    fn compare_clients(&mut self, clients: &[ClientHead]) {
+    pub(crate) fn compare_clients(&mut self, clients: &[ClientHead]) {
         let comparison = execution_clients::compare(self, clients);
         if !matches!(comparison.sequencing, Sequencing::Reorged { .. }) {
             // A client that has the unsafe head disproves the reorg.

@@ -283,7 +283,7 @@ impl ClusterScan {
     }
 
     /// Returns a copy of the scan without the servers `ids`, or `None` if `ids` is empty.
-    fn without_servers(&self, ids: &HashSet<&str>) -> Option<ClusterScan> {
+    pub(super) fn without_servers(&self, ids: &HashSet<&str>) -> Option<ClusterScan> {
         if ids.is_empty() {
             return None;
         }

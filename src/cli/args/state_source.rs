@@ -5,16 +5,18 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use crate::backup::{
-    self, Backup, BackupContent, Catalog, DirectoryUse, EXTENSION, SkipCause, SkippedBackup,
-    Verification,
+    self, Backup, BackupContent, Catalog, CatalogEntry, DirectoryUse, EXTENSION, SkipCause,
+    SkippedBackup, Verification,
 };
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::skipped_backups::report_skipped;
 use crate::cli::render::text::shell_quote_path;
 use crate::durable::TempDir;
 use crate::report::{Finding, Severity};
-use crate::state::{Node, ServerDirs, Validity};
+use crate::state::origin::has_backup_name;
+use crate::state::{Node, ServerDirs};
 use crate::verify::Report;
 
 /// The state that `--state-dir` names. For a directory of backups, this is the latest backup.
@@ -60,7 +62,11 @@ impl StateSource {
     /// Fails if the archive is corrupt. An older backup is not tried, because that would hide the
     /// problem.
     pub(crate) fn open_unpacking_archive(path: &Path) -> Result<StateSource, Failure> {
-        let backup = find_backup(path);
+        StateSource::open_backup(path, find_backup(path))
+    }
+
+    /// Opens `path`, which stands for `backup` if there is one, and unpacks only an archive.
+    fn open_backup(path: &Path, backup: Option<PathBuf>) -> Result<StateSource, Failure> {
         let mut source = StateSource::new(path, backup.as_deref());
         if let Some(archive) = backup.filter(|backup| !backup.is_dir()) {
             let (archive, content) = unpack_archive(&archive)?;
@@ -68,6 +74,27 @@ impl StateSource {
             source.archive = Some((archive, content.findings));
         }
         Ok(source)
+    }
+
+    /// Opens `path` like [`Self::open_unpacking_archive`]. If that is a directory whose latest backup
+    /// lacks a voter, this opens the latest backup of each voter instead, newest first.
+    pub(crate) fn open_each_host(path: &Path) -> Result<Vec<StateSource>, Failure> {
+        let has_host_backups = read_backup_dir(path)
+            .is_some_and(|catalog| catalog.latest().is_some_and(CatalogEntry::lacks_voter));
+        if !has_host_backups {
+            return Ok(vec![StateSource::open_unpacking_archive(path)?]);
+        }
+        latest_backups(path)?
+            .into_iter()
+            .map(|backup| StateSource::open_backup(path, Some(backup)))
+            .collect()
+    }
+
+    /// Returns whether this is certainly a backup. A renamed directory may be in use instead.
+    pub(crate) fn is_backup(&self) -> bool {
+        self.archive.is_some()
+            || self.selected_from.is_some()
+            || has_backup_name(&self.display_path)
     }
 
     /// Adds to `report` how the state differs from the manifest of its backup, if it has one.
@@ -90,41 +117,6 @@ impl StateSource {
             report,
             &progress,
         )?)
-    }
-
-    /// Checks the latest backups of the other voters, if the backup was selected from a directory,
-    /// and returns their number. Backups that cannot be read or chosen do not count.
-    ///
-    /// # Errors
-    /// Fails if one of those backups is corrupt.
-    pub(crate) fn check_other_host_backups(&self) -> Result<usize, Failure> {
-        let Some(directory) = &self.selected_from else {
-            return Ok(0);
-        };
-        let Ok(selection) = backup::select(directory, None, None, Verification::ByCaller) else {
-            return Ok(0);
-        };
-        if let Some(skipped) = selection.skipped_latest(&[SkipCause::Corrupt]) {
-            return Err(skipped_backup_failure(skipped));
-        }
-        let mut checked_count = 0;
-        for path in selection
-            .backups
-            .iter()
-            .filter(|path| **path != self.display_path)
-        {
-            match backup::verify(path, None, &ProgressBar::bytes("verify")) {
-                Ok(verified) => {
-                    if let Some(finding) = Validity::new(&verified.report.findings).corruption() {
-                        return Err(unusable_backup(path, std::slice::from_ref(finding)));
-                    }
-                    checked_count += 1;
-                }
-                Err(error) if error.is_corruption() => return Err(state_dir_failure(error)),
-                Err(_) => {}
-            }
-        }
-        Ok(checked_count)
     }
 
     /// Returns the directory that contains the state.
@@ -249,11 +241,28 @@ fn find_backup(path: &Path) -> Option<PathBuf> {
             || Backup::open(path).is_ok();
         return is_archive.then(|| path.to_owned());
     }
+    Some(read_backup_dir(path)?.latest()?.path.clone())
+}
+
+/// Returns the catalog of `path`, if that is a readable directory with backups and no server.
+fn read_backup_dir(path: &Path) -> Option<Catalog> {
     let catalog = Catalog::read(path).ok()?;
-    if !catalog.has_only_backups().ok()? {
-        return None;
+    catalog.has_only_backups().ok()?.then_some(catalog)
+}
+
+/// Returns the latest backup of each voter in `directory`, newest first.
+///
+/// # Errors
+/// Fails if one of them is corrupt. Another backup is not used in its place, because that would hide
+/// the problem.
+pub(crate) fn latest_backups(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let selection =
+        backup::select(directory, None, None, Verification::ByCaller).map_err(state_dir_failure)?;
+    if let Some(skipped) = selection.skipped_latest(&[SkipCause::Corrupt, SkipCause::Unreadable]) {
+        return Err(skipped_backup_failure(skipped));
     }
-    Some(catalog.latest()?.path.clone())
+    report_skipped(&selection.skipped);
+    Ok(selection.backups)
 }
 
 /// Unpacks an archive to a temporary directory, which every command then takes for that backup.
@@ -287,12 +296,12 @@ pub(crate) fn unusable_backup(backup: &Path, findings: &[Finding]) -> Failure {
     ))
 }
 
-pub(crate) fn state_dir_failure(error: backup::Error) -> Failure {
+fn state_dir_failure(error: backup::Error) -> Failure {
     Failure::from(error).context("--state-dir")
 }
 
 /// Returns the failure for a backup that is needed, but was skipped as corrupt or unreadable.
-pub(crate) fn skipped_backup_failure(skipped: &SkippedBackup) -> Failure {
+fn skipped_backup_failure(skipped: &SkippedBackup) -> Failure {
     let error = anyhow::anyhow!(
         "--state-dir: the backup {} cannot be restored: {}",
         skipped.backup.display(),

@@ -22,6 +22,7 @@ pub(crate) mod prompt;
 pub(crate) mod replacement_notices;
 pub(crate) mod server_lists;
 pub(crate) mod shell;
+pub(crate) mod skipped_backups;
 pub(crate) mod stray_files;
 pub(crate) mod text;
 pub(crate) mod verbosity;

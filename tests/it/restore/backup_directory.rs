@@ -118,9 +118,9 @@ fn latest_complete_backup_is_offered_if_a_later_one_is_partial() {
         .expect_in_stdout(fixture.backup.to_str().unwrap());
 }
 
-/// Returns the conditional recovery command that `verify` suggests for the backups in `dir`/each.
-fn suggested_recovery(dir: &Path) -> String {
-    let output = run_in(dir, &["verify", "each", "--format", "json"]).json();
+/// Returns the conditional recovery command that `verify` suggests for `backups` in `dir`.
+fn suggested_recovery(dir: &Path, backups: &str) -> String {
+    let output = run_in(dir, &["verify", backups, "--format", "json"]).json();
     let steps = output["what_to_do"]["steps"].as_array().unwrap();
     steps
         .iter()
@@ -139,17 +139,18 @@ fn verify_suggests_a_recovery_from_all_per_host_backups() {
     }
 
     // With a backup of only one server, that backup is the input, and all members stay.
-    back_up(&fixture.state.join("a"), &per_host, &[]);
-    let suggestion = suggested_recovery(dir);
+    let of_a = back_up(&fixture.state.join("a"), &per_host, &[]);
+    let suggestion = suggested_recovery(dir, "each");
     assert!(suggestion.contains("each/raft-backup-"), "{suggestion}");
     assert!(!suggestion.contains("--remove"), "{suggestion}");
 
-    // With backups of all servers, the directory is the only input.
+    // If the checked backup is beside those of the other servers, their directory is the only input.
     for id in ["b", "c"] {
         back_up(&fixture.state.join(id), &per_host, &[]);
     }
+    let of_a = of_a.strip_prefix(dir).unwrap().to_str().unwrap();
     assert_eq!(
-        suggested_recovery(dir),
+        suggested_recovery(dir, of_a),
         "op-conductor-init recover plan each --output plan.json --execution-rpc a=URL \
          --execution-rpc b=URL --execution-rpc c=URL"
     );

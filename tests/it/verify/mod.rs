@@ -12,6 +12,7 @@ mod finding_ids;
 mod finding_limits;
 pub(crate) mod findings;
 mod fixture;
+mod host_backups;
 mod html_report;
 mod member_order;
 mod membership;

@@ -5,11 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 
-use crate::backup::{self, Backup, SkipCause, Verification};
-use crate::cli::args::state_source::{
-    self, skipped_backup_failure, state_dir_failure, unusable_backup,
-};
-use crate::cli::commands::backups::report_skipped;
+use crate::backup::Backup;
+use crate::cli::args::state_source::{self, latest_backups, unusable_backup};
 use crate::cli::failure::Failure;
 use crate::cli::render::progress::ProgressBar;
 use crate::durable::{TempDir, temp_dir};
@@ -100,21 +97,6 @@ fn copy_host_backups(
         Err(error) => Failure::new(error).context("--state-dir"),
     })?;
     Ok((origin, copy))
-}
-
-/// Returns the latest backup of each voter in `directory`, newest first.
-///
-/// # Errors
-/// Fails if one of them is corrupt. Another backup is not used in its place, because that would hide
-/// the problem.
-fn latest_backups(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let selection =
-        backup::select(directory, None, None, Verification::ByCaller).map_err(state_dir_failure)?;
-    if let Some(skipped) = selection.skipped_latest(&[SkipCause::Corrupt, SkipCause::Unreadable]) {
-        return Err(skipped_backup_failure(skipped));
-    }
-    report_skipped(&selection.skipped);
-    Ok(selection.backups)
 }
 
 /// Returns the failure for state that cannot be tested. `rewrite_paths` replaces temporary paths in

@@ -14,7 +14,6 @@ use clap::builder::PossibleValuesParser;
 pub(super) use self::hints::other_leader_hint;
 use self::hints::{Invocation, restore_failure};
 pub(crate) use self::positional::assign_backup_argument;
-use super::backups::report_skipped;
 use super::discard_replaced::discard_replaced;
 use crate::backup::SkippedBackup;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption, StateDirOption};
@@ -29,6 +28,7 @@ use crate::cli::render::prompt::confirm;
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
 };
+use crate::cli::render::skipped_backups::report_skipped;
 use crate::cli::render::text::name_list;
 use crate::restore::{
     self, BackupChoice, Error, LatestBackup, PreparedRestore, Rename, RestoreOptions, RestorePlan,

@@ -29,7 +29,7 @@ pub(super) struct StateCheckOutcome<'a> {
     pub report: Report,
     /// Number of findings that `--ignore` removed.
     pub ignored_count: usize,
-    /// Number of other hosts' backups that were found intact, and are not part of the report.
+    /// Number of separately made backups that the report covers, apart from the latest one.
     pub other_backup_count: usize,
     pub diagnosis: Diagnosis,
     pub plan: RenderedPlan,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::execution_clients::{clients_at_read_time, query_clients, refuse_unknown_servers};
+use super::host_backups::{are_separate_backups, sort_newest_first, verify_separately};
 use super::input_errors::read_failure;
 use super::options::CheckOptions;
 use super::output::{StateCheckOutcome, write_outcome};
@@ -100,7 +101,13 @@ pub(super) fn check(
     let sources = open_sources(options, dirs)?;
 
     // Gather the facts. The other queries need to know which servers the files belong to.
-    let mut files = match read_state(options, &sources) {
+    let has_separate_backups = are_separate_backups(&sources);
+    let files = if has_separate_backups {
+        verify_separately(&sources, options.release, &clients_before)
+    } else {
+        read_state(options, &sources)
+    };
+    let mut files = match files {
         Ok(files) => files,
         Err(failure) => {
             if format == CiFormat::Text {
@@ -120,17 +127,20 @@ pub(super) fn check(
         local.checked,
         local.processes,
     )?;
-    let clients = clients_at_read_time(&options.clients, clients_before, &files)?;
-    refuse_unknown_servers(&clients, &files)?;
-    let usage = match host.lock_holder {
-        Some(_) => DirectoryUse::Running,
-        None => DirectoryUse::Unknown,
-    };
+    refuse_unknown_servers(&clients_before, &files)?;
+    let mut clients = Vec::new();
     let mut other_backup_count = 0;
-    for source in &sources {
-        source.compare_with_manifest(usage, &mut files)?;
-        if files.counts().errors == 0 {
-            other_backup_count += source.check_other_host_backups()?;
+    if has_separate_backups {
+        // Each backup has been compared with its manifest and with the clients.
+        other_backup_count = sources.len() - 1;
+    } else {
+        clients = clients_at_read_time(&options.clients, clients_before, &files)?;
+        let usage = match host.lock_holder {
+            Some(_) => DirectoryUse::Running,
+            None => DirectoryUse::Unknown,
+        };
+        for source in &sources {
+            source.compare_with_manifest(usage, &mut files)?;
         }
     }
 
@@ -184,10 +194,13 @@ pub(super) fn conclude_local<'a>(
 
 /// Opens the directories, and unpacks those that are backups.
 fn open_sources(options: &CheckOptions, dirs: &[PathBuf]) -> Result<Vec<StateSource>, Failure> {
-    let sources = dirs
-        .iter()
-        .map(|dir| StateSource::open_unpacking_archive(dir))
-        .collect::<Result<Vec<_>, _>>()?;
+    let mut sources = Vec::new();
+    for dir in dirs {
+        sources.extend(StateSource::open_each_host(dir)?);
+    }
+    if dirs.len() > 1 && are_separate_backups(&sources) {
+        sort_newest_first(&mut sources);
+    }
     if options.preflight && sources.iter().any(StateSource::is_unpacked) {
         let error = anyhow::anyhow!(
             "--preflight cannot be used with a backup, because op-conductor does not start from \

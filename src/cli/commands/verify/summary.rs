@@ -209,7 +209,7 @@ impl Headline {
         let checked_count = report.nodes.len();
         let checked = if other_backup_count > 0 {
             format!(
-                "{} backups checked for a cluster of {} servers (the latest is shown)",
+                "{} backups checked for a cluster of {} servers",
                 other_backup_count + 1,
                 rows.len()
             )
