@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use jiff::{SignedDuration, Timestamp};
 
 use super::SUMS_FILE;
+use super::chain::ChainPosition;
 use super::condition::Condition;
 use super::error::Error;
 use super::info::BackupInfo;
@@ -42,6 +43,8 @@ pub(crate) struct CatalogEntry {
     pub(crate) info: BackupInfo,
     /// Whether the date is in the future, and therefore says nothing about the backup's age.
     pub(crate) is_from_future: bool,
+    /// Whether the manifest records that the head of a server is only a lower bound.
+    pub(crate) has_unknown_head: bool,
     pub(super) naming: Naming,
     pub(super) manifest: ManifestStatus,
     /// The cluster, or `None` if no configuration is known.
@@ -235,6 +238,9 @@ impl CatalogEntry {
             path,
             info,
             is_from_future,
+            has_unknown_head: opened
+                .as_ref()
+                .is_ok_and(|backup| !backup.manifest().unknown_heads.is_empty()),
             naming,
             manifest,
             cluster: None,
@@ -257,6 +263,29 @@ impl CatalogEntry {
         }
         let condition = Condition::check(&self.path)?;
         Ok(self.condition.get_or_init(|| condition))
+    }
+
+    /// Returns the unsafe head of the server `id`, unless the backup has none or is too corrupt to
+    /// show it. If the manifest does not record the time of the head, this verifies the backup.
+    pub(super) fn chain_position(&self, id: &str) -> Result<Option<ChainPosition>, Error> {
+        let head = self
+            .server(id)
+            .and_then(|server| server.info.unsafe_head.as_ref());
+        let Some(head) = head else {
+            return Ok(None);
+        };
+        match self.head_timestamps.get(id) {
+            Some(&timestamp) if self.manifest == ManifestStatus::Intact => {
+                let number = head.number;
+                Ok(Some(ChainPosition { number, timestamp }))
+            }
+            _ => Ok(self.condition()?.head.and_then(ChainPosition::from_block)),
+        }
+    }
+
+    /// Returns whether a voter of the backup's cluster is known to be missing from the backup.
+    pub(crate) fn lacks_voter(&self) -> bool {
+        self.voter_ids().any(|id| self.server(id).is_none())
     }
 
     /// Returns the server that `id` refers to.
@@ -321,7 +350,7 @@ impl CatalogEntry {
     }
 
     /// Returns the newest configuration among the servers.
-    fn configuration(&self) -> Option<&ConfigurationInfo> {
+    pub(super) fn configuration(&self) -> Option<&ConfigurationInfo> {
         self.servers
             .iter()
             .filter_map(|server| server.info.configuration.as_ref())

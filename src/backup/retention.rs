@@ -6,6 +6,10 @@
 //! limit of a former one. Addresses whose backups alternate are all in use, and each has its own
 //! limit: the timer of a retired host must not displace the backups of its successor.
 //!
+//! Servers with the same ids and addresses can still belong to several chains. Their backups share
+//! one limit, so that the backups from before the reset of a devnet expire, but the most advanced
+//! one of each chain is kept.
+//!
 //! With a limit of one, pruning can leave one backup of each address, so the backups no longer
 //! alternate. The next run then reports the older backup's address as a former address, unless that
 //! address has a new backup. The older backup is still kept.
@@ -15,16 +19,18 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use serde::Serialize;
 
 use super::NO_PROGRESS;
 use super::catalog::{Catalog, CatalogEntry, ManifestStatus, was_removed};
+use super::chain::group_by_chain;
 use super::condition::Grade;
 use super::error::Error;
 use super::manifest::NodeEntry;
 use super::names::Naming;
 use crate::durable::{self, AtomicCreate};
-use crate::report::Progress;
+use crate::report::{Progress, with_sources};
 
 /// The default time to wait for another process, which holds the lock while it verifies backups.
 const PRUNE_LOCK_TIMEOUT: Duration = Duration::from_mins(10);
@@ -37,6 +43,8 @@ const MAX_ATTEMPTS: u32 = 10;
 pub struct PruneOptions<'a> {
     /// The number of backups to keep for each set of servers.
     pub keep: usize,
+    /// Also keeps each backup that is at most this much older than the latest one of its servers.
+    pub keep_within: Option<Duration>,
     /// The time to wait for another process that is pruning. The default is 10 minutes.
     pub lock_timeout: Duration,
     /// The receiver of the progress. By default, none is reported.
@@ -47,6 +55,7 @@ impl From<usize> for PruneOptions<'_> {
     fn from(keep: usize) -> Self {
         PruneOptions {
             keep,
+            keep_within: None,
             lock_timeout: PRUNE_LOCK_TIMEOUT,
             progress: NO_PROGRESS,
         }
@@ -57,18 +66,21 @@ impl fmt::Debug for PruneOptions<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PruneOptions")
             .field("keep", &self.keep)
+            .field("keep_within", &self.keep_within)
             .field("lock_timeout", &self.lock_timeout)
             .finish_non_exhaustive()
     }
 }
 
-/// The actions that [`prune`] took in a directory, or would take in a dry run. All fields hold
-/// names.
+/// The actions that [`prune`] took in a directory, or would take in a dry run. Backups are given
+/// by their names.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[non_exhaustive]
 pub struct PruneReport {
     /// The removed backups, oldest first for each set of servers.
     pub removed: Vec<String>,
+    /// The backups that should have been removed but could not be, each with the reason.
+    pub not_removed: BTreeMap<String, String>,
     /// The kept backups, oldest first for each set of servers.
     pub kept: Vec<String>,
     /// The backups that are kept beyond the limit, because every newer backup of their servers is
@@ -80,6 +92,9 @@ pub struct PruneReport {
     /// The backups that are kept beyond the limit, because a server has another address in them than
     /// in the newer backups. They may belong to another cluster.
     pub former_address: Vec<String>,
+    /// The backups that are kept beyond the limit, because no other kept backup of a server is of
+    /// the same chain.
+    pub other_chain: Vec<String>,
     /// The backups that are kept beyond the limit, because Raft cannot start from any backup of
     /// their servers.
     pub none_sound: Vec<String>,
@@ -109,6 +124,7 @@ impl PruneReport {
             Retention::KeepFormerAddress => self.former_address.push(name.clone()),
             Retention::KeepFromFuture => self.from_the_future.push(name.clone()),
             Retention::KeepMostAdvanced => self.most_advanced.push(name.clone()),
+            Retention::KeepLastOfChain => self.other_chain.push(name.clone()),
             Retention::KeepBetterThanNewer => self.last_sound.push(name.clone()),
             Retention::KeepBecauseAllUnusable => self.none_sound.push(name.clone()),
         }
@@ -123,7 +139,7 @@ impl PruneReport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Retention {
     Remove,
-    /// The backup is one of the newest `keep`.
+    /// The backup is one of the newest `keep`, or lies within `keep_within`.
     KeepWithinLimit,
     /// The backup is in better condition than every newer one. That preserves the newest backup
     /// that passes verification, the newest fully verified one, and the one that `restore` chooses.
@@ -135,6 +151,8 @@ enum Retention {
     KeepBecauseAllUnusable,
     /// The backup is the most advanced one of a server.
     KeepMostAdvanced,
+    /// All other backups of a server on this chain are removed.
+    KeepLastOfChain,
     /// The age of the backup is unknown.
     KeepFromFuture,
 }
@@ -165,10 +183,12 @@ struct ServerIdentity {
 /// The servers in a backup.
 type ServerSet = BTreeSet<ServerIdentity>;
 
-/// Removes all but the newest [`PruneOptions::keep`] backups of each set of servers, but never the
-/// newest one of a set that passes [`verify`](super::verify), nor the most advanced valid backup of
-/// any server of any cluster. Both exceptions apply to each address that a server has had. With
-/// `dry_run`, only reports what would be removed.
+/// Removes the backups that neither [`PruneOptions::keep`] nor [`PruneOptions::keep_within`] keeps,
+/// but never the newest one of a set of servers that passes [`verify`](super::verify), nor the most
+/// advanced valid backup of any server on any chain. Both exceptions apply to each address that a
+/// server has had. With `dry_run`, only reports what would be removed.
+///
+/// A backup that cannot be removed does not stop the run, so check [`PruneReport::not_removed`].
 ///
 /// # Errors
 /// Fails without removing anything if a backup cannot be read because of an I/O error. A corrupt
@@ -178,34 +198,43 @@ pub fn prune<'a>(
     options: impl Into<PruneOptions<'a>>,
     dry_run: bool,
 ) -> Result<PruneReport, Error> {
-    let PruneOptions {
-        keep,
-        lock_timeout,
-        progress,
-    } = options.into();
+    let options = options.into();
+    let progress = options.progress;
     let _lock = if dry_run {
         None
     } else {
         progress.begin_phase("waiting for another process that is pruning");
-        Some(durable::lock_exclusive(directory, lock_timeout)?)
+        Some(durable::lock_exclusive(directory, options.lock_timeout)?)
     };
 
     progress.begin_phase("verifying and pruning");
-    let mut report = plan_until_unchanged(directory, keep)?;
+    let mut report = plan_until_unchanged(directory, &options)?;
     if dry_run {
         report.cleaned = AtomicCreate::list_abandoned(directory)?;
         return Ok(report);
     }
     report.cleaned = AtomicCreate::remove_abandoned(directory)?;
-    for name in &report.removed {
-        match AtomicCreate::remove_published(directory, name) {
-            // Another host has removed the same backup.
-            Err(durable::Error::Io(error))
-                if error.is_not_found() && was_removed(&directory.join(name)) => {}
-            result => result?,
+    for name in std::mem::take(&mut report.removed) {
+        match remove_backup(directory, &name) {
+            Ok(()) => report.removed.push(name),
+            Err(error) => {
+                report.not_removed.insert(name, with_sources(&error));
+            }
         }
     }
     Ok(report)
+}
+
+fn remove_backup(directory: &Path, name: &str) -> Result<(), durable::Error> {
+    match AtomicCreate::remove_published(directory, name) {
+        // Another host has removed the same backup.
+        Err(durable::Error::Io(error))
+            if error.is_not_found() && was_removed(&directory.join(name)) =>
+        {
+            Ok(())
+        }
+        result => result,
+    }
 }
 
 /// Decides about the backups in `directory`, and starts again if one disappears meanwhile.
@@ -213,11 +242,14 @@ pub fn prune<'a>(
 /// Another process can be pruning too, because a dry run takes no lock, and NFS does not pass the
 /// lock of a directory to other hosts. A backup that it removes looks corrupt or unreadable.
 /// The last attempt counts in any case, because such a backup is never taken for a valid one.
-fn plan_until_unchanged(directory: &Path, keep: usize) -> Result<PruneReport, Error> {
+fn plan_until_unchanged(
+    directory: &Path,
+    options: &PruneOptions<'_>,
+) -> Result<PruneReport, Error> {
     let mut attempt = 1;
     loop {
         let catalog = Catalog::read(directory)?;
-        let result = plan_retention(&catalog, keep);
+        let result = plan_retention(&catalog, options);
         let has_changed = catalog.entries.iter().any(|entry| was_removed(&entry.path));
         if !has_changed || attempt == MAX_ATTEMPTS {
             return result;
@@ -227,7 +259,7 @@ fn plan_until_unchanged(directory: &Path, keep: usize) -> Result<PruneReport, Er
 }
 
 /// Decides about every backup, and removes nothing.
-fn plan_retention(catalog: &Catalog, keep: usize) -> Result<PruneReport, Error> {
+fn plan_retention(catalog: &Catalog, options: &PruneOptions<'_>) -> Result<PruneReport, Error> {
     let mut report = PruneReport::default();
     let mut groups: BTreeMap<_, Vec<&CatalogEntry>> = BTreeMap::new();
     let mut from_future = Vec::new();
@@ -257,7 +289,7 @@ fn plan_retention(catalog: &Catalog, keep: usize) -> Result<PruneReport, Error> 
 
     let mut decisions = Vec::new();
     for entries in groups.values() {
-        decisions.extend(apply_limit(entries, keep)?);
+        decisions.extend(apply_limit(entries, options)?);
     }
     decisions.append(&mut from_future);
     keep_most_advanced(&mut decisions)?;
@@ -268,7 +300,10 @@ fn plan_retention(catalog: &Catalog, keep: usize) -> Result<PruneReport, Error> 
 }
 
 /// Decides about the backups of one set of servers, which are sorted oldest first.
-fn apply_limit<'a>(entries: &[&'a CatalogEntry], keep: usize) -> Result<Vec<Decision<'a>>, Error> {
+fn apply_limit<'a>(
+    entries: &[&'a CatalogEntry],
+    options: &PruneOptions<'_>,
+) -> Result<Vec<Decision<'a>>, Error> {
     let mut positions_by_addresses: BTreeMap<ServerSet, Vec<usize>> = BTreeMap::new();
     for (position, entry) in entries.iter().enumerate() {
         positions_by_addresses
@@ -283,15 +318,14 @@ fn apply_limit<'a>(entries: &[&'a CatalogEntry], keep: usize) -> Result<Vec<Deci
             .iter()
             .map(|&position| entries[position])
             .collect();
-        let successor_count: usize = positions_by_addresses
+        let successors: Vec<_> = positions_by_addresses
             .values()
             .filter(|other| other.first() > positions.last())
-            .map(Vec::len)
-            .sum();
-        let excess_count = series
-            .len()
-            .saturating_sub(keep.saturating_sub(successor_count));
-        let addresses = if successor_count == 0 {
+            .flatten()
+            .map(|&position| entries[position])
+            .collect();
+        let excess_count = count_excess(&series, &successors, options);
+        let addresses = if successors.is_empty() {
             Addresses::Current
         } else {
             Addresses::Former
@@ -303,6 +337,32 @@ fn apply_limit<'a>(entries: &[&'a CatalogEntry], keep: usize) -> Result<Vec<Deci
         );
     }
     Ok(decisions.into_values().collect())
+}
+
+/// Returns how many of the oldest backups in `series` are beyond both the number and the period to
+/// keep. `successors` are the later backups of the same servers at other addresses.
+///
+/// The period ends at the latest backup and not at the present, so nothing expires while the job
+/// of these servers is stopped.
+fn count_excess(
+    series: &[&CatalogEntry],
+    successors: &[&CatalogEntry],
+    options: &PruneOptions<'_>,
+) -> usize {
+    let keep_count = options.keep.saturating_sub(successors.len());
+    let beyond_count = series.len().saturating_sub(keep_count);
+    let Some(period) = options.keep_within else {
+        return beyond_count;
+    };
+    let dates = series.iter().chain(successors);
+    let latest = dates.filter_map(|entry| entry.info.created).max();
+    let period_start = latest
+        .and_then(|latest| latest.checked_sub(period).ok())
+        .unwrap_or(Timestamp::MIN);
+    series[..beyond_count]
+        .iter()
+        .take_while(|entry| entry.info.created.is_some_and(|date| date < period_start))
+        .count()
 }
 
 /// Decides about backups with the same ids and addresses, of which the first `excess_count` are
@@ -350,10 +410,8 @@ fn remove_excess<'a>(
     Ok(decisions)
 }
 
-/// Keeps at most one more backup for each address of each server, regardless of dates and limits.
-///
-/// That is the most advanced valid backup. If it is kept anyway or there is none, it is the most
-/// advanced backup from which Raft can start.
+/// Keeps at most one more backup for each address of each server on each chain, regardless of dates
+/// and limits.
 fn keep_most_advanced(decisions: &mut [Decision<'_>]) -> Result<(), Error> {
     let mut positions_by_server: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, &Decision { entry, .. }) in decisions.iter().enumerate() {
@@ -381,25 +439,50 @@ fn keep_most_advanced(decisions: &mut [Decision<'_>]) -> Result<(), Error> {
             )
         });
 
-        let mut best = None;
+        let mut heads = Vec::new();
         for position in positions.into_iter().rev() {
-            match decisions[position].entry.condition()?.grade {
-                Grade::Unusable => {}
-                Grade::WrongBlockHash | Grade::ClusterError => best = best.or(Some(position)),
-                Grade::UncheckedBlocks | Grade::Valid if is_kept[position] => break,
-                Grade::UncheckedBlocks | Grade::Valid => {
-                    best = Some(position);
-                    break;
-                }
-            }
+            heads.push((position, decisions[position].entry.chain_position(id)?));
         }
-        if let Some(position) = best
-            && !is_kept[position]
-        {
-            decisions[position].retention = Retention::KeepMostAdvanced;
+        for chain in group_by_chain(heads) {
+            let backups: Vec<_> = chain
+                .iter()
+                .map(|&position| (decisions[position].entry, is_kept[position]))
+                .collect();
+            if let Some((rank, retention)) = choose_extra_backup(&backups)? {
+                decisions[chain[rank]].retention = retention;
+            }
         }
     }
     Ok(())
+}
+
+/// Returns the position of the backup that must be kept beyond the limit, if any, and the reason.
+/// `backups` are those of one server on one chain, the most advanced first, each with whether the
+/// limit keeps it.
+///
+/// That is the most advanced valid backup. If it is kept anyway or there is none, it is the most
+/// advanced backup from which Raft can start. The last backup of a chain stays even if it is
+/// unusable, because it may be needed for salvage.
+fn choose_extra_backup(
+    backups: &[(&CatalogEntry, bool)],
+) -> Result<Option<(usize, Retention)>, Error> {
+    let mut best = None;
+    for (position, &(entry, is_kept)) in backups.iter().enumerate() {
+        match entry.condition()?.grade {
+            Grade::Unusable => {}
+            Grade::WrongBlockHash | Grade::ClusterError => best = best.or(Some(position)),
+            Grade::UncheckedBlocks | Grade::Valid if is_kept => break,
+            Grade::UncheckedBlocks | Grade::Valid => {
+                best = Some(position);
+                break;
+            }
+        }
+    }
+    if backups.iter().all(|&(_, is_kept)| !is_kept) {
+        return Ok(Some((best.unwrap_or(0), Retention::KeepLastOfChain)));
+    }
+    let missing = best.filter(|&position| !backups[position].1);
+    Ok(missing.map(|position| (position, Retention::KeepMostAdvanced)))
 }
 
 fn server_set(entry: &CatalogEntry) -> ServerSet {

@@ -119,8 +119,7 @@ pub(crate) fn select_complete(directory: &Path, sibling: &Path) -> Result<Option
         return Ok(None);
     };
     for entry in catalog.entries.iter().rev() {
-        let is_complete = entry.voter_ids().next().is_some()
-            && entry.voter_ids().all(|id| entry.server(id).is_some());
+        let is_complete = entry.voter_ids().next().is_some() && !entry.lacks_voter();
         // The condition comes last, because it reads the whole backup.
         if is_complete
             && entry.cluster == sibling.cluster

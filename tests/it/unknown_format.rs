@@ -315,6 +315,9 @@ fn backup_and_restore_do_not_show_the_lower_bound_as_the_head() {
             .expect_in_stdout("at least 110");
     }
 
+    run_line(old.path(), "backup state archives --archive").expect_exit(0);
+    run_line(old.path(), "backups list archives").expect_in_stdout("at least 110");
+
     let current = workspace_with_plain_snapshot(&blocks, OLD_COUNT + 1);
     copy_dir(&old.path().join("backups"), &current.path().join("backups"));
     let output = run_line(current.path(), "restore backups state --dry-run").expect_exit(1);

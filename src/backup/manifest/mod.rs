@@ -6,7 +6,7 @@ mod stored_nodes;
 mod tests;
 mod validation;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -53,6 +53,10 @@ pub struct Manifest {
     pub directories: Vec<DirectoryEntry>,
     /// The files, except the manifest and the checksum file.
     pub files: Vec<FileEntry>,
+    /// The ids of the servers whose logs end in entries of an unknown format, so that the recorded
+    /// head is only a lower bound. Releases up to 0.13.0 did not record these ids.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unknown_heads: BTreeSet<String>,
     /// The Unix time of the unsafe head, by server id. Servers without a known head are left out.
     /// Releases up to 0.10.0 did not record these times.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -236,6 +240,7 @@ impl Manifest {
             nodes: Vec::new(),
             directories: Vec::new(),
             files: Vec::new(),
+            unknown_heads: BTreeSet::new(),
             head_timestamps: BTreeMap::new(),
         }
     }
@@ -275,6 +280,7 @@ impl Manifest {
     /// Removes the server `id` with its directories and files.
     pub(super) fn remove_server(&mut self, id: &str) {
         self.nodes.retain(|node| node.id != id);
+        self.unknown_heads.remove(id);
         self.head_timestamps.remove(id);
         self.directories
             .retain(|directory| !belongs_to_server(&directory.path, id));

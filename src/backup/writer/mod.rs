@@ -151,6 +151,9 @@ impl<'a> BackupWriter<'a> {
                 .into());
             };
             entry.info = NodeInfo::from(node);
+            if node.has_unknown_head() {
+                manifest.unknown_heads.insert(node.id.clone());
+            }
         }
         ignore_log_ends_of_running_servers(&manifest.nodes, &mut report);
 

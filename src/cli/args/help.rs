@@ -60,6 +60,8 @@ const COMMON_FLAGS: &[&str] = &[
     "force",
     "only",
     "keep",
+    "keep-within",
+    "max-age",
     "archive",
     "after",
     "tail",

@@ -24,6 +24,7 @@ const RECOVER: &[&str] = &["recover plan", "recover apply", "recover collect"];
 
 /// The printers by the start of a path in `src` or in `src/cli/commands`. The first match applies.
 const MODULES: &[(&str, Printers)] = &[
+    ("backups/verify", All(&["backups verify"])),
     ("backups", All(&["backups prune"])),
     ("gate", All(&["gate"])),
     ("generate", All(&["generate"])),

@@ -1,6 +1,6 @@
 //! `backups list`, which shows the backups in a directory.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::anyhow;
 use clap::Args;
@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::BackupsFormat;
 use super::metrics::render_list_metrics;
-use crate::backup::{Backup, BackupInfo, Catalog};
+use crate::backup::{Backup, Catalog, CatalogEntry};
 use crate::cli::args::nested_backups;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
@@ -22,7 +22,7 @@ use crate::cli::render::text::{
 ///
 /// The command does not verify the backups. The SERVERS column shows how many of the cluster's
 /// members a backup contains. HEAD is the unsafe head, and DATA is the size before compression. If
-/// the log in an archive has an unknown format, HEAD is only a lower bound.
+/// a log has an unknown format, HEAD is only a lower bound.
 #[derive(Debug, Args)]
 pub(super) struct ListOptions {
     /// Directory that contains the backups
@@ -112,9 +112,7 @@ fn render_list(catalog: &Catalog) -> String {
     let mut sections = vec![result];
     if !backups.is_empty() {
         let now = Timestamp::now();
-        let rows = backups
-            .iter()
-            .map(|backup| backup_row(&backup.info, &catalog.directory, now));
+        let rows = backups.iter().map(|backup| backup_row(backup, now));
         sections.push(narrow_table(
             &["NAME", "AGE", "SERVERS", "HEAD", "DATA"],
             rows,
@@ -127,7 +125,8 @@ fn render_list(catalog: &Catalog) -> String {
 }
 
 /// Returns the table row of a backup. The unsafe head is the highest one among its servers.
-fn backup_row(backup: &BackupInfo, backup_dir: &Path, now: Timestamp) -> Vec<String> {
+fn backup_row(entry: &CatalogEntry, now: Timestamp) -> Vec<String> {
+    let backup = &entry.info;
     let unsafe_heads = backup
         .nodes
         .iter()
@@ -144,7 +143,7 @@ fn backup_row(backup: &BackupInfo, backup_dir: &Path, now: Timestamp) -> Vec<Str
     };
     let head = if backup.nodes.is_empty() {
         "-".to_owned()
-    } else if backup.has_unknown_head(backup_dir) {
+    } else if entry.has_unknown_head {
         head_lower_bound(unsafe_heads.map(|head| head.number).max())
     } else {
         head_or_none(unsafe_heads.map(|head| head.number).max())

@@ -2,6 +2,7 @@
 
 pub(super) mod list;
 mod metrics;
+mod period;
 mod prune;
 mod verify;
 
@@ -10,22 +11,22 @@ use clap::{Args, Subcommand, ValueEnum};
 use self::list::ListOptions;
 use self::prune::PruneOptions;
 use self::verify::VerifyOptions;
-use crate::backup::{SkipCause, SkippedBackup};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::output::warn_even_if_quiet;
-use crate::cli::render::text::pluralize;
 
 const HELP: &str = "\
 Examples:
   op-conductor-init backups list /backups
   op-conductor-init backups verify /backups
   op-conductor-init backups verify /backups/raft-backup-20260131-235959
+  op-conductor-init backups verify /backups --max-age 26h
   op-conductor-init backups prune /backups --keep 14
+  op-conductor-init backups prune /backups --keep-within 30d
 
 Exit status:
   0  success
-  1  `backups verify` found an error, or the path is not a backup
-  2  failed: invalid usage, or an I/O error";
+  1  `backups verify` found an error or no recent backup, or the path is not a
+     backup
+  2  failed: invalid usage, an I/O error, or a backup could not be removed";
 
 /// List, verify or prune backups
 #[derive(Debug, Args)]
@@ -60,35 +61,5 @@ impl Options {
             BackupsCommand::Verify(verify) => verify.run(),
             BackupsCommand::Prune(prune) => prune.run(),
         }
-    }
-}
-
-/// Warns about each backup that was skipped in a directory of backups.
-pub(crate) fn report_skipped(skipped_backups: &[SkippedBackup]) {
-    for skipped in skipped_backups {
-        let subject = match skipped.cause {
-            SkipCause::Corrupt => "invalid backup",
-            SkipCause::Unreadable => "unreadable backup",
-            _ => "backup",
-        };
-        let consequence = match (skipped.cause, skipped.blocks_lost) {
-            (SkipCause::Corrupt, Some(count)) => format!(
-                "Using another backup loses {}.",
-                pluralize(count, "block", "blocks")
-            ),
-            (SkipCause::Corrupt | SkipCause::Unreadable, _) => {
-                "Using another backup may lose blocks.".to_owned()
-            }
-            (_, Some(count @ 1..)) => format!(
-                "The skipped backup is {} ahead. To use it, pass its path.",
-                pluralize(count, "block", "blocks")
-            ),
-            _ => "To use the skipped backup, pass its path.".to_owned(),
-        };
-        warn_even_if_quiet(format_args!(
-            "warning: skipped the {subject} {}: {}. {consequence}",
-            skipped.backup.display(),
-            skipped.reason
-        ));
     }
 }

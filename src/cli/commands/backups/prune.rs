@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::period::parse_retention_period;
 use crate::backup::{self, PruneReport};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::parse_duration;
@@ -13,15 +14,17 @@ use crate::cli::render::interruption;
 use crate::cli::render::json::backups::PruneOutput;
 use crate::cli::render::output::{notice, warn_even_if_quiet};
 use crate::cli::render::progress::ProgressBar;
-use crate::cli::render::text::{ResultWord, pluralize, result_line};
+use crate::cli::render::text::{ResultWord, paragraph, pluralize, result_line};
 use crate::text::one_line;
 
 /// Remove old backups, but always keep the latest valid backup
 ///
-/// The most advanced valid backup of each server is kept too, even if it is not the latest.
+/// The most advanced valid backup of each server is kept too, even if it is not the latest. So is
+/// the last backup of each chain.
 ///
 /// The command ignores symbolic links and directories that have no backup manifest. If a backup
-/// cannot be read because of an I/O error, nothing is removed.
+/// cannot be read because of an I/O error, nothing is removed. If a backup cannot be removed, the
+/// command removes the others, and then fails.
 #[derive(Debug, Args)]
 pub(super) struct PruneOptions {
     /// Directory that contains the backups
@@ -30,8 +33,18 @@ pub(super) struct PruneOptions {
 
     /// Number of recent backups to keep. Backups of different sets of servers are counted
     /// separately
-    #[arg(long, value_name = "N", value_parser = parse_keep_count)]
-    keep: usize,
+    #[arg(
+        long,
+        value_name = "N",
+        value_parser = parse_keep_count,
+        required_unless_present = "keep_within"
+    )]
+    keep: Option<usize>,
+
+    /// Keep the backups from this period before the latest backup of the same servers, such as 30d.
+    /// With --keep, a backup stays if either flag keeps it
+    #[arg(long, value_name = "DURATION", value_parser = parse_retention_period)]
+    keep_within: Option<Duration>,
 
     /// List the backups that would be removed without removing them
     #[arg(long)]
@@ -65,7 +78,8 @@ impl PruneOptions {
         let pruned = backup::prune(
             &self.backup_dir,
             backup::PruneOptions {
-                keep: self.keep,
+                keep: self.keep.unwrap_or(1),
+                keep_within: self.keep_within,
                 lock_timeout: self.lock_timeout,
                 progress: &ProgressBar::bytes("prune"),
             },
@@ -81,10 +95,14 @@ impl PruneOptions {
                 },
             )
             .map_err(|failure| failure.after_success("the backups were pruned"))?;
-        Ok(Verdict::Passed)
+        if pruned.not_removed.is_empty() {
+            Ok(Verdict::Passed)
+        } else {
+            Ok(Verdict::Inconclusive)
+        }
     }
 
-    /// Prints a note or a warning for everything that was not handled according to `--keep`.
+    /// Prints a note or a warning for everything that was not handled according to the limits.
     fn report_exceptions(&self, pruned: &PruneReport) {
         if pruned.kept.is_empty() {
             notice(
@@ -108,6 +126,12 @@ impl PruneOptions {
             notice(format_args!(
                 "note: also kept {name}, because a server has another address in it, so it may \
                  belong to another cluster. You can delete it if no server has that address any more"
+            ));
+        }
+        for name in &pruned.other_chain {
+            notice(format_args!(
+                "note: also kept {name}, because the numbers and times of the blocks show that it \
+                 is the last backup of another chain. You can delete it if that chain was reset"
             ));
         }
         if !pruned.none_valid.is_empty() {
@@ -142,7 +166,9 @@ impl PruneOptions {
     /// Renders the result line and the names of the removed backups.
     fn render_text(&self, pruned: &PruneReport) -> String {
         let has_valid_backups = pruned.none_valid.is_empty() && pruned.none_sound.is_empty();
-        let result_word = if has_valid_backups {
+        let result_word = if !pruned.not_removed.is_empty() {
+            ResultWord::Incomplete
+        } else if has_valid_backups {
             ResultWord::Ok
         } else {
             ResultWord::Warning
@@ -151,8 +177,11 @@ impl PruneOptions {
         let kept_count = pruned.kept.len();
         let summary = if self.dry_run {
             format!("would remove {removed} and keep {kept_count} (dry run)")
-        } else {
+        } else if pruned.not_removed.is_empty() {
             format!("removed {removed} and kept {kept_count}")
+        } else {
+            let failed_count = pruned.not_removed.len();
+            format!("removed {removed} and kept {kept_count}, but could not remove {failed_count}")
         };
 
         let mut text = result_line(result_word, &summary);
@@ -165,6 +194,10 @@ impl PruneOptions {
         }
         for name in &pruned.removed {
             text += &format!("  {}\n", one_line(name));
+        }
+        for (name, reason) in &pruned.not_removed {
+            text += "\n";
+            text += &paragraph(&format!("Could not remove {name}: {reason}"));
         }
         text
     }

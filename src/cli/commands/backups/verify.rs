@@ -2,13 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use anyhow::anyhow;
 use clap::Args;
 use jiff::Timestamp;
 
 use super::BackupsFormat;
 use super::metrics::render_verify_metrics;
-use crate::backup::{self, AuditResult, AuditedBackup, Verified};
+use super::period::parse_period;
+use crate::backup::{self, AuditResult, AuditedBackup, Backup, Catalog, OverdueBackup, Verified};
 use crate::cli::commands::backup::UNUSED_STATE;
 use crate::cli::commands::backup::text::server_table;
 use crate::cli::commands::verify::result_word;
@@ -35,6 +38,11 @@ pub(super) struct VerifyOptions {
     #[arg(value_name = "BACKUP", required = true)]
     backup: Vec<PathBuf>,
 
+    /// Fail if the directory has no backup, or if a server's latest backup is older than this, such
+    /// as 26h. This covers the members of the cluster that have a backup in the directory
+    #[arg(long, value_name = "DURATION", value_parser = parse_period)]
+    max_age: Option<Duration>,
+
     /// Output format
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = BackupsFormat::Text)]
     format: BackupsFormat,
@@ -44,26 +52,55 @@ impl VerifyOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
         if let [path] = self.backup.as_slice()
             && self.format != BackupsFormat::Prometheus
+            && self.max_age.is_none()
             && !backup::holds_backups(path)
         {
             return self.verify_one(path);
         }
 
-        let backups = backup::audit(&self.backup, &ProgressBar::bytes("verify"))?;
+        let overdue = self.find_overdue()?;
+        let mut paths = self.backup.clone();
+        if self.max_age.is_some() {
+            // A directory without backups is overdue, and is not itself an invalid backup.
+            paths.retain(|path| backup::holds_backups(path));
+        }
+        let backups = backup::audit(&paths, &ProgressBar::bytes("verify"))?;
         let verdict = match AuditResult::overall(&backups) {
+            _ if !overdue.is_empty() => Verdict::Failed,
             AuditResult::Valid => Verdict::Passed,
             AuditResult::Invalid => Verdict::Failed,
             AuditResult::NotChecked => Verdict::Inconclusive,
         };
         match self.format {
-            BackupsFormat::Text => print(&render_many(&backups, verdict))?,
+            BackupsFormat::Text => print(&render_many(&backups, &overdue, verdict))?,
             BackupsFormat::Json => print_json(&AuditOutput {
                 verdict,
                 backups: &backups,
+                overdue: &overdue,
             })?,
             BackupsFormat::Prometheus => print(&render_verify_metrics(&backups, Timestamp::now()))?,
         }
         Ok(verdict)
+    }
+
+    /// Returns the servers in all directories whose latest backup is older than `--max-age`.
+    fn find_overdue(&self) -> Result<Vec<OverdueBackup>, Failure> {
+        let Some(max_age) = self.max_age else {
+            return Ok(Vec::new());
+        };
+        let mut overdue = Vec::new();
+        for directory in &self.backup {
+            if Backup::open(directory).is_ok() {
+                let error = anyhow!(
+                    "--max-age needs a directory of backups, but {} is a single backup",
+                    directory.display()
+                );
+                return Err(Failure::new(error).hint("pass the directory that contains it"));
+            }
+            let catalog = Catalog::read(directory)?;
+            overdue.extend(backup::find_overdue(&catalog, max_age, Timestamp::now()));
+        }
+        Ok(overdue)
     }
 
     /// Verifies a single backup, and prints all details.
@@ -91,8 +128,9 @@ impl VerifyOptions {
     }
 }
 
-/// Renders one row for each backup, and the first error of each backup that has one.
-fn render_many(backups: &[AuditedBackup], verdict: Verdict) -> String {
+/// Renders one row for each backup, the first error of each backup that has one, and the servers
+/// without a recent backup.
+fn render_many(backups: &[AuditedBackup], overdue: &[OverdueBackup], verdict: Verdict) -> String {
     let mut rows = Vec::new();
     let mut errors = Vec::new();
     let mut has_warnings = false;
@@ -142,20 +180,40 @@ fn render_many(backups: &[AuditedBackup], verdict: Verdict) -> String {
         .filter(|audited| audited.result == AuditResult::Valid)
         .count();
     let total = pluralize(backups.len() as u64, "backup", "backups");
-    let mut sections = vec![
-        result_line(
-            word,
-            &format!("{valid_count} of {total} passed verification"),
-        ),
-        table(&["BACKUP", "RESULT", "FINDINGS"], rows),
-    ];
+    let mut summary = format!("{valid_count} of {total} passed verification");
+    if !overdue.is_empty() {
+        summary = format!("a recent backup is missing (--max-age). {summary}");
+    }
+    let mut sections = vec![result_line(word, &summary)];
+    sections.extend(overdue.iter().map(render_overdue));
+    if !rows.is_empty() {
+        sections.push(table(&["BACKUP", "RESULT", "FINDINGS"], rows));
+    }
     sections.extend(errors);
-    if word != ResultWord::Ok {
+    if has_warnings || valid_count < backups.len() {
         sections.push(paragraph(
             "To see all findings of a backup, run `backups verify BACKUP`.",
         ));
     }
     sections.join("\n")
+}
+
+fn render_overdue(overdue: &OverdueBackup) -> String {
+    let directory = overdue.directory.display();
+    let subject = match &overdue.server {
+        Some(id) => format!("backup of server {id}"),
+        None => "backup".to_owned(),
+    };
+    paragraph(&match overdue.latest {
+        Some(time) => format!(
+            "The latest {subject} in {directory} is from {}. Read the log of the backup job.",
+            time.strftime("%Y-%m-%d %H:%M:%S UTC")
+        ),
+        None => format!(
+            "There is no {subject} in {directory}. Backups that are unreadable, empty or dated in \
+             the future do not count."
+        ),
+    })
 }
 
 /// Renders the `result` line, followed by the backup's details, servers and findings.

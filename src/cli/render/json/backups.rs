@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::backup::ManifestJson;
 use super::path_string;
-use crate::backup::{AuditedBackup, BackupInfo, Catalog, PruneReport, Verified};
+use crate::backup::{AuditedBackup, BackupInfo, Catalog, OverdueBackup, PruneReport, Verified};
 use crate::cli::failure::Verdict;
 use crate::report::Finding;
 use crate::verify::Counts;
@@ -35,6 +35,8 @@ impl<'a> BackupListOutput<'a> {
 pub(crate) struct AuditOutput<'a> {
     pub(crate) verdict: Verdict,
     pub(crate) backups: &'a [AuditedBackup],
+    /// The servers that fail `--max-age`.
+    pub(crate) overdue: &'a [OverdueBackup],
 }
 
 /// The output of `backups verify` for one backup.

@@ -1,0 +1,70 @@
+//! `backups verify --max-age`, which notices a backup job that has stopped.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::selection::{Backups, cluster_at};
+use crate::fixtures::cluster::{ABC, Cluster, block_chain, members};
+use crate::schemas::assert_matches_schema;
+
+/// Returns the ids of the servers without a backup from the last 26 hours.
+fn overdue_servers(backups: &Backups) -> Value {
+    let result = backups.run("backups verify backups --max-age 26h");
+    let output = result.json();
+    assert_matches_schema("backups-verify-many", &output);
+    let overdue = output["overdue"].as_array().unwrap();
+    result.expect_exit(i32::from(!overdue.is_empty()));
+    overdue.iter().map(|row| row["server"].clone()).collect()
+}
+
+#[test]
+fn directory_without_a_backup_fails() {
+    let backups = Backups::new();
+    fs::create_dir(backups.path("backups", "")).unwrap();
+    assert_eq!(overdue_servers(&backups), json!([null]));
+}
+
+#[test]
+fn each_member_with_a_backup_needs_a_recent_one() {
+    let backups = Backups::new();
+    let cluster = cluster_at(100);
+    backups.add_hours_ago(25, &cluster.path().join("a"));
+    assert_eq!(overdue_servers(&backups), json!([]));
+
+    backups.add_hours_ago(27, &cluster.path().join("c"));
+    assert_eq!(overdue_servers(&backups), json!(["c"]));
+    let text = backups.stdout("backups verify backups --max-age 1d2h");
+    assert!(
+        text.starts_with("FAILED:") && text.contains("server c"),
+        "{text}"
+    );
+
+    // The latest backup shows that the server has been removed.
+    let log = [block_chain(0), vec![(2, members(&["a", "b"]))]].concat();
+    backups.add(Cluster::new().server("a", 2, ABC, &log));
+    assert_eq!(overdue_servers(&backups), json!([]));
+}
+
+#[test]
+fn empty_backups_and_those_from_the_future_do_not_count() {
+    let backups = Backups::new();
+    let cluster = cluster_at(100);
+    backups.add_hours_ago(50, &cluster.path().join("a"));
+    backups.add_hours_ago(-50, &cluster.path().join("a"));
+    let wiped = Cluster::new();
+    wiped.empty_server("a", 0);
+    backups.add(&wiped);
+    assert_eq!(overdue_servers(&backups), json!(["a"]));
+}
+
+#[test]
+fn recent_backup_must_still_be_valid_and_a_single_backup_is_refused() {
+    let backups = Backups::new();
+    let backup = backups.add(&cluster_at(100));
+    let command = format!("backups verify {backup} --max-age 26h");
+    backups.run(&command).expect_exit(2);
+    backups.break_checksum(&backup);
+    let command = "backups verify backups --max-age 26h";
+    backups.run(command).expect_exit(1);
+}
