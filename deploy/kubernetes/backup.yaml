@@ -15,6 +15,12 @@ spec:
       labels: { app.kubernetes.io/name: op-conductor-backup }
     spec:
       backoffLimit: 3
+      # Only a backup that could not finish is retried. Otherwise, each retry could store one more backup and displace an older one.
+      podFailurePolicy:
+        rules:
+          - { action: FailJob, onExitCodes: { containerName: backup, operator: In, values: [1] } }
+          - { action: Count, onExitCodes: { containerName: backup, operator: NotIn, values: [0] } }
+          - { action: FailJob, onExitCodes: { containerName: prune, operator: In, values: [1, 2] } }
       # Without a deadline, a pod that hangs or cannot be scheduled would prevent all later backups, and no job would fail.
       activeDeadlineSeconds: 3600
       template:
@@ -38,7 +44,9 @@ spec:
               requiredDuringSchedulingIgnoredDuringExecution:
                 - topologyKey: kubernetes.io/hostname
                   labelSelector: { matchLabels: { statefulset.kubernetes.io/pod-name: op-conductor-0 } }
-          initContainers:
+          # Both containers run at the same time, so that the failure of one never prevents the other, and either fails the job.
+          # A backup of state with errors is kept, so the volume would fill without pruning. Pruning keeps the last valid backup.
+          containers:
             - name: backup
               image: op-conductor-init
               securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
@@ -48,7 +56,6 @@ spec:
                 - { name: data, mountPath: /data, readOnly: true }
                 - { name: backups, mountPath: /backups }
                 - { name: tmp, mountPath: /tmp }
-          containers:
             - name: prune
               image: op-conductor-init
               securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
@@ -73,6 +80,6 @@ metadata:
   name: op-conductor-backups
 spec:
   accessModes: [ReadWriteOnce]
-  # The volume needs space for 14 archives, and for twice the state during a backup. The largest raft-log.db that fits has 1.1 GiB if
-  # it compresses to half its size, and 0.6 GiB if it does not compress.
+  # The volume needs space for 15 archives, and for twice the state during a backup. The largest raft-log.db that fits has 1 GiB if
+  # it compresses to half its size, and 0.5 GiB if it does not compress.
   resources: { requests: { storage: 10Gi } }

@@ -390,11 +390,12 @@ fn backup_in_which_release_0_7_0_overlooked_the_newer_blocks_is_valid() {
 
 #[test]
 fn newer_blocks_of_another_generation_are_not_discarded_as_corrupt() {
-    for fork in FORKS {
+    // So few blocks with another hash rule look corrupt, so `backup` fails and keeps the backup.
+    for (fork, backup_status) in FORKS.into_iter().zip([0, 1]) {
         let blocks = forked_blocks(fork);
         let old = workspace(&blocks[..OLD_COUNT], None);
         let regenerated = workspace(&blocks[OLD_COUNT..2 * OLD_COUNT], None);
-        run_line(regenerated.path(), "backup state backups").expect_exit(0);
+        run_line(regenerated.path(), "backup state backups").expect_exit(backup_status);
         copy_dir(
             &regenerated.path().join("backups"),
             &old.path().join("backups"),

@@ -135,6 +135,20 @@ backup_service_keeps_the_latest_14_backups() {
     on_host 1 test ! -e "$BACKUP_DIR/$oldest"
 }
 
+failed_backup_is_followed_by_pruning() {
+    local drop_in=/etc/systemd/system/op-conductor-backup.service.d
+    on_host 1 mkdir "$drop_in"
+    # Like a backup of state with errors, the service now stores a backup and then fails.
+    printf '[Service]\nExecStart=false\n' | on_host 1 tee "$drop_in/test.conf" >/dev/null
+    on_host 1 systemctl daemon-reload
+    on_host 1 systemctl reset-failed
+    expect_status 1 on_host 1 systemctl start op-conductor-backup
+    on_host 1 systemctl --quiet is-failed op-conductor-backup
+    expect_equal 14 "$(list_backups 1 | wc -l)"
+    on_host 1 rm -r "$drop_in"
+    on_host 1 systemctl daemon-reload
+}
+
 backup_that_hangs_fails_and_deletes_nothing() {
     local backups drop_in=/etc/systemd/system/op-conductor-backup.service.d
     expect_equal 1h "$(on_host 1 systemctl show --value --property=TimeoutStartUSec op-conductor-backup)"
@@ -469,6 +483,7 @@ for scenario in \
     watcher_is_added_to_a_running_server_with_the_least_privilege \
     backup_service_copies_a_running_server \
     backup_service_keeps_the_latest_14_backups \
+    failed_backup_is_followed_by_pruning \
     backup_that_hangs_fails_and_deletes_nothing \
     timer_makes_up_for_a_missed_backup \
     offsite_backup_reaches_another_host \

@@ -24,11 +24,13 @@ pub(crate) const RUN_VERIFY_HINT: &str =
 
 /// The commands that send a backup to another host. The upload gets its final name only if both
 /// sides of the pipe succeed, so that an empty or partial archive never replaces a good one.
-/// Both names contain that of the host, because several hosts may upload at the same time.
+/// Both names contain that of the host, because several hosts may upload at the same time. The
+/// final name has the form that `backups prune` counts.
 const UPLOAD_COMMANDS: &str = "  set -o pipefail
-  to=REMOTE:PATH/$(uname -n)
-  op-conductor-init backup DIR - | rclone rcat $to.partial &&
-    rclone moveto $to.partial $to-$(date +%Y%m%d-%H%M%S).tar.zst";
+  to=REMOTE:PATH host=$(uname -n)
+  name=raft-backup-$(date -u +%Y%m%d-%H%M%S)-$host.tar.zst
+  op-conductor-init backup DIR - | rclone rcat $to/$host.partial &&
+    rclone moveto $to/$host.partial $to/$name";
 
 /// Returns the hint for a backup that is meant to leave this host.
 pub(crate) fn upload_hint() -> Message {

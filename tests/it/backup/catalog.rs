@@ -7,8 +7,8 @@ use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::LogType;
 use serde_json::{Value, json};
 
+use super::UNREADABLE_ARCHIVE;
 use super::selection::{Backups, cluster_at, file_name};
-use super::{UNREADABLE_ARCHIVE, update_checksums};
 use crate::fixtures::cluster::{
     ABC, Cluster, Entry, block, block_chain, encode_members, identical_servers, noops, patched,
 };
@@ -36,11 +36,7 @@ impl Backups {
     fn add_in(&self, year: u32, cluster: &Cluster) -> String {
         let backup = format!("backups/raft-backup-{year}0101-000000");
         fs::rename(self.path(&self.add(cluster), ""), self.path(&backup, "")).unwrap();
-        let path = self.path(&backup, "manifest.json");
-        let mut manifest: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-        manifest["created"] = json!(start_of(year));
-        fs::write(path, manifest.to_string()).unwrap();
-        update_checksums(&self.path(&backup, ""));
+        self.redate(&backup, start_of(year));
         backup
     }
 

@@ -375,7 +375,9 @@ fn backup_of_freshly_generated_state_prints_a_warning() {
     ));
 
     // A snapshot proves that the state has been used.
-    add_snapshot(&state.join("a"), 2, 1);
+    for id in ["a", "b", "c"] {
+        add_snapshot(&state.join(id), 2, 1);
+    }
     assert!(!warns_of_unused_state(
         dir.path(),
         &["backup", "state", "ran"]

@@ -6,12 +6,15 @@ mod destinations;
 pub(crate) mod finding_ids;
 #[cfg(target_os = "linux")]
 mod interruption;
+mod jobs;
 mod list;
+mod max_age;
 mod passes;
 mod prune;
 mod quiet;
 mod refusals;
 mod result_word;
+mod retention;
 mod running_log;
 mod running_servers;
 mod selection;
@@ -79,6 +82,12 @@ fn backup_path(output: &Value) -> PathBuf {
 /// Runs `backup`, which must succeed, and returns the path of the new backup.
 pub(crate) fn back_up(state: &Path, backups: &Path, flags: &[&str]) -> PathBuf {
     backup_path(&create_backup(state, backups, flags))
+}
+
+/// Runs `backup` on state with errors, and returns the path of the backup that it keeps.
+pub(crate) fn back_up_invalid(state: &Path, backups: &Path, flags: &[&str]) -> PathBuf {
+    let output = run_backup(state, backups, &[&["--format", "json"], flags].concat());
+    backup_path(&output.expect_exit(1).json())
 }
 
 /// The result of `backups verify`.

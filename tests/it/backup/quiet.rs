@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::LogType;
 
-use super::{back_up, run_backup};
+use super::{back_up, back_up_invalid, run_backup};
 use crate::common::log_corruption::corrupt_block;
 use crate::common::state::{V3_PAYLOAD, create_test_cluster};
 use crate::common::temp_dir;
@@ -19,7 +19,7 @@ fn restore_names_the_backup_that_it_skips() {
     let state = create_test_cluster(dir.path());
     back_up(&state, &dir.path().join("backups"), &["--archive"]);
     corrupt_block(&state.join("b/raft-log.db"), V3_PAYLOAD);
-    let latest = back_up(&state, &dir.path().join("backups"), &["--archive"]);
+    let latest = back_up_invalid(&state, &dir.path().join("backups"), &["--archive"]);
 
     run_line(dir.path(), "restore backups new --force --quiet")
         .expect_exit(0)
@@ -34,13 +34,13 @@ fn prune_warns_if_no_backup_is_valid() {
         &create_test_cluster(dir.path()).join("b/raft-log.db"),
         V3_PAYLOAD,
     );
-    for line in [
-        "backup state backups",
-        "backup state backups",
-        "backups prune backups --keep 1",
+    for (line, status) in [
+        ("backup state backups", 1),
+        ("backup state backups", 1),
+        ("backups prune backups --keep 1", 0),
     ] {
         run_line(dir.path(), &format!("{line} --quiet"))
-            .expect_exit(0)
+            .expect_exit(status)
             .expect_in_stderr("verif");
     }
 }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::finding_ids::{BLOCK_HASH_MISMATCH, CHECKSUM_MISMATCH};
+use super::update_checksums;
 use crate::common::log_corruption::corrupt_block;
 use crate::common::output::RunOutput;
 use crate::common::temp_dir;
@@ -70,12 +71,33 @@ impl Backups {
         self.add_directory(cluster.0.path())
     }
 
-    fn add_directory(&self, state: &Path) -> String {
-        let output = self
-            .run(&format!("backup {} backups", state.display()))
-            .expect_exit(0)
-            .json();
+    /// Backs up state that may have errors. The exit status must agree with the findings.
+    pub(super) fn add_directory(&self, state: &Path) -> String {
+        let result = self.run(&format!("backup {} backups", state.display()));
+        let output = result.json();
+        let findings = output["findings"].as_array().unwrap();
+        let has_error = findings
+            .iter()
+            .any(|finding| finding["severity"] == "error");
+        result.expect_exit(i32::from(has_error));
         format!("backups/{}", file_name(output["backup"].as_str().unwrap()))
+    }
+
+    /// Makes `backup` what a host whose clock showed `date` would have written.
+    pub(super) fn redate(&self, backup: &str, date: jiff::Timestamp) {
+        let path = self.path(backup, "manifest.json");
+        let mut manifest: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        manifest["created"] = json!(date);
+        fs::write(path, manifest.to_string()).unwrap();
+        update_checksums(&self.path(backup, ""));
+    }
+
+    /// Backs up `state` as if that had happened `hours` ago.
+    pub(super) fn add_hours_ago(&self, hours: i64, state: &Path) -> String {
+        let backup = self.add_directory(state);
+        let age = jiff::SignedDuration::from_hours(hours);
+        self.redate(&backup, jiff::Timestamp::now() - age);
+        backup
     }
 
     pub(super) fn path(&self, backup: &str, file: &str) -> PathBuf {
@@ -159,17 +181,26 @@ fn prune_keeps_the_intact_backup_if_all_share_a_cluster_error() {
 }
 
 #[test]
-fn backup_reports_a_block_with_a_wrong_hash() {
-    let cluster = with_corrupt_block(cluster_at(101));
-    let result = Backups::new()
-        .run(&format!("backup {} backups", cluster.0.path().display()))
-        .expect_exit(0);
-    let output = result.json();
-    assert!(
-        has_finding(&output["findings"], BLOCK_HASH_MISMATCH),
-        "{output:#}\n{result}"
-    );
-    assert!(result.stderr.contains("warning"), "{output:#}\n{result}");
+fn backup_that_fails_verification_is_kept_and_fails_the_command() {
+    for (cluster, id) in [
+        (with_corrupt_block(cluster_at(101)), BLOCK_HASH_MISMATCH),
+        (cluster_with_unreachable_member(101), "CLUSTER-020"),
+    ] {
+        let backups = Backups::new();
+        let command = format!("backup {} backups", cluster.path().display());
+        let output = backups.run(&command).expect_exit(1).json();
+        assert_matches_schema("backup", &output);
+        assert_eq!(output["verdict"], "bad");
+        assert!(has_finding(&output["findings"], id), "{output:#}");
+
+        let backup = output["backup"].as_str().unwrap();
+        let verified = backups.run(&format!("backups verify {backup}"));
+        assert_eq!(
+            verified.expect_exit(1).json()["findings"],
+            output["findings"]
+        );
+        assert!(backups.stdout(&command).starts_with("FAILED:"));
+    }
 }
 
 #[test]

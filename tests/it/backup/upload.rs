@@ -56,6 +56,8 @@ fn assert_uploads_safely(script: &str) {
     let uploaded = read_file_tree(&remote);
     assert_eq!(uploaded.len(), hosts.len(), "{:?}", uploaded.keys());
     for name in uploaded.keys() {
+        // `backups prune` ignores other names.
+        assert!(name.starts_with("raft-backup-20260131-235959"), "{name}");
         assert!(name.ends_with(".tar.zst"), "{name}");
         assert_eq!(verify_backup(&remote.join(name)), Verification::CLEAN);
     }

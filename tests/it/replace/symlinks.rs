@@ -114,7 +114,9 @@ fn replacement_is_refused_if_a_server_has_linked_files() {
 #[test]
 fn backup_follows_no_link_to_a_foreign_file() {
     let fixture = Fixture::new();
-    add_snapshot(&fixture.state.join("a"), 2, 1);
+    for id in ["a", "b", "c"] {
+        add_snapshot(&fixture.state.join(id), 2, 1);
+    }
     fs::write(fixture.path("secret"), "root's").unwrap();
     fs::remove_file(fixture.state.join("cluster.json")).unwrap();
     symlink(fixture.path("secret"), fixture.state.join("cluster.json")).unwrap();

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::finding_ids::PARTIAL_RESTORE;
 use super::{Fixture, kept_directory, read_state, restore};
-use crate::backup::{back_up, permission_bits};
+use crate::backup::{back_up, back_up_invalid, permission_bits};
 use crate::common::command::run;
 use crate::common::state::{COPY_MARK, add_snapshot, read_file_tree};
 use crate::salvage::finding_ids::SALVAGE_MARK;
@@ -84,7 +84,7 @@ fn restore_into_a_linked_directory_removes_snapshots_that_the_backup_lacks() {
     let server = fixture.state.join("a");
     let volume = fixture.dir.path().join("volume");
     fs::remove_dir_all(server.join("snapshots")).unwrap();
-    let backup = back_up(&fixture.state, &fixture.backups(), &[]);
+    let backup = back_up_invalid(&fixture.state, &fixture.backups(), &[]);
     add_snapshot(&server, 2, 1);
     fs::rename(&server, &volume).unwrap();
     symlink(&volume, &server).unwrap();

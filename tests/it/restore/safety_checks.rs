@@ -19,7 +19,7 @@ use super::{
     ABC, Fixture, GENERATED_TERM, LATER_TERM, assert_refused_until_allowed, numbers_in, restore,
     single_line,
 };
-use crate::backup::back_up;
+use crate::backup::{back_up, back_up_invalid};
 use crate::common::command::{run, run_in};
 use crate::common::state::{append_log_entry, create_test_cluster};
 use crate::common::temp_dir;
@@ -171,7 +171,9 @@ fn single_server_may_be_restored_alone_only_if_the_cluster_never_ran() {
         if has_run {
             append_log_entry(&state.join("a/raft-log.db"), 4, 4, LogType::Noop, None);
         }
-        let backup = back_up(&state, &dir.path().join("backups"), &[]);
+        // Unused servers beside one that has run are an error.
+        let create = if has_run { back_up_invalid } else { back_up };
+        let backup = create(&state, &dir.path().join("backups"), &[]);
         for id in ["b", "c"] {
             fs::remove_dir_all(state.join(id)).unwrap();
         }
@@ -349,7 +351,7 @@ fn members_removed_before_the_backup_do_not_block_a_full_restore() {
     for id in ["a", "b"] {
         append_configuration(&fixture, id, 5, &ABC);
     }
-    let backup = back_up(&fixture.state, &fixture.backups(), &[]);
+    let backup = back_up_invalid(&fixture.state, &fixture.backups(), &[]);
     let flags = ["--dry-run", "--rename-server", "a=x,b=y,c=z"];
     let stderr = restore(&backup, &fixture.dir.path().join("new"), &flags).stderr;
     assert!(
@@ -368,7 +370,7 @@ fn members_removed_before_the_backup_do_not_block_a_full_restore() {
     for id in ["a", "b"] {
         append_configuration(&fixture, id, 4, &["a", "b"]);
     }
-    let backup = back_up(&fixture.state, &fixture.backups(), &[]);
+    let backup = back_up_invalid(&fixture.state, &fixture.backups(), &[]);
     let refused = refusals(&fixture, &backup, &[]);
     assert!(
         !refused.contains(&DIRECTORY_NAME_MISMATCH.to_owned()),

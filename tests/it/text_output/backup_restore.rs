@@ -41,7 +41,8 @@ fn restore_shows_the_current_and_the_restored_state_of_each_server() {
         cluster.path(),
         &["backup", "--state-dir", ".", "--backup-dir", backup_dir],
     )
-    .expect_exit(0);
+    // Block 99 has a wrong hash, so the backup is kept but is not valid.
+    .expect_exit(1);
     let backup = fs::read_dir(backup_dir)
         .unwrap()
         .next()

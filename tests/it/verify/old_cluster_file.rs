@@ -66,7 +66,7 @@ fn refused_restore_names_the_way_forward() {
     let cluster = bootstrapped(ABC);
     let dir = temp_dir();
     symlink(cluster.path(), dir.path().join("state")).unwrap();
-    run_line(dir.path(), "backup state backups").expect_exit(0);
+    run_line(dir.path(), "backup state backups").expect_exit(1);
     let refused = run_line(dir.path(), "restore backups new --force --json");
     refused
         .expect_exit(1)

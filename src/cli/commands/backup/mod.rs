@@ -60,7 +60,8 @@ In a pipe, use `set -o pipefail`, and rename the upload only after it succeeded.
 
 Exit status:
   0  the backup is complete and verified
-  1  refused: the state is corrupt, another command is modifying it, or a
+  1  the backup was created, but `backups verify` would reject it; or refused:
+     Raft cannot start from the state, another command is modifying it, or a
      running server's databases were replaced
   2  failed: invalid usage, a full disk, a broken pipe or an I/O error";
 
@@ -117,12 +118,11 @@ impl Options {
             )),
             StateActivity::Current => {}
         }
-        if !Validity::new(&created.findings).passes() {
-            warn_even_if_quiet(
-                "warning: the state has errors, so this backup does not pass `backups verify`. \
-                 Keep the older backups",
-            );
-        }
+        let verdict = if Validity::new(&created.findings).passes() {
+            Verdict::Passed
+        } else {
+            Verdict::Failed
+        };
         for finding in &created.findings {
             if finding.is_any(&[
                 FindingId::BackupSourceCorrupt,
@@ -137,9 +137,12 @@ impl Options {
 
         let completed_action = format!("the backup {} was created", created.path.display());
         self.format
-            .print(|| text::render(&created), || BackupOutput::new(&created))
+            .print(
+                || text::render(&created, verdict),
+                || BackupOutput::new(&created, verdict),
+            )
             .map_err(|failure| failure.after_success(&completed_action))?;
-        Ok(Verdict::Passed)
+        Ok(verdict)
     }
 
     /// Creates a backup in `--backup-dir`.

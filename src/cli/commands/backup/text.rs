@@ -2,16 +2,17 @@
 
 use crate::backup::{NewBackup, NodeEntry};
 use crate::cli::args::standard_streams::STREAM_PATH;
+use crate::cli::failure::Verdict;
 use crate::cli::render::copied_state::CopyFindings;
 use crate::cli::render::text::{
-    format_bytes, head_lower_bound, head_or_none, narrow_table, or_dash, pluralize, result_line,
+    ResultWord, format_bytes, head_lower_bound, head_or_none, narrow_table, or_dash, paragraph,
+    pluralize, result_line,
 };
 use crate::payload::reports_unknown_head;
 use crate::report::Finding;
-use crate::state::Validity;
 
 /// Renders the result, the servers, the size and the findings of a new backup.
-pub(super) fn render(backup: &NewBackup) -> String {
+pub(super) fn render(backup: &NewBackup, verdict: Verdict) -> String {
     let manifest = &backup.manifest;
     let findings = CopyFindings::new(&backup.findings);
     let server_count = pluralize(manifest.nodes.len() as u64, "server", "servers");
@@ -20,20 +21,27 @@ pub(super) fn render(backup: &NewBackup) -> String {
     } else {
         backup.path.to_string_lossy()
     };
-    let mut text = result_line(
-        findings.result_word(),
-        &format!("backed up {server_count} to {destination}"),
-    );
+    let summary = format!("backed up {server_count} to {destination}");
+    let mut text = if verdict == Verdict::Passed {
+        result_line(findings.result_word(), &summary)
+    } else {
+        result_line(
+            ResultWord::Failed,
+            &format!("{summary}, but the state has errors"),
+        )
+    };
     text += &format!("\n{}\n", server_table(&manifest.nodes, &backup.findings));
 
     let file_count = pluralize(manifest.files.len() as u64, "file", "files");
     let size = format_bytes(manifest.total_size());
-    let action = if Validity::new(&backup.findings).passes() {
-        "Copied and verified"
+    if verdict == Verdict::Passed {
+        text += &format!("Copied and verified {file_count} ({size}).\n");
     } else {
-        "Copied"
-    };
-    text += &format!("{action} {file_count} ({size}).\n");
+        text += &paragraph(&format!(
+            "Copied {file_count} ({size}). This backup does not pass `backups verify`, so keep \
+             the older backups. Run `verify` on the state for the repair."
+        ));
+    }
     text += findings.head_note();
     let details = findings.details(&[]);
     if !details.is_empty() {

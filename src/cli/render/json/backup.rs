@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::path_string;
 use crate::backup::{DirectoryEntry, Manifest, NewBackup};
+use crate::cli::failure::Verdict;
 use crate::report::Finding;
 
 /// The output of `backup`.
@@ -11,6 +12,8 @@ use crate::report::Finding;
 pub(crate) struct BackupOutput<'a> {
     /// The path of the new backup, or `-` for stdout.
     backup: String,
+    /// Whether the backup passes `backups verify`.
+    verdict: Verdict,
     manifest: ManifestJson<'a>,
     findings: &'a [Finding],
     /// The paths that were not backed up, because they are not Raft state.
@@ -18,9 +21,10 @@ pub(crate) struct BackupOutput<'a> {
 }
 
 impl<'a> BackupOutput<'a> {
-    pub(crate) fn new(backup: &'a NewBackup) -> Self {
+    pub(crate) fn new(backup: &'a NewBackup, verdict: Verdict) -> Self {
         BackupOutput {
             backup: path_string(&backup.path),
+            verdict,
             manifest: ManifestJson::new(&backup.manifest),
             findings: &backup.findings,
             left_out: backup
