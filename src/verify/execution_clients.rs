@@ -33,7 +33,8 @@ pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparis
     let mut compared = Vec::new();
     for client in clients {
         // The unchecked servers may have committed more blocks while this one was down.
-        if sees_part_of_cluster
+        // The chain has also continued since a backup was made.
+        if (sees_part_of_cluster || report.has_separate_backups)
             && let Some(head) = forecast.sequencing.head()
             && client.latest.number > head.number
         {

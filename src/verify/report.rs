@@ -35,6 +35,8 @@ pub struct Report {
     pub release: Option<Release>,
     /// The predicted behavior of op-conductor when it starts on this state.
     pub(crate) forecast: StartupForecast,
+    /// Whether the servers come from backups that were made at different times.
+    pub(super) has_separate_backups: bool,
 }
 
 /// The number of findings of each severity.
@@ -75,6 +77,7 @@ impl Report {
             term_histories,
             release,
             forecast,
+            has_separate_backups: false,
         };
         report.add(findings);
         report
@@ -90,6 +93,7 @@ impl Report {
             term_histories: Vec::new(),
             release: None,
             forecast,
+            has_separate_backups: false,
         }
     }
 
@@ -134,7 +138,7 @@ impl Report {
 
     /// Compares the unsafe head with the latest blocks of `clients`, and updates the findings and
     /// the forecast.
-    pub(crate) fn compare_clients(&mut self, clients: &[ClientHead]) {
+    fn compare_clients(&mut self, clients: &[ClientHead]) {
         let comparison = execution_clients::compare(self, clients);
         if !matches!(comparison.sequencing, Sequencing::Reorged { .. }) {
             // A client that has the unsafe head disproves the reorg.

@@ -47,9 +47,9 @@ pub(crate) fn combine_backups(
     let mut forecast = StartupForecast::new(&cluster_nodes, scan.logs(), &findings, release);
     apply_impacts(&mut forecast, &scan.nodes, &findings);
     let histories = term_histories(scan.logs(), &cluster_nodes);
-    Ok(Report::new(
-        scan.nodes, findings, forecast, histories, release,
-    ))
+    let mut report = Report::new(scan.nodes, findings, forecast, histories, release);
+    report.has_separate_backups = true;
+    Ok(report)
 }
 
 /// Returns each server from the first backup that has it, sorted by id.

@@ -9,7 +9,7 @@ use crate::cli::failure::Failure;
 use crate::cli::render::progress::ProgressBar;
 use crate::payload::Release;
 use crate::state::Validity;
-use crate::verify::{BackupReport, ClientHead, Report, combine_backups, verify_copies};
+use crate::verify::{BackupReport, Report, combine_backups, verify_copies};
 
 /// Returns whether `sources` are several backups and nothing else.
 pub(super) fn are_separate_backups(sources: &[StateSource]) -> bool {
@@ -24,17 +24,14 @@ pub(super) fn sort_newest_first(sources: &mut [StateSource]) {
     });
 }
 
-/// Verifies each backup alone, also against its manifest and the `clients`, and combines the
-/// reports.
+/// Verifies each backup alone, also against its manifest, and combines the reports.
 pub(super) fn verify_separately(
     sources: &[StateSource],
     release: Option<Release>,
-    clients: &[ClientHead],
 ) -> Result<Report, Failure> {
     let mut backups = Vec::new();
     for source in sources {
-        let mut report = verify_alone(source, release)?;
-        report.compare_clients(clients);
+        let report = verify_alone(source, release)?;
         let path = source.display_path.clone();
         backups.push(BackupReport { path, report });
     }

@@ -103,7 +103,7 @@ pub(super) fn check(
     // Gather the facts. The other queries need to know which servers the files belong to.
     let has_separate_backups = are_separate_backups(&sources);
     let files = if has_separate_backups {
-        verify_separately(&sources, options.release, &clients_before)
+        verify_separately(&sources, options.release)
     } else {
         read_state(options, &sources)
     };
@@ -127,14 +127,13 @@ pub(super) fn check(
         local.checked,
         local.processes,
     )?;
-    refuse_unknown_servers(&clients_before, &files)?;
-    let mut clients = Vec::new();
+    let clients = clients_at_read_time(&options.clients, clients_before, &files)?;
+    refuse_unknown_servers(&clients, &files)?;
     let mut other_backup_count = 0;
     if has_separate_backups {
-        // Each backup has been compared with its manifest and with the clients.
+        // Each backup has been compared with its manifest.
         other_backup_count = sources.len() - 1;
     } else {
-        clients = clients_at_read_time(&options.clients, clients_before, &files)?;
         let usage = match host.lock_holder {
             Some(_) => DirectoryUse::Running,
             None => DirectoryUse::Unknown,
@@ -145,7 +144,8 @@ pub(super) fn check(
     }
 
     // Derive the findings, the forecast and the repair from them.
-    let has_clients = !clients.is_empty();
+    // A client may be ahead of separate backups, so it does not confirm their unsafe head.
+    let has_clients = !clients.is_empty() && !has_separate_backups;
     let report = files.with_facts(ExternalFacts {
         unmet_expectations,
         host: host_check,
