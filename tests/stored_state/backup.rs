@@ -29,7 +29,7 @@ impl World {
         let is_archive = self.inject("backup as an archive", 5);
         let to = self.host.new_name("backups");
         let outcome = self.run(&format!("backup {dir} {to} --archive={is_archive}"));
-        if !outcome.is_success() {
+        if !outcome.has_stored_backup() {
             return None;
         }
         let backup = text(&outcome.json["backup"]).to_owned();
@@ -41,7 +41,7 @@ impl World {
                 .unwrap();
         }
         let is_complete = self.holds(&content, disks);
-        self.check("backup: a backup that exits 0 is complete", is_complete);
+        self.check("backup: a stored backup is complete", is_complete);
         Some(backup)
     }
 

@@ -147,6 +147,12 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
+    /// Returns whether `backup` has stored a backup. It then exits with 1 if the state has errors,
+    /// as it has during a reorg or after the loss of all disks.
+    pub(super) fn has_stored_backup(&self) -> bool {
+        self.json["backup"].is_string()
+    }
+
     pub(super) fn is_success(&self) -> bool {
         self.status == Some(0)
     }

@@ -118,7 +118,7 @@ impl Site<'_> {
         let outcome = self.run(&format!("backup {storage_dir}/{id} to-upload"));
         self.check(
             "backup: intact state can be backed up",
-            outcome.is_success(),
+            outcome.has_stored_backup(),
         );
         let name = format!("raft-backup-{}-{id}", date.strftime("%Y%m%d-%H%M%S"));
         let host = &self.world().host;

@@ -14,7 +14,7 @@ impl Site<'_> {
         let outcome = self.run(&format!("backup {dirs} {directory} --archive={is_archive}"));
         self.check(
             "backup: intact state can be backed up",
-            outcome.is_success(),
+            outcome.has_stored_backup(),
         );
         text(&outcome.json["backup"]).to_owned()
     }
