@@ -188,11 +188,10 @@ type ServerSet = BTreeSet<ServerIdentity>;
 /// advanced valid backup of any server on any chain. Both exceptions apply to each address that a
 /// server has had. With `dry_run`, only reports what would be removed.
 ///
-/// A backup that cannot be removed does not stop the run, so check [`PruneReport::not_removed`].
-///
 /// # Errors
 /// Fails without removing anything if a backup cannot be read because of an I/O error. A corrupt
-/// backup is not an error.
+/// backup is not an error. If a backup cannot be removed, the others are still removed, and the
+/// error is [`Error::NotRemoved`].
 pub fn prune<'a>(
     directory: &Path,
     options: impl Into<PruneOptions<'a>>,
@@ -221,6 +220,11 @@ pub fn prune<'a>(
                 report.not_removed.insert(name, with_sources(&error));
             }
         }
+    }
+    if !report.not_removed.is_empty() {
+        return Err(Error::NotRemoved {
+            report: Box::new(report),
+        });
     }
     Ok(report)
 }

@@ -75,7 +75,7 @@ impl PruneOptions {
                 self.backup_dir.display()
             ));
         }
-        let pruned = backup::prune(
+        let result = backup::prune(
             &self.backup_dir,
             backup::PruneOptions {
                 keep: self.keep.unwrap_or(1),
@@ -84,7 +84,12 @@ impl PruneOptions {
                 progress: &ProgressBar::bytes("prune"),
             },
             self.dry_run,
-        )?;
+        );
+        let (pruned, verdict) = match result {
+            Ok(report) => (report, Verdict::Passed),
+            Err(backup::Error::NotRemoved { report }) => (*report, Verdict::Inconclusive),
+            Err(error) => return Err(error.into()),
+        };
         self.report_exceptions(&pruned);
         self.format
             .print(
@@ -95,11 +100,7 @@ impl PruneOptions {
                 },
             )
             .map_err(|failure| failure.after_success("the backups were pruned"))?;
-        if pruned.not_removed.is_empty() {
-            Ok(Verdict::Passed)
-        } else {
-            Ok(Verdict::Inconclusive)
-        }
+        Ok(verdict)
     }
 
     /// Prints a note or a warning for everything that was not handled according to the limits.
