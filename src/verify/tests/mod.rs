@@ -159,6 +159,7 @@ pub(crate) fn report_with(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
         winners: None,
         term_histories: Vec::new(),
         release: None,
+        has_separate_backups: false,
         forecast,
     }
 }
