@@ -123,6 +123,13 @@ pub(crate) fn put_store_value(path: &Path, bucket: &[u8], key: &[u8], value: &[u
 /// The file with which `restore` marks a server directory as a copy.
 pub(crate) const COPY_MARK: &str = ".copy.json";
 
+/// Returns a copy mark without the line that has the time of the copy.
+pub(crate) fn without_copy_time(mark: &[u8]) -> Vec<u8> {
+    let text = String::from_utf8_lossy(mark);
+    let lines = text.lines().filter(|line| !line.contains("\"copied_at\""));
+    lines.flat_map(str::bytes).collect()
+}
+
 /// Reads all files and directories below `root`.
 pub(crate) fn read_file_tree(root: &Path) -> FileTree {
     let mut tree = FileTree::new();

@@ -21,7 +21,7 @@ use tempfile::TempDir;
 
 use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher, search_path};
-use crate::common::state::{FileTree, read_file_tree};
+use crate::common::state::{COPY_MARK, FileTree, read_file_tree, without_copy_time};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
 const ROWS: &str = include_str!("../../vectors/inputs/rows.tsv");
@@ -129,6 +129,11 @@ impl Workspace {
         let stderr = mask_paths(&output.stderr, self.root.path());
         let mut written_files = read_file_tree(&working_dir);
         written_files.retain(|path, _| !path.ends_with('/'));
+        for (path, content) in &mut written_files {
+            if path.ends_with(COPY_MARK) {
+                *content = without_copy_time(content);
+            }
+        }
         RowResult {
             status: output.exit_code(),
             written_files,

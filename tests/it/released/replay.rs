@@ -14,7 +14,7 @@ use super::conductor::{self, Chain};
 use crate::common::output::Capture;
 use crate::common::program::launcher;
 use crate::common::simulated_cluster::{Layout, Process};
-use crate::common::state::{COPY_MARK, FileTree, read_file_tree};
+use crate::common::state::{COPY_MARK, FileTree, read_file_tree, without_copy_time};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::{BLOCK_100, start_client_at};
 use crate::fixtures::site::Site;
@@ -119,13 +119,6 @@ fn diff_trees(before: &FileTree, after: &FileTree) -> FileTree {
         }
     }
     changes
-}
-
-/// Returns a copy mark without the line that has the time of the copy.
-fn without_copy_time(mark: &[u8]) -> Vec<u8> {
-    let text = String::from_utf8_lossy(mark);
-    let lines = text.lines().filter(|line| !line.contains("\"copied_at\""));
-    lines.flat_map(str::bytes).collect()
 }
 
 /// Builds the process for one command of a line: `[NAME=VALUE]... ARGUMENT... [< FILE]`.
