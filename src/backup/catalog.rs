@@ -327,6 +327,14 @@ impl CatalogEntry {
             .unwrap_or_default()
     }
 
+    /// Returns the ids of the voters and nonvoters in the newest configuration.
+    pub(super) fn member_ids(&self) -> impl Iterator<Item = &str> {
+        self.configuration()
+            .into_iter()
+            .flat_map(|configuration| &configuration.servers)
+            .map(|server| server.id.as_str())
+    }
+
     /// Returns the ids of the voters in the newest configuration.
     pub(super) fn voter_ids(&self) -> impl Iterator<Item = &str> {
         self.configuration()

@@ -1,5 +1,6 @@
 //! Finds the servers whose latest backup is too old, for `backups verify --max-age`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -22,18 +23,18 @@ pub(crate) struct OverdueBackup {
 
 /// Returns the servers whose latest backup in `catalog` is older than `max_age` at the time `now`.
 ///
-/// This covers the members in the latest backup that have any backup in the directory, because each
-/// host may have a directory of its own, and a removed server gets no more backups.
+/// This covers the members that have any backup in the directory, because each host may have a
+/// directory of its own, and a removed server gets no more backups.
 pub(crate) fn find_overdue(
     catalog: &Catalog,
     max_age: Duration,
     now: Timestamp,
 ) -> Vec<OverdueBackup> {
-    let latest = catalog.entries.iter().rev().find_map(|entry| {
-        let members = entry.configuration()?;
-        is_evidence_of_job(entry, None).then_some((entry.cluster, members))
-    });
-    let Some((cluster, members)) = latest else {
+    let latest = catalog
+        .entries
+        .iter()
+        .rfind(|entry| entry.configuration().is_some() && is_evidence_of_job(entry, None));
+    let Some(latest) = latest else {
         return vec![OverdueBackup {
             directory: catalog.directory.clone(),
             server: None,
@@ -41,13 +42,14 @@ pub(crate) fn find_overdue(
         }];
     };
 
+    let cluster = latest.cluster;
     let oldest_allowed = now.checked_sub(max_age).unwrap_or(Timestamp::MIN);
     let mut backups_by_member = Vec::new();
-    for member in &members.servers {
+    for id in current_member_ids(catalog, latest) {
         let mut backups: Vec<_> = catalog.entries.iter().collect();
-        backups.retain(|entry| entry.server(&member.id).is_some());
+        backups.retain(|entry| entry.server(id).is_some());
         if !backups.is_empty() {
-            backups_by_member.push((Some(member.id.as_str()), backups));
+            backups_by_member.push((Some(id), backups));
         }
     }
     // If only removed servers have backups here, the age of the directory as a whole decides.
@@ -72,6 +74,30 @@ pub(crate) fn find_overdue(
         }
     }
     overdue
+}
+
+/// Returns the ids of the members in `latest`, and in the most advanced backup of its cluster.
+///
+/// The latest backup may be that of a server which has missed a change of members. Only the latest
+/// backup of each server is compared, because an earlier one may be from before a rollback.
+fn current_member_ids<'a>(catalog: &'a Catalog, latest: &'a CatalogEntry) -> BTreeSet<&'a str> {
+    let mut most_advanced = latest;
+    let mut seen_ids = BTreeSet::new();
+    for entry in catalog.entries.iter().rev() {
+        if entry.cluster != latest.cluster || !is_evidence_of_job(entry, None) {
+            continue;
+        }
+        let seen_count = seen_ids.len();
+        seen_ids.extend(entry.servers.iter().map(|server| &server.id));
+        if seen_ids.len() > seen_count && entry.advancement(None) > most_advanced.advancement(None)
+        {
+            most_advanced = entry;
+        }
+    }
+    latest
+        .member_ids()
+        .chain(most_advanced.member_ids())
+        .collect()
 }
 
 /// Returns whether `entry` has a reliable date, and state of any server or of `only_server`.

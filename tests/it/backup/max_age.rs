@@ -68,3 +68,15 @@ fn recent_backup_must_still_be_valid_and_a_single_backup_is_refused() {
     let command = "backups verify backups --max-age 26h";
     backups.run(command).expect_exit(1);
 }
+
+#[test]
+fn backup_of_a_replaced_server_does_not_hide_its_successor() {
+    let backups = Backups::new();
+    let log = [block_chain(1), vec![(2, members(&["a", "b", "d"]))]].concat();
+    let cluster = Cluster::new();
+    cluster.server("a", 2, ABC, &log).server("d", 2, ABC, &log);
+    backups.add_hours_ago(50, &cluster.path().join("d"));
+    backups.add_hours_ago(2, &cluster.path().join("a"));
+    backups.add_hours_ago(1, &cluster_at(100).path().join("c"));
+    assert_eq!(overdue_servers(&backups), json!(["d"]));
+}
