@@ -284,7 +284,7 @@ impl CatalogEntry {
     }
 
     /// Returns whether a voter of the backup's cluster is known to be missing from the backup.
-    pub(crate) fn lacks_voter(&self) -> bool {
+    pub(super) fn lacks_voter(&self) -> bool {
         self.voter_ids().any(|id| self.server(id).is_none())
     }
 

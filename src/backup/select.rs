@@ -79,6 +79,13 @@ pub(crate) enum Verification {
     ByCaller,
 }
 
+/// The servers that the chosen backups must hold together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Coverage {
+    Voters,
+    Members,
+}
+
 /// Chooses the latest backups in `directory` that together hold all voters, or `only_server`. They
 /// all belong to one cluster: that of the state in `destination` if it has a backup, and otherwise
 /// that of the latest backup, which must also be the cluster with the latest state.
@@ -93,22 +100,33 @@ pub(crate) fn select(
     verification: Verification,
 ) -> Result<Selection, Error> {
     let catalog = Catalog::read(directory)?;
-    let mut choice = Choice {
-        candidates: catalog
-            .entries
-            .iter()
-            .rev()
-            .filter(|entry| only_server.is_none_or(|id| may_hold(entry, id)))
-            .collect(),
-        only_server,
-        verification,
-        chosen: Vec::new(),
-        skipped: Vec::new(),
-    };
+    let mut choice = Choice::new(&catalog, only_server, Coverage::Voters, verification);
     choice.keep_one_cluster(directory, destination)?;
     choice.choose_latest()?;
     choice.report_contradictions();
     choice.into_selection(directory)
+}
+
+/// Chooses the latest backup of each member, for a caller that verifies them. Unlike [`select`],
+/// this includes the nonvoters.
+pub(crate) fn select_each_member(catalog: &Catalog) -> Result<Selection, Error> {
+    let mut choice = Choice::new(catalog, None, Coverage::Members, Verification::ByCaller);
+    choice.keep_one_cluster(&catalog.directory, None)?;
+    choice.choose_latest()?;
+    choice.report_contradictions();
+    choice.into_selection(&catalog.directory)
+}
+
+/// Returns whether [`Catalog::latest`] may not be the latest backup of every member.
+pub(crate) fn needs_member_selection(catalog: &Catalog) -> bool {
+    let Some(latest) = catalog.latest() else {
+        return false;
+    };
+    let has_member_elsewhere = latest
+        .member_ids()
+        .filter(|id| latest.server(id).is_none())
+        .any(|id| catalog.entries.iter().any(|entry| may_hold(entry, id)));
+    latest.lacks_voter() || has_member_elsewhere
 }
 
 /// Returns the latest intact backup in `directory` that holds all of its voters by itself, and that
@@ -137,12 +155,34 @@ struct Choice<'a> {
     /// The backups to choose from, newest first.
     candidates: Vec<&'a CatalogEntry>,
     only_server: Option<&'a str>,
+    coverage: Coverage,
     verification: Verification,
     chosen: Vec<&'a CatalogEntry>,
     skipped: Vec<(&'a CatalogEntry, SkippedBackup)>,
 }
 
 impl<'a> Choice<'a> {
+    fn new(
+        catalog: &'a Catalog,
+        only_server: Option<&'a str>,
+        coverage: Coverage,
+        verification: Verification,
+    ) -> Choice<'a> {
+        Choice {
+            candidates: catalog
+                .entries
+                .iter()
+                .rev()
+                .filter(|entry| only_server.is_none_or(|id| may_hold(entry, id)))
+                .collect(),
+            only_server,
+            coverage,
+            verification,
+            chosen: Vec::new(),
+            skipped: Vec::new(),
+        }
+    }
+
     /// Removes the candidates of all clusters but one, even if its latest backup is corrupt.
     fn keep_one_cluster(
         &mut self,
@@ -233,7 +273,9 @@ impl<'a> Choice<'a> {
                 return Err(unreadable_error(later));
             } else {
                 self.chosen.push(entry);
-                missing_ids = self.missing_voters();
+                missing_ids = self.wanted_ids();
+                missing_ids
+                    .retain(|id| self.chosen.iter().all(|chosen| chosen.server(id).is_none()));
             }
         }
         match unreadable {
@@ -242,8 +284,8 @@ impl<'a> Choice<'a> {
         }
     }
 
-    /// Returns the ids of the voters of which no backup has been chosen yet.
-    fn missing_voters(&self) -> Vec<&'a str> {
+    /// Returns the ids of the servers to cover, according to the backups chosen so far.
+    fn wanted_ids(&self) -> Vec<&'a str> {
         if self.only_server.is_some() {
             return Vec::new();
         }
@@ -259,12 +301,11 @@ impl<'a> Choice<'a> {
             .into_iter()
             .chain(&self.candidates)
             .find(|entry| entry.advancement(None).head_number.is_some());
-        latest
-            .into_iter()
-            .chain(with_blocks)
-            .flat_map(|entry| entry.voter_ids())
-            .filter(|id| self.chosen.iter().all(|entry| entry.server(id).is_none()))
-            .collect()
+        let sources = latest.into_iter().chain(with_blocks);
+        match self.coverage {
+            Coverage::Voters => sources.flat_map(|entry| entry.voter_ids()).collect(),
+            Coverage::Members => sources.flat_map(|entry| entry.member_ids()).collect(),
+        }
     }
 
     /// Returns the corruption of `entry` if it is unusable, or if one of `older` is intact and can

@@ -5,8 +5,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use crate::backup::{
-    self, Backup, BackupContent, Catalog, CatalogEntry, DirectoryUse, EXTENSION, SkipCause,
-    SkippedBackup, Verification,
+    self, Backup, BackupContent, Catalog, DirectoryUse, EXTENSION, Selection, SkipCause,
+    SkippedBackup,
 };
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
@@ -76,15 +76,14 @@ impl StateSource {
         Ok(source)
     }
 
-    /// Opens `path` like [`Self::open_unpacking_archive`]. If that is a directory whose latest backup
-    /// lacks a voter, this opens the latest backup of each voter instead, newest first.
+    /// Opens `path` like [`Self::open_unpacking_archive`]. If that is a directory in which the
+    /// members have different latest backups, this opens each of those instead, newest first.
     pub(crate) fn open_each_host(path: &Path) -> Result<Vec<StateSource>, Failure> {
-        let has_host_backups = read_backup_dir(path)
-            .is_some_and(|catalog| catalog.latest().is_some_and(CatalogEntry::lacks_voter));
-        if !has_host_backups {
+        let Some(catalog) = read_backup_dir(path).filter(backup::needs_member_selection) else {
             return Ok(vec![StateSource::open_unpacking_archive(path)?]);
-        }
-        latest_backups(path)?
+        };
+        let selection = backup::select_each_member(&catalog).map_err(state_dir_failure)?;
+        accept_selection(selection)?
             .into_iter()
             .map(|backup| StateSource::open_backup(path, Some(backup)))
             .collect()
@@ -250,14 +249,19 @@ fn read_backup_dir(path: &Path) -> Option<Catalog> {
     catalog.has_only_backups().ok()?.then_some(catalog)
 }
 
-/// Returns the latest backup of each voter in `directory`, newest first.
+/// Returns the latest backup of each voter in `directory`, newest first. See [`accept_selection`].
+#[cfg(feature = "gate")]
+pub(crate) fn latest_backups(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let selection = backup::select(directory, None, None, backup::Verification::ByCaller);
+    accept_selection(selection.map_err(state_dir_failure)?)
+}
+
+/// Returns the chosen backups, and warns about the skipped ones.
 ///
 /// # Errors
-/// Fails if one of them is corrupt. Another backup is not used in its place, because that would hide
-/// the problem.
-pub(crate) fn latest_backups(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let selection =
-        backup::select(directory, None, None, Verification::ByCaller).map_err(state_dir_failure)?;
+/// Fails if the latest backup of a server is corrupt. Another backup is not used in its place,
+/// because that would hide the problem.
+fn accept_selection(selection: Selection) -> Result<Vec<PathBuf>, Failure> {
     if let Some(skipped) = selection.skipped_latest(&[SkipCause::Corrupt, SkipCause::Unreadable]) {
         return Err(skipped_backup_failure(skipped));
     }

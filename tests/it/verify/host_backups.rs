@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use op_conductor_init::raft::LogType;
+use op_conductor_init::raft::{LogType, Suffrage};
 use tempfile::TempDir;
 
 use super::findings::fixture::finding_ids;
@@ -11,7 +11,8 @@ use crate::backup::back_up;
 use crate::common::output::RunOutput;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
-    ABC, Cluster, Entry, block_chain, identical_servers, members, noops, three_blocks,
+    ABC, Cluster, Entry, block_chain, identical_servers, members, members_with_suffrage, noops,
+    three_blocks,
 };
 use crate::fixtures::command_line::run_line;
 
@@ -123,4 +124,38 @@ fn older_backup_of_all_servers_supplies_the_other_voters() {
 
     let report = backups.verify("--fail-on warning").expect_exit(0).json();
     assert_eq!(report["nodes"].as_array().unwrap().len(), 3);
+}
+
+#[test]
+fn backup_of_a_nonvoter_is_checked_in_any_order() {
+    let configuration = members_with_suffrage(&[
+        ("a", Suffrage::Voter),
+        ("b", Suffrage::Voter),
+        ("c", Suffrage::Voter),
+        ("d", Suffrage::Nonvoter),
+    ]);
+    let log = [vec![(2, configuration)], block_chain(1)].concat();
+    let voters = identical_servers(&log);
+    let nonvoter = Cluster::new();
+    nonvoter.server("d", 2, ABC, &log);
+    let [a, b, c] = ["a", "b", "c"].map(|id| voters.path().join(id));
+    let d = nonvoter.path().join("d");
+    let all_voters = voters.path().to_owned();
+
+    for order in [&[&d, &a, &b, &c][..], &[&a, &b, &d, &c], &[&d, &all_voters]] {
+        let mut backups = HostBackups {
+            dir: temp_dir(),
+            paths: Vec::new(),
+        };
+        for state in order {
+            backups.add(state, &["--archive"]);
+        }
+        let report = backups.verify("").expect_exit(0).json();
+        assert_eq!(report["nodes"].as_array().unwrap().len(), 4);
+
+        let archive = &backups.paths[order.iter().position(|state| **state == d).unwrap()];
+        let bytes = fs::read(archive).unwrap();
+        fs::write(archive, &bytes[..bytes.len() / 2]).unwrap();
+        run_line(backups.dir.path(), "verify backups").expect_exit(1);
+    }
 }

@@ -72,7 +72,7 @@ Exit status:
 pub(crate) struct Options {
     /// State directory, backup or op-conductor URL to check. A state directory is one server's
     /// directory (<storage dir>/<server id>) or a directory that contains several. From a
-    /// directory of backups, each voter's latest backup is checked. Pass several to check copies
+    /// directory of backups, each member's latest backup is checked. Pass several to check copies
     /// from several hosts as one cluster. By default, the files and the cluster of this host's
     /// op-conductors are checked
     #[arg(long, value_name = "DIR")]
