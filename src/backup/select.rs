@@ -108,12 +108,13 @@ pub(crate) fn select(
 }
 
 /// Chooses the latest backup of each member, for a caller that verifies them. Unlike [`select`],
-/// this includes the nonvoters.
+/// this includes the nonvoters, and puts no older backup in the place of an empty one.
 pub(crate) fn select_each_member(catalog: &Catalog) -> Result<Selection, Error> {
     let mut choice = Choice::new(catalog, None, Coverage::Members, Verification::ByCaller);
     choice.keep_one_cluster(&catalog.directory, None)?;
     choice.choose_latest()?;
     choice.report_contradictions();
+    choice.choose_empty_latest();
     choice.into_selection(&catalog.directory)
 }
 
@@ -126,7 +127,11 @@ pub(crate) fn needs_member_selection(catalog: &Catalog) -> bool {
         .member_ids()
         .filter(|id| latest.server(id).is_none())
         .any(|id| catalog.entries.iter().any(|entry| may_hold(entry, id)));
-    latest.lacks_voter() || has_member_elsewhere
+    let ends_with_empty = catalog
+        .entries
+        .last()
+        .is_some_and(|last| last.is_empty(None));
+    latest.lacks_voter() || has_member_elsewhere || ends_with_empty
 }
 
 /// Returns the latest intact backup in `directory` that holds all of its voters by itself, and that
@@ -282,6 +287,33 @@ impl<'a> Choice<'a> {
             Some(entry) if self.chosen.is_empty() => Err(unreadable_error(entry)),
             _ => Ok(()),
         }
+    }
+
+    /// Chooses each empty backup that is the latest one of a member, in place of older backups.
+    ///
+    /// This follows [`Self::choose_latest`], because an empty backup does not show the members.
+    fn choose_empty_latest(&mut self) {
+        let wanted_ids = self.wanted_ids();
+        let mut latest: Vec<&CatalogEntry> = Vec::new();
+        for &entry in &self.candidates {
+            let is_chosen = self.chosen.iter().any(|chosen| chosen.path == entry.path);
+            let is_empty_member =
+                entry.is_empty(None) && wanted_ids.iter().any(|id| entry.server(id).is_some());
+            let is_superseded = !entry.servers.is_empty()
+                && entry.servers.iter().all(|server| {
+                    latest
+                        .iter()
+                        .any(|newer| newer.server(&server.id).is_some())
+                });
+            if (is_chosen || is_empty_member) && !is_superseded {
+                latest.push(entry);
+            }
+        }
+        self.skipped.retain(|(entry, skipped)| {
+            skipped.cause != SkipCause::Empty
+                || wanted_ids.iter().all(|id| entry.server(id).is_none())
+        });
+        self.chosen = latest;
     }
 
     /// Returns the ids of the servers to cover, according to the backups chosen so far.

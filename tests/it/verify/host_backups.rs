@@ -159,3 +159,30 @@ fn backup_of_a_nonvoter_is_checked_in_any_order() {
         run_line(backups.dir.path(), "verify backups").expect_exit(1);
     }
 }
+
+#[test]
+fn empty_latest_backup_of_a_member_is_checked_instead_of_an_older_one() {
+    let log = block_chain(1);
+    let without_blocks = Cluster::new();
+    without_blocks.server("c", 2, ABC, &[]);
+    let wiped = Cluster::new();
+    wiped.empty_server("c", 0);
+    let all_without_blocks = identical_servers(&[]);
+    let intact = identical_servers(&log);
+
+    for empty in [without_blocks, wiped, all_without_blocks] {
+        let mut backups = HostBackups::new([&log; 3].map(Vec::as_slice));
+        let dir = backups.dir.path().to_owned();
+        let verify = || run_line(&dir, "verify backups --fail-on warning --json");
+        run_line(&dir, &format!("backup {} backups", empty.path().display()));
+        let report = verify().expect_exit(1).json();
+        assert_eq!(report["nodes"].as_array().unwrap().len(), 3);
+        assert!(report["nodes"][2]["unsafe_head"].is_null(), "{report:#}");
+
+        // The order of the timers does not matter, and the next backup with blocks ends the finding.
+        backups.add(&intact.path().join("a"), &[]);
+        verify().expect_exit(1);
+        backups.add(intact.path(), &[]);
+        verify().expect_exit(0);
+    }
+}
