@@ -43,8 +43,8 @@ pub(crate) struct CatalogEntry {
     pub(crate) info: BackupInfo,
     /// Whether the date is in the future, and therefore says nothing about the backup's age.
     pub(crate) is_from_future: bool,
-    /// Whether the manifest records that the head of a server is only a lower bound.
-    pub(crate) has_unknown_head: bool,
+    /// The ids of the servers whose head is only a lower bound, according to the manifest.
+    pub(crate) unknown_head_ids: BTreeSet<String>,
     pub(super) naming: Naming,
     pub(super) manifest: ManifestStatus,
     /// The cluster, or `None` if no configuration is known.
@@ -238,9 +238,10 @@ impl CatalogEntry {
             path,
             info,
             is_from_future,
-            has_unknown_head: opened
+            unknown_head_ids: opened
                 .as_ref()
-                .is_ok_and(|backup| !backup.manifest().unknown_heads.is_empty()),
+                .map(|backup| backup.manifest().unknown_heads.clone())
+                .unwrap_or_default(),
             naming,
             manifest,
             cluster: None,
@@ -445,6 +446,7 @@ fn assign_clusters(entries: &mut [CatalogEntry]) {
 
 /// Marks the servers that have no log, or that have no block although another of their backups has
 /// one. A server that lost its disk starts with no log, or bootstraps a log without blocks.
+/// Entries in an unknown format may be blocks.
 fn mark_empty_servers(entries: &mut [CatalogEntry]) {
     let mut clusters_with_blocks: HashMap<String, BTreeSet<_>> = HashMap::new();
     for entry in entries.iter() {
@@ -469,6 +471,7 @@ fn mark_empty_servers(entries: &mut [CatalogEntry]) {
                 .as_ref()
                 .is_some_and(|latest| latest.servers.len() == 1);
             let has_lost_blocks = server.info.unsafe_head.is_none()
+                && !entry.unknown_head_ids.contains(&server.id)
                 && clusters_with_blocks
                     .get(&server.id)
                     .is_some_and(|clusters| is_alone || clusters.contains(&entry.cluster));

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use op_conductor_init::raft::LogType;
 use serde_json::{Value, json};
 
 use super::selection::{Backups, cluster_at};
@@ -79,4 +80,18 @@ fn backup_of_a_replaced_server_does_not_hide_its_successor() {
     backups.add_hours_ago(2, &cluster.path().join("a"));
     backups.add_hours_ago(1, &cluster_at(100).path().join("c"));
     assert_eq!(overdue_servers(&backups), json!(["d"]));
+}
+
+#[test]
+fn backup_with_an_unknown_head_is_not_empty() {
+    let backups = Backups::new();
+    backups.add_hours_ago(50, &cluster_at(100).path().join("a"));
+    let unknown_format = (2, (LogType::Command, vec![0xff; 1000]));
+    backups.add(Cluster::new().server("a", 2, ABC, &[unknown_format]));
+    assert_eq!(overdue_servers(&backups), json!([]));
+    let text = backups.stdout("backups list backups");
+    assert!(
+        text.starts_with("OK:") && text.contains("unknown"),
+        "{text}"
+    );
 }

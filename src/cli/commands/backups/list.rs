@@ -143,7 +143,7 @@ fn backup_row(entry: &CatalogEntry, now: Timestamp) -> Vec<String> {
     };
     let head = if backup.nodes.is_empty() {
         "-".to_owned()
-    } else if entry.has_unknown_head {
+    } else if !entry.unknown_head_ids.is_empty() {
         head_lower_bound(unsafe_heads.map(|head| head.number).max())
     } else {
         head_or_none(unsafe_heads.map(|head| head.number).max())
