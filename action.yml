@@ -5,7 +5,7 @@ inputs:
     description: State to test, either a directory with one subdirectory per server or a backup. Defaults to the value in the configuration file, or to raft-state.
     default: ""
   sample:
-    description: Set to true to test a sample cluster instead of your own state.
+    description: Set to true to test a sample cluster instead of your own state. The job fails if state-dir is set too.
     default: ""
   config:
     description: TOML file with flags for the verify and gate commands, including those that have no input, such as accept. Defaults to gate.toml if that file exists.

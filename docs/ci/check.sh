@@ -22,16 +22,21 @@ refuse() {
 case $step in verify | gate | both) ;; *) refuse "the argument must be verify or gate" ;; esac
 case ${SAMPLE:-} in true | false | '') ;; *) refuse "SAMPLE must be true, false or empty" ;; esac
 case ${NEWEST:-} in true | false | '') ;; *) refuse "NEWEST must be true, false or empty" ;; esac
+if [ "${SAMPLE:-}" = true ] && [ -n "$state" ]; then
+    refuse "SAMPLE is true, and STATE_DIR names a state: remove one of them"
+fi
 if [ "${SAMPLE:-}" = true ] && [ -n "$config" ] && echo "$config" | tr : '\n' | xargs -r grep -qs '^[^#]*state-dir'; then
     refuse "SAMPLE is true, and $config names a state: remove one of them"
 fi
 
 if [ -n "${DEPLOYED:-}" ] && [ "$step" != verify ]; then
     new_images=$(echo "${OP_CONDUCTOR_INIT_GATE_IMAGE:-}" | tr -s ',[:space:]' ' ')
-    # NEWEST and UPGRADES replace the upgrades of a configuration file on request, but DEPLOYED alone must not.
+    # NEWEST and UPGRADES replace the upgrades of a variable or a configuration file on request, but DEPLOYED alone must not.
     if [ "${NEWEST:-}" != true ]; then
         if [ "$new_images" = ' ' ]; then
             refuse "DEPLOYED is set, but there is nothing to upgrade to. Name the new image, set NEWEST to true, or remove DEPLOYED"
+        elif [ -z "${UPGRADES:-}" ] && [ -n "${OP_CONDUCTOR_INIT_GATE_UPGRADE:-}" ]; then
+            refuse "DEPLOYED would replace the upgrades in OP_CONDUCTOR_INIT_GATE_UPGRADE. List those in UPGRADES, or remove DEPLOYED"
         elif [ -z "${UPGRADES:-}" ] && [ -n "$(echo "$config" | tr : '\n' | xargs -r grep -s '^[^#]*upgrade *=')" ]; then
             refuse "DEPLOYED would replace the upgrades in $config. List those in UPGRADES, or remove DEPLOYED"
         fi
@@ -76,7 +81,6 @@ fi
 
 accepted=0
 if [ "$step" != verify ]; then
-    [ "${SAMPLE:-}" != true ] || state=
     op-conductor-init gate ${SAMPLE:+"--sample=$SAMPLE"} ${state:+--state-dir "$state"} ${TARGETS:+--target "$TARGETS"} \
         ${UPGRADES:+--upgrade "$UPGRADES"} ${FAIL_ON:+--fail-on "$FAIL_ON"} \
         ${reports:+--junit "$reports/gate.xml" --html "$reports/gate.html"} &

@@ -205,6 +205,28 @@ fn deployed_release_is_upgraded_to_each_image_or_refused() {
 }
 
 #[test]
+fn script_refuses_a_variable_that_would_cancel_another() {
+    let dir = temp_dir();
+    let sample = [("STATE_DIR", "state"), ("SAMPLE", "true")];
+    let deployed = [
+        ("OP_CONDUCTOR_INIT_GATE_UPGRADE", "v0.9.3..v0.9.4"),
+        ("DEPLOYED", "v0.9.4"),
+        ("OP_CONDUCTOR_INIT_GATE_IMAGE", "a:1"),
+    ];
+    for variables in [&sample[..], &deployed] {
+        let (cancelled, _) = variables[0];
+        let output = run_check_script(dir.path(), variables)
+            .expect_exit(2)
+            .expect_in_stderr(cancelled);
+        assert_eq!(output.stdout, "", "no command may run");
+
+        // The action passes an input that is not set as an empty variable.
+        let with_empty = [&[(cancelled, "")], &variables[1..]].concat();
+        run_check_script(dir.path(), &with_empty).expect_exit(0);
+    }
+}
+
+#[test]
 fn switch_of_the_script_must_be_true_false_or_empty() {
     let dir = temp_dir();
     let earlier_report = dir.path().join("reports/gate.xml");
