@@ -7,8 +7,8 @@
 //! limit: the timer of a retired host must not displace the backups of its successor.
 //!
 //! Servers with the same ids and addresses can still belong to several chains. Their backups share
-//! one limit, so that the backups from before the reset of a devnet expire, but the most advanced
-//! one of each chain is kept.
+//! the number to keep, so that the backups from before the reset of a devnet expire, but the most
+//! advanced one of each chain is kept. Each chain has its own period to keep.
 //!
 //! With a limit of one, pruning can leave one backup of each address, so the backups no longer
 //! alternate. The next run then reports the older backup's address as a former address, unless that
@@ -24,7 +24,7 @@ use serde::Serialize;
 
 use super::NO_PROGRESS;
 use super::catalog::{Catalog, CatalogEntry, ManifestStatus, was_removed};
-use super::chain::group_by_chain;
+use super::chain::{ChainPosition, group_by_chain};
 use super::condition::Grade;
 use super::error::Error;
 use super::manifest::NodeEntry;
@@ -43,7 +43,8 @@ const MAX_ATTEMPTS: u32 = 10;
 pub struct PruneOptions<'a> {
     /// The number of backups to keep for each set of servers.
     pub keep: usize,
-    /// Also keeps each backup that is at most this much older than the latest one of its servers.
+    /// Also keeps each backup that is at most this much older than the latest one of its servers on
+    /// the same chain.
     pub keep_within: Option<Duration>,
     /// The time to wait for another process that is pruning. The default is 10 minutes.
     pub lock_timeout: Duration,
@@ -328,7 +329,7 @@ fn apply_limit<'a>(
             .flatten()
             .map(|&position| entries[position])
             .collect();
-        let excess_count = count_excess(&series, &successors, options);
+        let excess = find_excess(&series, &successors, options)?;
         let addresses = if successors.is_empty() {
             Addresses::Current
         } else {
@@ -337,49 +338,72 @@ fn apply_limit<'a>(
         decisions.extend(
             positions
                 .iter()
-                .zip(remove_excess(&series, excess_count, addresses)?),
+                .zip(remove_excess(&series, &excess, addresses)?),
         );
     }
     Ok(decisions.into_values().collect())
 }
 
-/// Returns how many of the oldest backups in `series` are beyond both the number and the period to
-/// keep. `successors` are the later backups of the same servers at other addresses.
+/// Returns the positions of the backups in `series` that are beyond both the number and the period
+/// to keep. `successors` are the later backups of the same servers at other addresses.
 ///
-/// The period ends at the latest backup and not at the present, so nothing expires while the job
-/// of these servers is stopped.
-fn count_excess(
+/// The period ends at the latest backup of the same chain and not at the present, so nothing expires
+/// while the job of that chain is stopped.
+fn find_excess(
     series: &[&CatalogEntry],
     successors: &[&CatalogEntry],
     options: &PruneOptions<'_>,
-) -> usize {
+) -> Result<BTreeSet<usize>, Error> {
     let keep_count = options.keep.saturating_sub(successors.len());
     let beyond_count = series.len().saturating_sub(keep_count);
     let Some(period) = options.keep_within else {
-        return beyond_count;
+        return Ok((0..beyond_count).collect());
     };
-    let dates = series.iter().chain(successors);
-    let latest = dates.filter_map(|entry| entry.info.created).max();
-    let period_start = latest
-        .and_then(|latest| latest.checked_sub(period).ok())
-        .unwrap_or(Timestamp::MIN);
-    series[..beyond_count]
-        .iter()
-        .take_while(|entry| entry.info.created.is_some_and(|date| date < period_start))
-        .count()
+
+    let entries = [series, successors].concat();
+    let mut heads = Vec::new();
+    for (position, entry) in entries.iter().enumerate().rev() {
+        heads.push((position, highest_head(entry)?));
+    }
+    let mut excess = BTreeSet::new();
+    for chain in group_by_chain(heads) {
+        let dates = chain
+            .iter()
+            .filter_map(|&position| entries[position].info.created);
+        let period_start = dates
+            .max()
+            .and_then(|latest| latest.checked_sub(period).ok())
+            .unwrap_or(Timestamp::MIN);
+        for position in chain {
+            let created = entries[position].info.created;
+            if position < beyond_count && created.is_some_and(|date| date < period_start) {
+                excess.insert(position);
+            }
+        }
+    }
+    Ok(excess)
 }
 
-/// Decides about backups with the same ids and addresses, of which the first `excess_count` are
-/// beyond the limit.
+/// Returns the highest known unsafe head among the servers of a backup.
+fn highest_head(entry: &CatalogEntry) -> Result<Option<ChainPosition>, Error> {
+    let mut highest = None;
+    for server in &entry.servers {
+        highest = highest.max(entry.chain_position(&server.id)?);
+    }
+    Ok(highest)
+}
+
+/// Decides about backups with the same ids and addresses. `excess` has the positions of those that
+/// are beyond the limit.
 fn remove_excess<'a>(
     entries: &[&'a CatalogEntry],
-    excess_count: usize,
+    excess: &BTreeSet<usize>,
     addresses: Addresses,
 ) -> Result<Vec<Decision<'a>>, Error> {
     let mut best_grade = Grade::Unusable;
     let mut better_than_newer = Vec::new();
     for (position, entry) in entries.iter().enumerate().rev() {
-        if excess_count == 0 || best_grade == Grade::Valid {
+        if excess.is_empty() || best_grade == Grade::Valid {
             break;
         }
         let grade = entry.condition()?.grade;
@@ -390,11 +414,12 @@ fn remove_excess<'a>(
     }
 
     // No later backup could end a warning about a former address.
-    let lacks_valid_backup =
-        excess_count > 0 && addresses == Addresses::Current && best_grade < Grade::UncheckedBlocks;
+    let lacks_valid_backup = !excess.is_empty()
+        && addresses == Addresses::Current
+        && best_grade < Grade::UncheckedBlocks;
     let mut decisions = Vec::new();
     for (position, &entry) in entries.iter().enumerate() {
-        let retention = if position >= excess_count {
+        let retention = if !excess.contains(&position) {
             Retention::KeepWithinLimit
         } else if best_grade == Grade::Unusable {
             Retention::KeepBecauseAllUnusable

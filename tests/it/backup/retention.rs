@@ -128,6 +128,24 @@ fn chains_that_alternate_keep_one_backup_each() {
 }
 
 #[test]
+fn period_ends_at_the_latest_backup_of_each_chain() {
+    let backups = Backups::new();
+    let add = |hours_ago, number, timestamp| {
+        backups.add_hours_ago(hours_ago, cluster_with_head(number, timestamp).path())
+    };
+    let expired_of_stopped = add(600, 9_000_000, 1_750_000_000);
+    add(510, 9_000_010, 1_750_000_020);
+    add(500, 9_000_020, 1_750_000_040);
+    let expired_of_running = add(100, 500, 1_750_001_000);
+    add(10, 510, 1_750_001_020);
+    add(1, 520, 1_750_001_040);
+    assert_eq!(
+        would_remove(&backups, "--keep-within 1d"),
+        names(&[expired_of_stopped, expired_of_running])
+    );
+}
+
+#[test]
 fn last_backup_of_a_chain_is_kept_even_if_it_is_corrupt() {
     let backups = Backups::new();
     let corrupt = backups.add(&cluster_with_head(500, 1_750_000_060));

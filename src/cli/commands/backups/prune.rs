@@ -20,7 +20,8 @@ use crate::text::one_line;
 /// Remove old backups, but always keep the latest valid backup
 ///
 /// The most advanced valid backup of each server is kept too, even if it is not the latest. So is
-/// the last backup of each chain.
+/// the last backup of each chain, but chains with the same genesis time and block time cannot be
+/// distinguished.
 ///
 /// The command ignores symbolic links and directories that have no backup manifest. If a backup
 /// cannot be read because of an I/O error, nothing is removed. If a backup cannot be removed, the
@@ -41,8 +42,8 @@ pub(super) struct PruneOptions {
     )]
     keep: Option<usize>,
 
-    /// Keep the backups from this period before the latest backup of the same servers, such as 30d.
-    /// With --keep, a backup stays if either flag keeps it
+    /// Keep the backups from this period before the latest backup of the same servers on the same
+    /// chain, such as 30d. With --keep, a backup stays if either flag keeps it
     #[arg(long, value_name = "DURATION", value_parser = parse_retention_period)]
     keep_within: Option<Duration>,
 

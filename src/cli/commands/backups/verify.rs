@@ -39,7 +39,8 @@ pub(super) struct VerifyOptions {
     backup: Vec<PathBuf>,
 
     /// Fail if the directory has no backup, or if a server's latest backup is older than this, such
-    /// as 26h. This covers the members of the cluster that have a backup in the directory
+    /// as 26h. This covers the members of the cluster that have a backup in the directory. Chains
+    /// with the same ids and addresses count as one, so give each chain its own directory
     #[arg(long, value_name = "DURATION", value_parser = parse_period)]
     max_age: Option<Duration>,
 
