@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use super::Error;
-use super::checks::client_checks::{ClientComparison, ClientFit};
+use super::checks::client_checks::ClientComparison;
 use super::checks::foreign_inputs::find_foreign_inputs;
 use super::checks::lost_blocks::{first_replayable_index, keeps_all_blocks};
 use super::checks::safety_checks::{DraftPlan, PlanRemedy, choose_plan_remedy};
@@ -14,7 +14,7 @@ use super::choices::snapshot_position::choose_snapshot_position;
 use super::classification::quorum_coverage::Coverage;
 use super::classification::witness::ClientTip;
 use super::classification::{Classification, ClassifiedInput};
-use super::clients::{ClientAddress, ClientKind, ObservedClient, observe_clients};
+use super::clients::{ClientAddress, ClientFit, ClientKind, ObservedClient, observe_clients};
 use super::inputs::input::Input;
 use super::plan_file::{
     Override, PlanFile, PlannedHead, PlannedInput, PlannedSource, describe_servers,

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules, from the lowest layer to the highest. Each may use only those before it.
-const LAYERS: [&str; 26] = [
+const LAYERS: [&str; 27] = [
     "text",
     "report",
     "bolt",
@@ -22,6 +22,7 @@ const LAYERS: [&str; 26] = [
     "rpc",
     "head",
     "host",
+    "clients",
     "state",
     "plan",
     "verify",

@@ -31,6 +31,7 @@ pub(crate) mod nested_backups;
 pub(crate) mod node_pairs;
 pub(crate) mod normalize;
 pub(crate) mod op_cdtr;
+pub(crate) mod op_nodes;
 pub(crate) mod path_url;
 mod positional_directories;
 pub(crate) mod redact;

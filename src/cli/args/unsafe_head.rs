@@ -10,12 +10,12 @@ use super::secret::{self, Secret};
 use super::standard_streams::STREAM_PATH;
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
+use crate::clients::{ClientAddress, ClientKind};
 use crate::head::{
     BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, fetch_head, load,
     time_until_next_block,
 };
 use crate::payload::{EnvelopeError, HashMatch, Head, UPGRADE_HINT};
-use crate::recover::{ClientAddress, ClientKind};
 
 const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
 const HEADER_FLAG: &str = "--rpc-header";

@@ -2,6 +2,7 @@
 //! commands.
 
 pub(crate) mod actions;
+pub(crate) mod clients;
 pub(crate) mod cluster_status;
 pub(crate) mod color;
 pub(crate) mod copied_state;

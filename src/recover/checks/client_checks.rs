@@ -1,27 +1,10 @@
 //! Compares the execution clients and op-nodes with the head of a plan.
 
-use serde::Serialize;
-
-use crate::payload::{Ancestry, Fate, Head, Relation};
+use crate::payload::{Ancestry, Head, Relation};
 use crate::raft::Configuration;
 use crate::recover::choices::head_choice::SeenBlocks;
-use crate::recover::clients::{ClientKind, ObservedClient};
+use crate::recover::clients::{ClientFit, ClientKind, ObservedClient};
 use crate::report::{Finding, FindingId};
-
-/// Where a client stands, relative to the planned head.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum ClientFit {
-    /// The client is at the head or at its parent, so its op-conductor can start sequencing.
-    Ready,
-    Behind,
-    Ahead,
-    /// The client has passed the head while the plan was made.
-    #[serde(rename = "ahead")]
-    Advancing,
-    OtherBranch,
-    NotChecked,
-}
 
 /// The clients, and the head that they are compared with.
 pub(crate) struct ClientComparison<'a> {
@@ -40,31 +23,14 @@ impl<'a> ClientComparison<'a> {
     }
 
     pub(crate) fn fit(&self, client: &ObservedClient) -> ClientFit {
-        let Ok(latest) = client.latest else {
-            return ClientFit::NotChecked;
-        };
-        match self.ancestry.fate(latest, self.head) {
-            Fate::Kept if self.has_advanced_past_head(client) => ClientFit::Advancing,
-            Fate::Kept if self.head.number - latest.number <= 1 => ClientFit::Ready,
-            Fate::Kept | Fate::Unknown => ClientFit::Behind,
-            Fate::Above => ClientFit::Ahead,
-            Fate::OtherBranch | Fate::OtherChain => ClientFit::OtherBranch,
-        }
-    }
-
-    /// Returns whether the client has received a block above the head while the plan was made. A client
-    /// that only catches up with the head does not show that the chain is running.
-    fn has_advanced_past_head(&self, client: &ObservedClient) -> bool {
-        client
-            .advanced_to
-            .is_some_and(|block| block.number > self.head.number)
+        client.fit(self.ancestry, self.head)
     }
 
     /// Returns the number of the highest block above the head to which a client has advanced.
     pub(crate) fn highest_advance_past_head(&self) -> Option<u64> {
         self.clients
             .iter()
-            .filter(|client| self.has_advanced_past_head(client))
+            .filter(|client| client.has_advanced_past(self.head))
             .filter_map(|client| Some(client.advanced_to?.number))
             .max()
     }
@@ -72,7 +38,7 @@ impl<'a> ClientComparison<'a> {
     /// Refuses a plan while the chain is advancing, because its head is outdated (RECOVER-008).
     pub(super) fn check_chain_is_halted(&self) -> Option<Finding> {
         let mut clients = self.clients.iter();
-        let client = clients.find(|client| self.has_advanced_past_head(client))?;
+        let client = clients.find(|client| client.has_advanced_past(self.head))?;
         let message = format!(
             "the chain is still producing blocks: {client} advanced from block {} to block {} while \
              the plan was made",

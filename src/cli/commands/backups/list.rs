@@ -14,8 +14,8 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
 use crate::cli::render::output::{error_if_quiet, print, print_json};
 use crate::cli::render::text::{
-    ResultWord, format_bytes, head_lower_bound, head_or_none, narrow_table, or_dash, paragraph,
-    pluralize, result_line,
+    ResultWord, format_age, format_bytes, head_lower_bound, head_or_none, narrow_table, or_dash,
+    paragraph, pluralize, result_line,
 };
 
 /// List the backups in a directory
@@ -159,36 +159,4 @@ fn backup_row(entry: &CatalogEntry, now: Timestamp) -> Vec<String> {
         head,
         or_dash(backup.size.map(format_bytes)),
     ]
-}
-
-/// Formats an age in minutes, hours or days, rounded down.
-pub(crate) fn format_age(seconds: i64) -> String {
-    const MINUTE: i64 = 60;
-    const HOUR: i64 = 60 * MINUTE;
-    const DAY: i64 = 24 * HOUR;
-    if seconds <= -MINUTE {
-        "future".to_owned()
-    } else if seconds < MINUTE {
-        "<1m".to_owned()
-    } else if seconds < HOUR {
-        format!("{}m", seconds / MINUTE)
-    } else if seconds < 2 * DAY {
-        format!("{}h", seconds / HOUR)
-    } else {
-        format!("{}d", seconds / DAY)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn age_is_rounded_down_and_tolerates_clock_skew() {
-        let ages = [-60, -59, 59, 60, 3_599, 3_600, 172_799, 172_800].map(format_age);
-        assert_eq!(
-            ages,
-            ["future", "<1m", "<1m", "1m", "59m", "1h", "47h", "2d"]
-        );
-    }
 }

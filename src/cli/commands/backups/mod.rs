@@ -1,6 +1,6 @@
 //! The `backups` subcommand, which lists, verifies and prunes existing backups.
 
-pub(super) mod list;
+mod list;
 mod metrics;
 mod period;
 mod prune;

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::state_source::TestedState;
 use crate::backup::Backup;
-use crate::cli::commands::backups::list::format_age;
+use crate::cli::render::text::format_age;
 use crate::gate::StateCopy;
 
 /// The time at which the tested backup was created, and its age when the run began.

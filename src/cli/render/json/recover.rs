@@ -59,7 +59,7 @@ impl<'a> PlanOutput<'a> {
 
 /// A client that was compared with a plan, and its latest block.
 #[derive(Serialize)]
-struct ClientOutput<'a> {
+pub(super) struct ClientOutput<'a> {
     server: Option<&'a str>,
     kind: ClientKind,
     status: ClientFit,
@@ -68,7 +68,7 @@ struct ClientOutput<'a> {
 }
 
 impl<'a> ClientOutput<'a> {
-    fn new((client, fit): &'a (ObservedClient, ClientFit)) -> Self {
+    pub(super) fn new((client, fit): &'a (ObservedClient, ClientFit)) -> Self {
         let latest = client.latest.as_ref().ok();
         ClientOutput {
             server: client.server.as_deref(),

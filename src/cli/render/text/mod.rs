@@ -181,9 +181,36 @@ pub(crate) fn format_bytes(len: u64) -> String {
     }
 }
 
+/// Formats an age in minutes, hours or days, rounded down.
+pub(crate) fn format_age(seconds: i64) -> String {
+    const MINUTE: i64 = 60;
+    const HOUR: i64 = 60 * MINUTE;
+    const DAY: i64 = 24 * HOUR;
+    if seconds <= -MINUTE {
+        "future".to_owned()
+    } else if seconds < MINUTE {
+        "<1m".to_owned()
+    } else if seconds < HOUR {
+        format!("{}m", seconds / MINUTE)
+    } else if seconds < 2 * DAY {
+        format!("{}h", seconds / HOUR)
+    } else {
+        format!("{}d", seconds / DAY)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn age_is_rounded_down_and_tolerates_clock_skew() {
+        let ages = [-60, -59, 59, 60, 3_599, 3_600, 172_799, 172_800].map(format_age);
+        assert_eq!(
+            ages,
+            ["future", "<1m", "<1m", "1m", "59m", "1h", "47h", "2d"]
+        );
+    }
 
     #[test]
     fn line_break_in_a_name_is_escaped() {

@@ -1,26 +1,18 @@
 //! Finds the op-nodes that `recover plan` queries, in the files of `--op-nodes` and `--members`.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::anyhow;
 
 use super::Options;
 use crate::cli::args::members_file;
+use crate::cli::args::op_nodes::{ListedOpNode, NO_URL, listed_op_nodes};
 use crate::cli::args::unsafe_head::resolve_endpoint;
 use crate::cli::failure::Failure;
 use crate::cluster::MembersFile;
-use crate::recover::{ClientAddress, ClientKind, Input};
-use crate::rpc::Endpoint;
+use crate::recover::{ClientAddress, Input};
 
 const OP_NODES_FLAG: &str = "--op-nodes";
-const NO_URL: &str = "the file has no node_rpc_url for it";
-
-/// The settings that a file lists for one server's op-node.
-struct ListedOpNode {
-    id: String,
-    url: Option<String>,
-    ca_file: Option<PathBuf>,
-}
 
 impl Options {
     /// Returns the op-nodes of `--op-nodes`, followed by the other ones of `--members`.
@@ -63,15 +55,7 @@ impl Options {
             {
                 continue;
             }
-            // The headers can hold credentials, which the user has not meant for these URLs.
-            let endpoint = match &op_node.url {
-                Some(url) => Endpoint::new(url, []).map_err(|error| error.to_string()),
-                None => Err(NO_URL.to_owned()),
-            };
-            addresses.push(ClientAddress {
-                is_requested: false,
-                ..op_node.to_address(endpoint)
-            });
+            addresses.push(op_node.to_unrequested_address());
         }
         Ok(addresses)
     }
@@ -88,31 +72,6 @@ impl Options {
             .members
             .select_network(file, inputs)
             .map_err(|error| members_file::to_failure(flag, path, error))?;
-
-        let mut op_nodes = Vec::new();
-        for server in &list.servers {
-            op_nodes.push(ListedOpNode {
-                id: server.id.clone(),
-                url: file
-                    .sequencer_setting(&server.id, "node_rpc_url")
-                    .map(str::to_owned),
-                ca_file: file.ca_file(path),
-            });
-        }
-        if op_nodes.iter().all(|op_node| op_node.url.is_none()) {
-            return Ok(Vec::new());
-        }
-        Ok(op_nodes)
-    }
-}
-
-impl ListedOpNode {
-    fn to_address(&self, endpoint: Result<Endpoint, String>) -> ClientAddress {
-        ClientAddress {
-            server: Some(self.id.clone()),
-            kind: ClientKind::OpNode,
-            endpoint: endpoint.map(|endpoint| endpoint.with_ca_file(self.ca_file.clone())),
-            is_requested: true,
-        }
+        Ok(listed_op_nodes(file, path, &list.servers))
     }
 }

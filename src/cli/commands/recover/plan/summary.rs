@@ -1,6 +1,7 @@
 //! The inputs, clients and members of a plan in short. Servers with the same facts share a clause.
 
-use super::tables::{describe_change, describe_fit, removed_members, role_name};
+use super::tables::{describe_change, removed_members, role_name};
+use crate::cli::render::clients::describe_fit;
 use crate::cli::render::text::{name_list, or_dash, wrap};
 use crate::recover::{ClientFit, ClientKind, ObservedClient, PlanFile};
 

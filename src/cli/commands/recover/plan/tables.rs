@@ -1,10 +1,10 @@
-//! The tables of inputs, clients and members that `recover plan --verbose` prints.
+//! The tables of inputs and members that `recover plan --verbose` prints.
 
 use std::sync::Arc;
 
 use crate::cli::render::text::{head_or_none, narrow_table, or_dash};
 use crate::raft::{Server, Suffrage};
-use crate::recover::{ClientFit, Input, ObservedClient, Origin, PlanFile, PlannedInput};
+use crate::recover::{Input, Origin, PlanFile, PlannedInput};
 
 pub(super) fn inputs_table(file: &PlanFile, inputs: &[Input]) -> String {
     let header = [
@@ -49,31 +49,6 @@ fn input_row(input: &PlannedInput, inputs: &[Input]) -> Vec<String> {
         or_dash(facts.last.map(|last| last.term)),
         head,
         usable,
-    ]
-}
-
-pub(super) fn clients_table(clients: &[(ObservedClient, ClientFit)]) -> String {
-    let header = ["SERVER", "CLIENT", "LATEST BLOCK", "STATUS"];
-    narrow_table(&header, clients.iter().map(client_row))
-}
-
-pub(super) fn describe_fit(fit: ClientFit) -> &'static str {
-    match fit {
-        ClientFit::Ready => "ready",
-        ClientFit::Behind => "behind",
-        ClientFit::Ahead => "ahead of the plan",
-        ClientFit::Advancing => "advancing",
-        ClientFit::OtherBranch => "on another branch",
-        ClientFit::NotChecked => "not checked",
-    }
-}
-
-fn client_row((client, fit): &(ObservedClient, ClientFit)) -> Vec<String> {
-    vec![
-        or_dash(client.server.as_ref()),
-        client.kind.to_string(),
-        or_dash(client.latest.as_ref().ok().map(|block| block.number)),
-        describe_fit(*fit).to_owned(),
     ]
 }
 

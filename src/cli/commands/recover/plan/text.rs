@@ -4,7 +4,8 @@ use std::path::Path;
 
 use super::next_steps::plan_steps;
 use super::summary::{clients_summary, inputs_summary, members_summary};
-use super::tables::{clients_table, inputs_table, members_table};
+use super::tables::{inputs_table, members_table};
+use crate::cli::render::clients::clients_table;
 use crate::cli::render::findings::{findings_text, findings_with_accepted_risks};
 use crate::cli::render::next_steps::next_steps;
 use crate::cli::render::text::{ResultWord, name_list, paragraph, result_line, wrap};
