@@ -137,8 +137,8 @@ pub(crate) fn observe_latest_blocks(addresses: &[ClientAddress]) -> Vec<Observed
         .collect()
 }
 
-/// Asks each of `clients` that has answered for its latest block again. If an execution client has a
-/// recent block, this first waits until a running chain would have produced the next one.
+/// Asks each of `clients` that has answered for its latest block again. If an execution client has
+/// answered, this first waits until a running chain would have produced the next one.
 pub(crate) fn record_advances(clients: &mut [ObservedClient], addresses: &[ClientAddress]) {
     let newest = clients
         .iter()
