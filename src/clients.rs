@@ -184,6 +184,15 @@ impl ClientAddress {
         }
     }
 
+    /// Returns the address of the op-node of the server `server_id`. If the op-node does not
+    /// respond, it is reported as not checked.
+    pub fn op_node(server_id: &str, endpoint: Endpoint) -> ClientAddress {
+        ClientAddress {
+            kind: ClientKind::OpNode,
+            ..ClientAddress::execution_client(server_id, endpoint)
+        }
+    }
+
     fn unchecked(&self, reason: &dyn fmt::Display) -> ObservedClient {
         self.with_latest(Err(reason.to_string()))
     }

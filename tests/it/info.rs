@@ -158,7 +158,12 @@ fn used_state_has_no_initial_leader() {
 #[test]
 fn generate_with_a_head_and_info_print_no_warning() {
     let dir = temp_dir();
-    let mut text = generate(dir.path(), &["--unsafe-head", V3_PAYLOAD_PATH]);
+    let output = generate(dir.path(), &["--unsafe-head", V3_PAYLOAD_PATH]);
+    // The block is from November 2023.
+    let (before_age, rest) = output.split_once("Block age:    ").unwrap();
+    let (days, after_age) = rest.split_once("d\n").unwrap();
+    assert!(days.parse::<u64>().unwrap() > 365, "{output}");
+    let mut text = format!("{before_age}Block age:    [days]d\n{after_age}");
     for path in ["raft-state", "raft-state/sequencer-2"] {
         text += &run_in(dir.path(), &["info", path]).transcript();
     }

@@ -11,14 +11,33 @@ use super::standard_streams::STREAM_PATH;
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::clients::{ClientAddress, ClientKind};
+use crate::cluster::ClusterSpec;
+use crate::generate::{self, FetchedHead, HeadError};
 use crate::head::{
     BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, fetch_head, load,
-    time_until_next_block,
 };
 use crate::payload::{EnvelopeError, HashMatch, Head, UPGRADE_HINT};
 
 const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
 const HEADER_FLAG: &str = "--rpc-header";
+
+const EXECUTION_RPC_HELP: &str = "Execution client to read the unsafe head from";
+
+/// The part of the long help of `--execution-rpc` that describes the requests.
+pub(crate) const EXECUTION_RPC_DETAILS: &str = "\
+Requests time out after 10 s. Credentials in the URL are sent as basic authentication, and @FILE \
+reads the URL from a file.
+
+http_proxy, https_proxy, all_proxy and no_proxy apply as in curl and Go, in lower or upper case, \
+except to loopback addresses. The built-in root certificates are trusted, together with those in \
+SSL_CERT_FILE, or the system's if that variable is not set. HTTP redirects are not followed, \
+because they would send the values of --rpc-header to another server.
+
+Some forks of the OP Stack, such as Mantle, add transaction types or fields. If a transaction \
+cannot be encoded so that it matches its hash, its bytes are fetched with \
+eth_getRawTransactionByHash, or else with eth_getRawTransactionByBlockHashAndIndex. A saved \
+response of eth_getBlockByNumber lacks these bytes, so on such a chain the file of --unsafe-head \
+must contain an SSZ envelope or a response of engine_getPayload.";
 
 /// The flags that select the unsafe head to store.
 #[derive(Debug, Clone, clap::Args)]
@@ -31,24 +50,14 @@ pub(crate) struct HeadOptions {
     #[arg(long, value_name = "FILE", conflicts_with = "execution_rpc")]
     unsafe_head: Option<PathBuf>,
 
-    /// Execution client to read the unsafe head from. Sequencing must be stopped
-    ///
-    /// A recent block is requested twice to check that no new block follows it. Requests time out
-    /// after 10 s. Credentials in the URL are sent as basic authentication, and @FILE reads the URL
-    /// from a file.
-    ///
-    /// http_proxy, https_proxy, all_proxy and no_proxy apply as in curl and Go, in lower or upper
-    /// case, except to loopback addresses. The built-in root certificates are trusted, together
-    /// with those in SSL_CERT_FILE, or the system's if that variable is not set. HTTP redirects are
-    /// not followed, because they would send the values of --rpc-header to another server.
-    ///
-    /// Some forks of the OP Stack, such as Mantle, add transaction types or fields. If a
-    /// transaction cannot be encoded so that it matches its hash, its bytes are fetched with
-    /// eth_getRawTransactionByHash, or else with eth_getRawTransactionByBlockHashAndIndex. A saved
-    /// response of eth_getBlockByNumber lacks these bytes, so on such a chain the file of
-    /// --unsafe-head must contain an SSZ envelope or a response of engine_getPayload.
-    // Only `recover plan` makes this flag repeatable.
-    #[arg(long, value_name = "URL", action = clap::ArgAction::Set)]
+    // `generate` and `recover plan` make this flag repeatable, and replace its help.
+    #[arg(
+        long,
+        value_name = "URL",
+        action = clap::ArgAction::Set,
+        help = EXECUTION_RPC_HELP,
+        long_help = format!("{EXECUTION_RPC_HELP}\n\n{EXECUTION_RPC_DETAILS}")
+    )]
     execution_rpc: Vec<Secret>,
 
     /// Block to request from --execution-rpc: latest, a block number or a block hash [default:
@@ -88,20 +97,26 @@ impl HeadOptions {
     /// Returns these options without the clients of the form `ID=URL`, which do not dictate the
     /// head.
     pub(crate) fn without_named_clients(&self) -> Result<HeadOptions, Failure> {
+        self.check_single_bare_url()?;
         let mut options = self.clone();
         options
             .execution_rpc
             .retain(|value| split_server_id(value.expose()).0.is_none());
-        match options.execution_rpc.len() {
-            0 => options.rpc_header.clear(),
-            1 => {}
-            _ => {
-                let error =
-                    anyhow!("{EXECUTION_RPC_FLAG}: only one URL can be without a server id");
-                return Err(Failure::new(error).hint("pass each server's client as ID=URL"));
-            }
+        if options.execution_rpc.is_empty() {
+            options.rpc_header.clear();
         }
         Ok(options)
+    }
+
+    /// Fails if several URLs have no server id, because each of them would dictate the head.
+    fn check_single_bare_url(&self) -> Result<(), Failure> {
+        let values = self.execution_rpc.iter();
+        let bare_urls = values.filter(|value| split_server_id(value.expose()).0.is_none());
+        if bare_urls.count() > 1 {
+            let error = anyhow!("{EXECUTION_RPC_FLAG}: only one URL can be without a server id");
+            return Err(Failure::new(error).hint("pass each server's client as ID=URL"));
+        }
+        Ok(())
     }
 
     /// Returns whether the selected block is the latest block of the execution client.
@@ -126,7 +141,36 @@ impl HeadOptions {
             (None, Some(endpoint)) => Source::Rpc(endpoint, self.block.unwrap_or(BlockId::Latest)),
             (None, None) => return Ok(None),
         };
-        self.load_from(&source).map(Some)
+        let head = load(&source, !self.no_hash_check).map_err(|error| self.load_failure(error))?;
+        warn_if_incomplete(&head);
+        Ok(Some(head))
+    }
+
+    /// Fetches the selected block for the new cluster `spec`, and compares it with the execution
+    /// clients and with `op_nodes`. Returns `None` if no execution client was given.
+    pub(crate) fn fetch_for_new_cluster(
+        &self,
+        spec: &ClusterSpec,
+        op_nodes: Vec<ClientAddress>,
+    ) -> Result<Option<FetchedHead>, Failure> {
+        if self.execution_rpc.is_empty() {
+            return Ok(None);
+        }
+        self.check_single_bare_url()?;
+        let mut clients = self.clients()?;
+        if self.selects_latest_block() {
+            clients.extend(op_nodes);
+        }
+
+        let mut options = generate::HeadOptions::new(&clients);
+        options.block = self.block.unwrap_or(BlockId::Latest);
+        options.check_hash = !self.no_hash_check;
+        let fetched = generate::fetch_unsafe_head(spec, &options).map_err(|error| match error {
+            HeadError::Load(error) => self.load_failure(error),
+            error => error.into(),
+        })?;
+        warn_if_incomplete(&fetched.unsafe_head);
+        Ok(Some(fetched))
     }
 
     /// Reads the identity of the block in the file of `--unsafe-head`. Returns `None` for other
@@ -150,38 +194,6 @@ impl HeadOptions {
         self.endpoint()?.as_ref().map(fetch_latest_head).transpose()
     }
 
-    /// Refuses a recent latest block if another block follows it, because op-conductor cannot start
-    /// sequencing from an outdated unsafe head. This waits for one and a half block times.
-    pub(crate) fn check_chain_is_halted(&self, unsafe_head: &UnsafeHead) -> Result<(), Failure> {
-        let head = &unsafe_head.head;
-        let Some(endpoint) = self.endpoint()? else {
-            return Ok(());
-        };
-        if !self.selects_latest_block() {
-            return Ok(());
-        }
-        let Some(wait) = time_until_next_block(&endpoint, head.into()) else {
-            return Ok(());
-        };
-
-        std::thread::sleep(wait);
-        let latest = fetch_latest_head(&endpoint)?;
-        if latest.hash == head.hash {
-            return Ok(());
-        }
-
-        let error = anyhow!(
-            "{EXECUTION_RPC_FLAG}: the chain is still producing blocks (block {} followed block \
-             {}), and op-conductor cannot start sequencing from an outdated unsafe head",
-            latest.number,
-            head.number
-        );
-        let hint = "to keep the chain running, omit --execution-rpc and use `handover` \
-                    (`explain guides/migrate-to-ha`). Otherwise stop the sequencer first with \
-                    admin_stopSequencer, which halts the chain";
-        Err(Failure::refused(error).hint(hint))
-    }
-
     /// Returns the execution client, if one was given. Fails if other flags require a missing one.
     fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
         if let Some(url) = self.execution_rpc.first() {
@@ -199,23 +211,23 @@ impl HeadOptions {
         )))
     }
 
-    /// Loads a block, and warns if op-conductor cannot store it completely.
-    fn load_from(&self, source: &Source) -> Result<UnsafeHead, Failure> {
-        let head = load(source, !self.no_hash_check).map_err(|error| {
-            let hint = hint_for_load_error(&error);
-            Failure::new(error)
-                .context(self.describe_source())
-                .optional_hint(hint)
-        })?;
-        if head.hash == Some(HashMatch::OnlyAsIsthmus) {
-            notice(
-                "warning: op-conductor cannot store this Isthmus block completely, because the \
-                 chain has never had a withdrawal. Make sure that every execution client is at \
-                 this block. If a client is at the parent block, op-node rejects the block that \
-                 op-conductor posts",
-            );
-        }
-        Ok(head)
+    /// Converts an error of loading the block into a failure that names the responsible flag.
+    fn load_failure(&self, error: Error) -> Failure {
+        let hint = hint_for_load_error(&error);
+        Failure::new(error)
+            .context(self.describe_source())
+            .optional_hint(hint)
+    }
+}
+
+/// Warns if op-conductor cannot store the block completely.
+fn warn_if_incomplete(head: &UnsafeHead) {
+    if head.hash == Some(HashMatch::OnlyAsIsthmus) {
+        notice(
+            "warning: op-conductor cannot store this Isthmus block completely, because the chain \
+             has never had a withdrawal. Make sure that every execution client is at this block. \
+             If a client is at the parent block, op-node rejects the block that op-conductor posts",
+        );
     }
 }
 

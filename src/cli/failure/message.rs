@@ -147,6 +147,9 @@ fn is_multiline(cause: &(dyn Error + 'static)) -> bool {
             .is_some_and(generate::Error::is_multiline)
         || cause
             .downcast_ref()
+            .is_some_and(generate::HeadError::is_multiline)
+        || cause
+            .downcast_ref()
             .is_some_and(recover::Error::is_multiline)
         || cause
             .downcast_ref()

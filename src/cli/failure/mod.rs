@@ -118,6 +118,7 @@ impl_from_library_errors!(
     dir::Error,
     backup::Error,
     generate::Error,
+    generate::HeadError,
     recover::Error,
     restore::Error
 );

@@ -1,5 +1,6 @@
 //! Tests of `generate`.
 
+mod clients;
 mod existing_state;
 mod flag_values;
 mod locking;

@@ -15,6 +15,7 @@ use crate::common::program::program;
 use crate::common::state::V3_PAYLOAD_PATH;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::split_args;
+use crate::fixtures::execution_client::{BLOCK_100, start_client_at};
 
 const PAYLOAD_VECTORS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload");
 
@@ -112,13 +113,15 @@ fn head_of_a_chain_that_is_producing_blocks_is_refused() {
         .unwrap()
         .as_secs();
 
-    // The command reads the head, its parent, and the head again.
+    // The command reads the head twice, then its parent, and after the wait the head twice more.
     for is_producing_blocks in [true, false] {
         let next_head = if is_producing_blocks { 101 } else { 100 };
         let status = if is_producing_blocks { 1 } else { 0 };
         let url = serve_blocks(vec![
             recent_block(100, now),
+            recent_block(100, now),
             recent_block(99, now),
+            recent_block(next_head, now),
             recent_block(next_head, now),
         ]);
         let error = dry_run(&["--execution-rpc", &url, "--no-hash-check"], &[])
@@ -136,6 +139,10 @@ fn head_of_a_chain_that_is_producing_blocks_is_refused() {
         );
     }
 
+    // A client that stops responding does not prove a halt.
+    let url = serve_blocks(vec![recent_block(100, now)]);
+    dry_run(&["--execution-rpc", &url, "--no-hash-check"], &[]).expect_exit(2);
+
     // A block that is selected explicitly is accepted.
     let url = serve_blocks(vec![recent_block(100, now)]);
     dry_run(
@@ -148,10 +155,7 @@ fn head_of_a_chain_that_is_producing_blocks_is_refused() {
 #[test]
 fn proxy_is_used_for_remote_hosts_but_not_for_loopback() {
     dry_run(
-        &[
-            "--execution-rpc",
-            &serve_blocks(vec![read_vector("v3.block.json")]),
-        ],
+        &["--execution-rpc", &start_client_at(BLOCK_100)],
         &[("HTTP_PROXY", "http://127.0.0.1:1")],
     )
     .expect_in_stdout(BLOCK_100_HASH);
@@ -225,20 +229,13 @@ fn invalid_header_is_not_shown_in_the_error() {
 fn url_and_headers_can_be_read_from_files() {
     let dir = temp_dir();
 
-    let url = file_argument(
-        &dir,
-        "url",
-        format!("{}\n", serve_blocks(vec![read_vector("v3.block.json")])),
-    );
+    let url = file_argument(&dir, "url", format!("{}\n", start_client_at(BLOCK_100)));
     let headers = file_argument(&dir, "headers", "\nX-Key: secret\nX-Other: secret\n");
     dry_run(&["--execution-rpc", &url, "--rpc-header", &headers], &[])
         .expect_in_stdout(BLOCK_100_HASH);
 
     // The file may be compressed or have another encoding.
-    for (name, bytes) in encoded_variants(&format!(
-        "{}\n",
-        serve_blocks(vec![read_vector("v3.block.json"); 4])
-    )) {
+    for (name, bytes) in encoded_variants(&format!("{}\n", start_client_at(BLOCK_100))) {
         let url = file_argument(&dir, name, bytes);
         let output = dry_run(&["--execution-rpc", &url], &[]);
         assert!(output.stdout.contains(BLOCK_100_HASH), "{name}: {output}");

@@ -23,12 +23,12 @@ const NOT_CHECKED: &str = "RECOVER-018";
 const ALLOW_CLIENTS_AHEAD: &str = "--allow RECOVER-001,RECOVER-002";
 
 /// Returns the blocks from 100 to `last`, which include those of a [`StoppedCluster`].
-pub(super) fn main_branch(last: u64) -> Vec<Envelope> {
+pub(crate) fn main_branch(last: u64) -> Vec<Envelope> {
     extend(vec![Envelope::decode(V3_PAYLOAD).unwrap()], last)
 }
 
 /// Returns the blocks from 100 to `last` of a branch that has another block 101.
-fn other_branch(last: u64) -> Vec<Envelope> {
+pub(crate) fn other_branch(last: u64) -> Vec<Envelope> {
     let mut blocks = main_branch(100);
     blocks.push(Envelope::decode(include_bytes!("../../vectors/payload/v4.ssz")).unwrap());
     extend(blocks, last)
@@ -42,9 +42,12 @@ fn extend(mut blocks: Vec<Envelope>, last: u64) -> Vec<Envelope> {
 }
 
 fn find_block<'a>(blocks: &'a [Envelope], selector: &Value) -> Option<&'a Envelope> {
-    blocks
-        .iter()
-        .rfind(|block| selector == "latest" || *selector == format!("{:#x}", block.head().number))
+    blocks.iter().rfind(|block| {
+        let head = block.head();
+        selector == "latest"
+            || *selector == format!("{:#x}", head.number)
+            || *selector == head.hash.to_string()
+    })
 }
 
 pub(crate) fn start_client(blocks: Vec<Envelope>) -> String {
@@ -77,7 +80,7 @@ fn answer_for_block(blocks: &[Envelope], call: &Value) -> Value {
 }
 
 /// Starts an op-node. `sequencer_active` is its result of `admin_sequencerActive`.
-fn start_op_node(blocks: Vec<Envelope>, sequencer_active: Value) -> String {
+pub(crate) fn start_op_node(blocks: Vec<Envelope>, sequencer_active: Value) -> String {
     start_rpc_server(move |call| match call["method"].as_str().unwrap() {
         "admin_sequencerActive" => sequencer_active.clone(),
         "optimism_syncStatus" => json!({"unsafe_l2": blocks.last().unwrap().head()}),
@@ -87,7 +90,7 @@ fn start_op_node(blocks: Vec<Envelope>, sequencer_active: Value) -> String {
 }
 
 /// Returns the URL of a server that closes every connection without a response.
-pub(super) fn start_dead_client() -> String {
+pub(crate) fn start_dead_client() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || listener.incoming().for_each(drop));

@@ -238,7 +238,9 @@ fn server_address(id: &str) -> String {
 
 /// Replaces the placeholders in a recommended command with the values that the operator knows.
 fn fill_command_placeholders(command: &str) -> String {
-    let command = command.replace("--execution-rpc URL", "--unsafe-head head.ssz");
+    let command = command
+        .replace("--execution-rpc ID=URL,...", "--unsafe-head head.ssz")
+        .replace("--execution-rpc URL", "--unsafe-head head.ssz");
     // The oracle has no execution clients, so a plan must find the blocks in the state.
     let arguments: Vec<String> = command
         .split(' ')

@@ -7,14 +7,14 @@ mod text;
 use std::path::PathBuf;
 
 use anyhow::anyhow;
-use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{ArgAction, Args};
 
 #[cfg(feature = "gate")]
 pub(super) use self::spec::parse_spec;
 use self::spec::{MemberSource, spec_failure};
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
-use crate::cli::args::unsafe_head::HeadOptions;
+use crate::cli::args::unsafe_head::{EXECUTION_RPC_DETAILS, HeadOptions};
 use crate::cli::args::values;
 use crate::cli::failure::Failure;
 use crate::cli::render::json::generate::GenerateOutput;
@@ -25,7 +25,7 @@ use crate::cli::render::replacement_notices::{
 use crate::cli::render::text::shell_quote_path;
 use crate::cluster::{ClusterSpec, Election};
 use crate::durable::{self, Presence, Root, presence};
-use crate::generate::{self, Error, Generated, WriteOptions};
+use crate::generate::{self, Error, FetchedHead, Generated, WriteOptions};
 use crate::plan::Plan;
 
 /// The usage lines. clap cannot express that one of two groups of flags is required.
@@ -55,9 +55,20 @@ that has already run gets generated state, the cluster can lose blocks.
 Exit status:
   0  the state was written, or the same state already exists. With --if-absent,
      also if the server has its own state or will join a running cluster
-  1  refused, because different state exists (see --force) or a server is
-     running. With --if-absent, also if the cluster may already have run
+  1  refused, because different state exists (see --force), a server or the
+     chain is running, or the clients do not fit the unsafe head. With
+     --if-absent, also if the cluster may already have run
   2  invalid usage or an I/O error. Nothing was changed";
+
+const EXECUTION_RPC_HELP: &str = "\
+Execution client to read the unsafe head from. Sequencing must be stopped. Pass ID=URL for every \
+server, separated by commas, to use the highest block of all clients";
+const EXECUTION_RPC_CHECKS: &str = "\
+The block is compared with all of these clients, and with the op-nodes of --members. It is refused \
+if the chain is still producing blocks, if a client is ahead, on another branch or sequencing, or \
+if the initial leader's client is more than one block behind. A client that does not respond is \
+listed as not checked. One URL without an id makes that client's block the unsafe head, and that \
+client must respond. A block that --block selects by number or hash is never refused.";
 
 /// Generate the initial Raft state for every server of a new cluster
 ///
@@ -68,7 +79,17 @@ Exit status:
 /// initial leader then wins the first election. The same flags always produce the same files, and
 /// either all files are written or none.
 #[derive(Debug, Args)]
-#[command(after_help = HELP, override_usage = USAGE)]
+#[command(
+    after_help = HELP,
+    override_usage = USAGE,
+    mut_arg("execution_rpc", |arg| {
+        arg.action(ArgAction::Append)
+            .help(EXECUTION_RPC_HELP)
+            .long_help(format!(
+                "{EXECUTION_RPC_HELP}\n\n{EXECUTION_RPC_CHECKS}\n\n{EXECUTION_RPC_DETAILS}"
+            ))
+    }),
+)]
 pub(crate) struct Options {
     /// All servers, as comma-separated ID=HOST:PORT pairs. ID is the server's --raft.server.id,
     /// and HOST:PORT is the Raft address at which the other servers reach it
@@ -148,7 +169,7 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<(), Failure> {
-        let spec = self.cluster_spec()?;
+        let (spec, op_nodes) = self.read_cluster()?;
         for warning in spec.warnings() {
             notice(format_args!("warning: {warning}"));
         }
@@ -160,10 +181,16 @@ impl Options {
             return self.print_skipped(id, &skipped);
         }
 
-        let head = self.head.load()?;
+        let fetched = self.head.fetch_for_new_cluster(&spec, op_nodes)?;
+        let head = match &fetched {
+            Some(fetched) => {
+                report_comparison(fetched);
+                Some(fetched.unsafe_head.clone())
+            }
+            None => self.head.load()?,
+        };
         let mut plan = Plan::new(&spec);
         if let Some(head) = &head {
-            self.head.check_chain_is_halted(head)?;
             plan = plan.with_payload(&head.bytes);
         }
 
@@ -172,14 +199,14 @@ impl Options {
         if self.dry_run {
             self.check_without_writing(&plan)
                 .map_err(|error| self.generate_failure(error))?;
-            return self.print_result(&plan, None);
+            return self.print_result(&plan, fetched.as_ref(), None);
         }
         let outcome = self
             .write(&plan)
             .map_err(|error| self.generate_failure(error))?;
         report_replacements(&outcome);
         self.warn_of_other_owner(&spec);
-        self.print_result(&plan, Some(&outcome))
+        self.print_result(&plan, fetched.as_ref(), Some(&outcome))
             .map_err(|failure| failure.after_success("the state was written"))
     }
 
@@ -234,10 +261,15 @@ impl Options {
     }
 
     /// Prints the result. A dry run has no `outcome`.
-    fn print_result(&self, plan: &Plan<'_>, outcome: Option<&Generated>) -> Result<(), Failure> {
+    fn print_result(
+        &self,
+        plan: &Plan<'_>,
+        fetched: Option<&FetchedHead>,
+        outcome: Option<&Generated>,
+    ) -> Result<(), Failure> {
         self.format.print(
-            || text::render(plan, self, outcome),
-            || GenerateOutput::new(plan, &self.output_dir, self.page_size, outcome),
+            || text::render(plan, self, fetched, outcome),
+            || GenerateOutput::new(plan, fetched, &self.output_dir, self.page_size, outcome),
         )
     }
 
@@ -262,6 +294,16 @@ impl Options {
             ),
             error => error.into(),
         }
+    }
+}
+
+/// Prints the warnings about the clients that were compared with the unsafe head.
+fn report_comparison(fetched: &FetchedHead) {
+    for unchecked in &fetched.unchecked {
+        notice(format_args!("warning: {unchecked}"));
+    }
+    for conflict in &fetched.conflicts {
+        warn_even_if_quiet(format_args!("warning: {conflict}"));
     }
 }
 

@@ -8,7 +8,9 @@ use anyhow::anyhow;
 use super::Options;
 use crate::cli::args::members_file;
 use crate::cli::args::node_pairs::NodePairs;
+use crate::cli::args::op_nodes::{ListedOpNode, listed_op_nodes};
 use crate::cli::failure::{Failure, Message};
+use crate::clients::ClientAddress;
 use crate::cluster::{
     ClusterSettings, ClusterSpec, Election, MembersFile, SpecErrors, SpecField, SpecText,
 };
@@ -37,10 +39,12 @@ pub(super) enum MemberSource<'a> {
 }
 
 impl Options {
-    /// Returns the cluster to generate. Flags override the values in the `--members` file.
-    pub(super) fn cluster_spec(&self) -> Result<ClusterSpec, Failure> {
+    /// Returns the cluster to generate, and the op-nodes that the `--members` file lists. Flags
+    /// override the values in that file.
+    pub(super) fn read_cluster(&self) -> Result<(ClusterSpec, Vec<ClientAddress>), Failure> {
         let Some(path) = &self.members else {
-            return self.spec_from_flags(&self.merge_settings(&ClusterSettings::default())?);
+            let spec = self.spec_from_flags(&self.merge_settings(&ClusterSettings::default())?)?;
+            return Ok((spec, Vec::new()));
         };
 
         let file = members_file::read(MEMBERS_FLAG, path)?;
@@ -48,11 +52,22 @@ impl Options {
             .settings()
             .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
         let settings = self.merge_settings(&file_settings)?;
-        if self.nodes.is_some() {
-            self.spec_from_flags(&settings)
+        let spec = if self.nodes.is_some() {
+            self.spec_from_flags(&settings)?
         } else {
-            self.spec_from_file(&file, path, &settings)
-        }
+            self.spec_from_file(&file, path, &settings)?
+        };
+
+        // A server that --nodes leaves out can still have the latest blocks.
+        let servers = match file.find_list_of_network(self.network.as_deref().map(str::trim)) {
+            Ok(list) => &list.servers,
+            Err(_) => &spec.configuration().servers,
+        };
+        let op_nodes = listed_op_nodes(&file, path, servers)
+            .iter()
+            .map(ListedOpNode::to_unrequested_address)
+            .collect();
+        Ok((spec, op_nodes))
     }
 
     /// Takes each setting from its flag, or else from the file, or else from its default.

@@ -1,22 +1,30 @@
 //! The text output of `generate`: the result, the servers, the next steps and the warnings.
 
+use jiff::Timestamp;
+
 use super::Options;
+use crate::cli::render::clients::clients_table;
 use crate::cli::render::json::generate::MISSING_HEAD_WARNING;
 use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::text::{
-    ResultWord, fields, narrow_table, paragraph, pluralize, result_line, wrap,
+    ResultWord, fields, format_age, narrow_table, paragraph, pluralize, result_line, wrap,
 };
 use crate::cluster::{CLUSTER_FILE, Election};
-use crate::generate::{Change, Generated};
+use crate::generate::{Change, FetchedHead, Generated};
 use crate::payload::Head;
 use crate::plan::{Plan, Role};
 use crate::raft::{Log, LogType};
 
 /// Renders the output of a run. A dry run has no `outcome`.
-pub(super) fn render(plan: &Plan<'_>, options: &Options, outcome: Option<&Generated>) -> String {
+pub(super) fn render(
+    plan: &Plan<'_>,
+    options: &Options,
+    fetched: Option<&FetchedHead>,
+    outcome: Option<&Generated>,
+) -> String {
     let Some(outcome) = outcome else {
-        return render_dry_run(plan, options);
+        return render_dry_run(plan, options, fetched);
     };
     let destination = destination(plan, options);
     let written_count = count_written(&outcome.nodes);
@@ -40,6 +48,7 @@ pub(super) fn render(plan: &Plan<'_>, options: &Options, outcome: Option<&Genera
         server_table(plan, &outcome.nodes),
     ];
     sections.extend(unsafe_head(plan).as_ref().map(head_fields));
+    sections.extend(fetched.and_then(compared_clients));
     sections.push(next_steps(&startup_steps(plan, options)));
     sections.extend(diagnostics(plan, options));
     sections.extend(outcome.replaced.as_deref().map(undo_instructions));
@@ -47,7 +56,7 @@ pub(super) fn render(plan: &Plan<'_>, options: &Options, outcome: Option<&Genera
 }
 
 /// Renders the state that each server would start with.
-fn render_dry_run(plan: &Plan<'_>, options: &Options) -> String {
+fn render_dry_run(plan: &Plan<'_>, options: &Options, fetched: Option<&FetchedHead>) -> String {
     let mut changes = Vec::new();
     for (server, _) in plan.roles() {
         let is_selected = options.only.as_ref().is_none_or(|only| *only == server.id);
@@ -65,6 +74,7 @@ fn render_dry_run(plan: &Plan<'_>, options: &Options) -> String {
 
     let mut sections = vec![summary_line(plan, &summary), server_table(plan, &changes)];
     sections.extend(unsafe_head(plan).as_ref().map(head_fields));
+    sections.extend(fetched.and_then(compared_clients));
     sections.push(entry_table(plan));
     sections.push(vote_table(plan));
     sections.push(election_explanation(plan));
@@ -116,10 +126,23 @@ fn unsafe_head(plan: &Plan<'_>) -> Option<Head> {
 }
 
 fn head_fields(head: &Head) -> String {
+    let age_seconds = Timestamp::now()
+        .as_second()
+        .saturating_sub_unsigned(head.timestamp);
     fields(&[
         ("Unsafe head", format!("block {}", head.number)),
         ("", head.hash.to_string()),
+        ("Block age", format_age(age_seconds)),
     ])
+}
+
+/// Renders the clients that were compared with the head, unless a bare URL is the only one.
+fn compared_clients(fetched: &FetchedHead) -> Option<String> {
+    let clients = &fetched.clients;
+    if clients.iter().all(|(client, _)| client.server.is_none()) {
+        return None;
+    }
+    Some(clients_table(clients))
 }
 
 /// Renders one row per server. The column STATE appears only if a server is not written.

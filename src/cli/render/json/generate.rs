@@ -5,9 +5,10 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::path_string;
+use super::recover::ClientOutput;
 use crate::cli::render::logged_warnings::logged_warnings;
 use crate::cluster::ClusterFile;
-use crate::generate::{Change, Generated};
+use crate::generate::{Change, FetchedHead, Generated};
 use crate::payload::Head;
 use crate::plan::{NodePlan, Plan, Role};
 use crate::raft::{Index, Log, Suffrage, Term};
@@ -19,12 +20,14 @@ pub(crate) const MISSING_HEAD_WARNING: &str =
 
 /// The output of `generate`.
 #[derive(Serialize)]
-pub(crate) struct GenerateOutput {
+pub(crate) struct GenerateOutput<'a> {
     dry_run: bool,
     output_dir: String,
     /// The content of cluster.json.
     cluster: ClusterFile,
     unsafe_head: Option<Head>,
+    /// The clients that were compared with the unsafe head.
+    clients: Vec<ClientOutput<'a>>,
     /// The change to cluster.json, or `None` in a dry run.
     cluster_file: Option<Change>,
     nodes: Vec<GeneratedServer>,
@@ -35,10 +38,11 @@ pub(crate) struct GenerateOutput {
     warnings: Vec<String>,
 }
 
-impl GenerateOutput {
+impl<'a> GenerateOutput<'a> {
     /// Builds the output. `outcome` is `None` in a dry run.
     pub(crate) fn new(
         plan: &Plan<'_>,
+        fetched: Option<&'a FetchedHead>,
         output_dir: &Path,
         page_size: usize,
         outcome: Option<&Generated>,
@@ -58,6 +62,12 @@ impl GenerateOutput {
         if plan.payload().is_none() {
             warnings.push(format!("PAY-002: {MISSING_HEAD_WARNING}"));
         }
+        let mut clients = Vec::new();
+        if let Some(fetched) = fetched {
+            clients.extend(fetched.clients.iter().map(ClientOutput::new));
+            warnings.extend_from_slice(&fetched.unchecked);
+            warnings.extend_from_slice(&fetched.conflicts);
+        }
         warnings.extend(logged_warnings());
 
         GenerateOutput {
@@ -65,6 +75,7 @@ impl GenerateOutput {
             output_dir: path_string(output_dir),
             cluster: ClusterFile::new(plan.spec(), plan.final_term(), page_size),
             unsafe_head: plan.payload().and_then(|payload| Head::peek(payload).ok()),
+            clients,
             cluster_file: outcome.map(|outcome| outcome.cluster_file),
             nodes,
             replaced: outcome

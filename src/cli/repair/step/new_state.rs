@@ -37,19 +37,20 @@ pub(crate) fn regenerate(
     RepairStep::new(ActionId::GenerateState, Starts::NoServer, text).command(command)
 }
 
-/// Generates new state from the latest block of an execution client. Without a `members_file`, the
-/// operator must list the members.
+/// Generates new state from the highest block of the execution clients. Without a `members_file`,
+/// the operator must list the members.
 pub(crate) fn generate_from_client(
     members_file: Option<&Path>,
     target: &GenerateTarget,
 ) -> RepairStep {
-    let text = "Generate new state for all servers from the latest block of the execution client \
-                at URL. Then start every op-conductor. No backup is needed.";
+    let text = "Generate new state for all servers from the highest block of the execution \
+                clients. List the client of every server. Then start every op-conductor. No backup \
+                is needed.";
     let members = match members_file {
         Some(file) => members_file_flag(file),
         None => format!("{MEMBER_PLACEHOLDERS} --initial-leader ID"),
     };
-    let command = generate_command(&format!("{members} --execution-rpc URL"), target);
+    let command = generate_command(&format!("{members} --execution-rpc ID=URL,..."), target);
     RepairStep::new(ActionId::GenerateState, Starts::Manually, text).command(command)
 }
 
