@@ -19,7 +19,7 @@ const SETUP: &str = r#"
     run() { env -i PATH="$PWD/bin" "$BINARY" "$@" && echo "status 0" || echo "status $?"; }
     program() { printf '#!/bin/sh\n%s\n' "$2" >"bin/$1" && chmod +x "bin/$1"; }
     CLUSTER="--nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader a"
-    "$BINARY" generate --quiet $CLUSTER --output-dir state
+    "$BINARY" generate $CLUSTER --output-dir state >/dev/null
 "#;
 
 /// Starts a process of another user that looks like an op-conductor, and waits until it runs.

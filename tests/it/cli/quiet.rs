@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::common::command::command;
 use crate::common::output::Capture;
+use crate::common::state::V3_PAYLOAD_PATH;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
 use crate::fixtures::sample_state::run_generate;
@@ -46,7 +47,16 @@ fn failing_command_prints_only_its_errors_and_result() {
 #[test]
 fn quiet_keeps_the_exit_status_and_errors() {
     let dir = temp_dir();
-    let output = run_generate(dir.path(), &["--quiet", "--nonvoters", "sequencer-3"]);
+    let output = run_generate(
+        dir.path(),
+        &[
+            "--quiet",
+            "--nonvoters",
+            "sequencer-3",
+            "--unsafe-head",
+            V3_PAYLOAD_PATH,
+        ],
+    );
     assert_eq!(output.transcript(), SILENT_SUCCESS);
     for subcommand in ["verify", "info", "log stats"] {
         let line = format!("{subcommand} -q --state-dir raft-state/sequencer-1");
@@ -59,6 +69,22 @@ fn quiet_keeps_the_exit_status_and_errors() {
 
     let failed = run_line(dir.path(), "verify -q --state-dir nowhere").expect_exit(2);
     assert!(failed.stderr.starts_with("error: "), "{failed}");
+}
+
+#[test]
+fn quiet_generate_reports_a_missing_head_except_in_an_init_container() {
+    let output = run_generate(temp_dir().path(), &["--quiet"]).expect_exit(0);
+    assert!(output.stderr.starts_with("warning[PAY-002]"), "{output}");
+    assert_eq!(output.stdout, "");
+
+    let flags = [
+        "--quiet",
+        "--if-absent",
+        "--first-start",
+        "--only=sequencer-1",
+    ];
+    let output = run_generate(temp_dir().path(), &flags);
+    assert_eq!(output.transcript(), SILENT_SUCCESS);
 }
 
 #[test]

@@ -151,6 +151,8 @@ fn repeated_run_reports_files_that_lack_the_requested_owner() {
             .expect_exit(0)
             .expect_in_stderr(&format!("chown -R {other} ./raft-state/sequencer-1"));
         let output = run_generate(dir.path(), &[flags, &["--owner", &current]].concat());
-        assert_eq!(output.expect_exit(0).stderr, "");
+        let stderr = output.expect_exit(0).stderr;
+        let is_only_about_head = stderr.lines().all(|line| line.contains("PAY-002"));
+        assert!(is_only_about_head, "{stderr}");
     }
 }

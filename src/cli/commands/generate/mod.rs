@@ -17,8 +17,8 @@ use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
 use crate::cli::args::unsafe_head::{EXECUTION_RPC_DETAILS, HeadOptions};
 use crate::cli::args::values;
 use crate::cli::failure::Failure;
-use crate::cli::render::json::generate::GenerateOutput;
-use crate::cli::render::output::{notice, warn_even_if_quiet};
+use crate::cli::render::json::generate::{GenerateOutput, MISSING_HEAD_WARNING};
+use crate::cli::render::output::{error_if_quiet, notice, warn_even_if_quiet};
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_unchanged,
 };
@@ -267,6 +267,10 @@ impl Options {
         fetched: Option<&FetchedHead>,
         outcome: Option<&Generated>,
     ) -> Result<(), Failure> {
+        // An init container runs at every start, and has no head during a migration.
+        if plan.payload().is_none() && !self.init_container.if_absent {
+            error_if_quiet(format_args!("warning[PAY-002]: {MISSING_HEAD_WARNING}"));
+        }
         self.format.print(
             || text::render(plan, self, fetched, outcome),
             || GenerateOutput::new(plan, fetched, &self.output_dir, self.page_size, outcome),
