@@ -39,6 +39,14 @@ pub enum Error {
         indented_lines(run)
     )]
     BesideRun { id: String, run: Vec<UsedState> },
+    /// The server `id`, which may have produced blocks, would get new state while the members
+    /// `others` keep theirs. Its vote could then elect a leader that lacks committed blocks.
+    #[error(
+        "cannot replace the state of server {id:?}, because it may have committed blocks, and the \
+         state in use by {} would not be replaced with it. The cluster could lose those blocks",
+        others.join(", ")
+    )]
+    PartOfCluster { id: String, others: Vec<String> },
     /// The servers have unsuitable ids, or could not reach each other, so no leader would be
     /// stable.
     #[error("{0}")]
@@ -101,6 +109,11 @@ impl Error {
                  `member add`. If it is still a member, run `member remove` before you start it. \
                  If the cluster has lost its quorum, use `recover plan`"
             }
+            Error::PartOfCluster { .. } => {
+                "to repair one server, replace it as `explain runbooks/replace-server` shows. To \
+                 start a new cluster, stop all servers, move the state aside on every host, and \
+                 run this command again"
+            }
             Error::Unfit { hint, .. } => hint,
             Error::Read(state::Error::Io(error))
                 if error.source.kind() == std::io::ErrorKind::PermissionDenied =>
@@ -135,7 +148,10 @@ impl Error {
             Error::Durable(error) => error.is_refusal(),
             error => matches!(
                 error,
-                Error::Existing { .. } | Error::BesideRun { .. } | Error::Unfit { .. }
+                Error::Existing { .. }
+                    | Error::BesideRun { .. }
+                    | Error::PartOfCluster { .. }
+                    | Error::Unfit { .. }
             ),
         }
     }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::existing_files::{Comparison, compare_cluster_file, compare_server_dir};
+use super::partial_replacement::check_whole_cluster_is_replaced;
 use super::{
     Change, Error, UsedState, WriteOptions, check_new_cluster, check_server_in_plan,
     planned_cluster_file,
@@ -29,6 +30,8 @@ pub(super) struct PlannedChanges {
 #[derive(Default)]
 struct Conflicts {
     files: Vec<PathBuf>,
+    /// The servers to which these files belong.
+    server_ids: Vec<String>,
     used_state: Vec<UsedState>,
 }
 
@@ -37,7 +40,7 @@ impl PlannedChanges {
     ///
     /// # Errors
     /// Refuses to replace other state, or to add one server beside used state, unless
-    /// `options.force` is set.
+    /// `options.force` is set. Always refuses to replace a part of a cluster that has blocks.
     pub(super) fn new(
         plan: &Plan<'_>,
         root: &Root,
@@ -79,6 +82,7 @@ impl PlannedChanges {
             {
                 check_others_are_unused(plan, root, only_id)?;
             }
+            check_whole_cluster_is_replaced(plan, root, options, &conflicts.server_ids)?;
             check_new_cluster(plan)?;
         }
         Ok(PlannedChanges {
@@ -167,6 +171,7 @@ impl PlanComparer<'_> {
                 conflicts
                     .files
                     .extend(names.map(|name| self.root.path().join(id).join(name)));
+                conflicts.server_ids.push(id.clone());
                 conflicts
                     .used_state
                     .extend(UsedState::detect(id, &directory));

@@ -5,12 +5,17 @@ use std::fs::Permissions;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
 use insta::assert_snapshot;
+use op_conductor_init::raft::LogType;
 
 use crate::common::journal::journal_identity;
+use crate::common::state::{V3_PAYLOAD_PATH, append_log_entry, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, block_chain, identical_servers, noops, zero_log_metas};
 use crate::fixtures::command_line::{file_names, run_line, transcript};
 use crate::fixtures::sample_state::run_generate;
+
+const FORCED_GENERATE: &str =
+    "generate --force --nodes a=a:1,b=b:1,c=c:1 --initial-leader a --output-dir .";
 
 #[test]
 fn identical_state_is_accepted_and_reported() {
@@ -128,6 +133,79 @@ fn force_is_suggested_for_used_state_only_if_it_has_no_block() {
         let output = run_line(cluster.path(), line).expect_exit(1);
         assert_eq!(output.stderr.contains("--force"), is_suggested, "{output}");
     }
+}
+
+/// Returns three servers in one directory that have produced blocks.
+fn cluster_with_blocks() -> Cluster {
+    identical_servers(&block_chain(2))
+}
+
+/// Returns the storage directory of the host of `b`, in a cluster that has produced blocks.
+fn host_of_b() -> Cluster {
+    let host = cluster_with_blocks();
+    for id in ["a", "c"] {
+        fs::remove_dir_all(host.path().join(id)).unwrap();
+    }
+    host
+}
+
+#[test]
+fn force_does_not_replace_a_part_of_a_cluster_that_has_blocks() {
+    let unreadable = host_of_b();
+    zero_log_metas(&unreadable, "b");
+    let with_unused_copies = host_of_b();
+    for id in ["a", "c"] {
+        let line = format!("{FORCED_GENERATE} --only {id}");
+        run_line(with_unused_copies.path(), &line).expect_exit(0);
+    }
+
+    for (host, flags) in [
+        (host_of_b(), "--only b"),
+        (host_of_b(), "--only b --dry-run"),
+        (host_of_b(), ""),
+        (cluster_with_blocks(), "--only b"),
+        (unreadable, "--only b"),
+        (with_unused_copies, ""),
+    ] {
+        let line = format!("{FORCED_GENERATE} {flags}");
+        let before = read_file_tree(host.path());
+        run_line(host.path(), &line)
+            .expect_exit(1)
+            .expect_in_stderr("runbooks/replace-server");
+        assert!(read_file_tree(host.path()) == before, "{flags}");
+
+        fs::rename(host.path().join("b"), host.path().join("b.old")).unwrap();
+        run_line(host.path(), &line).expect_exit(0);
+    }
+}
+
+#[test]
+fn force_replaces_a_whole_cluster_also_by_other_members() {
+    for nodes in ["a=a:1,b=b:1,c=c:1", "a=a:1,b=b:1,x=x:1,y=y:1,z=z:1"] {
+        let line = format!("generate --force --initial-leader a --output-dir . --nodes {nodes}");
+        run_line(cluster_with_blocks().path(), &line).expect_exit(0);
+    }
+}
+
+#[test]
+fn force_replaces_one_server_that_has_only_held_elections() {
+    let host = Cluster::new();
+    let line = format!("{FORCED_GENERATE} --only a");
+    run_line(
+        host.path(),
+        &format!("{line} --unsafe-head {V3_PAYLOAD_PATH}"),
+    )
+    .expect_exit(0);
+    append_log_entry(
+        &host.path().join("a/raft-log.db"),
+        4,
+        1005,
+        LogType::Noop,
+        None,
+    );
+    run_line(host.path(), &line)
+        .expect_exit(0)
+        .expect_in_stderr("has been used");
 }
 
 #[test]

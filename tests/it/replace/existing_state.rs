@@ -112,7 +112,9 @@ fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
 #[test]
 fn generate_describes_the_used_state_that_it_would_replace() {
     let fixture = Fixture::new();
-    add_snapshot(&fixture.state.join("b"), 2, 1);
+    for id in ["a", "b"] {
+        add_snapshot(&fixture.state.join(id), 2, 1);
+    }
     let before = read_file_tree(&fixture.state);
     for flags in [&[][..], &["--dry-run"]] {
         let stderr = fixture

@@ -263,16 +263,47 @@ impl Site<'_> {
     fn generate(&mut self, head: Block, flags: &str) {
         let file = self.world().write_block(head);
         let members = self.now().exact_member_flags();
-        for (dir, only) in self.hosts() {
+        for ((dir, only), disk) in self.hosts().into_iter().zip(self.now().disks) {
             let command = format!(
                 "generate {members} --unsafe-head {file} --output-dir {dir} {only} {flags}"
             );
-            let outcome = self.run(&command);
+            let mut outcome = self.run(&command);
+            if self.layout == Layout::HostPerServer {
+                let is_refused = outcome.status == Some(1);
+                let has_blocks =
+                    self.installed_ids.contains(&disk.id) && disk.head() == Some(self.now().head);
+                let rule = "generate: a single server with the latest block is not replaced";
+                self.check(rule, is_refused || !has_blocks);
+                if is_refused {
+                    outcome = self.replace_single_server(&disk.id, &command);
+                }
+            }
             self.check(
                 "generate: stopped state can be replaced",
                 outcome.is_success(),
             );
         }
+    }
+
+    /// Moves the state of the server `id` aside, and runs the `generate` command again. The state then
+    /// goes into the new undo point, where releases up to 0.13.0 have left it.
+    fn replace_single_server(&mut self, id: &str, command: &str) -> Outcome {
+        let members = self.now().exact_member_flags();
+        let scratch = self.world().host.new_name("scratch");
+        self.run(&format!("generate {members} --output-dir {scratch}"));
+        let scratch = self.cluster.world.host.path(&scratch);
+        let server_dir = self.cluster.world.host.path(&self.server_dir(id));
+        fs::rename(&server_dir, scratch.join("aside")).unwrap();
+        // Without any state to replace, the command would create no undo point.
+        fs::rename(scratch.join(id), &server_dir).unwrap();
+
+        let outcome = self.run(command);
+        if let Some(point) = outcome.json["replaced"].as_str() {
+            let replaced = self.cluster.world.host.path(point).join(id);
+            fs::remove_dir_all(&replaced).unwrap();
+            fs::rename(scratch.join("aside"), replaced).unwrap();
+        }
+        outcome
     }
 
     /// Undoes the latest replacement on every host, and returns whether all commands have succeeded.

@@ -139,7 +139,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "ID")]
     only: Option<String>,
 
-    /// Replace existing state. The old state is kept in <output-dir>/.replaced-<time>
+    /// Replace existing state. The old state is kept in <output-dir>/.replaced-<time>. A server
+    /// that has produced blocks is replaced only together with all other members
     #[arg(long)]
     force: bool,
 

@@ -1,0 +1,140 @@
+//! Refuses to replace a part of a cluster that has produced blocks.
+//!
+//! A server with generated state has lost its log but still votes, so it can elect a leader that
+//! lacks committed blocks. Replacing all servers at once has no such risk.
+
+use std::sync::Arc;
+
+use super::{Error, WriteOptions};
+use crate::durable::Root;
+use crate::plan::Plan;
+use crate::raft::{Configuration, Index, Term};
+use crate::state::{CheckLevel, Node, StateDir, has_state};
+
+/// The index at which `generate` stores the unsafe head. A leader's first block has a higher index,
+/// because it follows the configuration and the leader's no-op entry.
+const GENERATED_HEAD_INDEX: u64 = 2;
+
+/// What has happened to a server's state, from the least to the most valuable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum History {
+    Absent,
+    Generated,
+    /// Raft has used the state, but has stored no block in it.
+    Started,
+    /// The log cannot be read, so it may have produced blocks.
+    Unknown,
+    ProducedBlocks,
+}
+
+/// The facts about one directory of the output directory.
+struct StoredServer<'a> {
+    id: &'a str,
+    history: History,
+    /// The term and the index of the last entry.
+    position: (Term, Index),
+    members: Option<Arc<Configuration>>,
+}
+
+impl<'a> StoredServer<'a> {
+    fn read(root: &Root, id: &'a str) -> StoredServer<'a> {
+        let directory = root.locate_after_recovery(id);
+        let mut server = StoredServer {
+            id,
+            history: History::Unknown,
+            position: Default::default(),
+            members: None,
+        };
+        if matches!(has_state(&directory), Ok(false)) {
+            server.history = History::Absent;
+        } else if let Ok(node) = Node::load(&StateDir::new(&directory), CheckLevel::Content) {
+            let (index, term) = node.last();
+            server.history = history_of(&node);
+            server.position = (term, index);
+            server.members = node.members().map(|members| members.configuration);
+        }
+        server
+    }
+}
+
+fn history_of(node: &Node) -> History {
+    let has_produced_head = node
+        .head
+        .is_some_and(|stored| stored.in_snapshot || stored.index > GENERATED_HEAD_INDEX);
+    if node.is_freshly_generated() {
+        History::Generated
+    } else if has_produced_head || node.has_unknown_head() {
+        History::ProducedBlocks
+    } else if node.known_log().is_none() {
+        History::Unknown
+    } else {
+        History::Started
+    }
+}
+
+/// Refuses to replace the servers `replaced_ids` if one of them may have a produced block, unless
+/// `root` holds the whole cluster of that server, and no member is left out by `options.only`.
+pub(super) fn check_whole_cluster_is_replaced(
+    plan: &Plan<'_>,
+    root: &Root,
+    options: &WriteOptions<'_>,
+    replaced_ids: &[String],
+) -> Result<(), Error> {
+    let replaced: Vec<StoredServer<'_>> = replaced_ids
+        .iter()
+        .map(|id| StoredServer::read(root, id))
+        .collect();
+    // The most advanced log has the latest members.
+    let Some(latest) = replaced
+        .iter()
+        .filter(|server| server.history >= History::Unknown)
+        .max_by_key(|server| (server.history, server.position))
+    else {
+        return Ok(());
+    };
+    let members = match &latest.members {
+        Some(members) => members.as_ref(),
+        None => plan.spec().configuration(),
+    };
+
+    let mut histories = Vec::new();
+    for member in &members.servers {
+        let id = member.id.as_str();
+        let history = match replaced.iter().find(|server| server.id == id) {
+            Some(server) => server.history,
+            None if options.only.is_some_and(|only_id| only_id != id) => History::Absent,
+            None => StoredServer::read(root, id).history,
+        };
+        histories.push((id, history));
+    }
+
+    let others = members_left_out(latest.history, &histories, members.quorum());
+    if others.is_empty() {
+        return Ok(());
+    }
+    Err(Error::PartOfCluster {
+        id: latest.id.to_owned(),
+        others,
+    })
+}
+
+/// Returns the members whose real state is not among `histories`. `latest` is the history of the
+/// most advanced server.
+///
+/// A host often has unused directories for the other servers, because `generate` writes all of them
+/// by default. Producing a block takes a quorum, so if fewer servers have been started here, the
+/// others run elsewhere.
+fn members_left_out(latest: History, histories: &[(&str, History)], quorum: usize) -> Vec<String> {
+    let started_count = histories
+        .iter()
+        .filter(|(_, history)| *history >= History::Started)
+        .count();
+    let has_unused_copies = latest == History::ProducedBlocks && started_count < quorum;
+    histories
+        .iter()
+        .filter(|(_, history)| {
+            *history == History::Absent || (has_unused_copies && *history == History::Generated)
+        })
+        .map(|(id, _)| (*id).to_owned())
+        .collect()
+}
