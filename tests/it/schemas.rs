@@ -17,6 +17,7 @@ use crate::common::program::program;
 use crate::common::state::{add_snapshot, create_test_cluster};
 use crate::common::{strict_schema, temp_dir};
 use crate::fixtures::command_line::split_args;
+use crate::recover::kept_blocks::{main_branch, start_client, start_dead_client};
 
 /// Asserts that `output` matches the schema of this name, and has no key that the schema lacks.
 pub(crate) fn assert_matches_schema(schema: &str, output: &Value) {
@@ -122,6 +123,13 @@ impl SchemaChecker {
             "generate --nodes a.x:1,b.x:1 --server-ids a,b --initial-leader a --output-dir @new";
         self.check("generate", 0, generate);
         self.check("generate", 0, &format!("{generate} --dry-run"));
+        let clients = format!(
+            "a={},b={}",
+            start_client(main_branch(100)),
+            start_dead_client()
+        );
+        let with_clients = format!("{generate}-with-head --execution-rpc {clients}");
+        self.check("generate", 0, &with_clients);
         self.check(
             "generate-if-absent",
             0,
