@@ -4,7 +4,7 @@ use crate::head;
 use crate::payload::{Hash, Head};
 use crate::text::indented_lines;
 
-const ROLLBACK_RUNBOOK: &str = "`explain runbooks/chain-halted#roll-back-an-execution-client`";
+const ROLLBACK_RUNBOOK: &str = "`explain \"Roll back an execution client\"`";
 
 /// The reason why the clients provide no unsafe head from which a new cluster can continue.
 #[derive(Debug, thiserror::Error)]

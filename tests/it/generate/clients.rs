@@ -16,7 +16,7 @@ use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
 use crate::fixtures::execution_client::start_rpc_server;
 use crate::recover::kept_blocks::{
-    main_branch, other_branch, start_client, start_dead_client, start_op_node,
+    answer_for_block, main_branch, other_branch, start_client, start_dead_client, start_op_node,
 };
 
 const IDS: [&str; 3] = ["a", "b", "c"];
@@ -197,11 +197,12 @@ fn start_catching_up_client() -> String {
     start_rpc_server(move |call| {
         let elapsed = first_request.get_or_init(Instant::now).elapsed();
         let gained = usize::try_from(elapsed.as_millis() / 250).unwrap();
-        let selector = &call["params"][0];
-        let block = blocks.iter().take(1 + gained).rfind(|block| {
-            selector == "latest" || *selector == format!("{:#x}", block.head().number)
-        });
-        block.map_or(Value::Null, |block| block.to_json().unwrap())
+        let blocks = &blocks[..blocks.len().min(1 + gained)];
+        let mut answer = answer_for_block(blocks, call);
+        if call["params"][1] == false && answer.is_object() {
+            answer["timestamp"] = json!("0x6553f100");
+        }
+        answer
     })
 }
 

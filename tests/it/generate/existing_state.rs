@@ -99,7 +99,11 @@ fn interrupted_replacement_counts_as_complete_but_a_refusal_leaves_it() {
     assert_snapshot!(run_generate(dir.path(), &[]).transcript());
     assert_eq!(file_names(&state), [".op-conductor-init-x"]);
 
-    // `--force` completes the replacement first.
+    // `--force` completes the replacement first. It replaces unreadable state only in a whole cluster.
+    for id in ["sequencer-2", "sequencer-3"] {
+        fs::create_dir(state.join(id)).unwrap();
+        fs::write(state.join(id).join("raft-log.db"), "unreadable").unwrap();
+    }
     let forced = run_generate(dir.path(), &["--force"]).expect_exit(0);
     assert_snapshot!(forced.stderr.lines().next().unwrap());
     assert!(staging_dir.symlink_metadata().is_err());

@@ -67,7 +67,7 @@ fn start_advancing_client(first: u64, second: u64) -> String {
     })
 }
 
-fn answer_for_block(blocks: &[Envelope], call: &Value) -> Value {
+pub(crate) fn answer_for_block(blocks: &[Envelope], call: &Value) -> Value {
     match find_block(blocks, &call["params"][0]) {
         Some(block) if call["params"][1] == true => block.to_json().unwrap(),
         Some(block) => {

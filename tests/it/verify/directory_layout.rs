@@ -400,11 +400,11 @@ fn deleted_logs_are_generated_again_from_the_head_of_a_client() {
         fs::remove_file(state.join(id).join(LOG_FILE)).unwrap();
     }
 
-    // Fill in the URL that the advised command leaves to the operator.
+    // Fill in the clients that the advised command leaves to the operator.
     let mut report = verify_json(dir.path(), "state", &[]).json();
     let url = start_client_at(BLOCK_100);
-    report = serde_json::from_str(&report.to_string().replace("rpc URL", &format!("rpc {url}")))
-        .unwrap();
+    let clients = ABC.map(|id| format!("{id}={url}")).join(",");
+    report = serde_json::from_str(&report.to_string().replace("ID=URL,...", &clients)).unwrap();
     assert!(
         !steps_text(&report).contains("--force"),
         "{}",

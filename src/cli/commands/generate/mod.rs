@@ -49,8 +49,8 @@ If the initial leader never starts, no leader is elected and no data is lost.
 Either start that server, or choose another initial leader and generate the
 state of all servers again, including the one that did not start.
 
-Replace the state of all servers or of none. If a single server of a cluster
-that has already run gets generated state, the cluster can lose blocks.
+Replace the state of all servers or of none. --force refuses to replace only a
+part of a cluster that has produced blocks, because the cluster could lose them.
 
 Exit status:
   0  the state was written, or the same state already exists. With --if-absent,
@@ -61,10 +61,10 @@ Exit status:
   2  invalid usage or an I/O error. Nothing was changed";
 
 const EXECUTION_RPC_HELP: &str = "\
-Execution client to read the unsafe head from. Sequencing must be stopped. Pass ID=URL for every \
-server, separated by commas, to use the highest block of all clients";
+Execution client to read the unsafe head from, or the clients of all servers as ID=URL,...";
 const EXECUTION_RPC_CHECKS: &str = "\
-The block is compared with all of these clients, and with the op-nodes of --members. It is refused \
+Sequencing must be stopped. The highest block of the clients becomes the unsafe head. It is \
+compared with all of these clients, and with the op-nodes of --members. The block is refused \
 if the chain is still producing blocks, if a client is ahead, on another branch or sequencing, or \
 if the initial leader's client is more than one block behind. A client that does not respond is \
 listed as not checked. One URL without an id makes that client's block the unsafe head, and that \
@@ -139,8 +139,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "ID")]
     only: Option<String>,
 
-    /// Replace existing state. The old state is kept in <output-dir>/.replaced-<time>. A server
-    /// that has produced blocks is replaced only together with all other members
+    /// Replace existing state. The old state is kept in <output-dir>/.replaced-<time>
     #[arg(long)]
     force: bool,
 
