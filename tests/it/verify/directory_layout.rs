@@ -403,7 +403,7 @@ fn deleted_logs_are_generated_again_from_the_head_of_a_client() {
     // Fill in the clients that the advised command leaves to the operator.
     let mut report = verify_json(dir.path(), "state", &[]).json();
     let url = start_client_at(BLOCK_100);
-    let clients = ABC.map(|id| format!("{id}={url}")).join(",");
+    let clients = format!("a={url},b={url},c={url}");
     report = serde_json::from_str(&report.to_string().replace("ID=URL,...", &clients)).unwrap();
     assert!(
         !steps_text(&report).contains("--force"),

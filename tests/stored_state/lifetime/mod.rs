@@ -11,6 +11,8 @@ mod routine;
 
 use std::fs;
 
+use serde_json::Value;
+
 use super::chain::Block;
 use super::client::Client;
 use super::disk::Disk;
@@ -285,25 +287,46 @@ impl Site<'_> {
         }
     }
 
-    /// Moves the state of the server `id` aside, and runs the `generate` command again. The state then
-    /// goes into the new undo point, where releases up to 0.13.0 have left it.
+    /// Runs the refused `generate` command so that it leaves the undo point of releases up to 0.13.0,
+    /// which replaced a single server. For that, the server `id` is first replaced in a whole cluster.
     fn replace_single_server(&mut self, id: &str, command: &str) -> Outcome {
-        let members = self.now().exact_member_flags();
-        let scratch = self.world().host.new_name("scratch");
-        self.run(&format!("generate {members} --output-dir {scratch}"));
-        let scratch = self.cluster.world.host.path(&scratch);
-        let server_dir = self.cluster.world.host.path(&self.server_dir(id));
-        fs::rename(&server_dir, scratch.join("aside")).unwrap();
-        // Without any state to replace, the command would create no undo point.
-        fs::rename(scratch.join(id), &server_dir).unwrap();
-
-        let outcome = self.run(command);
-        if let Some(point) = outcome.json["replaced"].as_str() {
-            let replaced = self.cluster.world.host.path(point).join(id);
-            fs::remove_dir_all(&replaced).unwrap();
-            fs::rename(scratch.join("aside"), replaced).unwrap();
+        let now = self.now();
+        let whole = self.world().write_disks(&now.disks);
+        self.remove(&format!("{whole}/{id}"));
+        self.rename(&self.server_dir(id), &format!("{whole}/{id}"));
+        let members = now.exact_member_flags();
+        let first = self.run(&format!("generate {members} --output-dir {whole} --force"));
+        if !first.is_success() {
+            return first;
         }
-        outcome
+        self.rename(&format!("{whole}/{id}"), &self.server_dir(id));
+        let second = self.run(command);
+        if second.is_success() {
+            let from = text(&first.json["replaced"]);
+            self.move_to_undo_point(id, from, text(&second.json["replaced"]));
+        }
+        second
+    }
+
+    /// Moves the replaced state of the server `id`, and its fingerprint, to another undo point.
+    fn move_to_undo_point(&mut self, id: &str, from: &str, to: &str) {
+        self.remove(&format!("{to}/{id}"));
+        self.rename(&format!("{from}/{id}"), &format!("{to}/{id}"));
+
+        let host = &self.cluster.world.host;
+        let paths = [from, to].map(|point| host.path(point).join(".replacement.json"));
+        let [source, mut target] = paths
+            .each_ref()
+            .map(|path| serde_json::from_slice::<Value>(&fs::read(path).unwrap()).unwrap());
+        let mut servers = items(&source["servers"]).iter();
+        let server = servers.find(|server| server["id"] == id).unwrap();
+        target["servers"][0]["before"] = server["before"].clone();
+        fs::write(&paths[1], target.to_string()).unwrap();
+    }
+
+    fn rename(&self, from: &str, to: &str) {
+        let host = &self.cluster.world.host;
+        fs::rename(host.path(from), host.path(to)).unwrap();
     }
 
     /// Undoes the latest replacement on every host, and returns whether all commands have succeeded.
