@@ -270,10 +270,9 @@ impl Site<'_> {
                 "generate {members} --unsafe-head {file} --output-dir {dir} {only} {flags}"
             );
             let mut outcome = self.run(&command);
-            if self.layout == Layout::HostPerServer {
+            if self.layout == Layout::HostPerServer && flags == "--force" {
                 let is_refused = outcome.status == Some(1);
-                let has_blocks =
-                    self.installed_ids.contains(&disk.id) && disk.head() == Some(self.now().head);
+                let has_blocks = disk.head() == Some(self.now().head);
                 let rule = "generate: a single server with the latest block is not replaced";
                 self.check(rule, is_refused || !has_blocks);
                 if is_refused {
