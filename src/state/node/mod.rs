@@ -7,6 +7,7 @@ mod read;
 mod readability;
 pub(super) mod unknown_head;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -244,5 +245,23 @@ impl Node {
     /// Returns whether a server has been a leader or a follower with this state.
     pub fn has_been_used(&self) -> bool {
         self.log.dated > 0 || (!self.snapshots.listed.is_empty() && !self.is_recovered())
+    }
+
+    /// Returns the term of freshly generated state. The first election raises that term.
+    pub(crate) fn generated_term(&self) -> Option<Term> {
+        if !self.is_freshly_generated() {
+            return None;
+        }
+        Some(self.known_stable()?.term())
+    }
+
+    /// Returns whether the server may have run. A server without a readable entry may have, unless
+    /// its term is 0 or the [`Node::generated_term`] of another server.
+    pub(crate) fn may_have_run(&self, generated_terms: &BTreeSet<Term>) -> bool {
+        let has_no_entry = self.known_log().is_none_or(|log| log.count == 0);
+        let has_initial_term = self.known_stable().is_some_and(|stable| {
+            stable.term() == Term(0) || generated_terms.contains(&stable.term())
+        });
+        self.has_been_used() || (has_no_entry && !has_initial_term)
     }
 }

@@ -42,14 +42,9 @@ impl ClusterModel<'_> {
             &report.forecast.unreachable_members,
             &report.findings,
         );
-        let generated_terms: BTreeSet<Term> = nodes
-            .iter()
-            .filter(|node| node.is_freshly_generated())
-            .filter_map(current_term)
-            .collect();
-        let may_have_run = nodes
-            .iter()
-            .any(|node| may_have_run(node, &generated_terms));
+        let generated_terms: BTreeSet<Term> =
+            nodes.iter().filter_map(Node::generated_term).collect();
+        let may_have_run = nodes.iter().any(|node| node.may_have_run(&generated_terms));
 
         // Beside a server that has run, an empty or freshly generated one has lost its state.
         let intact: Vec<&Node> = nodes
@@ -131,15 +126,6 @@ impl ClusterModel<'_> {
             .max()
             .map(Release::describe_decoders)
     }
-}
-
-/// Returns whether the server may have run. A server without a readable entry may have, unless its
-/// term is 0 or one that `generate` wrote.
-fn may_have_run(node: &Node, generated_terms: &BTreeSet<Term>) -> bool {
-    let has_no_entry = node.known_log().is_none_or(|log| log.count == 0);
-    let has_initial_term =
-        current_term(node).is_some_and(|term| term == Term(0) || generated_terms.contains(&term));
-    node.has_been_used() || (has_no_entry && !has_initial_term)
 }
 
 /// Returns whether the server has its generated state, or was started before that state was in
