@@ -2,7 +2,12 @@
 //!
 //! A server with generated state has lost its log but still votes, so it can elect a leader that
 //! lacks committed blocks. Replacing all servers at once has no such risk.
+//!
+//! A server with an unreadable log counts as unused if it still has the term of the generated state
+//! beside it, as in `verify`. That is wrong only if the other directories were generated again with
+//! exactly the term that the server has reached.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Error, WriteOptions};
@@ -37,7 +42,7 @@ struct StoredServer<'a> {
 }
 
 impl<'a> StoredServer<'a> {
-    fn read(root: &Root, id: &'a str) -> StoredServer<'a> {
+    fn read(plan: &Plan<'_>, root: &Root, id: &'a str) -> StoredServer<'a> {
         let directory = root.locate_after_recovery(id);
         let mut server = StoredServer {
             id,
@@ -49,12 +54,30 @@ impl<'a> StoredServer<'a> {
             server.history = History::Absent;
         } else if let Ok(node) = Node::load(&StateDir::new(&directory), CheckLevel::Content) {
             let (index, term) = node.last();
-            server.history = history_of(&node);
+            let is_unreadable_but_unused =
+                node.known_log().is_none() && !node.may_have_run(&read_generated_terms(plan, root));
+            server.history = if is_unreadable_but_unused {
+                History::Generated
+            } else {
+                history_of(&node)
+            };
             server.position = (term, index);
             server.members = node.members().map(|members| members.configuration);
         }
         server
     }
+}
+
+/// Returns the terms of the planned members that have freshly generated state in `root`.
+fn read_generated_terms(plan: &Plan<'_>, root: &Root) -> BTreeSet<Term> {
+    let mut terms = BTreeSet::new();
+    for member in &plan.spec().configuration().servers {
+        let directory = root.locate_after_recovery(member.id.as_str());
+        if let Ok(node) = Node::load(&StateDir::new(&directory), CheckLevel::Content) {
+            terms.extend(node.generated_term());
+        }
+    }
+    terms
 }
 
 fn history_of(node: &Node) -> History {
@@ -82,7 +105,7 @@ pub(super) fn check_whole_cluster_is_replaced(
 ) -> Result<(), Error> {
     let replaced: Vec<StoredServer<'_>> = replaced_ids
         .iter()
-        .map(|id| StoredServer::read(root, id))
+        .map(|id| StoredServer::read(plan, root, id))
         .collect();
     // The most advanced log has the latest members.
     let Some(latest) = replaced
@@ -103,12 +126,12 @@ pub(super) fn check_whole_cluster_is_replaced(
         let history = match replaced.iter().find(|server| server.id == id) {
             Some(server) => server.history,
             None if options.only.is_some_and(|only_id| only_id != id) => History::Absent,
-            None => StoredServer::read(root, id).history,
+            None => StoredServer::read(plan, root, id).history,
         };
         histories.push((id, history));
     }
 
-    let others = members_left_out(latest.history, &histories, members.quorum());
+    let others = members_left_out(&histories, members.quorum());
     if others.is_empty() {
         return Ok(());
     }
@@ -118,18 +141,17 @@ pub(super) fn check_whole_cluster_is_replaced(
     })
 }
 
-/// Returns the members whose real state is not among `histories`. `latest` is the history of the
-/// most advanced server.
+/// Returns the members whose real state is not among `histories`.
 ///
 /// A host often has unused directories for the other servers, because `generate` writes all of them
 /// by default. Producing a block takes a quorum, so if fewer servers have been started here, the
 /// others run elsewhere.
-fn members_left_out(latest: History, histories: &[(&str, History)], quorum: usize) -> Vec<String> {
+fn members_left_out(histories: &[(&str, History)], quorum: usize) -> Vec<String> {
     let started_count = histories
         .iter()
         .filter(|(_, history)| *history >= History::Started)
         .count();
-    let has_unused_copies = latest == History::ProducedBlocks && started_count < quorum;
+    let has_unused_copies = started_count < quorum;
     histories
         .iter()
         .filter(|(_, history)| {

@@ -184,6 +184,32 @@ fn force_does_not_replace_a_part_of_a_cluster_that_has_blocks() {
 }
 
 #[test]
+fn force_does_not_replace_a_corrupt_server_that_has_run_beside_unused_copies() {
+    let corruptions: [fn(&Cluster); 3] = [
+        |host| zero_log_metas(host, "b"),
+        |host| fs::remove_file(host.path().join("b/raft-log.db")).unwrap(),
+        |host| {
+            let log = host.path().join("b/raft-log.db");
+            let bytes = fs::read(&log).unwrap();
+            fs::write(log, &bytes[..8192]).unwrap();
+        },
+    ];
+    for corrupt in corruptions {
+        let host = host_of_b();
+        for id in ["a", "c"] {
+            run_line(host.path(), &format!("{FORCED_GENERATE} --only {id}")).expect_exit(0);
+        }
+        corrupt(&host);
+
+        let before = read_file_tree(host.path());
+        run_line(host.path(), FORCED_GENERATE)
+            .expect_exit(1)
+            .expect_in_stderr("runbooks/replace-server");
+        assert!(read_file_tree(host.path()) == before);
+    }
+}
+
+#[test]
 fn force_replaces_a_whole_cluster_also_by_other_members() {
     for nodes in ["a=a:1,b=b:1,c=c:1", "a=a:1,b=b:1,x=x:1,y=y:1,z=z:1"] {
         let line = format!("generate --force --initial-leader a --output-dir . --nodes {nodes}");

@@ -536,6 +536,28 @@ fn servers_that_started_before_their_state_arrived_are_generated_again() {
     );
 }
 
+#[test]
+fn advised_generate_replaces_a_corrupt_server_that_was_never_started() {
+    for id in ABC {
+        let cluster = Cluster::new();
+        let generate = "generate --nodes a=a:1,b=b:1,c=c:1 --initial-leader a --output-dir .";
+        let arguments: Vec<&str> = generate.split(' ').collect();
+        run_in(cluster.path(), &arguments).expect_exit(0);
+        zero_log_metas(&cluster, id);
+
+        let report = json_report(cluster.path(), ".", &[]);
+        let advised = commands(&report)
+            .into_iter()
+            .find_map(|command| command.strip_prefix("op-conductor-init generate --force"))
+            .unwrap_or_else(|| panic!("{id}: {report}"))
+            .replace(" --execution-rpc URL", "");
+        let mut arguments = vec!["generate", "--force"];
+        arguments.extend(advised.split_whitespace());
+        run_in(cluster.path(), &arguments).expect_exit(0);
+        verify_json(cluster.path(), ".", &[]).expect_exit(0);
+    }
+}
+
 /// The recovered followers wait for the initial leader, so no state has been used yet.
 #[test]
 fn plan_is_applied_again_to_a_broken_initial_leader() {
