@@ -192,6 +192,18 @@ impl World {
         let is_confirmed = highest.is_some_and(|block| !inputs.is_far_behind(block));
         let rule = "recover: the promise needs a client that is not ahead";
         self.check(rule, is_confirmed || !outcome.has_promise());
+
+        let counted = items(&outcome.json["plan"]["coverage"]["counted"]);
+        let quorum_head = inputs
+            .disks_with(Evidence::Unproven)
+            .filter(|disk| counted.iter().any(|id| disk.id == text(id)))
+            .max_by_key(|disk| disk.position())
+            .and_then(Disk::head);
+        let is_lagging = highest
+            .zip(quorum_head)
+            .is_some_and(|(block, head)| block.number + 1 < head.number);
+        let rule = "recover: the promise needs a client that has the parent of the quorum's head";
+        self.check(rule, !is_lagging || !outcome.has_promise());
     }
 
     /// Checks that a plan for `members`, which keep their addresses, names the risk of a second

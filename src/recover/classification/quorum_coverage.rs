@@ -21,8 +21,8 @@ use crate::recover::inputs::block_evidence::BlockEvidence;
 /// The voters that have usable state among the inputs, and whether they are a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Coverage {
-    /// Whether no committed entry can be lost. That needs [`Coverage::covered_by_inputs`], an answer
-    /// from a client, and no client that is more than one block ahead of the quorum.
+    /// Whether no committed entry can be lost. That needs [`Coverage::covered_by_inputs`], and that
+    /// the highest client is within one block of the quorum's head.
     pub(crate) covered: bool,
     /// Whether the counted voters are a quorum on whose state the chain has run, and the planned head
     /// provably keeps their blocks. Releases up to 0.13.0 did not record this.
@@ -148,6 +148,11 @@ fn describe_proven_quorum(classification: &Classification<'_>) -> String {
             "The plan keeps every block of its inputs, and was not compared with the chain."
                 .to_owned()
         }
+        Witness::Behind(tip) => format!(
+            "The plan keeps every block of its inputs, and was not compared with the chain, because \
+             even {} lags at block {}.",
+            tip.client, tip.number
+        ),
         Witness::Ahead(tip) => format!(
             "The chain has advanced beyond the inputs, because {} has block {}.",
             tip.client, tip.number

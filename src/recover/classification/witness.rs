@@ -2,7 +2,8 @@
 //!
 //! Files cannot show that they are current, because a plain copy or a volume snapshot of a server
 //! equals the disk that the server had at that time. Only the chain can. A lead of one block proves
-//! nothing, as between two logs.
+//! nothing, as between two logs. A client that lags behind the quorum does not show where the chain
+//! ends.
 
 use super::block_lead::lacks_parent_of;
 use crate::recover::clients::ObservedClient;
@@ -21,7 +22,9 @@ pub(crate) struct ClientTip {
 pub(crate) enum Witness {
     /// No client has answered, or there is no quorum to compare.
     Absent,
-    /// A client has answered, and none is more than one block ahead.
+    /// Even the highest client lacks the parent of the quorum's head.
+    Behind(ClientTip),
+    /// The highest client is within one block of the quorum's head.
     Agrees,
     /// A client is more than one block ahead.
     Ahead(ClientTip),
@@ -43,6 +46,13 @@ impl ClientTip {
             number,
         })
     }
+
+    /// Returns whether this block is below the parent of the head of `input`.
+    fn lacks_parent_of_head(&self, input: &Input) -> bool {
+        input
+            .tip()
+            .is_some_and(|head| self.number < head.number.saturating_sub(1))
+    }
 }
 
 impl Witness {
@@ -51,6 +61,7 @@ impl Witness {
         match highest {
             None => Witness::Absent,
             Some(tip) if lacks_parent_of(best_voter, tip.number) => Witness::Ahead(tip),
+            Some(tip) if tip.lacks_parent_of_head(best_voter) => Witness::Behind(tip),
             Some(_) => Witness::Agrees,
         }
     }

@@ -673,3 +673,34 @@ fn blocks_in_an_unreadable_log_are_not_discarded_silently() {
         assert_eq!(cluster.plan_both_ways()["refused_by"], refused_by);
     }
 }
+
+/// The directories may be copies, and the clients that do not answer may have later blocks.
+#[test]
+fn lagging_client_is_no_witness() {
+    let cluster = StoppedCluster::new();
+    for id in ["a", "b", "c"] {
+        cluster.store_blocks(id, &main_branch(104));
+    }
+    let dead = start_dead_client();
+    let lagging = start_client(main_branch(102));
+    let at_parent = start_client(main_branch(103));
+    for (clients, is_covered) in [
+        (format!("a={lagging},b={dead},c={dead}"), false),
+        (format!("a={at_parent},b={dead},c={dead}"), true),
+        (format!("a={lagging},b={at_parent},c={dead}"), true),
+    ] {
+        let line = format!("plan state --execution-rpc {clients}");
+        let output = cluster.recover(&line).json();
+        let coverage = &output["plan"]["coverage"];
+        assert_eq!(coverage["covered"], is_covered, "{output}");
+        assert_eq!(coverage["covered_by_inputs"], true, "{output}");
+        assert_eq!(
+            coverage.to_string().contains("not compared with the chain"),
+            !is_covered,
+            "{output}"
+        );
+        for id in [ENTRIES_MAY_BE_LOST, LOST_SERVERS_MAY_RETURN, "RECOVER-020"] {
+            assert_eq!(severity(&output, id), None, "{output}");
+        }
+    }
+}
