@@ -174,6 +174,9 @@ impl Handover<'_> {
             return witness_obstacle;
         }
         let Some(old_head) = self.wait_for_head_at(Side::Old, start_point) else {
+            if is_not_following && let Ok(old_head) = self.nodes.from.client().unsafe_head() {
+                return Some(self.find_obstacle_of_lagging_old_node(old_head));
+            }
             return witness_obstacle.or(Some(RollbackObstacle::OldNodeLacks(last_old_block)));
         };
         if witness_heads.has_third_node() {
@@ -188,6 +191,19 @@ impl Handover<'_> {
             return None;
         }
         Some(RollbackObstacle::NoEvidence(old_head))
+    }
+
+    /// Returns the obstacle if the old op-node stays at `old_head`, below the block on which the new
+    /// sequencer was started.
+    ///
+    /// An earlier handover may have left unpublished blocks on the new op-node. The old op-node then
+    /// never catches up, so the operator needs the way back unless a witness has one of them.
+    fn find_obstacle_of_lagging_old_node(&self, old_head: Block) -> RollbackObstacle {
+        let witness_heads = self.query_witnesses(old_head, Duration::ZERO);
+        match witness_heads.highest_new_head() {
+            Some(head) => RollbackObstacle::WitnessIsAhead(head.clone()),
+            None => RollbackObstacle::NoEvidence(old_head),
+        }
     }
 
     /// Ends a handover without stopping the new sequencer. If the old op-node does not follow that

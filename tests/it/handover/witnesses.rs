@@ -14,7 +14,8 @@ use super::chain_progress::{SHORT_TIMEOUTS, run_failing_handover_with_witnesses}
 use super::network::{BLOCK_TIME_MS, NetworkState, Role};
 use super::{
     LONG_TIMEOUT, Network, Termination, Terminator, assert_handover_completes,
-    assert_left_active_without_evidence, commands_in, run_program, run_until_timeout, third_node,
+    assert_hint_starts_old_sequencer, assert_left_active_without_evidence, commands_in,
+    run_program, run_until_timeout, third_node,
 };
 use crate::common::command::command;
 use crate::common::output::{Capture, RunOutput};
@@ -372,4 +373,26 @@ fn halted_chain_is_not_continued_below_the_head_of_a_witness() {
         "{error}"
     );
     assert_eq!(network.state().starts(), []);
+}
+
+/// An earlier handover has left block 1001 on the new op-node, and the chain is halted.
+#[test]
+fn repeated_handover_offers_the_way_back_unless_a_witness_is_ahead_of_the_old_op_node() {
+    for witness_number in [1000, 1001] {
+        let network = Network::with(|state| {
+            state.set_active([false; 2]);
+            state.cut_off(Role::Single);
+            state.cut_off(Role::ThirdNode);
+            state.set_heads([1000, 1001]);
+            state.set_head(Role::ThirdNode, witness_number);
+        });
+        let (error, _) =
+            run_failing_handover_with_witnesses(&network, &third_node(&network), |_, _| {});
+        if witness_number == 1001 {
+            assert_left_active_for_a_witness(&network, &error);
+            continue;
+        }
+        assert_left_active_without_evidence(&network, &error);
+        assert_hint_starts_old_sequencer(&network, &error, Role::Single);
+    }
 }
