@@ -190,8 +190,14 @@ pub enum Error {
         cause: Box<Cause>,
     },
     /// The new sequencer was started, but produces no blocks and cannot be stopped, because op-node
-    /// completes a block before it stops.
-    CannotStop { url: String, cause: Box<Cause> },
+    /// completes a block before it stops. Once it is shut down, the old sequencer at `from` can be
+    /// started manually on `block`.
+    CannotStop {
+        url: String,
+        from: String,
+        block: Hash,
+        cause: Box<Cause>,
+    },
     /// No sequencer is active. The handover failed with `cause`, and restarting the old sequencer
     /// on `block` failed with `last`.
     Halted {
@@ -202,7 +208,13 @@ pub enum Error {
     },
     /// The blocks of the new sequencer, at `url`, could not be confirmed. It was left active,
     /// because it was active before the handover, or because the old op-node may lack its blocks.
-    LeftActive { url: String, cause: Box<Cause> },
+    /// `block` is the last known unsafe head of the old op-node, at `from`.
+    LeftActive {
+        url: String,
+        from: String,
+        block: Hash,
+        cause: Box<Cause>,
+    },
     /// The new sequencer is active, but its op-conductors may still be paused, or those of the old
     /// sequencer may not be.
     Incomplete { url: String, cause: Box<Cause> },
@@ -307,17 +319,21 @@ impl Error {
 
     /// Returns [`Error::CannotStop`], for a new sequencer that produces no blocks and does not
     /// stop.
-    pub(super) fn cannot_stop(new: &OpNode, cause: Cause) -> Error {
+    pub(super) fn cannot_stop(new: &OpNode, old: &OpNode, block: Hash, cause: Cause) -> Error {
         Error::CannotStop {
             url: new.to_string(),
+            from: old.to_string(),
+            block,
             cause: cause.into(),
         }
     }
 
     /// Returns [`Error::LeftActive`], for a new sequencer that is neither confirmed nor stopped.
-    pub(super) fn left_active(new: &OpNode, cause: Cause) -> Error {
+    pub(super) fn left_active(new: &OpNode, old: &OpNode, block: Hash, cause: Cause) -> Error {
         Error::LeftActive {
             url: new.to_string(),
+            from: old.to_string(),
+            block,
             cause: cause.into(),
         }
     }
@@ -605,7 +621,7 @@ impl Error {
                      its state, so the other sequencer was not started: {cause}"
                 )
             }
-            Error::CannotStop { url, cause } => {
+            Error::CannotStop { url, cause, .. } => {
                 format!(
                     "the chain is halted, because the sequencer at {url} was started, but publishes \
                      no blocks and cannot be stopped: {cause}"
@@ -625,7 +641,7 @@ impl Error {
                      not restarted: {cause}"
                 )
             }
-            Error::LeftActive { url, cause } => {
+            Error::LeftActive { url, cause, .. } => {
                 format!(
                     "the sequencer at {url} was left active, but the handover could not be \
                      confirmed: {cause}"

@@ -33,6 +33,12 @@ const SIGNING_KEY_HINT: &str = "start the new op-node with the same --p2p.sequen
 const UNFENCE_HINT: &str = "start the new op-node again, transfer leadership back to its \
     op-conductor, and run `handover` again";
 
+/// The way back from a new sequencer that is still active. A handover in the opposite direction would
+/// wait for unpublished blocks, and then restart that sequencer.
+const GO_BACK_HINT: &str = "To go back instead, pause any op-conductors of the new sequencer, shut \
+    down the new op-node, and start the old sequencer, which abandons any blocks that only the new \
+    op-node has";
+
 impl Cause {
     /// Returns the next step after this failure, when the old sequencer is active.
     fn hint(&self) -> String {
@@ -104,7 +110,7 @@ impl Error {
             Error::NewNodeCannotStart { .. } => {
                 Some(start_hint(initial.to.start_rejection()?).to_owned())
             }
-            Error::LeftActive { url: to, cause } => {
+            Error::LeftActive { url: to, cause, .. } => {
                 let way_back = WayBack {
                     to,
                     old_conductors: initial.conductor_urls(Side::Old),
@@ -232,9 +238,12 @@ impl Error {
                      {url} has. {start}"
                 );
             }
-            Error::CannotStop { .. } => {
-                "restart that op-node with --sequencer.stopped, and run `handover` again to resume \
-                 the handover. To return to the old sequencer instead, also swap --from and --to"
+            Error::CannotStop { from, block, .. } => {
+                return format!(
+                    "restart that op-node with --sequencer.stopped, and run `handover` again to \
+                     resume the handover.\n{GO_BACK_HINT}. {}",
+                    manual_start_hint(from, *block, calls)
+                );
             }
             Error::Halted { url, block, .. } | Error::HaltedWithoutRollback { url, block, .. } => {
                 let start = manual_start_hint(url, *block, calls);
@@ -245,7 +254,12 @@ impl Error {
                      which abandons any blocks that only the new op-node has. {start}"
                 );
             }
-            Error::LeftActive { url, cause } => match &**cause {
+            Error::LeftActive {
+                url,
+                from,
+                block,
+                cause,
+            } => match &**cause {
                 Cause::NotFollowing {
                     url: from, head, ..
                 }
@@ -267,9 +281,11 @@ impl Error {
                 }
                 Cause::Interrupted => "run the command again to complete the handover",
                 _ => {
-                    "check the logs of this op-node and of its op-conductor, and run `handover` \
-                     again. To return to the other op-node instead, pause the op-conductors, \
-                     restart this op-node with --sequencer.stopped, and swap --from and --to"
+                    return format!(
+                        "check the logs of this op-node and of its op-conductor, and run \
+                         `handover` again.\n{GO_BACK_HINT}. {}",
+                        manual_start_hint(from, *block, calls)
+                    );
                 }
             },
             Error::Incomplete { cause, .. }

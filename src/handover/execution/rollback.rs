@@ -124,7 +124,7 @@ impl Handover<'_> {
         if let Some(obstacle) = self.find_obstacle_to_stop(last_old_block, &witness_heads, &cause) {
             let cause = obstacle.wrap_cause(from, cause);
             return match query_sequencer_state(to) {
-                Ok(_) => Error::left_active(to, cause),
+                Ok(_) => self.left_active_error(cause),
                 Err(_) => self.unknown_state_error(Side::New, obstacle.start_point(), cause),
             };
         }
@@ -216,7 +216,7 @@ impl Handover<'_> {
         {
             cause = head.wrap_cause(&self.nodes.from, cause);
         }
-        Error::left_active(&self.nodes.to, cause)
+        self.left_active_error(cause)
     }
 
     /// Undoes the stop of the new sequencer, whose last block is `last_hash`, because `obstacle`
@@ -232,7 +232,7 @@ impl Handover<'_> {
         match self.start_when_synced(Start::RestartNew, start_point) {
             Ok(_) => {
                 to.control.trigger_event_loop();
-                Error::left_active(to, obstacle.wrap_cause(from, cause))
+                self.left_active_error(obstacle.wrap_cause(from, cause))
             }
             Err(StartError::NotStarted(_)) => self.halt_error(obstacle, cause),
             Err(StartError::StateUnknown { .. }) => {
@@ -292,7 +292,7 @@ impl Handover<'_> {
                 if new_state == SequencerState::Unknown {
                     return self.unknown_state_error(Side::New, obstacle.start_point(), cause);
                 }
-                return Error::left_active(to, cause);
+                return self.left_active_error(cause);
             }
         };
 
@@ -308,7 +308,8 @@ impl Handover<'_> {
         if new_state == SequencerState::Unknown {
             self.unknown_state_error(Side::New, StartPoint::AtLeast(lowest), cause)
         } else if self.has_new_sequencer_failed(new_state, &cause) {
-            Error::cannot_stop(to, cause)
+            let block = hash_for_manual_start(from, StartPoint::AtLeast(lowest));
+            Error::cannot_stop(to, from, block, cause)
         } else {
             Error::incomplete(to, cause)
         }
@@ -506,6 +507,17 @@ impl Handover<'_> {
             block: hash_for_manual_start(from, obstacle.start_point()),
             cause: obstacle.wrap_cause(from, cause).into(),
         }
+    }
+
+    /// Returns the error for a new sequencer that stays active. Queries the old op-node, because a
+    /// manual start must name its unsafe head.
+    fn left_active_error(&self, cause: Cause) -> Error {
+        let Nodes { from, to, .. } = self.nodes;
+        let old_head = from
+            .client()
+            .unsafe_head()
+            .unwrap_or(self.initial.from.unsafe_head);
+        Error::left_active(to, from, old_head.hash, cause)
     }
 
     /// Returns the error for a sequencer whose state is unknown. The operator can start the other

@@ -7,7 +7,8 @@ use op_conductor_init::handover::{Cause, Error, hand_over};
 use super::network::{InjectedFault, Role, RpcCall};
 use super::{
     LONG_TIMEOUT, LONG_TIMEOUTS, Network, RunHandover, SHORT_TIMEOUT, TARGETS, Termination,
-    Terminator, assert_handover_completes, commands_in, run_handover, run_witnessed_handover,
+    Terminator, assert_handover_completes, assert_hint_starts_old_sequencer, commands_in,
+    run_handover, run_witnessed_handover,
 };
 use crate::common::simulated_cluster::{Failure, Layout};
 
@@ -19,6 +20,7 @@ fn stuck_new_sequencer_is_stopped_if_possible() {
     network.state().node(Role::Single).is_l1_down = true;
     let error = run_handover(&network, Role::Single, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
     assert!(matches!(error, Error::CannotStop { .. }), "{error}");
+    assert_hint_starts_old_sequencer(&network, &error, Role::Leader);
     assert_eq!(
         network.active_sequencers(),
         [Role::Single],
@@ -211,6 +213,7 @@ fn sequencer_managed_by_its_conductor_is_not_rolled_back() {
     });
     let error = run_handover(&network, Role::Leader, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
     assert!(matches!(error, Error::LeftActive { .. }), "{error}");
+    assert_hint_starts_old_sequencer(&network, &error, Role::Single);
     assert_eq!(network.active_sequencers(), [Role::Leader]);
     let calls = &network.state().calls();
     assert!(
