@@ -165,6 +165,20 @@ fn client_that_does_not_respond_is_listed_as_not_checked() {
 }
 
 #[test]
+fn quiet_hides_no_unchecked_client() {
+    for (client_of_c, is_checked) in [(start_dead_client(), false), (client_at(103), true)] {
+        let flags = with_clients([client_at(103), client_at(103), client_of_c]);
+        let output = generate(&temp_dir(), &format!("{flags} --quiet")).expect_exit(0);
+        assert_eq!(output.stderr.is_empty(), is_checked, "{output}");
+        assert_eq!(
+            output.stderr.contains("not checked"),
+            !is_checked,
+            "{output}"
+        );
+    }
+}
+
+#[test]
 fn one_execution_client_must_respond() {
     let flags = with_clients(IDS.map(|_| start_dead_client()));
     generate(&temp_dir(), &flags).expect_exit(2);

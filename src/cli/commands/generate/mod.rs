@@ -304,7 +304,7 @@ impl Options {
 /// Prints the warnings about the clients that were compared with the unsafe head.
 fn report_comparison(fetched: &FetchedHead) {
     for unchecked in &fetched.unchecked {
-        notice(format_args!("warning: {unchecked}"));
+        warn_even_if_quiet(format_args!("warning: {unchecked}"));
     }
     for conflict in &fetched.conflicts {
         warn_even_if_quiet(format_args!("warning: {conflict}"));
