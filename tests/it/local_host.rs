@@ -460,8 +460,8 @@ fn databases_are_not_copied_back_beside_the_snapshot_of_an_older_copy() {
 
 /// Defines the stopped services of two clusters, whose servers both have the id `a`.
 const SERVICES_OF_TWO_CLUSTERS: &str = r#"
-    "$BINARY" generate --quiet --nodes x:1,y:1,z:1 --server-ids a,b,c --initial-leader a \
-        --output-dir other
+    "$BINARY" generate --nodes x:1,y:1,z:1 --server-ids a,b,c --initial-leader a \
+        --output-dir other >/dev/null
     unit() {
         printf 'Id=op-conductor-%s.service\nLoadState=loaded\n' "$1"
         echo "ExecStart={ argv[]=op-conductor --raft.server.id=a --raft.storage.dir=$PWD/$1 ; }"
