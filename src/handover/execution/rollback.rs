@@ -174,8 +174,8 @@ impl Handover<'_> {
             return witness_obstacle;
         }
         let Some(old_head) = self.wait_for_head_at(Side::Old, start_point) else {
-            if is_not_following && let Ok(old_head) = self.nodes.from.client().unsafe_head() {
-                return Some(self.find_obstacle_of_lagging_old_node(old_head));
+            if is_not_following && let Some(obstacle) = self.find_obstacle_of_lagging_old_node() {
+                return Some(obstacle);
             }
             return witness_obstacle.or(Some(RollbackObstacle::OldNodeLacks(last_old_block)));
         };
@@ -193,17 +193,22 @@ impl Handover<'_> {
         Some(RollbackObstacle::NoEvidence(old_head))
     }
 
-    /// Returns the obstacle if the old op-node stays at `old_head`, below the block on which the new
-    /// sequencer was started.
+    /// Returns the obstacle that the witnesses show if the old op-node stays below the block on which
+    /// the new sequencer was started.
     ///
     /// An earlier handover may have left unpublished blocks on the new op-node. The old op-node then
-    /// never catches up, so the operator needs the way back unless a witness has one of them.
-    fn find_obstacle_of_lagging_old_node(&self, old_head: Block) -> RollbackObstacle {
+    /// never catches up, so the operator needs the way back. Only a witness at the same block tells
+    /// that from an old op-node which merely lags.
+    fn find_obstacle_of_lagging_old_node(&self) -> Option<RollbackObstacle> {
+        let old_head = self.nodes.from.client().unsafe_head().ok()?;
         let witness_heads = self.query_witnesses(old_head, Duration::ZERO);
-        match witness_heads.highest_new_head() {
-            Some(head) => RollbackObstacle::WitnessIsAhead(head.clone()),
-            None => RollbackObstacle::NoEvidence(old_head),
+        if let Some(head) = witness_heads.highest_new_head() {
+            return Some(RollbackObstacle::WitnessIsAhead(head.clone()));
         }
+        if witness_heads.has_third_node_at(old_head) {
+            return Some(RollbackObstacle::NoEvidence(old_head));
+        }
+        None
     }
 
     /// Ends a handover without stopping the new sequencer. If the old op-node does not follow that
