@@ -201,7 +201,7 @@ fn open_if_initialized<S: ReadAt>(source: S) -> Result<Option<Reader<S>>, Error>
 /// argument of `read` is the number of previous attempts.
 ///
 /// # Errors
-/// Fails with any error of [`Retry::next`], and with the error of `read` if the database did not
+/// Fails with any error of `Retry::next`, and with the error of `read` if the database did not
 /// change during that call.
 pub fn read_committed<S: ReadAt, T>(
     policy: RetryPolicy,
