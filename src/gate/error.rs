@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use testcontainers::bollard::errors::Error as DockerError;
+use bollard::errors::Error as DockerError;
 
 use crate::durable::IoError;
 use crate::payload::Release;

@@ -3,7 +3,9 @@
 use std::env;
 use std::ffi::OsString;
 use std::path::Path;
+use std::sync::Arc;
 
+use rustls::crypto::ring::default_provider;
 use rustls_native_certs::{CertificateResult, load_certs_from_paths, load_native_certs};
 use ureq::tls::{Certificate, TlsConfig};
 use webpki_root_certs::TLS_SERVER_ROOT_CERTS;
@@ -52,7 +54,10 @@ impl TrustStore {
         for der in &added {
             roots.push(Certificate::from_der(der).to_owned());
         }
-        TlsConfig::builder().root_certs(roots.into()).build()
+        TlsConfig::builder()
+            .root_certs(roots.into())
+            .unversioned_rustls_crypto_provider(Arc::new(default_provider()))
+            .build()
     }
 
     /// Reads the certificates that this host adds to the built-in ones.

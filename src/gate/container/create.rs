@@ -3,11 +3,11 @@
 use std::io::Read;
 use std::path::PathBuf;
 
-use futures_util::TryStreamExt;
-use testcontainers::bollard::query_parameters::{
+use bollard::query_parameters::{
     DownloadFromContainerOptionsBuilder, UploadToContainerOptionsBuilder,
 };
-use testcontainers::bollard::{Docker, body_try_stream};
+use bollard::{Docker, body_try_stream};
+use futures_util::TryStreamExt;
 
 use super::spec::{ContainerSpec, DataDir, Storage};
 use crate::gate::docker::archive::{ArchiveBuilder, FileOwner};
@@ -154,7 +154,7 @@ fn parse_first_entry(archive: &[u8]) -> Option<Entry> {
 mod tests {
     use std::time::Duration;
 
-    use testcontainers::bollard::API_DEFAULT_VERSION;
+    use bollard::API_DEFAULT_VERSION;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 

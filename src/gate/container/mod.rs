@@ -14,13 +14,13 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use futures_util::TryStreamExt;
-use testcontainers::bollard::Docker;
-use testcontainers::bollard::container::LogOutput;
-use testcontainers::bollard::models::{ContainerState, NetworkSettings};
-use testcontainers::bollard::query_parameters::{
+use bollard::Docker;
+use bollard::container::LogOutput;
+use bollard::models::{ContainerState, NetworkSettings};
+use bollard::query_parameters::{
     DownloadFromContainerOptionsBuilder, LogsOptionsBuilder, StopContainerOptionsBuilder,
 };
+use futures_util::TryStreamExt;
 
 pub(super) use self::logs::{LogLine, OutputStream, format_log_section};
 use self::logs::{append_frame, parse_log_lines};

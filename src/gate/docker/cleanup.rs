@@ -1,8 +1,8 @@
 //! Removes what earlier runs left behind: containers, networks and built images.
 
-use testcontainers::bollard::Docker;
-use testcontainers::bollard::models::ImageSummary;
-use testcontainers::bollard::query_parameters::{
+use bollard::Docker;
+use bollard::models::ImageSummary;
+use bollard::query_parameters::{
     ListImagesOptionsBuilder, ListNetworksOptionsBuilder, RemoveImageOptionsBuilder,
 };
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use testcontainers::bollard::Docker;
+use bollard::Docker;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 

@@ -5,8 +5,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use bollard::{API_DEFAULT_VERSION, Docker};
 use serde_json::Value;
-use testcontainers::bollard::{API_DEFAULT_VERSION, Docker};
 
 use crate::gate::Error;
 

@@ -10,13 +10,12 @@ pub(super) mod network;
 use std::collections::HashMap;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
-use testcontainers::bollard::Docker;
-use testcontainers::bollard::errors::Error::{self as DockerError, DockerResponseServerError};
-use testcontainers::bollard::query_parameters::{
+use bollard::Docker;
+use bollard::errors::Error::{self as DockerError, DockerResponseServerError};
+use bollard::query_parameters::{
     ListContainersOptionsBuilder, ListNetworksOptionsBuilder, RemoveContainerOptionsBuilder,
 };
-use testcontainers::core::client::docker_client_instance;
+use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
 use super::{Error, LABEL, POLL_INTERVAL};
@@ -45,7 +44,7 @@ pub async fn check_docker() -> Result<(), Error> {
 pub(super) async fn connect() -> Result<Docker, Error> {
     match Endpoint::selected()? {
         Some(endpoint) => endpoint.connect(),
-        None => docker_client_instance().await.map_err(Error::no_docker),
+        None => Docker::connect_with_local_defaults().map_err(Error::no_docker),
     }
 }
 

@@ -6,9 +6,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use testcontainers::bollard::Docker;
-use testcontainers::bollard::models::{ContainerCreateBody, NetworkCreateRequest};
-use testcontainers::bollard::query_parameters::CreateContainerOptionsBuilder;
+use bollard::Docker;
+use bollard::models::{ContainerCreateBody, NetworkCreateRequest};
+use bollard::query_parameters::CreateContainerOptionsBuilder;
 use tokio::time::{Instant, sleep};
 
 use super::daemon_monitor::DaemonMonitor;

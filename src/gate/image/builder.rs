@@ -6,10 +6,10 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use bollard::query_parameters::BuildImageOptionsBuilder;
+use bollard::{Docker, body_try_stream};
 use futures_util::StreamExt;
 use rustix::process::{Pid, Signal, kill_process_group};
-use testcontainers::bollard::query_parameters::BuildImageOptionsBuilder;
-use testcontainers::bollard::{Docker, body_try_stream};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 

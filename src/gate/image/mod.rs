@@ -8,9 +8,9 @@ mod user;
 
 use std::path::Path;
 
+use bollard::Docker;
+use bollard::query_parameters::CreateImageOptionsBuilder;
 use futures_util::TryStreamExt;
-use testcontainers::bollard::Docker;
-use testcontainers::bollard::query_parameters::CreateImageOptionsBuilder;
 
 use self::builder::{ImageBuilder, acquire_build_lock};
 use self::recipe::Recipe;
