@@ -1,6 +1,7 @@
 # Read docs/guides/kubernetes.md first. Then run: kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
+# Do not list the network policy here, because an upgrade could then cut a running chain off from its op-nodes.
 resources:
   - service.yaml
   - cluster.yaml

@@ -64,9 +64,8 @@ def start_clients() -> None:
         files[name] = (GENESIS_TEMPLATES / name).read_text().replace("TIME", hex(genesis_time))
     create_config_map("genesis", files)
     create_stateful_set("l1", 1, L1_SCRIPT, "genesis")
-    create_stateful_set("op-reth", 3, CLIENT_SCRIPT, "genesis")
-    wait_until("the execution clients respond", lambda: all(block(pod, "0x0") for pod in ["l1-0", *CLIENTS]))
-    connect_clients()
+    replace_clients()
+    wait_until("the L1 responds", lambda: block("l1-0", "0x0"))
 
     rollup = json.loads((GENESIS_TEMPLATES / "rollup.json").read_text())
     rollup["genesis"]["l1"]["hash"] = block("l1-0", "0x0")["hash"]
@@ -75,6 +74,19 @@ def start_clients() -> None:
     rollup["block_time"] = BLOCK_TIME_SECONDS
     ROLLUP_CONFIG.write_text(json.dumps(rollup))
     create_config_map("rollup", files | {"rollup.json": ROLLUP_CONFIG.read_text()})
+
+
+def replace_clients() -> None:
+    """Starts execution clients that have none of the guide's patches. They keep the volumes of any earlier ones."""
+    kubectl("delete", "statefulset,service", "op-reth", "--ignore-not-found", "--cascade=foreground")
+    create_stateful_set("op-reth", 3, CLIENT_SCRIPT, "genesis")
+    wait_until("the execution clients respond", lambda: all(block(client, "0x0") for client in CLIENTS))
+    connect_clients()
+
+
+def delayed_clients() -> list[str]:
+    """Returns the execution clients whose pods sleep before every start."""
+    return [client for client in CLIENTS if "sleep" in " ".join(get_pod(client)["spec"]["containers"][0]["command"])]
 
 
 def connect_clients() -> None:
@@ -95,10 +107,12 @@ def create_stateful_set(name: str, replicas: int, script: str, config_map: str) 
 
 
 def start_single_sequencer() -> None:
-    """Replaces the op-nodes with ones that know no op-conductor, and makes op-node-0 the sequencer."""
-    if not ROLLUP_CONFIG.exists():
-        start_clients()
+    """Replaces the op-nodes and their clients with ones that know no op-conductor, and makes op-node-0 the sequencer."""
     kubectl("delete", "statefulset,service", "op-node", "--ignore-not-found", "--cascade=foreground")
+    if ROLLUP_CONFIG.exists():
+        replace_clients()
+    else:
+        start_clients()
     create_stateful_set("op-node", 3, OP_NODE_SCRIPT, "rollup")
     connect_op_nodes()
     wait_until("op-node-0 starts sequencing", start_first_sequencer)

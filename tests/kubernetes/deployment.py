@@ -115,6 +115,8 @@ def require_cluster() -> None:
     require_single_sequencer()
     enable_components()
     try_manifests()
+    apply_network_policy()
+    restart_followers()
     stop_sequencer()
     release_servers()
     complete_first_start()
@@ -132,12 +134,26 @@ def try_manifests(exit_status: int = 0) -> None:
     guide.run("Start the cluster", "kubectl apply", exit_status=exit_status)
 
 
-def stop_sequencer() -> None:
+def apply_network_policy() -> None:
+    guide.run("Start the cluster", "network-policy.yaml")
+
+
+def restart_followers() -> None:
+    sequencer_pods = [chain.OP_NODES[0], chain.CLIENTS[0]]
+    old_uids = [pod_uid(pod) for pod in sequencer_pods]
     guide.run("Start the cluster", "op-node-patch.yaml")
+    chain.connect_clients()
     chain.connect_op_nodes()
     chain.wait_for_blocks()
+    expect(old_uids == [pod_uid(pod) for pod in sequencer_pods], "the pods of the active sequencer keep running")
+    expect(chain.delayed_clients() == chain.CLIENTS[1:], "only the clients of the followers have the delay")
+
+
+def stop_sequencer() -> None:
     guide.run("Start the cluster", "admin_stopSequencer")
+    chain.connect_clients()
     chain.connect_op_nodes()
+    expect(chain.delayed_clients() == chain.CLIENTS, "every client has the delay before the first start")
 
 
 def release_servers() -> None:

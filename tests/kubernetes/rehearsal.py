@@ -14,7 +14,7 @@ ALL_PODS = [*PODS, *chain.OP_NODES, *chain.CLIENTS]
 
 
 def client_delay() -> None:
-    """The delay is added to clients with a strict liveness probe. A crashed client then returns only after a failover."""
+    """The delayed clients restart under a strict liveness probe. A crashed client returns only after a failover."""
     deployment.require_cluster()
     blocks = chain.latest_blocks()
     old_uids = {deployment.pod_uid(pod) for pod in ALL_PODS}

@@ -6,6 +6,7 @@ import string
 import subprocess
 import time
 from collections.abc import Callable
+from typing import Any
 
 import chain
 import deployment
@@ -38,6 +39,7 @@ ROLLOUT = "Roll out a new image"
 def existing_stateful_set() -> None:
     """The init container can be added to a cluster that op-conductor bootstrapped itself."""
     deployment.require_single_sequencer()
+    deployment.restart_followers()
     deployment.stop_sequencer()
     bootstrap_without_init_container()
     blocks = chain.latest_blocks()
@@ -74,16 +76,18 @@ def migrate() -> None:
     section = "Migrate a live sequencer"
     deployment.require_single_sequencer()
     deployment.enable_components()
-    guide.run(section, "op-node-patch.yaml")
-    chain.connect_op_nodes()
-    chain.wait_for_blocks()
+    deployment.apply_network_policy()
+    deployment.restart_followers()
     blocks = chain.latest_blocks()
 
     with chain.GapMonitor() as monitor:
         guide.run(section, "kubectl create configmap")
         guide.run(section, "handover")
         expect(rpc("op-node-1", chain.PORT, "admin_sequencerActive"), "op-node-1 is the active sequencer")
+        expect(chain.CLIENTS[0] not in chain.delayed_clients(), "the old client has no delay until the handover")
         guide.run(section, "kubectl delete pod op-node-0")
+        expect(chain.delayed_clients() == chain.CLIENTS, "every client has the delay")
+        chain.connect_clients()
         chain.connect_op_nodes()
         deployment.complete_first_start()
     print(f"  longest gap between blocks during the migration: {monitor.longest_seconds:.1f} s")
@@ -142,6 +146,8 @@ def retry_first_start() -> None:
     """A first start without the marker succeeds when it is retried. This cluster has none of the optional components."""
     deployment.require_single_sequencer()
     deployment.try_manifests()
+    deployment.apply_network_policy()
+    deployment.restart_followers()
     deployment.stop_sequencer()
     kubectl("delete", "configmap", "op-conductor-first-start")
     deployment.release_servers()
@@ -157,6 +163,10 @@ def first_start() -> None:
     deployment.require_single_sequencer()
     deployment.enable_components()
     deployment.try_manifests()
+    expect(not kubectl("get", "networkpolicy", "--output=name"), "the kustomization has no network policy")
+    deployment.apply_network_policy()
+    expect_policy_selects_servers()
+    deployment.restart_followers()
     deployment.stop_sequencer()
     head = json.loads((paths.WORKSTATION / "head.json").read_text())["result"]
     deployment.release_servers()
@@ -165,6 +175,13 @@ def first_start() -> None:
     first_elections = {pod: first_election_won(pod) for pod in PODS}
     expect(first_elections[PODS[0]] == min(first_elections.values()), f"op-conductor-0 won first: {first_elections}")
     chain.expect_blocks_kept([head])
+
+
+def expect_policy_selects_servers() -> None:
+    labels = json.loads(kubectl("get", "networkpolicy/op-conductor", "--output=jsonpath={.spec.podSelector.matchLabels}"))
+    selector = ",".join(f"{name}={value}" for name, value in labels.items())
+    selected = kubectl("get", "pods", f"--selector={selector}", "--output=jsonpath={.items[*].metadata.name}").split()
+    expect(selected == PODS, f"the network policy selects exactly the servers, but it selects {selected}")
 
 
 def first_election_won(pod: str) -> str:
@@ -452,10 +469,29 @@ def backup() -> None:
 
 
 def network_policy() -> None:
-    """The API server accepts the example. The network plugin of this cluster does not enforce it."""
+    """The policy leaves only the metrics open to all, and can admit another client. This cluster does not enforce it."""
     deployment.require_cluster()
+    policy_file = deployment.MANIFESTS / "examples/network-policy.yaml"
+    original_policy = policy_file.read_text()
+    namespace_rule, metrics_rule = ingress_rules()
+    expect(namespace_rule == {"from": [{"podSelector": {}}]}, "the first rule admits the namespace")
+    open_ports = {entry["port"] for entry in metrics_rule["ports"]}
+    expect("from" not in metrics_rule and monitoring.METRICS_PORT in open_ports, "anyone can read the metrics")
+    expect(open_ports.isdisjoint({PORT, 50050}), "the RPC and Raft ports are not open to all")
+
     guide.run("Restrict network access")
-    kubectl("delete", "networkpolicy", "op-conductor")
+    start = original_policy.index("    # - from:")
+    policy_file.write_text(original_policy[:start] + original_policy[start:].replace("# ", ""))
+    deployment.apply_network_policy()
+    client_rule = ingress_rules()[2]
+    expect(len(client_rule["from"]) == 2, "the uncommented rule names its clients")
+    expect([entry["port"] for entry in client_rule["ports"]] == [PORT], "the uncommented rule opens only the RPC port")
+    policy_file.write_text(original_policy)
+    deployment.apply_network_policy()
+
+
+def ingress_rules() -> list[Any]:
+    return list(json.loads(kubectl("get", "networkpolicy/op-conductor", "--output=jsonpath={.spec.ingress}")))
 
 
 def lost_quorum() -> None:
@@ -501,8 +537,8 @@ def recover(plan_command: str) -> None:
     chain.expect_blocks_kept(blocks)
 
 
-# The scenarios that replace the cluster come first, so that the others can share one cluster. The delay of the
-# clients stays in place, so it is added near the end.
+# The scenarios that replace the cluster come first, so that the others can share one cluster. The liveness probe of
+# `client-delay` stays in place, so that scenario is near the end.
 SCENARIOS: dict[str, Callable[[], None]] = {
     "existing-statefulset": existing_stateful_set,
     "migrate": migrate,

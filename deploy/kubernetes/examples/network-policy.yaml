@@ -1,7 +1,7 @@
-# Restricts access to op-conductor, whose RPC and Raft ports have no authentication.
+# Closes op-conductor's RPC and Raft ports, which have no authentication, to everything outside the namespace.
 #
-# A WRONG POLICY HALTS THE CHAIN, because op-node commits every block through the RPC port. Adapt the labels before you apply it.
-# The tests check only that the API server accepts this policy. Its enforcement is untested.
+# op-node commits every block through the RPC port, so the chain halts if the policy does not admit it. For that reason, this file
+# is not part of kustomization.yaml, where an upgrade would apply it to a running chain.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -10,20 +10,15 @@ spec:
   podSelector: { matchLabels: { app.kubernetes.io/name: op-conductor } }
   policyTypes: [Ingress]
   ingress:
-    # The servers replicate the log to each other. Init containers query the other servers.
+    # Every pod of this namespace can reach every port.
     - from:
-        - podSelector: { matchLabels: { app.kubernetes.io/name: op-conductor } }
-      ports: [{ port: 50050 }, { port: 8547 }]
-    # `status` connects to both ports.
-    - from:
-        - podSelector: { matchLabels: { app.kubernetes.io/name: op-conductor-init } }
-      ports: [{ port: 50050 }, { port: 8547 }]
-    # Add every other client of the RPC port, such as op-conductor-mon, or an op-batcher that uses op-conductor as its proxy.
-    - from:
-        - podSelector: { matchLabels: { app.kubernetes.io/name: op-node } }
-      ports: [{ port: 8547 }]
-    # Prometheus scrapes the component `metrics`.
-    - from:
-        - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
-          podSelector: { matchLabels: { app.kubernetes.io/name: prometheus } }
-      ports: [{ port: 7310 }]
+        - podSelector: {}
+    # Anyone can read the metrics of the component `metrics`, and those of op-conductor on its default port.
+    - ports: [{ port: 7310 }, { port: 7300 }]
+    # To admit a client of the RPC port from elsewhere, uncomment this rule, and keep one entry for each client. The first entry
+    # admits pods of another namespace. The second admits a machine outside the cluster, or the node of a pod with `hostNetwork`.
+    # - from:
+    #     - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: batcher } }
+    #       podSelector: { matchLabels: { app.kubernetes.io/name: op-batcher } }
+    #     - ipBlock: { cidr: 192.0.2.10/32 }
+    #   ports: [{ port: 8547 }]
