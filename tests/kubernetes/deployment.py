@@ -124,7 +124,7 @@ def require_cluster() -> None:
 
 def enable_components() -> None:
     """Enables the metrics, and the placement rules for zones. The only node has no zone, so it can hold all servers."""
-    guide.run("Alert with Prometheus")
+    guide.run("Enable the metrics")
     guide.run("Keep the servers on separate nodes")
     for file in (MANIFESTS / "placement").iterdir():
         file.write_text(file.read_text().replace("- topologyKey: kubernetes.io/hostname", f"- topologyKey: {ZONE_LABEL}"))

@@ -39,6 +39,8 @@ BLOCKS += [block for block in parse_blocks(REHEARSAL_PAGE.read_text()) if block.
 KILL = "Kill the leader's op-conductor"
 HALT_PAGE = paths.REPOSITORY / "docs/runbooks/chain-halted.md"
 BLOCKS += [block for block in parse_blocks(HALT_PAGE.read_text()) if block.commands.startswith("kubectl")]
+REFERENCE_PAGE = paths.REPOSITORY / "docs/reference/deployments.md"
+BLOCKS += [block for block in parse_blocks(REFERENCE_PAGE.read_text()) if block.commands.startswith("kubectl")]
 executed: set[Block] = set()
 
 

@@ -1,6 +1,5 @@
 # A patch that delays every start of the execution client, so that another server takes over before a crashed client returns.
 # It assumes a container named op-reth whose image has a shell. It replaces `command`, so all arguments must be in `args`.
-# In a chart, set OnDelete and the startup probe before you add the delay.
 spec:
   # A rolling update would restart the leader's client, and could leave all clients sleeping at the same time.
   updateStrategy: { type: OnDelete, rollingUpdate: null }
