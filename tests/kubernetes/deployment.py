@@ -131,7 +131,7 @@ def enable_components() -> None:
 
 
 def try_manifests(exit_status: int = 0) -> None:
-    guide.run("Start the cluster", "kubectl apply", exit_status=exit_status)
+    guide.run("Start the cluster", "--try-images", exit_status=exit_status)
 
 
 def apply_network_policy() -> None:
