@@ -9,16 +9,13 @@ use std::time::{Duration, Instant};
 
 use serde::de::{DeserializeOwned, Error as _};
 use serde_json::Value;
-use ureq::config::ConfigBuilder;
 use ureq::http::header::LOCATION;
 use ureq::http::{HeaderName, HeaderValue, Response, Uri};
-use ureq::typestate::{AgentScope, WithBody};
-use ureq::{Agent, Body, Proxy, RequestBuilder, Timeout};
+use ureq::{Agent, Body, Proxy, ProxyProtocol, Timeout};
 
 use super::error::{JsonError, RpcError, TransportError, proxy_suffix, truncate_message};
 use super::jsonrpc::{decode_result, encode_request, find_error_message};
 use super::proxy_settings::ProxySettings;
-use super::proxy_transport::ProxiedRequest;
 use super::secrets::Secrets;
 use super::tls::TrustStore;
 use super::trace::trace_request;
@@ -222,10 +219,7 @@ impl Endpoint {
         request_body: &str,
         proxy: Option<&Proxy>,
     ) -> Result<Response<Body>, ureq::Error> {
-        let mut request = match proxy {
-            Some(proxy) if !self.url.is_https() => self.proxied_request(proxy)?,
-            _ => self.cached_agent(proxy).post(self.url.as_uri()),
-        };
+        let mut request = self.cached_agent(proxy).post(self.url.as_uri());
         request = request.header("Content-Type", "application/json");
         for (name, value) in &self.headers {
             request = request.header(name, value);
@@ -233,36 +227,20 @@ impl Endpoint {
         request.send(request_body)
     }
 
-    /// Returns the HTTP client for direct requests, or for HTTPS through a tunnel at `proxy`.
+    /// Returns the HTTP client, which sends its requests through `proxy` if there is one.
     fn cached_agent(&self, proxy: Option<&Proxy>) -> &Agent {
         self.agent.0.get_or_init(|| {
-            let mut config = self.agent_config().proxy(proxy.cloned());
-            if self.url.is_https() {
+            let mut config = base_config(self.timeout)
+                .timeout_connect(Some(self.connect_timeout()))
+                .proxy(proxy.cloned());
+            let is_https_proxy =
+                proxy.is_some_and(|proxy| proxy.protocol() == ProxyProtocol::Https);
+            if self.url.is_https() || is_https_proxy {
                 config = config
                     .tls_config(TrustStore::from_env().load_tls_config(self.ca_file.as_deref()));
             }
             new_agent(config.build())
         })
-    }
-
-    /// Starts a plain HTTP request through `proxy`. The user's headers override the derived ones.
-    fn proxied_request(&self, proxy: &Proxy) -> Result<RequestBuilder<WithBody>, ureq::Error> {
-        let proxied = ProxiedRequest::new(&self.url, proxy, self.agent_config().build())?;
-        let mut request = proxied.agent.post(&proxied.uri);
-        for (name, value) in proxied.headers {
-            let is_overridden = self
-                .headers
-                .iter()
-                .any(|(user_header, _)| *user_header == name);
-            if !is_overridden {
-                request = request.header(name, value);
-            }
-        }
-        Ok(request)
-    }
-
-    fn agent_config(&self) -> ConfigBuilder<AgentScope> {
-        base_config(self.timeout).timeout_connect(Some(self.connect_timeout()))
     }
 
     /// Returns the timeout for connecting. It is shorter than that of the entire request, so that

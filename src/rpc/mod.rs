@@ -32,7 +32,6 @@ mod jsonrpc;
 mod member_client;
 mod op_node;
 mod proxy_settings;
-mod proxy_transport;
 mod rejection;
 mod replay_client;
 pub(crate) mod responses;

@@ -1,7 +1,7 @@
 //! Name resolution for HTTP requests.
 //!
 //! ureq's own resolver starts a thread for every request that has a timeout, even for an IP
-//! address, and panics if it cannot.
+//! address, and fails the request if it cannot.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::mpsc::{self, RecvTimeoutError};

@@ -650,6 +650,16 @@ fn start_https_server(response: String) -> String {
 }
 
 #[test]
+fn plain_request_goes_through_an_https_proxy() {
+    let proxy_url = start_https_server(result_response("5"));
+    let mut endpoint = Endpoint::new("http://seq-1.example", ["X-Key: secret"])
+        .unwrap()
+        .with_ca_file(Some(format!("{TLS_DIR}/ca.pem").into()));
+    endpoint.proxy_settings = ProxySettings::from_vars(&[("all_proxy", &proxy_url)]);
+    assert_eq!(call_test_method(&endpoint).unwrap(), 5);
+}
+
+#[test]
 fn status_client_trusts_the_certificates_in_ssl_cert_file() {
     let address = RpcAddress::from_url(&start_https_server(leader_response())).unwrap();
     let mut client = StatusClient::new(LONG_TIMEOUT);

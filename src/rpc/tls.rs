@@ -5,7 +5,6 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::sync::Arc;
 
-use rustls::crypto::ring::default_provider;
 use rustls_native_certs::{CertificateResult, load_certs_from_paths, load_native_certs};
 use ureq::tls::{Certificate, TlsConfig};
 use webpki_root_certs::TLS_SERVER_ROOT_CERTS;
@@ -54,9 +53,11 @@ impl TrustStore {
         for der in &added {
             roots.push(Certificate::from_der(der).to_owned());
         }
+        #[expect(deprecated, reason = "aws-lc would add a large C library to the build")]
+        let provider = rustls::crypto::ring::default_provider();
         TlsConfig::builder()
             .root_certs(roots.into())
-            .unversioned_rustls_crypto_provider(Arc::new(default_provider()))
+            .unversioned_rustls_crypto_provider(Arc::new(provider))
             .build()
     }
 

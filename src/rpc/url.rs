@@ -72,7 +72,7 @@ impl RpcUrl {
     }
 
     /// Returns `host:port`, or only the host if the URL has no port.
-    pub(super) fn host_and_written_port(&self) -> &str {
+    fn host_and_written_port(&self) -> &str {
         let authority = self
             .0
             .authority()
@@ -81,7 +81,7 @@ impl RpcUrl {
     }
 
     /// Returns `user:password` or `user`, if the URL has them.
-    pub(super) fn user_info(&self) -> Option<&str> {
+    fn user_info(&self) -> Option<&str> {
         user_info(&self.0)
     }
 

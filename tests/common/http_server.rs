@@ -185,6 +185,7 @@ pub(crate) fn serve_connections(
 pub(crate) fn serve_tls(respond: impl Fn(&Request) -> Response + Send + Sync + 'static) -> String {
     let certificate = CertificateDer::from_pem_slice(include_bytes!("../vectors/tls/server.pem"));
     let key = PrivateKeyDer::from_pem_slice(include_bytes!("../vectors/tls/server.key"));
+    #[expect(deprecated, reason = "the build has only one provider, ring")]
     let config = ServerConfig::builder()
         .with_no_client_auth()
         .with_single_cert(vec![certificate.unwrap()], key.unwrap());
