@@ -59,7 +59,7 @@ test-run:
 # Check the formatting and run clippy on all targets.
 lint:
     cargo fmt --check
-    cargo clippy --all-targets --features gate -- -D warnings
+    cargo clippy --all-targets --all-features -- -D warnings
 
 # Update the snapshots from the current output. Review `git diff tests/it/snapshots` afterwards.
 bless *ARGS:

@@ -6,7 +6,7 @@
 //! product independently of them. It needs Go and a Docker daemon:
 //!
 //! ```sh
-//! cargo test --features gate --test round_trip
+//! cargo test --features round-trip --test round_trip
 //! ```
 #![allow(
     clippy::unwrap_used,

@@ -7,8 +7,8 @@
 #   tests/round_trip.rs                 not ignored: tier 2           ignored: tier 3
 #   tests/oracle                        in ROUND_TRIP_TESTS: tier 2   all others: tier 3
 #
-# The only exceptions are MANUAL_TESTS and PROFILE_TESTS. Everything is built with the `gate` feature, so that it is
-# compiled only once.
+# The only exceptions are MANUAL_TESTS and PROFILE_TESTS. Everything is built with the features `gate` and
+# `round-trip`, so that it is compiled only once.
 #
 # Tier 3 is split in the same way, into the tests of deferred.sh and those of the merge check. TIER_3_PART is `all`,
 # `merge-check` or `deferred`.
@@ -65,7 +65,7 @@ MANUAL_TESTS=(
 TEST_TIMES=${CARGO_TARGET_DIR:-target}/test-times.txt
 
 cargo_test() {
-    cargo test --features gate "$@"
+    cargo test --features gate,round-trip "$@"
 }
 
 # run_tests CARGO_ARGUMENT... -- HARNESS_ARGUMENT...: runs tests to the end, and then lists the slowest ones.

@@ -1,9 +1,4 @@
 //! Starts, stops and inspects a single container.
-//!
-//! This module uses the Docker client that testcontainers configures, but not its runner. The
-//! runner creates and starts a container in one call, so nothing can be unpacked in between. It
-//! also supports neither network aliases (which make the state's addresses resolve) nor file
-//! owners, holds copied files in memory, and cannot copy a directory out.
 
 mod create;
 mod logs;
