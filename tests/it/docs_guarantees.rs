@@ -1,4 +1,4 @@
-//! Every guarantee in docs/development/guarantees.md names tests that exist and are run.
+//! Every guarantee in tests/guarantees.md names tests that exist and are run.
 
 use std::fs;
 /// A row of one of the document's tables.
@@ -88,7 +88,7 @@ fn is_enabled_test(attributes: &[&str]) -> bool {
 
 #[test]
 fn every_guarantee_has_tests() {
-    let document = fs::read_to_string("docs/development/guarantees.md").unwrap();
+    let document = fs::read_to_string("tests/guarantees.md").unwrap();
     let count = parse_guarantees(&document).len();
     assert!(count > 100, "only {count} guarantees were found");
     assert_eq!(find_problems(&document), [""; 0]);
