@@ -1,4 +1,5 @@
 # Backs up one running server every night, and keeps the backups of the last two weeks.
+# If your StatefulSet has tolerations or imagePullSecrets, copy them into the pod of this job.
 apiVersion: batch/v1
 kind: CronJob
 metadata:

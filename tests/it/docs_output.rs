@@ -447,16 +447,16 @@ fn hosts_after_failed_upgrade() -> [Host; 3] {
 }
 
 #[test]
-fn backup_guide_leads_back_from_a_failed_upgrade_on_separate_hosts() {
-    let mut guide = Document::open("docs/guides/backup-restore.md");
+fn failed_upgrade_runbook_leads_back_on_separate_hosts() {
+    let mut runbook = Document::open("docs/runbooks/failed-upgrade.md");
     let [verify, collect, plan, apply] = [
         "verify raft-state --for",
         "recover collect",
         "recover plan",
         "recover apply",
     ]
-    .map(|fragment| guide.next_example(fragment).commands);
-    guide.finish();
+    .map(|fragment| runbook.next_example(fragment).commands);
+    runbook.finish();
 
     for has_corrupt_logs in [false, true] {
         let hosts = hosts_after_failed_upgrade();
