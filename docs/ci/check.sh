@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs verify and gate on a state, and writes their reports. action.yml and gitlab-ci.yml call this script.
 # Usage: check.sh [verify|gate]. Without an argument, the script runs both commands.
-# docs/guides/ci.md lists the environment variables that configure the script: `op-conductor-init explain guides/ci`.
+# docs/reference/ci.md lists the environment variables that configure the script: `op-conductor-init explain reference/ci`.
 # The exit status is that of verify if it is not 0, and otherwise that of gate.
 set -u
 state=${STATE_DIR:-}
