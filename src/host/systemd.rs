@@ -150,9 +150,10 @@ fn parse_service(unit: &str) -> Option<Result<ConductorService, ServiceError>> {
     // The format is `{ path=/usr/bin/op-conductor ; argv[]=/usr/bin/op-conductor --flag ; ... }`.
     let (_, command) = property(unit, "ExecStart")?.split_once("argv[]=")?;
     let mut words = command.split(" ; ").next()?.split_whitespace();
-    if is_similarly_named_program(words.next()?) {
+    if is_similarly_named_program(main_program(words.clone())?) {
         return None;
     }
+    words.next();
 
     let Ok(environment) = read_environment(unit) else {
         return Some(Err(ServiceError::Unreadable { name }));
@@ -174,6 +175,16 @@ fn parse_service(unit: &str) -> Option<Result<ConductorService, ServiceError>> {
         working_dir: working_directory(unit),
         state: UnitState::parse(unit),
     }))
+}
+
+/// Returns the program that a command line ends up running. For a shell script, such as that of the
+/// watcher's unit, this is the program after `exec`.
+fn main_program<'a>(mut words: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let first = words.next()?;
+    words
+        .skip_while(|word| *word != "exec")
+        .nth(1)
+        .or(Some(first))
 }
 
 /// Returns the environment variables that systemd passes to a service. The environment files are
@@ -245,6 +256,16 @@ ExecStart={ path=/bin/op-conductor ; argv[]=/bin/op-conductor --raft.storage.dir
     #[test]
     fn service_with_an_unknown_variable_in_its_storage_directory_is_ignored() {
         assert!(parse_service(&UNIT.replace("/data", "${DATA}")).is_none());
+    }
+
+    #[test]
+    fn shell_script_is_a_service_unless_it_becomes_another_tool() {
+        let unit = UNIT.replace("ID=n1", "ID=n1 OP_CONDUCTOR_RAFT_STORAGE_DIR=/data");
+        for (program, is_service) in [("op-conductor", true), ("op-conductor-init replay", false)] {
+            let script = format!("argv[]=/bin/sh -c export A=\"$$B\"; exec {program}");
+            let unit = unit.replace("argv[]=/bin/op-conductor", &script);
+            assert_eq!(parse_service(&unit).is_some(), is_service, "{program}");
+        }
     }
 
     #[test]
