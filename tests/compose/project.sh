@@ -40,7 +40,7 @@ create_project() {
     build_image stack 'CMD ["/op-geth"]'
 
     mkdir -p "$PROJECT_DIR/chain"
-    cp docker/{compose.yaml,config.toml,rpc.sh,status.sh,backup.sh} "$PROJECT_DIR"
+    cp docker/{compose.yaml,compose.clients.yaml,config.toml,rpc.sh,status.sh,backup.sh} "$PROJECT_DIR"
     cp tests/compose/stack.yaml "$PROJECT_DIR/compose.override.yaml"
     cp oracle/stack/{l1,l2,rollup}.json "$PROJECT_DIR/chain"
     cat >"$PROJECT_DIR/.env" <<END

@@ -4,6 +4,7 @@
 # shellcheck disable=SC2034 # run.sh runs the scenarios.
 SCENARIOS=(
     initial_leader_starts_the_chain
+    misnamed_client_is_noticed_before_any_change
     status_reports_a_paused_server
     status_script_reads_the_files_of_its_server
     rpc_script_reports_failures_by_its_exit_status
@@ -19,7 +20,7 @@ SCENARIOS=(
     corrupt_server_is_replaced
     lost_quorum_is_recovered_from_the_surviving_server
     lost_state_is_recovered_from_an_old_backup
-    delay_is_added_to_one_client_at_a_time
+    changed_settings_reach_one_client_at_a_time
     crashed_client_returns_after_another_server_has_taken_over
     rehearsal_leaves_every_watcher_protected
     every_block_of_the_guide_was_run
@@ -61,15 +62,26 @@ has_saved_blocks() {
 initial_leader_starts_the_chain() {
     local blocks first_election
     follow_guide "Start the cluster" 1
+    expect_equal 3 "$(docker compose ps --quiet "${CLIENTS_OF_CHAIN[@]}" | xargs docker inspect --format '{{.Args}}' | grep -c 'sleep 30')"
+    follow_guide "Start the cluster" 2
     connect_all_servers
     blocks=$(latest_blocks)
-    follow_guide "Start the cluster" 2
     follow_guide "Start the cluster" 3
+    follow_guide "Start the cluster" 4
     expect_chain_continues "$blocks"
 
     # The lines have the form `CONTAINER | TIME MESSAGE`.
     first_election=$(docker compose logs --no-color --timestamps "${SERVERS[@]}" | grep 'election won' | sort -b -k 3 | sed -n 1p)
     expect_contains sequencer-1 "${first_election%%|*}"
+}
+
+misnamed_client_is_noticed_before_any_change() {
+    local output
+    sed -i.original s/op-reth-3:/misspelled:/ compose.clients.yaml
+    output=$(! follow_guide "Delay the start of the clients" 1 2>&1)
+    mv compose.clients.yaml{.original,}
+    expect_contains misspelled "$output"
+    expect_equal 1 "$(wc -l <<<"$output")"
 }
 
 status_reports_a_paused_server() {
@@ -154,7 +166,7 @@ cluster_continues_after_all_servers_were_removed() {
     local blocks
     docker compose rm --stop --force "${SERVERS[@]}"
     blocks=$(latest_blocks)
-    follow_guide "Start the cluster" 3
+    follow_guide "Start the cluster" 4
     expect_chain_continues "$blocks"
 }
 
@@ -300,12 +312,10 @@ recover_from() {
     expect_chain_continues "$blocks"
 }
 
-delay_is_added_to_one_client_at_a_time() {
-    local blocks entrypoint settings old_containers output
+changed_settings_reach_one_client_at_a_time() {
+    local blocks old_containers output
     blocks=$(latest_blocks)
-    entrypoint=$(grep -o 'entrypoint: .*' "$REPOSITORY/docs/guides/docker-compose.md")
-    settings=$(<compose.override.yaml)
-    echo "${settings/"entrypoint: [op-reth]"/"$entrypoint"}" >compose.override.yaml
+    sed -i 's/sleep 30/sleep 31/' compose.clients.yaml
 
     old_containers=$(docker compose ps --quiet "${CLIENTS_OF_CHAIN[@]}")
     output=$(with_reconnecting_peers follow_guide "Delay the start of the clients" 1)
