@@ -4,6 +4,8 @@
 
 HOSTS=(1 2 3)
 SUBNET=10.245.0
+# Each host also has this address, which stands for its public one.
+OTHER_ADDRESS=192.0.2.1
 # The directory on each host in which the operator runs the commands of the guide.
 OPERATOR_DIR=/root/systemd
 # The parent of the hosts' cgroups. start_hosts sets it.
@@ -48,7 +50,7 @@ prepare_for_guide() {
     cp -R deploy/systemd "$files"
     cp oracle/op-conductor/rollup.json "$files"
     cp tests/vectors/payload/v3.block.json "$files/head.json"
-    sed -i "/_SERVER_ID=/s/sequencer-1/sequencer-$1/; /_ADVERTISED=/s/seq-1/seq-$1/" "$files/op-conductor.env"
+    sed -i "/_SERVER_ID=/s/sequencer-1/sequencer-$1/; s/=seq-1/=seq-$1/" "$files/op-conductor.env"
     sed -i "/_ONLY=/s/sequencer-1/sequencer-$1/" "$files/state.env"
 }
 
@@ -61,6 +63,7 @@ connect_host() {
     ip -netns "$name" address add "$SUBNET.$1/24" dev eth0
     ip -netns "$name" link set eth0 up
     ip -netns "$name" link set lo up
+    ip -netns "$name" address add "$OTHER_ADDRESS/32" dev eth0
 }
 
 # boot_host HOST: starts systemd in a cgroup of its own, which becomes the root of the host's cgroup tree.

@@ -28,7 +28,7 @@ follow_guide() {
 
 # rpc HOST METHOD [PARAMS]: calls the op-conductor of a host, and prints the result. Fails if the response is an error.
 rpc() {
-    call "$1" http://localhost:8547 "${@:2}"
+    call "$1" "http://seq-$1.example:8547" "${@:2}"
 }
 
 # follows_initial_leader HOST
@@ -101,6 +101,25 @@ initial_leader_wins_although_it_starts_last() {
     expect_status 1 follow_guide 1 "Check the cluster"
 }
 
+ports_listen_only_on_the_address_in_the_cluster() {
+    local address port
+    for port in 8547 50050; do
+        on_host 1 bash -c ": </dev/tcp/$SUBNET.1/$port"
+        for address in "$OTHER_ADDRESS" 127.0.0.1; do
+            expect_contains "Connection refused" "$(on_host 1 bash -c ": </dev/tcp/$address/$port" 2>&1)"
+        done
+    done
+}
+
+# In each attempt, one name is that of a running stub, and the other unit is missing.
+drop_ins_need_both_units() {
+    local commands
+    commands=$(code_blocks docs/guides/systemd.md "Stop op-node with its client" sh)
+    expect_contains inactive "$(! on_host 1 sh -ec "${commands/NODE=op-node/NODE=stub@9545}")"
+    expect_contains inactive "$(! on_host 1 sh -ec "${commands/CLIENT=op-reth/CLIENT=stub@8545}")"
+    expect_equal "" "$(on_host 1 find /etc/systemd/system -name '*.service.d')"
+}
+
 # The watchers keep running during the later scenarios, which they must not disturb.
 watcher_is_added_to_a_running_server_with_the_least_privilege() {
     local host conductor_pid pid
@@ -115,6 +134,35 @@ watcher_is_added_to_a_running_server_with_the_least_privilege() {
     expect_equal op-conductor "$(on_host 1 stat --format=%U "/proc/$pid")"
     on_host 1 grep -Eq '^CapBnd:\s+0+$' "/proc/$pid/status"
     expect_contains "Read-only file system" "$(on_host 1 touch "/proc/$pid/root$STATE_DIR/sequencer-1/file" 2>&1)"
+}
+
+# expect_password_is_hidden HOST: restarts the watcher with a password in its URLs, and checks that another user finds it nowhere.
+expect_password_is_hidden() {
+    local pid settings=/etc/op-conductor/op-conductor.env
+    on_host "$1" sed -i.original 's|//localhost|//ops:example-password@localhost|' "$settings"
+    on_host "$1" systemctl restart op-conductor-replay
+    wait_until watcher_has_argument "$1" --watch
+    pid=$(on_host "$1" systemctl show --value --property=MainPID op-conductor-replay)
+    expect_equal 2 "$(on_host "$1" grep -zc '^OP_CONDUCTOR_INIT_REPLAY_.*example-password' "/proc/$pid/environ")"
+    expect_equal "" "$(on_host "$1" setpriv --reuid=65534 --regid=65534 --clear-groups \
+        sh -c 'grep -rls "example-passwor[d]" /etc /proc/[0-9]*/cmdline')"
+    on_host "$1" mv "$settings.original" "$settings"
+    on_host "$1" systemctl restart op-conductor-replay
+}
+
+other_users_cannot_read_a_password() {
+    expect_password_is_hidden 2
+    expect_equal "640 op-conductor" "$(on_host 2 stat --format='%a %G' /etc/op-conductor/state.env)"
+}
+
+units_wait_for_the_address_of_their_host() {
+    on_host 2 systemctl stop op-conductor op-conductor-replay
+    on_host 2 ip address delete "$SUBNET.2/24" dev eth0
+    on_host 2 systemctl start op-conductor op-conductor-replay
+    wait_until is_retrying 2
+    on_host 2 systemctl --quiet is-active op-conductor-replay
+    on_host 2 ip address add "$SUBNET.2/24" dev eth0
+    wait_until follows_initial_leader 2
 }
 
 backup_service_copies_a_running_server() {
@@ -321,9 +369,11 @@ units_start_after_a_recovery_that_changes_an_address() {
 
 # The later scenarios need a real chain. For example, `member add` promotes no server whose op-node is a stub.
 cluster_starts_on_a_real_chain() {
-    local host
+    local commands host
     create_chain
+    commands=$(code_blocks docs/guides/systemd.md "Stop op-node with its client" sh)
     for host in "${HOSTS[@]}"; do
+        on_host "$host" sh -ec "${commands/CLIENT=op-reth/CLIENT=op-geth}"
         code_blocks docs/guides/monitoring.md "List the servers in config.toml" toml | on_host "$host" tee config.toml >/dev/null
         follow_guide "$host" "Start the cluster"
     done
@@ -361,13 +411,51 @@ watcher_accepts_the_default_port_and_a_members_file() {
     on_host 2 sed -i.original /_RPC_PORT=/d /etc/op-conductor/op-conductor.env
     on_host 2 systemctl restart op-conductor-replay
     on_host 2 mv /etc/op-conductor/op-conductor.env{.original,}
-    wait_until watcher_has_argument 2 http://127.0.0.1:8545
+    wait_until watcher_has_argument 2 http://seq-2.example:8545
     # The op-conductor of this test has another port.
     wait_until watcher_has_state 2 saves_only
 
     follow_guide 2 "Give the watcher a members file"
     wait_until watcher_has_argument 2 --members
+    expect_password_is_hidden 2
     wait_until watcher_has_state 2 protected
+}
+
+# listening_addresses HOST: prints the addresses of op-conductor's two ports.
+listening_addresses() {
+    on_host "$1" ss -Hltn 'sport = :8547 or sport = :50050' | awk '{ print $4 }' | sort | xargs
+}
+
+ports_of_a_leader_move_to_its_address_in_the_cluster() {
+    local commands published settings=/etc/op-conductor/op-conductor.env unit=/etc/systemd/system/op-node.service
+    commands=$(code_blocks docs/guides/systemd.md "Move the ports to the address in the cluster" sh)
+    # The server first gets the settings from which the guide starts.
+    on_host 3 sed -i.original '/_ADDR=/s/=.*/=0.0.0.0/' "$settings"
+    on_host 3 sed -i.original 's/%H.example/localhost/' "$unit"
+    restart_with_peers 3 "$commands"
+    expect_equal '*:50050 *:8547' "$(listening_addresses 3)"
+    wait_until watcher_has_state 3 protected
+    on_host 3 op-conductor-init member transfer sequencer-3 --members config.toml
+
+    published=$(block 3 latest)
+    on_host 3 mv "$settings.original" "$settings"
+    on_host 3 mv "$unit.original" "$unit"
+    restart_with_peers 3 "$commands"
+    expect_equal "$SUBNET.3:50050 $SUBNET.3:8547" "$(listening_addresses 3)"
+    on_host 3 op-conductor-init member transfer sequencer-3 --members config.toml
+    LOST_BLOCK=$published expect_lost_block_is_back
+}
+
+# restart_with_peers HOST COMMANDS: runs commands that restart an op-node, and connects it as static peers would.
+restart_with_peers() {
+    local pid
+    on_host "$1" env "SERVER=sequencer-$1" sh -ec "$2" &
+    pid=$!
+    while kill -0 "$pid" 2>/dev/null; do
+        connect_op_nodes
+        sleep 5
+    done
+    wait "$pid"
 }
 
 # op_node_has_state HOST STATE
@@ -376,11 +464,7 @@ op_node_has_state() {
 }
 
 op_node_stops_with_its_client_until_another_server_leads() {
-    local commands host leader published
-    commands=$(code_blocks docs/guides/systemd.md "Stop op-node with its client" sh)
-    for host in "${HOSTS[@]}"; do
-        on_host "$host" sh -ec "${commands//op-reth/op-geth}"
-    done
+    local leader published
     wait_until_healthy
     leader=$(rpc 1 conductor_leaderWithID | jq -r '.id | ltrimstr("sequencer-")')
     published=$(block "$leader" latest)
@@ -392,6 +476,19 @@ op_node_stops_with_its_client_until_another_server_leads() {
 
     connect_op_nodes
     LOST_BLOCK=$published expect_lost_block_is_back
+    wait_until_healthy
+}
+
+client_can_start_without_op_node() {
+    on_host 1 op-conductor-init member drain sequencer-2 --members config.toml
+    on_host 2 systemctl stop op-node
+    on_host 2 systemctl restart --job-mode=ignore-requirements op-geth
+    on_host 2 systemctl stop op-geth
+    on_host 2 systemctl start --job-mode=ignore-requirements op-geth
+    wait_until block 2 latest
+    op_node_has_state 2 inactive
+    on_host 2 systemctl start op-node
+    connect_op_nodes
     wait_until_healthy
 }
 
@@ -480,7 +577,11 @@ start_hosts
 for scenario in \
     first_start_needs_the_marker \
     initial_leader_wins_although_it_starts_last \
+    ports_listen_only_on_the_address_in_the_cluster \
+    drop_ins_need_both_units \
     watcher_is_added_to_a_running_server_with_the_least_privilege \
+    other_users_cannot_read_a_password \
+    units_wait_for_the_address_of_their_host \
     backup_service_copies_a_running_server \
     backup_service_keeps_the_latest_14_backups \
     failed_backup_is_followed_by_pruning \
@@ -497,7 +598,9 @@ for scenario in \
     rolling_restart_restarts_every_unit \
     check_unit_fails_while_the_watcher_has_no_record \
     watcher_accepts_the_default_port_and_a_members_file \
+    ports_of_a_leader_move_to_its_address_in_the_cluster \
     op_node_stops_with_its_client_until_another_server_leads \
+    client_can_start_without_op_node \
     runbook_kills_only_op_conductor_and_systemd_starts_it_again \
     watchers_replay_the_blocks_after_a_power_cut \
     operator_replays_the_blocks_while_the_watchers_are_stopped \
