@@ -160,7 +160,11 @@ impl Envelope {
             .map(const_hex::encode_prefixed)
             .collect();
         payload["withdrawals"] = serde_json::to_value(withdrawals)?;
-        Ok(json!({"executionPayload": payload, "parentBeaconBlockRoot": header.beacon_root}))
+        // `json!` would copy the payload with all its transactions.
+        Ok(Value::from_iter([
+            ("executionPayload", payload),
+            ("parentBeaconBlockRoot", json!(header.beacon_root)),
+        ]))
     }
 
     /// Returns the fields that identify the block.

@@ -68,7 +68,7 @@ impl ListOptions {
             has_match = true;
             let reader = match self.format.get() {
                 Format::Json => output.write_json(&self.entry_json(&log))?,
-                Format::Text => output.write_text(&self.entry_text(table, &log))?,
+                Format::Text => self.write_entry_text(&mut output, table, &log)?,
             };
             if reader == PipeReader::Gone {
                 return Ok(Verdict::Passed);
@@ -83,15 +83,22 @@ impl ListOptions {
         Ok(Verdict::Passed)
     }
 
-    /// Renders the table row of an entry, followed by its block if `--payload` was given.
-    fn entry_text(&self, table: EntryTable, log: &Log<'_>) -> String {
-        let row = table.row(log);
-        if !self.shows_payload(log) {
-            return row;
+    /// Writes the table row of an entry, followed by its block if `--payload` was given.
+    fn write_entry_text(
+        &self,
+        output: &mut LineStream,
+        table: EntryTable,
+        log: &Log<'_>,
+    ) -> Result<PipeReader, Failure> {
+        let reader = output.write_text(&table.row(log))?;
+        if reader == PipeReader::Gone || !self.shows_payload(log) {
+            return Ok(reader);
         }
         match payload_json(log) {
-            Ok(payload) => format!("{row}\n{payload:#}"),
-            Err(error) => format!("{row}\n{error}"),
+            // All values of a block are hexadecimal. Escaping them as text would change nothing, and
+            // would take most of the command's time.
+            Ok(payload) => output.write_indented_json(&payload),
+            Err(error) => output.write_text(&error),
         }
     }
 

@@ -46,6 +46,17 @@ impl LineStream {
         self.write_line(|stdout| serde_json::to_writer(stdout, value).map_err(io::Error::from))
     }
 
+    /// Writes a JSON value on several indented lines. Unlike [`LineStream::write_text`], this does
+    /// not escape invisible characters or workflow commands.
+    pub(crate) fn write_indented_json(
+        &mut self,
+        value: &impl Serialize,
+    ) -> Result<PipeReader, Failure> {
+        self.write_line(|stdout| {
+            serde_json::to_writer_pretty(stdout, value).map_err(io::Error::from)
+        })
+    }
+
     /// Flushes the buffered lines.
     pub(crate) fn finish(mut self) -> Result<PipeReader, Failure> {
         check_stdout_write(self.stdout.as_mut().map_or(Ok(()), Write::flush))
