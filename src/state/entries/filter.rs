@@ -241,7 +241,7 @@ impl WantedBlock {
 
 /// Returns the digits of `hash` without `0x`.
 fn hex_digits(hash: Hash) -> String {
-    hash.to_string().split_off(2)
+    const_hex::encode(hash.0)
 }
 
 impl Filter {
