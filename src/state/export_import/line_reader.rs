@@ -28,6 +28,8 @@ pub(super) struct LineReader<'a, R> {
     is_in_array: bool,
     /// The JSON text of the current entry.
     text: String,
+    /// The bytes of the current array element up to its first closing brace.
+    element_start: Vec<u8>,
 }
 
 /// The index and term of an entry, and the line on which it starts.
@@ -51,6 +53,7 @@ impl<'a, R: BufRead> LineReader<'a, R> {
             line_number: 1,
             is_in_array: false,
             text: String::new(),
+            element_start: Vec::new(),
         }
     }
 
@@ -88,6 +91,7 @@ impl<'a, R: BufRead> LineReader<'a, R> {
         let first_line = self.line_number;
         if self.is_in_array {
             self.read_array_element()?;
+            self.line_number += self.text.matches('\n').count() as u64;
         } else {
             self.read_lines()?;
         }
@@ -147,22 +151,35 @@ impl<'a, R: BufRead> LineReader<'a, R> {
     fn read_array_element(&mut self) -> Result<(), Error> {
         let line = self.line_number;
         let mut limited = (&mut self.input).take(MAX_LINE_LEN);
-        // serde_json reads nothing beyond the closing brace of an object.
+
+        // serde_json reads a stream byte by byte, which is many times slower than reading a slice.
+        // An entry contains no other object, so it usually ends at the first closing brace.
+        self.element_start.clear();
+        limited
+            .read_until(b'}', &mut self.element_start)
+            .map_err(|source| Error::Read { line, source })?;
+        if let Ok(element) = serde_json::from_slice::<&RawValue>(&self.element_start) {
+            self.text.push_str(element.get());
+            return Ok(());
+        }
+
+        // The element is invalid, or the brace is part of a file name. serde_json reads nothing
+        // beyond the closing brace of an object.
+        let stream = self.element_start.as_slice().chain(&mut limited);
         let result =
-            Box::<RawValue>::deserialize(&mut serde_json::Deserializer::from_reader(&mut limited));
+            Box::<RawValue>::deserialize(&mut serde_json::Deserializer::from_reader(stream));
         let source = match result {
             Ok(element) => {
                 self.text.push_str(element.get());
-                self.line_number += self.text.matches('\n').count() as u64;
                 return Ok(());
             }
             Err(cause) if cause.is_io() => {
                 let source = cause.into();
                 return Err(Error::Read { line, source });
             }
+            Err(cause) if !cause.is_eof() => LineError::Json { cause },
             Err(_) if limited.limit() == 0 => LineError::TooLong { most: MAX_LINE_LEN },
-            Err(cause) if cause.is_eof() => LineError::UnclosedArray,
-            Err(cause) => LineError::Json { cause },
+            Err(_) => LineError::UnclosedArray,
         };
         Err(Error::Line { line, source })
     }
