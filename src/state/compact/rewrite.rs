@@ -14,16 +14,17 @@ use crate::state::IntegrityScan;
 pub(crate) const KEEP_ALL: Index = Index(u64::MAX);
 
 /// Opens a database whose entries up to `last_index` can be rewritten without losing anything.
+/// Also returns the scan that shows this.
 pub(crate) fn open_for_rewrite(
     path: &Path,
     snapshots_dir: &Path,
     last_index: Index,
-) -> Result<Reader<File>, Error> {
+) -> Result<(Reader<File>, IntegrityScan), Error> {
     let file = open_file(path).map_err(IoError::context("opening", path))?;
     let reader = Reader::open(file).map_err(bolt_error(path))?;
     let scan = IntegrityScan::new(&reader, &(Index(0)..=last_index)).map_err(bolt_error(path))?;
     scan.ensure_rewritable(path, snapshots_dir)?;
-    Ok(reader)
+    Ok((reader, scan))
 }
 
 /// Returns a function for `map_err` that attaches `path` to a bolt error.
@@ -48,7 +49,7 @@ pub(super) fn rewrite(
     staging: &mut Staging,
     progress: &dyn Progress,
 ) -> Result<FileLengths, Error> {
-    let original = open_for_rewrite(from, snapshots_dir, KEEP_ALL)?;
+    let (original, _) = open_for_rewrite(from, snapshots_dir, KEEP_ALL)?;
     // A nested bucket cannot be copied as a pair, so nothing is copied from the first one on. That
     // error takes precedence over any error of the copy.
     let mut parent_of_nested = None;

@@ -27,6 +27,8 @@ pub(crate) struct IntegrityScan {
     /// gap also covers all earlier ones.
     last_gap: Option<RangeInclusive<Index>>,
     has_invalid_key: bool,
+    /// The first and the last index of the entries after the range of interest, if there are any.
+    pub(crate) entries_after_range: Option<(Index, Index)>,
 }
 
 /// A reason why reading a log does not return all of its entries.
@@ -58,6 +60,7 @@ impl IntegrityScan {
         let mut previous: Option<Index> = None;
         let mut last_gap = None;
         let mut has_invalid_key = false;
+        let mut entries_after_range = None;
         let mut check = Check::default();
         reader.check_into(&mut check, LeafContent::Keys, LOGS_BUCKET, &mut |key, _| {
             let Ok(index) = Index::from_key(key) else {
@@ -67,6 +70,10 @@ impl IntegrityScan {
             if let Some(gap) = previous.and_then(|previous| gap_between(previous, index, range)) {
                 last_gap = Some(gap);
             }
+            if index > *range.end() {
+                let first = entries_after_range.map_or(index, |(first, _)| first);
+                entries_after_range = Some((first, index));
+            }
             previous = Some(index);
         })?;
         let mut problems = check.problems;
@@ -75,6 +82,7 @@ impl IntegrityScan {
             problems,
             last_gap,
             has_invalid_key,
+            entries_after_range,
         })
     }
 
