@@ -8,6 +8,7 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::chain_index::ChainIndex;
 use super::{Hash, Head};
 
 /// The identity of a block, and of its parent if that is known.
@@ -73,12 +74,15 @@ pub(crate) struct Ancestry {
     timestamps: HashMap<Hash, u64>,
     /// Sets of blocks that are known to be on one branch, although they need not be adjacent.
     branches: Vec<HashMap<u64, Hash>>,
+    /// The chains that were indexed since the last insertion.
+    indexes: Vec<ChainIndex>,
 }
 
 impl Ancestry {
     /// Records the parent of `block`, if the block names one.
     pub(crate) fn insert(&mut self, block: impl Into<BlockRef>) {
         let block = block.into();
+        self.indexes.clear();
         if let Some(parent_hash) = block.parent_hash {
             self.parents.insert((block.number, block.hash), parent_hash);
         }
@@ -95,6 +99,23 @@ impl Ancestry {
             branch.insert(block.number, block.hash);
         }
         self.branches.push(branch);
+    }
+
+    /// Makes comparisons of lower blocks with `top` fast until the next insertion. This changes no
+    /// result.
+    pub(crate) fn index_chain(&mut self, top: BlockRef) {
+        if self.index_of(top).is_some() {
+            return;
+        }
+        let index = ChainIndex::new(top, self.chain(top), |block| {
+            let mut branches = self.branches.iter();
+            branches.any(|branch| branch.get(&block.number) == Some(&block.hash))
+        });
+        self.indexes.push(index);
+    }
+
+    fn index_of(&self, top: BlockRef) -> Option<&ChainIndex> {
+        self.indexes.iter().find(|index| index.starts_at(top))
     }
 
     /// Returns what `block` is to `other`. Neither needs to have been inserted.
@@ -126,6 +147,9 @@ impl Ancestry {
         } else {
             (other, block)
         };
+        if let Some(index) = self.index_of(higher) {
+            return index.has_earlier_link_above(lower);
+        }
         self.chain(higher)
             .take_while(|link| link.number > lower.number)
             .any(|link| link.is_of_other_chain(lower))
@@ -138,12 +162,24 @@ impl Ancestry {
 
     /// Returns the hash at the height `number`, which must not be above `block`, on its branch.
     fn ancestor_at(&self, block: BlockRef, number: u64) -> Option<Hash> {
-        for link in self.chain(block) {
-            if link.number == number {
-                return Some(link.hash);
+        match self.index_of(block) {
+            Some(index) => self.find_hash_at(number, index.links_towards(number)),
+            None => self.find_hash_at(
+                number,
+                self.chain(block).map(|link| (link.number, link.hash)),
+            ),
+        }
+    }
+
+    /// Returns the hash at the height `number` from the first of `links` that is at that height, or is
+    /// on a branch that has it. Each link is a number and a hash.
+    fn find_hash_at(&self, number: u64, links: impl Iterator<Item = (u64, Hash)>) -> Option<Hash> {
+        for (link_number, link_hash) in links {
+            if link_number == number {
+                return Some(link_hash);
             }
             for branch in &self.branches {
-                if branch.get(&link.number) == Some(&link.hash)
+                if branch.get(&link_number) == Some(&link_hash)
                     && let Some(hash) = branch.get(&number)
                 {
                     return Some(*hash);
@@ -167,6 +203,9 @@ impl Ancestry {
 
 #[cfg(test)]
 mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
     use super::*;
 
     fn block(number: u64, hash: u8, parent_hash: u8) -> BlockRef {
@@ -200,6 +239,53 @@ mod tests {
         let tip = block(7, 7, 6);
         assert_eq!(ancestry.relation(block(5, 5, 4), tip), Relation::Ancestor);
         assert_eq!(ancestry.relation(block(5, 55, 4), tip), Relation::Diverged);
+    }
+
+    /// Returns blocks with so few heights and hashes that they form chains, forks and contradictions.
+    fn any_block() -> impl Strategy<Value = BlockRef> {
+        let timestamp = proptest::option::of(0..8_u64);
+        (0..6_u8, 0..2_u8, 0..2_u8, timestamp).prop_map(|(number, fork, parent_fork, timestamp)| {
+            BlockRef {
+                timestamp,
+                ..block(
+                    number.into(),
+                    2 * number + 2 + fork,
+                    2 * number + parent_fork,
+                )
+            }
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn index_changes_no_result(
+            stored in vec(any_block(), 0..12),
+            branches in vec(vec(any_block(), 0..4), 0..3),
+            top in any_block(),
+            inserted_later in vec(any_block(), 0..2),
+            others in vec(any_block(), 20),
+        ) {
+            let mut plain = Ancestry::default();
+            for block in stored {
+                plain.insert(block);
+            }
+            for branch in branches {
+                plain.insert_branch(branch);
+            }
+            let mut indexed = plain.clone();
+            indexed.index_chain(top);
+            for block in inserted_later {
+                plain.insert(block);
+                indexed.insert(block);
+            }
+
+            for head in [top, BlockRef { timestamp: None, ..top }] {
+                for &other in &others {
+                    prop_assert_eq!(indexed.relation(head, other), plain.relation(head, other));
+                    prop_assert_eq!(indexed.fate(other, head), plain.fate(other, head));
+                }
+            }
+        }
     }
 
     #[test]

@@ -70,7 +70,7 @@ fn query_clients(
     }
     let mut clients = observe_latest_blocks(addresses);
 
-    let stored = inputs.iter().flat_map(|input| &input.recent_blocks);
+    let stored = inputs.iter().flat_map(|input| input.recent_blocks.iter());
     let stored_hashes: HashSet<Hash> = stored
         .clone()
         .flat_map(|block| [block.hash, block.parent_hash])

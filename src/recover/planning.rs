@@ -224,8 +224,11 @@ fn draft_plan<'a>(
         }
     }
 
-    let seen = SeenBlocks::new(inputs, &classification, clients);
+    let mut seen = SeenBlocks::new(inputs, &classification, clients);
     let chosen_head = choose_head(&seen, options.head);
+    if let Ok(chosen) = &chosen_head {
+        seen.ancestry.index_chain((&chosen.head).into());
+    }
     let ready_voters = match &chosen_head {
         Ok(chosen) => ClientComparison::new(&seen, &chosen.head).ready_voters(&members),
         // An error in the members is reported first, so that it is found without a head too.

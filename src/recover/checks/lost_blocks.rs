@@ -94,7 +94,7 @@ fn check_other_tip(seen: &SeenBlocks<'_>, tip: &OtherTip<'_>, head: BlockRef) ->
             );
             let hint = if fate == Fate::OtherChain {
                 OTHER_CHAIN_HINT
-            } else if tip.payload.is_none() {
+            } else if !tip.is_valid {
                 "this block is corrupt, or newer than this tool. After a hard fork, upgrade \
                  op-conductor-init. Otherwise pass an execution client that has the block as a \
                  bare --execution-rpc URL"

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 
 use crate::payload::{Ancestry, BlockRef, Envelope, EnvelopeError, Fate, Head};
 use crate::recover::Error;
-use crate::recover::classification::commitment::{Commitment, is_outvoted, judge_commitment};
+use crate::recover::classification::commitment::{BlockVotes, Commitment, judge_commitment};
 use crate::recover::classification::source_server::SourceServer;
 use crate::recover::classification::{Classification, Quorum};
 use crate::recover::clients::ObservedClient;
@@ -113,13 +113,11 @@ fn choose_default_head(seen: &SeenBlocks<'_>) -> Result<ChosenHead, Error> {
             candidates.push(ChosenHead::decode(bytes.clone(), client.to_string())?);
         }
     }
-    // `SeenBlocks` has checked the hashes of these blocks. Any block is higher than a source that
-    // has none, because `None` is less than every number.
+    // `SeenBlocks` has checked the hashes of these blocks.
     for tip in &seen.other_tips {
         let facts = &tip.input.facts;
         if let Some(bytes) = &tip.payload
             && tip.commitment == Commitment::Possible
-            && Some(tip.block.number) > source.facts().head_number()
         {
             let description = format!("the highest block of {}", facts.id);
             candidates.push(ChosenHead {
@@ -245,7 +243,10 @@ fn is_child_of(block: &Head, parent: &Head) -> bool {
 pub(crate) struct OtherTip<'a> {
     pub(crate) input: &'a Input,
     pub(crate) block: LoggedBlock,
-    /// The encoded block, if it is readable and matches its hash.
+    /// Whether the block is readable and matches its hash.
+    pub(crate) is_valid: bool,
+    /// The encoded block, if it is valid and higher than the source server's head. No other block can
+    /// become the planned head.
     pub(crate) payload: Option<Vec<u8>>,
     pub(crate) commitment: Commitment,
 }
@@ -273,7 +274,7 @@ impl<'a> SeenBlocks<'a> {
         // Later links replace earlier ones, so a corrupt input cannot change the source's chain.
         let mut ancestry = Ancestry::default();
         for input in inputs.iter().chain([source.input]) {
-            for block in &input.recent_blocks {
+            for block in input.recent_blocks.iter() {
                 ancestry.insert(*block);
             }
         }
@@ -281,28 +282,37 @@ impl<'a> SeenBlocks<'a> {
             ancestry.insert_branch(client.blocks());
         }
 
-        let mut other_tips = Vec::new();
-        let tips = inputs.iter().flat_map(|input| {
-            input
-                .tip()
-                .into_iter()
-                .chain(input.last_block_if_not_tip())
-                .map(move |block| (input, block))
-        });
-        for (input, block) in tips {
-            // If the source's log has replaced this block, the cluster has abandoned it already.
-            if source.input.has_entry_of(input, block) {
-                continue;
+        if let Some(tip) = source.input.tip() {
+            ancestry.index_chain(tip.into());
+        }
+
+        let mut tips = Vec::new();
+        for input in inputs {
+            for block in input.tip().into_iter().chain(input.last_block_if_not_tip()) {
+                // If the source's log has replaced this block, the cluster has abandoned it already.
+                if !source.input.has_entry_of(input, block) {
+                    tips.push((input, block));
+                }
             }
-            let commitment = if is_outvoted(input, block, classification) {
+        }
+
+        let votes = BlockVotes::new(&tips, classification);
+        let mut other_tips = Vec::new();
+        for (input, block) in tips {
+            let commitment = if votes.is_outvoted(input, block) {
                 judge_commitment(input, block, &source, &ancestry)
             } else {
                 Commitment::Possible
             };
+            let payload = input.read_valid_head(block);
+            // Any block is higher than a source that has none, because `None` is less than every
+            // number.
+            let is_above_source = Some(block.number) > source.facts().head_number();
             other_tips.push(OtherTip {
                 input,
                 block,
-                payload: input.read_valid_head(block),
+                is_valid: payload.is_some(),
+                payload: if is_above_source { payload } else { None },
                 commitment,
             });
         }

@@ -15,7 +15,7 @@ pub(crate) fn find_block_beyond(input: &Input, inputs: &[Input]) -> Option<Store
             continue;
         }
         // Beside a log without any block, only a snapshot or a second block shows a committed one.
-        let has_lead = input.tip().is_some() || other.recent_blocks.len() > 1;
+        let has_lead = input.tip().is_some() || other.recent_blocks.count() > 1;
         let readable = other
             .tip()
             .filter(|&tip| (has_lead || tip.in_snapshot) && !input.has_entry_of(other, tip))

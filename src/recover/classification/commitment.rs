@@ -1,11 +1,12 @@
 //! Decides whether a block that the source server lacks can have been committed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::source_server::SourceServer;
 use super::trust::Exclusion;
 use super::{Classification, Quorum};
 use crate::payload::{Ancestry, Fate};
+use crate::raft::{Index, Term};
 use crate::recover::inputs::input::{Input, LoggedBlock};
 use crate::state::TERM_DISTANCE;
 
@@ -21,69 +22,114 @@ pub(crate) enum Commitment {
     Possible,
 }
 
-/// Returns whether the inputs show that a quorum lacks `block`, which `holder` has stored.
-///
-/// An unproven quorum may be a rebuilt cluster, which says nothing about an input outside it. A
-/// stale source may have won its elections in a trial of a backup.
-pub(crate) fn is_outvoted(
-    holder: &Input,
-    block: LoggedBlock,
-    classification: &Classification<'_>,
-) -> bool {
-    let source_exclusion = classification.exclusion_of(classification.source.input);
-    if matches!(source_exclusion, Some(Exclusion::Stale(_)))
-        || count_holders(&block, classification) >= classification.required_votes()
-    {
-        return false;
-    }
-    match classification.quorum() {
-        Quorum::Proven => true,
-        Quorum::Unproven => {
-            classification.exclusion_of(holder).is_none()
-                || is_replaced_on_quorum(holder, block, classification)
+/// What the servers have stored in the place of some blocks. It is gathered in one pass over all
+/// inputs, because a plan can have hundreds of backups, each with a block to judge.
+pub(crate) struct BlockVotes<'a> {
+    classification: &'a Classification<'a>,
+    quorum: Quorum,
+    is_source_stale: bool,
+    /// All stored copies of the blocks and of their parents, by their index in the log.
+    copies_by_index: BTreeMap<Index, Vec<StoredCopy<'a>>>,
+}
+
+/// A block as one server has stored it.
+#[derive(PartialEq)]
+struct StoredCopy<'a> {
+    server_id: &'a str,
+    block: &'a LoggedBlock,
+    /// The term of the next block. It is `None` in a corrupt log, from which an entry can be missing
+    /// without having been replaced.
+    next_term: Option<Term>,
+}
+
+impl<'a> BlockVotes<'a> {
+    /// Gathers the votes on `tips`, which pairs each block with an input that has stored it.
+    pub(crate) fn new(
+        tips: &[(&Input, LoggedBlock)],
+        classification: &'a Classification<'a>,
+    ) -> BlockVotes<'a> {
+        let mut copies_by_index = BTreeMap::new();
+        for (holder, block) in tips {
+            copies_by_index.insert(block.index, Vec::new());
+            if let Some(parent) = find_parent_entry(holder, *block) {
+                copies_by_index.insert(parent.index, Vec::new());
+            }
         }
-        Quorum::Missing => false,
+
+        for own in &classification.inputs {
+            let facts = &own.input.facts;
+            let mut blocks = own.input.recent_blocks.iter().peekable();
+            while let Some(block) = blocks.next() {
+                let Some(copies) = copies_by_index.get_mut(&block.index) else {
+                    continue;
+                };
+                let next_block = blocks.peek().filter(|_| facts.is_intact());
+                let copy = StoredCopy {
+                    server_id: &facts.id,
+                    block,
+                    next_term: next_block.map(|next| next.term),
+                };
+                if !copies.contains(&copy) {
+                    copies.push(copy);
+                }
+            }
+        }
+
+        let source_exclusion = classification.exclusion_of(classification.source.input);
+        BlockVotes {
+            classification,
+            quorum: classification.quorum(),
+            is_source_stale: matches!(source_exclusion, Some(Exclusion::Stale(_))),
+            copies_by_index,
+        }
     }
-}
 
-/// Returns the number of servers that have stored `block` in any of their inputs.
-fn count_holders(block: &LoggedBlock, classification: &Classification<'_>) -> usize {
-    let inputs = classification.inputs.iter().map(|own| own.input);
-    let holders = inputs.filter(|input| {
-        input
-            .recent_blocks
-            .iter()
-            .rev()
-            .any(|own| own.is_same_block(block))
-    });
-    let ids: BTreeSet<&str> = holders.map(|input| input.facts.id.as_str()).collect();
-    ids.len()
-}
+    /// Returns whether the inputs show that a quorum lacks `block`, which `holder` has stored. The
+    /// pair must be one of the tips that [`BlockVotes::new`] has received.
+    ///
+    /// An unproven quorum may be a rebuilt cluster, which says nothing about an input outside it. A
+    /// stale source may have won its elections in a trial of a backup.
+    pub(crate) fn is_outvoted(&self, holder: &Input, block: LoggedBlock) -> bool {
+        let holder_ids: BTreeSet<&str> = self.copies_of(block).map(|copy| copy.server_id).collect();
+        debug_assert!(holder_ids.contains(holder.facts.id.as_str()));
+        if self.is_source_stale || holder_ids.len() >= self.classification.required_votes() {
+            return false;
+        }
+        match self.quorum {
+            Quorum::Proven => true,
+            Quorum::Unproven => {
+                self.classification.exclusion_of(holder).is_none()
+                    || self.is_replaced_on_quorum(holder, block)
+            }
+            Quorum::Missing => false,
+        }
+    }
 
-/// Returns whether a quorum of the voters has stored a block of a later leader in the place of
-/// `block`. Copies show that as well as current state does.
-fn is_replaced_on_quorum(
-    holder: &Input,
-    block: LoggedBlock,
-    classification: &Classification<'_>,
-) -> bool {
-    let (Some(parent), Some(last)) = (find_parent_entry(holder, block), holder.facts.last) else {
-        return false;
-    };
-    // An entry can be missing from a corrupt log without having been replaced.
-    let has_replacement = |other: &Input| {
-        let mut pairs = other.recent_blocks.windows(2);
-        other.facts.is_intact()
-            && pairs.any(|pair| pair[0].is_same_block(parent) && pair[1].term > last.term)
-    };
-    let votes = classification
-        .voter_ids()
-        .filter(|id| {
-            let mut own_inputs = classification.inputs_of(id);
-            own_inputs.any(|own| has_replacement(own.input))
-        })
-        .count();
-    votes >= classification.required_votes()
+    /// Returns whether a quorum of the voters has stored a block of a later leader in the place of
+    /// `block`. Backups show that as well as current state does.
+    fn is_replaced_on_quorum(&self, holder: &Input, block: LoggedBlock) -> bool {
+        let (Some(parent), Some(last)) = (find_parent_entry(holder, block), holder.facts.last)
+        else {
+            return false;
+        };
+        let ids_with_replacement: BTreeSet<&str> = self
+            .copies_of(*parent)
+            .filter(|copy| copy.next_term.is_some_and(|term| term > last.term))
+            .map(|copy| copy.server_id)
+            .collect();
+        let votes = self
+            .classification
+            .voter_ids()
+            .filter(|id| ids_with_replacement.contains(id))
+            .count();
+        votes >= self.classification.required_votes()
+    }
+
+    /// Returns the copies of `block` in all inputs.
+    fn copies_of(&self, block: LoggedBlock) -> impl Iterator<Item = &StoredCopy<'a>> {
+        let at_index = self.copies_by_index.get(&block.index).into_iter().flatten();
+        at_index.filter(move |copy| copy.block.is_same_block(&block))
+    }
 }
 
 /// Returns the entry in which `holder` stores the parent of `block`.
@@ -93,7 +139,7 @@ fn find_parent_entry(holder: &Input, block: LoggedBlock) -> Option<&LoggedBlock>
 }
 
 /// Decides whether `block`, which the source's log does not have, can have been committed. The
-/// block must be [outvoted](is_outvoted).
+/// block must be [outvoted](BlockVotes::is_outvoted).
 ///
 /// A leader that is cut off keeps its last proposal, which the next leader overwrites. Here, block
 /// 8' was never committed:

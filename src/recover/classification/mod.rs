@@ -12,7 +12,7 @@ pub(super) mod witness;
 
 use super::Error;
 use super::inputs::input::Input;
-use super::inputs::lineage::Lineage;
+use super::inputs::lineage::{Lineage, find_lineages};
 use crate::raft::Configuration;
 use block_lead::{find_block_beyond, lacks_parent_of};
 use source_server::SourceServer;
@@ -64,10 +64,7 @@ impl<'a> Classification<'a> {
         inputs: &'a [Input],
         client_tip: Option<ClientTip>,
     ) -> Result<Classification<'a>, Error> {
-        let lineages: Vec<(&Input, Lineage)> = inputs
-            .iter()
-            .map(|input| (input, Lineage::of(input, inputs)))
-            .collect();
+        let lineages = find_lineages(inputs);
         let present: Vec<&Input> = lineages
             .iter()
             .filter(|(_, lineage)| *lineage == Lineage::Present)

@@ -2,6 +2,7 @@
 //! be planned on another host without copying their logs.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use const_hex as hex;
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use super::backup_checksums::BackupChecksums;
 use super::block_evidence::BlockEvidence;
 use super::facts::{History, Position, ServerFacts};
 use super::input::{BlockLocation, Input, LoggedBlock, Origin, WhichHead};
+use super::recent_blocks::RecentBlocks;
 use super::rollback_check::mark_rolled_back;
 use crate::payload::{BlockRef, Head, StoredHead};
 use crate::raft::Term;
@@ -95,11 +97,11 @@ impl CollectedServer {
         }
         let first = input
             .recent_blocks
-            .len()
+            .count()
             .saturating_sub(MAX_COLLECTED_BLOCKS);
         Ok(CollectedServer {
             hidden_tip: input.hidden_tip,
-            recent_blocks: input.recent_blocks[first..].to_vec(),
+            recent_blocks: input.recent_blocks.iter().skip(first).copied().collect(),
             origin: Some(input.origin),
             block_evidence: Some(input.block_evidence),
             outline: Some(input.outline),
@@ -141,11 +143,14 @@ impl CollectedServer {
         let mut input = Input {
             hidden_tip: self.hidden_tip,
             skipped_tip: None,
-            recent_blocks,
+            recent_blocks: RecentBlocks::new(&recent_blocks),
             origin,
             path: path.to_owned(),
             facts: self.facts,
-            blocks: BlockLocation::Collected { highest, last },
+            blocks: BlockLocation::Memory {
+                last: last.or_else(|| highest.clone()),
+                highest,
+            },
             block_evidence,
             outline: LogOutline::default(),
             unchecked,
@@ -156,7 +161,8 @@ impl CollectedServer {
             },
         };
         if input.tip().is_none() {
-            input.recent_blocks.splice(..0, head);
+            recent_blocks.splice(..0, head);
+            input.recent_blocks = RecentBlocks::new(&recent_blocks);
         }
         input.outline = self.outline.unwrap_or_else(|| derive_outline(&input));
         Ok(input)
@@ -260,8 +266,10 @@ fn locate_head(facts: &ServerFacts, bytes: Option<&[u8]>) -> Option<LoggedBlock>
     }))
 }
 
-fn decode_block(hex_digits: String) -> Result<Vec<u8>, FormatError> {
-    hex::decode(hex_digits).map_err(FormatError::Block)
+fn decode_block(hex_digits: String) -> Result<Arc<[u8]>, FormatError> {
+    hex::decode(hex_digits)
+        .map(Arc::from)
+        .map_err(FormatError::Block)
 }
 
 impl CollectedFile {

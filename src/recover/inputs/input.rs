@@ -3,6 +3,7 @@
 
 use std::collections::{HashSet, VecDeque};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::block_evidence::{BlockEvidence, appended_block};
 use super::content_hash::ContentHash;
 use super::facts::{Corruption, History, Position, ServerFacts, StoredBlock, last_entry};
+use super::recent_blocks::RecentBlocks;
 use super::replacement_traces::{ReplacementTraces, rollback_evidence};
 use crate::durable::{self, read_file};
 use crate::payload::{
@@ -58,7 +60,7 @@ pub struct Input {
     pub(in crate::recover) blocks: BlockLocation,
     /// The newest blocks of the log in its order, after the snapshot's block. They include the
     /// highest block.
-    pub(crate) recent_blocks: Vec<LoggedBlock>,
+    pub(crate) recent_blocks: RecentBlocks,
     /// The highest block in the bytes of a corrupt log, if it is above all readable blocks.
     pub(crate) hidden_tip: Option<BlockRef>,
     /// The highest block of the backups that were passed beside this input, but were skipped, for
@@ -88,10 +90,11 @@ pub(crate) struct StoredTip {
 pub(crate) enum BlockLocation {
     /// In the log and the snapshots of this server directory.
     Directory(PathBuf),
-    /// In memory, from a `recover collect` file. `last` is set only if it differs from `highest`.
-    Collected {
-        highest: Option<Vec<u8>>,
-        last: Option<Vec<u8>>,
+    /// In memory, from a `recover collect` file or an archive. `last` is set even if it is the same
+    /// block as `highest`.
+    Memory {
+        highest: Option<Arc<[u8]>>,
+        last: Option<Arc<[u8]>>,
     },
 }
 
@@ -115,7 +118,7 @@ impl WhichHead {
 }
 
 /// The identity of a stored block, and the log entry or snapshot that holds it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct LoggedBlock {
     pub(crate) number: u64,
     pub(crate) hash: Hash,
@@ -280,9 +283,9 @@ impl Input {
     /// An entry with the same index and term is the same entry. If the version in `other` fails its
     /// hash, it is corruption and not a branch.
     pub(crate) fn has_entry_of(&self, other: &Input, block: LoggedBlock) -> bool {
-        let mut newest_first = self.recent_blocks.iter().rev();
-        newest_first.clone().any(|own| own.is_same_block(&block))
-            || (newest_first.any(|own| own.may_be_copy_of(&block))
+        let mut versions = self.recent_blocks.at_index(block.index);
+        versions.clone().any(|own| own.is_same_block(&block))
+            || (versions.any(|own| own.may_be_copy_of(&block))
                 && other.read_valid_head(block).is_none())
     }
 
@@ -301,10 +304,24 @@ impl Input {
                     None => Ok(None),
                 }
             }
-            BlockLocation::Collected { highest, last } => {
-                Ok(which.select(highest.as_ref(), last.as_ref()).cloned())
+            BlockLocation::Memory { highest, last } => {
+                let bytes = match which {
+                    WhichHead::Highest => highest,
+                    WhichHead::Last => last,
+                };
+                Ok(bytes.as_deref().map(<[u8]>::to_vec))
             }
         }
+    }
+
+    /// Reads the highest and the last block into memory, so that the input no longer needs its files.
+    /// If that fails, the input is unchanged.
+    pub(super) fn load_heads(&mut self) -> Result<(), Error> {
+        self.blocks = BlockLocation::Memory {
+            highest: self.read_head(WhichHead::Highest)?.map(Arc::from),
+            last: self.read_head(WhichHead::Last)?.map(Arc::from),
+        };
+        Ok(())
     }
 
     /// Returns the encoding of `block`, which is the highest or the last block, if it can be read
@@ -323,7 +340,7 @@ impl Input {
     /// Returns the block that was stored last if it is not the highest, as after a reorg.
     pub(crate) fn last_block_if_not_tip(&self) -> Option<LoggedBlock> {
         self.facts.last_head.as_ref()?;
-        self.recent_blocks.last().copied()
+        self.recent_blocks.iter().next_back().copied()
     }
 
     /// Returns the server's head. If a corrupt snapshot has lost it, this is the log's last block.
@@ -406,7 +423,7 @@ impl FactsBuilder {
     }
 
     /// Returns the value of [`Input::recent_blocks`].
-    fn recent_blocks(&self, node: &Node) -> Vec<LoggedBlock> {
+    fn recent_blocks(&self, node: &Node) -> RecentBlocks {
         let snapshot_head = node.head_of_snapshot();
         let mut blocks = Vec::from_iter(snapshot_head.map(LoggedBlock::from));
         // If the snapshot has lost its block, superseded entries are the only evidence of what a
@@ -420,7 +437,7 @@ impl FactsBuilder {
         {
             blocks.insert(0, highest);
         }
-        blocks
+        RecentBlocks::new(&blocks)
     }
 
     /// Combines the results of the pass with the stable store and the snapshots of `node`.

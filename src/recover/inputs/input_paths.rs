@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use super::backup_checksums::{BackupChecksums, add_checksum_mismatches};
 use super::collect::CollectedFile;
-use super::input::{Input, StoredTip};
+use super::input::{BlockLocation, Input, LoggedBlock, StoredTip};
+use super::recent_blocks::SlicePool;
 use super::rollback_check::mark_rolled_back;
 use crate::backup::{self, Backup, BackupContent, Catalog, SkipCause, Verification};
 use crate::bolt::is_archive;
@@ -22,7 +23,8 @@ const MAX_COLLECTED_LEN: u64 = 1 << 30;
 /// The first bytes of a backup archive.
 const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 
-/// The inputs of a plan. Backup archives stay unpacked until this value is dropped.
+/// The inputs of a plan. If the unsafe head in a backup archive cannot be read, that archive stays
+/// unpacked until this value is dropped.
 #[derive(Debug)]
 pub struct Inputs {
     /// The state of each server that was found.
@@ -33,6 +35,8 @@ pub struct Inputs {
     /// Backups that were skipped in a directory of backups.
     pub(crate) skipped_backups: Vec<backup::SkippedBackup>,
     checksums: BackupChecksums,
+    block_pool: SlicePool<LoggedBlock>,
+    head_pool: SlicePool<u8>,
     _unpacked_archives: Vec<TempDir>,
 }
 
@@ -48,6 +52,8 @@ pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
         ignored_files: Vec::new(),
         skipped_backups: Vec::new(),
         checksums: BackupChecksums::default(),
+        block_pool: SlicePool::new(),
+        head_pool: SlicePool::new(),
         _unpacked_archives: Vec::new(),
     };
     let mut paths: Vec<&Path> = paths
@@ -94,7 +100,9 @@ impl Inputs {
     /// state.
     fn add_path(&mut self, path: &Path) -> Result<(), Error> {
         if may_be_collected_file(path)? {
-            self.list.extend(read_collected_file(path)?);
+            for input in read_collected_file(path)? {
+                self.push(input);
+            }
             return Ok(());
         }
         match Backup::open(path) {
@@ -122,7 +130,9 @@ impl Inputs {
 
     fn add_servers(&mut self, path: &Path) -> Result<(), Error> {
         let servers = ServerDirs::find(path)?;
-        self.list.extend(self.checksums.read_servers(&servers)?);
+        for input in self.checksums.read_servers(&servers)? {
+            self.push(input);
+        }
         Ok(())
     }
 
@@ -175,14 +185,33 @@ impl Inputs {
 
     /// Adds the servers of a backup. A file that differs from the manifest counts as corruption.
     fn add_backup(&mut self, backup: &Backup, content: BackupContent) -> Result<(), Error> {
+        let mut needs_files = false;
         for node in &backup.manifest().nodes {
             let dir = StateDir::new(content.root.join(&node.id));
             let mut input = Input::read_in_backup(&dir, backup.path())?;
             add_checksum_mismatches(&mut input.facts, &content.findings, &node.id);
-            self.list.push(input);
+            // An unreadable head is an error only if the plan needs that block. The files then stay,
+            // so that the plan can report it.
+            if content.unpacked.is_some() && input.load_heads().is_err() {
+                needs_files = true;
+            }
+            self.push(input);
         }
-        self._unpacked_archives.extend(content.unpacked);
+        if needs_files {
+            self._unpacked_archives.extend(content.unpacked);
+        }
         Ok(())
+    }
+
+    /// Adds an input, which shares the memory of the blocks that earlier inputs have too.
+    fn push(&mut self, mut input: Input) {
+        input.recent_blocks.share_with(&mut self.block_pool);
+        if let BlockLocation::Memory { highest, last } = &mut input.blocks {
+            for head in highest.iter_mut().chain(last) {
+                self.head_pool.share(head);
+            }
+        }
+        self.list.push(input);
     }
 }
 

@@ -83,7 +83,10 @@ fn mark_corrupt_heads(inputs: &mut [Input]) {
 
 /// Returns whether `other` has a different version of the entry with the `invalid` block.
 fn has_other_version(other: &Input, invalid: LoggedBlock) -> bool {
-    let mut in_log = other.recent_blocks.iter().filter(|own| !own.in_snapshot);
+    let mut in_log = other
+        .recent_blocks
+        .at_index(invalid.index)
+        .filter(|own| !own.in_snapshot);
     let has_other_identity =
         in_log.any(|own| own.may_be_copy_of(&invalid) && !own.is_same_block(&invalid));
     let has_valid_copy = other

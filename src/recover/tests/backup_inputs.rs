@@ -59,6 +59,35 @@ fn backup_can_be_the_source_but_does_not_count_toward_the_quorum() {
 }
 
 #[test]
+fn archive_has_the_heads_of_its_directory_without_staying_unpacked() {
+    let backups = tempfile::tempdir().unwrap();
+    let block_101 = child_of(BLOCK_100);
+    let log = [
+        bootstrap(ABC),
+        noop(2, 5),
+        block(3, 5, &block_101),
+        block(4, 5, BLOCK_100),
+    ];
+    let (_cluster, directory) = back_up_log(&log, 5, backups.path());
+    let archive = pack_archive(&directory);
+
+    for path in [&directory, archive.path()] {
+        let inputs = read_inputs(&[path]).unwrap().list;
+        assert_eq!(inputs.len(), ABC.len());
+        for input in inputs {
+            assert_eq!(
+                input.read_head(WhichHead::Highest).unwrap().unwrap(),
+                block_101
+            );
+            assert_eq!(
+                input.read_head(WhichHead::Last).unwrap().unwrap(),
+                BLOCK_100
+            );
+        }
+    }
+}
+
+#[test]
 fn modified_backup_counts_as_damage() {
     let cluster = TestCluster::with_three_voters();
     let backups = tempfile::tempdir().unwrap();

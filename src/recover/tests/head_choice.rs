@@ -1,6 +1,7 @@
 //! Tests of choosing the unsafe head.
 
 use super::*;
+use crate::recover::inputs::recent_blocks::RecentBlocks;
 
 fn client_head(block: &[u8]) -> HeadChoice {
     HeadChoice::Client {
@@ -183,9 +184,9 @@ fn last_proposal_is_known_to_be_uncommitted_until_the_source_compacts_its_place(
             index: Index(2),
         });
         for input in &mut inputs[1..] {
-            input
-                .recent_blocks
-                .retain(|block| block.index >= Index(first_kept_index));
+            let mut kept = Vec::from_iter(input.recent_blocks.iter().copied());
+            kept.retain(|block| block.index >= Index(first_kept_index));
+            input.recent_blocks = RecentBlocks::new(&kept);
         }
         let outcome = default_plan(inputs);
         assert_eq!(outcome.refused_by, NO_IDS, "{:?}", outcome.findings);
