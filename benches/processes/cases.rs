@@ -6,7 +6,8 @@ pub(crate) struct Case {
     /// The arguments of op-conductor-init, in shell syntax.
     pub(crate) arguments: &'static str,
     pub(crate) server: Server,
-    /// A shell command that does the minimum work that the same input requires.
+    /// A shell command that does the minimum work that the same input requires, or another form of the
+    /// same command.
     pub(crate) baseline: &'static str,
 }
 
@@ -155,6 +156,72 @@ pub(crate) const CASES: &[Case] = &[
         arguments: "salvage --state-dir blocks/a --output-dir out",
         server: Server::Stopped,
         baseline: CHECK_MEDIUM_BLOCKS,
+    },
+    Case {
+        name: "`log --payload`, 300 blocks of 300 KiB",
+        arguments: "log large/a --payload",
+        server: Server::Stopped,
+        baseline: "exec \"$program\" log large/a --payload --json",
+    },
+    Case {
+        name: "`log import` of an array, 300 blocks of 300 KiB",
+        arguments: "log import out/a large-array",
+        server: Server::Stopped,
+        baseline: "exec \"$program\" log import out/a large-lines",
+    },
+    Case {
+        name: "`log export --payloads`, 50,000 blocks of 900 B",
+        arguments: "log export small/a --payloads out",
+        server: Server::Stopped,
+        baseline: "mkdir out && head -c 45000000 small/a/raft-log.db | split -a 5 -b 900 - out/",
+    },
+    Case {
+        name: "`log search`, 50,000 blocks of 900 B",
+        arguments: "log search small/a --block 250",
+        server: Server::Stopped,
+        baseline: "exec cat small/a/raft-log.db",
+    },
+    Case {
+        name: "`log cut`, 50,000 blocks of 900 B",
+        arguments: "log cut small/a --after 49990 --allow CUT-001 --dry-run",
+        server: Server::Stopped,
+        baseline: "exec dd if=small/a/raft-log.db of=out bs=1M conv=fsync status=none",
+    },
+    Case {
+        name: "`log export --payloads`, 300 blocks of 300 KiB",
+        arguments: "log export large/a --payloads out",
+        server: Server::Stopped,
+        baseline: "mkdir out && exec split -a 5 -b 300k large/a/raft-log.db out/",
+    },
+    Case {
+        name: "`log search`, 300 blocks of 300 KiB",
+        arguments: "log search large/a --block 250",
+        server: Server::Stopped,
+        baseline: "exec cat large/a/raft-log.db",
+    },
+    Case {
+        name: "`log cut`, 300 blocks of 300 KiB",
+        arguments: "log cut large/a --after 290 --allow CUT-001 --dry-run",
+        server: Server::Stopped,
+        baseline: "exec dd if=large/a/raft-log.db of=out bs=1M conv=fsync status=none",
+    },
+    Case {
+        name: "`log cut` of nothing, 300 blocks of 300 KiB",
+        arguments: "log cut large/a --after 1000",
+        server: Server::Stopped,
+        baseline: "exec cat large/a/raft-log.db",
+    },
+    Case {
+        name: "`backups list`, 200 backups",
+        arguments: "backups list backups-of-large",
+        server: Server::Stopped,
+        baseline: "exec \"$program\" backups list backups-of-large --json",
+    },
+    Case {
+        name: "`recover plan`, 1,000 archives",
+        arguments: "recover plan short archives-of-short/*",
+        server: Server::Stopped,
+        baseline: "for n in $(seq 0 9); do \"$program\" recover plan short archives-of-short/$n*; done",
     },
     Case {
         name: "`info`, 1 server",

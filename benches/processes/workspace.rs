@@ -34,6 +34,10 @@ pub(crate) struct Times {
 /// | `log`, `lines`, `$backup` | One server with a long log, its export, and its backup |
 /// | `small`, `blocks`, `large` | Logs of blocks of 900 B, 30 KiB and 300 KiB |
 /// | `$backup_of_blocks` | A backup of `blocks` |
+/// | `large-lines`, `large-array` | The export of `large`, as lines and as one JSON array |
+/// | `backups-of-large` | 200 backups of `large`, which share their files |
+/// | `short`, `archives-of-short` | A log of 50 blocks, and 1,000 archives of it named `000.tar.zst` to `999.tar.zst` |
+/// | `$program` | The program that is timed, for a baseline that is another of its commands |
 /// | `full`, `backups-of-full`, `archives-of-full` | One server with the log of a busy chain, and its backups |
 /// | `few`, `some` | Clusters of 3 and 101 servers |
 /// | `$full_flags`, `$few_flags`, `$some_flags` | The flags that generate those clusters |
@@ -56,6 +60,7 @@ impl Workspace {
             directory: tempfile::tempdir_in(&options.run.dir).unwrap(),
             variables: vec![
                 ("blocks", BLOCKS_PROGRAM.to_owned()),
+                ("program", program.trim_matches('\'').to_owned()),
                 ("few_flags", THREE_SERVER_FLAGS.to_owned()),
                 ("some_flags", generate_flags(101)),
                 ("full_flags", ONE_SERVER_FLAGS.to_owned()),
@@ -81,7 +86,36 @@ impl Workspace {
         ));
         workspace.run(&format!("{program} backup full backups-of-full"));
         workspace.run(&format!("{program} backup full archives-of-full --archive"));
+        workspace.write_exports();
+        workspace.write_many_backups();
         workspace
+    }
+
+    /// Writes `large-lines` and `large-array`.
+    fn write_exports(&self) {
+        self.run(r#""$program" log export large/a >large-lines"#);
+        self.run(r"sed -e '1s/^/[/' -e '$!s/$/,/' -e '$s/$/]/' large-lines >large-array");
+    }
+
+    /// Writes `backups-of-large`, `short` and `archives-of-short`.
+    fn write_many_backups(&self) {
+        self.run(
+            r#"set -e
+            "$program" backup large backup-of-large
+            mkdir backups-of-large
+            for year in $(seq 1801 2000); do
+                cp -al backup-of-large/raft-backup-* "backups-of-large/raft-backup-${year}0101-000000-a"
+            done"#,
+        );
+        self.run(
+            r#"set -e
+            $blocks write -n 50 -txs 1 short/a
+            "$program" backup short short.tar.zst
+            mkdir archives-of-short
+            for number in $(seq -w 0 999); do
+                ln short.tar.zst "archives-of-short/$number.tar.zst"
+            done"#,
+        );
     }
 
     /// Writes the server directory `log` with the `make-log` example.
