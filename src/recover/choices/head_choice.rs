@@ -12,7 +12,8 @@ use crate::recover::classification::source_server::SourceServer;
 use crate::recover::classification::{Classification, Quorum};
 use crate::recover::clients::ObservedClient;
 use crate::recover::inputs::facts::ServerFacts;
-use crate::recover::inputs::input::{Input, LoggedBlock, WhichHead};
+use crate::recover::inputs::input::{Input, WhichHead};
+use crate::recover::inputs::logged_block::LoggedBlock;
 
 /// Where the unsafe head of a recovery comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,7 +7,8 @@ use super::trust::Exclusion;
 use super::{Classification, Quorum};
 use crate::payload::{Ancestry, Fate};
 use crate::raft::{Index, Term};
-use crate::recover::inputs::input::{Input, LoggedBlock};
+use crate::recover::inputs::input::Input;
+use crate::recover::inputs::logged_block::LoggedBlock;
 use crate::state::TERM_DISTANCE;
 
 /// What Raft's rules say about a block that the source's log does not have.

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use super::backup_checksums::{BackupChecksums, add_checksum_mismatches};
 use super::collect::CollectedFile;
-use super::input::{BlockLocation, Input, LoggedBlock, StoredTip};
+use super::input::{BlockLocation, Input, StoredTip};
+use super::logged_block::LoggedBlock;
 use super::recent_blocks::SlicePool;
 use super::rollback_check::mark_rolled_back;
 use crate::backup::{self, Backup, BackupContent, Catalog, SkipCause, Verification};

@@ -9,6 +9,7 @@ pub(super) mod facts;
 pub(super) mod input;
 pub(super) mod input_paths;
 pub(super) mod lineage;
+pub(super) mod logged_block;
 pub(super) mod recent_blocks;
 mod replacement_traces;
 pub(super) mod rollback_check;

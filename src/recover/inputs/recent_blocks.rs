@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::hash::Hash;
 use std::sync::Arc;
 
-use super::input::LoggedBlock;
+use super::logged_block::LoggedBlock;
 use crate::raft::Index;
 
 /// The number of log indexes that one run spans.

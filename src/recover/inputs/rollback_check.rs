@@ -7,8 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::{Corruption, History};
-use super::input::{Input, LoggedBlock, Origin};
+use super::input::{Input, Origin};
 use super::lineage::present_inputs;
+use super::logged_block::LoggedBlock;
 use crate::payload::Hash;
 use crate::raft::{Index, Term};
 use crate::recover::Error;
