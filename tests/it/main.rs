@@ -44,6 +44,8 @@ mod explain_search;
 mod failed_volume;
 mod fixtures;
 mod fuzz_corpus;
+#[cfg(feature = "gate")]
+mod gate_settings;
 mod generate;
 mod generate_if_absent;
 mod handover;

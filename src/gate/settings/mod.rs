@@ -1,10 +1,8 @@
 //! The user's own op-conductor settings, and which of them the gate passes to a release.
 
-mod layout;
 mod parse;
 mod precedence;
 mod release_settings;
-mod words;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,11 +15,13 @@ use self::parse::{Setting, Value};
 use self::precedence::{Role, assign_roles, count_servers, find_used};
 use self::release_settings::{BOOTSTRAP, DEFAULTS, parse_number};
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
-use self::words::VARIABLE_PREFIX;
 use super::RPC_PORT;
 use super::interface::conductor_help::FlagVariables;
 use super::interface::{Change, ChangeKind, ChangeStatus, is_removed_upstream};
 use crate::host::SWITCHES;
+
+/// The prefix of op-conductor's environment variables.
+const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_";
 
 /// Flags that the gate sets itself, because they describe the test network or the log that it reads.
 const RESERVED_FLAGS: [&str; 13] = [

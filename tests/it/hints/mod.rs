@@ -29,6 +29,7 @@ const OTHER_QUOTED_WORDS: &[&str] = &[
     "docker",
     "drain",
     "git",
+    "helm",
     "jq",
     "just",
     "kill",

@@ -418,7 +418,12 @@ impl Options {
             &text.unwrap_or_default(),
             self.conductor_flag.clone(),
         )
-        .map_err(|error| Failure::new(error).context("--conductor-settings"))?;
+        .map_err(|error| {
+            let hint = error.hint();
+            Failure::new(error)
+                .context("--conductor-settings")
+                .optional_hint(hint)
+        })?;
         settings.deployment = Deployment {
             user: self.user.clone(),
             is_read_only: self.read_only,
