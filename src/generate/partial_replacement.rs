@@ -7,6 +7,7 @@
 //! beside it, as in `verify`. That is wrong only if the other directories were generated again with
 //! exactly the term that the server has reached.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -42,7 +43,14 @@ struct StoredServer<'a> {
 }
 
 impl<'a> StoredServer<'a> {
-    fn read(plan: &Plan<'_>, root: &Root, id: &'a str) -> StoredServer<'a> {
+    /// Reads the server `id`. `generated_terms` caches the result of [`read_generated_terms`], which
+    /// only a server with an unreadable log needs.
+    fn read(
+        plan: &Plan<'_>,
+        root: &Root,
+        id: &'a str,
+        generated_terms: &OnceCell<BTreeSet<Term>>,
+    ) -> StoredServer<'a> {
         let directory = root.locate_after_recovery(id);
         let mut server = StoredServer {
             id,
@@ -54,8 +62,9 @@ impl<'a> StoredServer<'a> {
             server.history = History::Absent;
         } else if let Ok(node) = Node::load(&StateDir::new(&directory), CheckLevel::Content) {
             let (index, term) = node.last();
-            let is_unreadable_but_unused =
-                node.known_log().is_none() && !node.may_have_run(&read_generated_terms(plan, root));
+            let is_unreadable_but_unused = node.known_log().is_none()
+                && !node
+                    .may_have_run(generated_terms.get_or_init(|| read_generated_terms(plan, root)));
             server.history = if is_unreadable_but_unused {
                 History::Generated
             } else {
@@ -103,9 +112,10 @@ pub(super) fn check_whole_cluster_is_replaced(
     options: &WriteOptions<'_>,
     replaced_ids: &[String],
 ) -> Result<(), Error> {
+    let generated_terms = OnceCell::new();
     let replaced: Vec<StoredServer<'_>> = replaced_ids
         .iter()
-        .map(|id| StoredServer::read(plan, root, id))
+        .map(|id| StoredServer::read(plan, root, id, &generated_terms))
         .collect();
     // The most advanced log has the latest members.
     let Some(latest) = replaced
@@ -126,7 +136,7 @@ pub(super) fn check_whole_cluster_is_replaced(
         let history = match replaced.iter().find(|server| server.id == id) {
             Some(server) => server.history,
             None if options.only.is_some_and(|only_id| only_id != id) => History::Absent,
-            None => StoredServer::read(plan, root, id).history,
+            None => StoredServer::read(plan, root, id, &generated_terms).history,
         };
         histories.push((id, history));
     }
