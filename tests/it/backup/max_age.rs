@@ -95,3 +95,26 @@ fn backup_with_an_unknown_head_is_not_empty() {
         "{text}"
     );
 }
+
+#[test]
+fn server_with_only_empty_backups_is_overdue() {
+    let backups = Backups::new();
+    let wiped = Cluster::new();
+    wiped.empty_server("b", 0);
+    backups.add(&wiped);
+    assert_eq!(overdue_servers(&backups), json!([null]));
+
+    backups.add_hours_ago(1, &cluster_at(100).path().join("a"));
+    assert_eq!(overdue_servers(&backups), json!(["b"]));
+}
+
+#[test]
+fn intact_server_does_not_hide_an_empty_one_in_the_same_backup() {
+    let backups = Backups::new();
+    backups.add_hours_ago(50, cluster_at(100).path());
+    let cluster = cluster_at(100);
+    fs::remove_dir_all(cluster.path().join("b")).unwrap();
+    cluster.empty_server("b", 0);
+    backups.add(&cluster);
+    assert_eq!(overdue_servers(&backups), json!(["b"]));
+}
