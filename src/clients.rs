@@ -13,7 +13,7 @@ use crate::head::{self, Source, fetch_head, time_until_next_block};
 use crate::host::threads::map_concurrently;
 use crate::payload::{Ancestry, BlockRef, Fate, Hash, Head};
 use crate::report::with_sources;
-use crate::rpc::{Block, BlockId, Endpoint, OpNodeClient};
+use crate::rpc::{Block, BlockId, Endpoint, OpNodeClient, RpcError};
 
 /// Timeout of each request to an op-node.
 const OP_NODE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,6 +47,8 @@ pub(crate) struct ObservedClient {
     pub(crate) is_requested: bool,
     /// The latest block, or the reason why the client was not checked.
     pub(crate) latest: Result<BlockRef, String>,
+    /// Whether `latest` is missing because TLS has failed.
+    pub(crate) has_tls_failure: bool,
     /// The block that had replaced `latest` when the client was asked again, if it is higher.
     pub(crate) advanced_to: Option<BlockRef>,
     /// The client's blocks at the heights that are compared.
@@ -57,6 +59,28 @@ pub(crate) struct ObservedClient {
     pub(crate) is_sequencing: Option<bool>,
     /// The hash of the L2 genesis block, which only op-nodes are asked for.
     pub(crate) genesis: Option<Hash>,
+}
+
+/// The reason why the latest block of a client is unknown.
+struct ClientFailure {
+    reason: String,
+    is_tls_failure: bool,
+}
+
+impl ClientFailure {
+    fn new(reason: &dyn fmt::Display) -> ClientFailure {
+        ClientFailure {
+            reason: reason.to_string(),
+            is_tls_failure: false,
+        }
+    }
+
+    fn from_rpc_error(error: &RpcError) -> ClientFailure {
+        ClientFailure {
+            reason: with_sources(error),
+            is_tls_failure: error.is_tls_failure(),
+        }
+    }
 }
 
 /// Where a client stands, relative to the planned head.
@@ -194,15 +218,16 @@ impl ClientAddress {
     }
 
     fn unchecked(&self, reason: &dyn fmt::Display) -> ObservedClient {
-        self.with_latest(Err(reason.to_string()))
+        self.with_latest(Err(ClientFailure::new(reason)))
     }
 
-    fn with_latest(&self, latest: Result<BlockRef, String>) -> ObservedClient {
+    fn with_latest(&self, latest: Result<BlockRef, ClientFailure>) -> ObservedClient {
         ObservedClient {
             server: self.server.clone(),
             kind: self.kind,
             is_requested: self.is_requested,
-            latest,
+            has_tls_failure: latest.as_ref().is_err_and(|failure| failure.is_tls_failure),
+            latest: latest.map_err(|failure| failure.reason),
             advanced_to: None,
             ancestors: Vec::new(),
             payload: None,
@@ -233,21 +258,25 @@ impl ClientAddress {
     }
 
     /// Returns the client's latest block, or the reason why it is unknown.
-    fn latest_block(&self) -> Result<BlockRef, String> {
-        let endpoint = self.endpoint.as_ref()?;
+    fn latest_block(&self) -> Result<BlockRef, ClientFailure> {
+        let endpoint = self
+            .endpoint
+            .as_ref()
+            .map_err(|reason| ClientFailure::new(reason))?;
         match self.kind {
             ClientKind::ExecutionClient => match fetch_head(endpoint, BlockId::Latest) {
                 Ok(head) => Ok(from_header(&head)),
-                Err(error) => Err(with_sources(&error)),
+                Err(head::Error::Rpc(error)) => Err(ClientFailure::from_rpc_error(&error)),
+                Err(error) => Err(ClientFailure::new(&with_sources(&error))),
             },
             ClientKind::OpNode => {
                 match OpNodeClient::new(endpoint.clone(), OP_NODE_TIMEOUT).unsafe_head() {
                     // op-node reports zeros until it has read the head of its execution client.
                     Ok(head) if head.hash == Hash::default() => {
-                        Err("it has no head yet".to_owned())
+                        Err(ClientFailure::new(&"it has no head yet"))
                     }
                     Ok(head) => Ok(from_op_node(head)),
-                    Err(error) => Err(with_sources(&error)),
+                    Err(error) => Err(ClientFailure::from_rpc_error(&error)),
                 }
             }
         }

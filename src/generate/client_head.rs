@@ -142,7 +142,15 @@ fn load_from_named_clients<'a>(
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Err(first_error.map_or(HeadError::NoClientResponded { failures }, HeadError::Load))
+    Err(match first_error {
+        Some(error) => HeadError::Load(error),
+        None => HeadError::NoClientResponded {
+            failures,
+            has_tls_failure: clients
+                .iter()
+                .any(|client| client.kind == ClientKind::ExecutionClient && client.has_tls_failure),
+        },
+    })
 }
 
 /// Asks each client for its blocks at the heights of `head` and of the other clients. That relates

@@ -2,6 +2,7 @@
 
 use crate::head;
 use crate::payload::{Hash, Head};
+use crate::rpc::CERTIFICATE_HINT;
 use crate::text::indented_lines;
 
 const ROLLBACK_RUNBOOK: &str = "`explain \"Roll back an execution client\"`";
@@ -16,7 +17,10 @@ pub enum HeadError {
     Load(#[from] head::Error),
     /// None of the execution clients has reported its latest block.
     #[error("no execution client responded:{}", indented_lines(failures))]
-    NoClientResponded { failures: Vec<String> },
+    NoClientResponded {
+        failures: Vec<String>,
+        has_tls_failure: bool,
+    },
     /// A client has received another block while it was observed.
     #[error(
         "the chain is still producing blocks (block {latest} followed block {head}), and \
@@ -47,6 +51,10 @@ impl HeadError {
     /// Returns the user's next step, if one is known.
     pub fn hint(&self) -> Option<String> {
         match self {
+            HeadError::NoClientResponded {
+                has_tls_failure: true,
+                ..
+            } => Some(CERTIFICATE_HINT.to_owned()),
             HeadError::Load(_) | HeadError::NoClientResponded { .. } => None,
             HeadError::ChainIsRunning { .. } | HeadError::Sequencing { .. } => Some(
                 "to keep the chain running, omit --execution-rpc and use `handover` (`explain \

@@ -14,7 +14,7 @@ use super::error::Error;
 use crate::cluster::{canonical_address, have_common_member};
 use crate::host::{LookupError, NameResolver, threads};
 use crate::raft::Configuration;
-use crate::rpc::{ConductorClient, Endpoint, MembershipError, RpcError};
+use crate::rpc::{CERTIFICATE_HINT, ConductorClient, Endpoint, MembershipError, RpcError};
 use crate::state::Node;
 
 /// Timeout for each RPC call. TCP repeats a lost connection request after a second.
@@ -52,6 +52,8 @@ enum PeerError {
     Down { reason: String },
     /// The query failed, but a member of the cluster may be running.
     Unreachable { reason: String },
+    /// TLS has failed, so a member of the cluster may be running too.
+    TlsFailed { reason: String },
 }
 
 impl PeerError {
@@ -63,6 +65,9 @@ impl PeerError {
         let reason = error.to_string();
         if error.is_connection_refused() {
             return PeerError::Down { reason };
+        }
+        if error.is_tls_failure() {
+            return PeerError::TlsFailed { reason };
         }
         if !error.is_unknown_host() {
             return PeerError::Unreachable { reason };
@@ -84,6 +89,8 @@ pub(crate) struct PeerEvidence {
     down: Vec<String>,
     /// The reason for each URL that could not be queried. A member may be running there.
     unreachable: Vec<String>,
+    /// Whether TLS has failed for any of the `unreachable` URLs.
+    has_tls_failure: bool,
     /// The reason for each directory of another server that has no state.
     pub without_state: Vec<String>,
     /// The state in the directories of other servers.
@@ -147,6 +154,10 @@ impl PeerEvidence {
                 Ok(Ok(report)) => evidence.reports.push(report),
                 Ok(Err(PeerError::Down { reason })) => evidence.down.push(reason),
                 Ok(Err(PeerError::Unreachable { reason })) => evidence.unreachable.push(reason),
+                Ok(Err(PeerError::TlsFailed { reason })) => {
+                    evidence.unreachable.push(reason);
+                    evidence.has_tls_failure = true;
+                }
                 Err(panicked) => evidence.unreachable.push(panicked.to_string()),
             }
         }
@@ -266,9 +277,17 @@ impl PeerEvidence {
                  are unreachable:"
             ),
             &self.unreachable,
-            "check --peer-rpc, the firewall, http_proxy and no_proxy, then run this command \
-             again. If a server no longer exists, remove it from --peer-rpc",
+            self.certificate_hint().unwrap_or(
+                "check --peer-rpc, the firewall, http_proxy and no_proxy, then run this command \
+                 again. If a server no longer exists, remove it from --peer-rpc",
+            ),
         ))
+    }
+
+    /// Returns the hint for a TLS failure, if there was one. It replaces the advice for servers that
+    /// are down, because the server behind that URL may well be the leader.
+    fn certificate_hint(&self) -> Option<&'static str> {
+        self.has_tls_failure.then_some(CERTIFICATE_HINT)
     }
 
     /// Returns the refusal for a cluster that has no known leader and may have run. An empty server
@@ -303,9 +322,11 @@ impl PeerEvidence {
                  has already run"
             ),
             &reasons,
-            "if the cluster has never run, add --first-start. Otherwise, first start the servers \
-             that still have state. If no server has state, restore a backup (see `recover \
-             --help`)",
+            self.certificate_hint().unwrap_or(
+                "if the cluster has never run, add --first-start. Otherwise, first start the \
+                 servers that still have state. If no server has state, restore a backup (see \
+                 `recover --help`)",
+            ),
         )
     }
 }

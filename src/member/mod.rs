@@ -26,6 +26,7 @@ mod voting;
 pub(crate) use decision::is_accepted;
 pub(crate) use drain_forecast::DrainForecast;
 pub(crate) use obstacle::{Confirmation, NO_LEADER_HINT, Obstacle, Risk};
+pub(crate) use situation::check_tls;
 pub(crate) use voting::ListedVoting;
 
 use crate::raft::Server;

@@ -1,7 +1,7 @@
 //! The reasons why a cluster is not changed, or does not reach the goal, each with the way forward.
 
 use super::Request;
-use crate::rpc::MemberCallError;
+use crate::rpc::{CERTIFICATE_HINT, MemberCallError};
 use crate::status::next_step::{NO_OTHER_SEQUENCER, UNBLOCK_LEADER};
 use crate::status::observation::NoResponse;
 
@@ -278,6 +278,10 @@ impl Obstacle {
                  --raft.server.id as the id",
                 conductor_url_flags(request)
             ),
+            Obstacle::ServerUnreachable {
+                reason: NoResponse::Tls(_),
+                ..
+            } => CERTIFICATE_HINT,
             Obstacle::ServerUnreachable { .. } => &format!(
                 "start op-conductor there. If its RPC listens on loopback, forward the port and \
                  give it in {}, or run this command on that host",

@@ -58,6 +58,23 @@ pub(super) fn check_single_cluster(
     Ok(())
 }
 
+/// Checks that no TLS failure hides the leader. If no op-conductor responds, any of them may be the
+/// leader.
+pub(crate) fn check_tls(view: &ClusterView<'_>) -> Result<(), Obstacle> {
+    let is_silent = view.servers().all(|server| server.response().is_none());
+    for server in view.servers() {
+        if let Err(reason @ NoResponse::Tls(_)) = &server.conductor
+            && (is_silent || view.is_leader(server))
+        {
+            return Err(Obstacle::ServerUnreachable {
+                id: server.id.clone(),
+                reason: reason.clone(),
+            });
+        }
+    }
+    Ok(())
+}
+
 /// A cluster whose leader responds.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Situation<'a> {

@@ -124,7 +124,7 @@ impl<'a> ClusterView<'a> {
         self.leader.is_some() && self.is_quorum_up()
     }
 
-    pub(super) fn is_leader(&self, server: &ServerObservation) -> bool {
+    pub(crate) fn is_leader(&self, server: &ServerObservation) -> bool {
         self.leader.is_some_and(|leader| leader.id == server.id)
     }
 

@@ -17,6 +17,7 @@ use crate::head::{
     BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, fetch_head, load,
 };
 use crate::payload::{EnvelopeError, HashMatch, Head, UPGRADE_HINT};
+use crate::rpc::CERTIFICATE_HINT;
 
 const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
 const HEADER_FLAG: &str = "--rpc-header";
@@ -410,6 +411,7 @@ fn hint_for_load_error(error: &Error) -> Option<&'static str> {
              support. After a hard fork, upgrade op-conductor-init, because this release would \
              leave out the new fields. To accept the block anyway, add --no-hash-check",
         ),
+        Error::Rpc(error) if error.is_tls_failure() => Some(CERTIFICATE_HINT),
         Error::Envelope(EnvelopeError::NewerLayout { .. }) => Some(UPGRADE_HINT),
         Error::UnencodableTransaction { .. } => Some(
             "check that the block is from the L2 chain, and not from L1. If so, \

@@ -42,13 +42,14 @@ use supervision::Pending;
 
 use super::effect::Baseline;
 use super::gossip::{MAX_WATCHER_DELAY, Propagation};
-use super::situation::{Situation, Step};
+use super::situation::{Situation, Step, check_tls};
 use super::{Confirmation, ListedVoting, Obstacle, Request, Risk};
 use crate::raft::Server;
 use crate::rpc::{MemberCall, MemberCallError, MemberClient};
 use crate::status::classify;
 use crate::status::cluster_status::BlockProduction;
-use crate::status::observation::{ClientSync, Observations, ServerObservation};
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::{ClientSync, NoResponse, Observations, ServerObservation};
 use crate::status::observe::{Candidate, Connection, NoCluster, ServerUrls};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -208,6 +209,10 @@ impl Run<'_> {
         let has_begun = !self.report.calls.is_empty();
         match obstacle {
             Obstacle::NoLeader if has_begun => self.task.wait,
+            Obstacle::ServerUnreachable {
+                reason: NoResponse::Tls(_),
+                ..
+            } if !has_begun => Duration::ZERO,
             // The server may have been started a moment ago, or its name may not resolve yet.
             Obstacle::ServerUnreachable { .. }
                 if self.request.new_entry().is_some() && !self.task.is_dry_run =>
@@ -232,6 +237,10 @@ impl Run<'_> {
         self.report.is_rate_limited = observations
             .all_servers()
             .any(ServerObservation::is_rate_limited);
+        // After a call, a hidden leader is awaited, and leaves the outcome unknown.
+        if self.report.calls.is_empty() {
+            check_tls(&ClusterView::new(observations))?;
+        }
         let task = self.task;
         let situation = Situation::new(observations, &status, &task.allowed)?;
         if self.known_members.is_empty() {

@@ -1,7 +1,7 @@
 //! Decides which op-conductors get a pause or a resume.
 
 use super::Selection;
-use crate::member::situation::check_single_cluster;
+use crate::member::situation::{check_single_cluster, check_tls};
 use crate::member::{Confirmation, Obstacle};
 use crate::rpc::PauseCall;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
@@ -100,6 +100,7 @@ fn select_servers<'a>(
 ) -> Result<Vec<&'a ServerObservation>, Obstacle> {
     let mut servers: Vec<_> = view.servers().collect();
     if servers.iter().all(|server| server.response().is_none()) {
+        check_tls(view)?;
         return Err(Obstacle::NothingResponds);
     }
     if let Selection::Ids(ids) = selection {

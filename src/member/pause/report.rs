@@ -3,8 +3,8 @@
 use crate::member::obstacle::{ALLOW_IN_GATEWAY, RUN_STATUS};
 use crate::member::{Confirmation, Obstacle};
 use crate::raft::Server;
-use crate::rpc::MemberCallError;
-use crate::status::observation::ServerKey;
+use crate::rpc::{CERTIFICATE_HINT, MemberCallError};
+use crate::status::observation::{NoResponse, ServerKey};
 
 /// A call that was sent, or would be.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,6 +109,10 @@ impl PauseReport {
                 "give each server's own URLs in --members, or run this command on that server's \
                  host"
             }
+            Obstacle::ServerUnreachable {
+                reason: NoResponse::Tls(_),
+                ..
+            } => CERTIFICATE_HINT,
             Obstacle::NothingResponds | Obstacle::ServerUnreachable { .. } => {
                 "if op-conductor is running, repeat this command on its host, with its id. One \
                  that is stopped will be active after its start, unless it has the flag `--paused`"

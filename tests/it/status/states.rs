@@ -272,3 +272,26 @@ fn tls_error_leads_to_the_certificate_and_not_to_a_recovery() {
         );
     }
 }
+
+#[test]
+fn tls_error_in_generate_and_member_leads_to_the_certificate() {
+    let url = serve_tls(|_| Response::new("200 OK", "[]"));
+    let dir = temp_dir();
+    let generate = "generate --nodes a=a:1,b=b:1,c=c:1 --initial-leader a";
+    for line in [
+        format!("{generate} --execution-rpc {url}"),
+        format!("{generate} --execution-rpc a={url}"),
+        format!("{generate} --if-absent --only a --peer-rpc {url}"),
+        format!("{generate} --if-absent --only a --peer-rpc {url} --first-start"),
+        format!("member list --conductor-rpc {url}"),
+        format!("member drain a --conductor-rpc {url}"),
+        format!("member add d=127.0.0.1:1 --server-rpc {url}/d --conductor-rpc {url}"),
+        format!("member pause --all --conductor-rpc {url}"),
+    ] {
+        let output = run_line(dir.path(), &line);
+        assert!(
+            output.exit_code() != 0 && output.transcript().contains("SSL_CERT_FILE"),
+            "{line}: {output}"
+        );
+    }
+}

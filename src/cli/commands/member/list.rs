@@ -7,7 +7,9 @@ use super::{ClusterOptions, ops_config, text, to_failure};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::member::ListOutput;
 use crate::cli::render::output::{notice, print, print_json};
-use crate::member::{NO_LEADER_HINT, execution};
+use crate::member::{NO_LEADER_HINT, check_tls, execution};
+use crate::rpc::CERTIFICATE_HINT;
+use crate::status::cluster_view::ClusterView;
 use crate::status::observe::{ConfirmedUrls, Connection};
 
 /// The name of the network in a draft, unless a members file gives one.
@@ -40,6 +42,8 @@ impl ListOptions {
         let observations = connection.observe(None).map_err(to_failure)?;
         let report = execution::list(&observations);
         if report.members.is_empty() {
+            check_tls(&ClusterView::new(&observations))
+                .map_err(|obstacle| Failure::new(obstacle).hint(CERTIFICATE_HINT))?;
             let error = anyhow!("no op-conductor has reported the members");
             return Err(Failure::new(error).hint(NO_LEADER_HINT));
         }
