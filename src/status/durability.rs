@@ -1,6 +1,6 @@
 //! Whether committed blocks are kept: the state of the watchers, the blocks that were recently
-//! replaced, and leftover bootstrap flags. None of these changes the state of a cluster, which
-//! describes its availability.
+//! replaced, leftover bootstrap flags and long unsafe intervals. None of these changes the state of
+//! a cluster, which describes its availability.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -41,6 +41,18 @@ pub(crate) struct Durability {
     pub compacted_servers: Vec<String>,
     /// The ids of the local servers that would bootstrap a new cluster after the loss of a disk.
     pub bootstrap_servers: Vec<String>,
+    /// The ids of the local servers whose unsafe interval is longer than recommended.
+    pub long_interval_servers: Vec<String>,
+}
+
+/// Returns whether a leader with this `--healthcheck.unsafe-interval` can still be sequencing when
+/// its crashed execution client returns. The supplied delay of the client allows for 10 seconds. A
+/// chain with slow blocks needs five block times, so that a late block causes no failover.
+pub(crate) fn is_unsafe_interval_too_long(seconds: u64, block_time: Option<Duration>) -> bool {
+    const RECOMMENDED: Duration = Duration::from_secs(10);
+
+    let five_blocks = block_time.unwrap_or_default().saturating_mul(5);
+    Duration::from_secs(seconds) > RECOMMENDED.max(five_blocks)
 }
 
 impl Durability {

@@ -511,6 +511,20 @@ fn bootstrap_flag_is_only_a_warning_of_status() {
 }
 
 #[test]
+fn long_unsafe_interval_is_only_a_note_of_status() {
+    let host = Host::new(|_| {});
+    let [short, long] = ["10", "300"].map(|seconds| {
+        let mut status = host.local_status("--format=json");
+        read_cluster(status.env("OP_CONDUCTOR_HEALTHCHECK_UNSAFE_INTERVAL", seconds))
+    });
+    assert_eq!(short["warnings"], json!([]));
+    assert_eq!(long["warnings"][0]["id"], "NODE-040");
+    assert_eq!(long["warnings"][0]["servers"], json!(["b"]));
+    assert!(long["text"].as_str().unwrap().contains("NODE-040"));
+    assert_eq!(long["state"], short["state"], "{long}");
+}
+
+#[test]
 #[ignore = "extended: needs promtool"]
 fn metrics_serve_the_alerts() {
     let host = Host::new(|_| {});

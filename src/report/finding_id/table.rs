@@ -193,6 +193,7 @@ finding_ids! {
     ReplacedStateNotChecked = "NODE-037", ServerDirectory, Other;
     BackupInService = "NODE-038", ServerDirectory, Other;
     BootstrapFlagSet = "NODE-039", ServerDirectory, Other;
+    UnsafeIntervalTooLong = "NODE-040", Host, Other;
 
     LogsDiverge = "CLUSTER-001", Cluster, Other;
     ConfigurationsDiffer = "CLUSTER-002", Cluster, Other;

@@ -13,6 +13,7 @@ use crate::state::watcher::saved_blocks::SavedBlocks;
 use crate::state::watcher::watcher_record::{Activity, RECORD_FILE, WatcherRecord};
 use crate::status::durability::{
     Durability, NoRecord, RecentReplacement, WatcherObservation, WatcherStatus,
+    is_unsafe_interval_too_long,
 };
 use crate::status::observation::{
     ChainProgress, LocalServer, Observations, ServerObservation, StateCondition,
@@ -112,6 +113,12 @@ pub(crate) fn observe_durability(
     for server in observations.all_servers() {
         if matches!(&server.local, Some(local) if local.has_bootstrap_flag) {
             durability.bootstrap_servers.push(server.id.clone());
+        }
+        if let Some(local) = &server.local
+            && let Some(seconds) = local.health_check.unsafe_interval_seconds
+            && is_unsafe_interval_too_long(seconds, observations.chain.block_time)
+        {
+            durability.long_interval_servers.push(server.id.clone());
         }
     }
     for server in servers.iter().filter(|server| server.local.is_some()) {

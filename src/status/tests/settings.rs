@@ -1,8 +1,11 @@
 //! Flags that are missing, or that were copied from another server.
 
+use std::time::Duration;
+
 use super::builder::{Cluster, check, ids};
 use crate::status::cluster_status::State;
 use crate::status::cluster_view::ClusterView;
+use crate::status::durability::is_unsafe_interval_too_long;
 use crate::status::next_step::{Action, Dependency, Runbook, is_safe};
 use crate::status::notes::{Note, find_notes};
 use crate::status::observation::{
@@ -133,5 +136,14 @@ fn missing_flag_of_a_possible_sequencer_is_only_noted() {
         cluster.assert_state(State::Degraded, &["server_down", "server_unreachable"]);
         let notes = find_notes(&cluster.0, &cluster.status());
         assert!(matches!(notes[..], [Note::MissingFlag(_)]), "{notes:?}");
+    }
+}
+
+#[test]
+fn unsafe_interval_may_be_ten_seconds_or_five_block_times() {
+    for (block_seconds, longest) in [(None, 10), (Some(1), 10), (Some(2), 10), (Some(12), 60)] {
+        let block_time = block_seconds.map(Duration::from_secs);
+        assert!(!is_unsafe_interval_too_long(longest, block_time));
+        assert!(is_unsafe_interval_too_long(longest + 1, block_time));
     }
 }

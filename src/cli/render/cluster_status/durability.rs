@@ -1,4 +1,4 @@
-//! The watchers, the replaced blocks and the bootstrap flags of a cluster, as text, JSON and gauges.
+//! The watchers, the replaced blocks and the risky flags of a cluster, as text, JSON and gauges.
 
 use serde::Serialize;
 
@@ -61,6 +61,9 @@ pub(super) fn durability_lines(
     if let Some(warning) = bootstrap_warning(&durability.bootstrap_servers) {
         text += &wrap("Warning: ", 2, &warning.message);
     }
+    if let Some(note) = long_interval_note(&durability.long_interval_servers) {
+        text += &wrap("Note: ", 2, &note.message);
+    }
     text
 }
 
@@ -79,6 +82,24 @@ fn bootstrap_warning(servers: &[String]) -> Option<Warning<'_>> {
     let id = FindingId::BootstrapFlagSet.code();
     let message = format!(
         "remove --raft.bootstrap from {}; see `explain {id}`",
+        join_with_and(servers)
+    );
+    Some(Warning {
+        id,
+        servers,
+        message,
+    })
+}
+
+fn long_interval_note(servers: &[String]) -> Option<Warning<'_>> {
+    if servers.is_empty() {
+        return None;
+    }
+    let id = FindingId::UnsafeIntervalTooLong.code();
+    let message = format!(
+        "the --healthcheck.unsafe-interval of {} is longer than recommended, so a crash of the \
+         leader's execution client can replace published blocks, unless op-node stops with its \
+         client; see `explain {id}`",
         join_with_and(servers)
     );
     Some(Warning {
@@ -134,7 +155,10 @@ pub(super) fn durability_json(report: &ClusterReport) -> DurabilityJson<'_> {
         replaced_blocks: durability
             .is_search_conclusive()
             .then(|| replaced_blocks.collect()),
-        warnings: Vec::from_iter(bootstrap_warning(&durability.bootstrap_servers)),
+        warnings: bootstrap_warning(&durability.bootstrap_servers)
+            .into_iter()
+            .chain(long_interval_note(&durability.long_interval_servers))
+            .collect(),
     }
 }
 

@@ -71,6 +71,7 @@ pub(crate) struct Situation {
     watchers: Vec<WatcherStatus>,
     replaced_blocks: Option<ReplacedBlocks>,
     bootstrap_servers: Vec<String>,
+    long_interval_servers: Vec<String>,
 }
 
 impl Situation {
@@ -99,6 +100,7 @@ impl Situation {
                 .unwrap_or_default(),
             watchers,
             bootstrap_servers: report.durability.bootstrap_servers.clone(),
+            long_interval_servers: report.durability.long_interval_servers.clone(),
             replaced_blocks: logs.find_map(|log| Some(log.replacement?.blocks)),
         }
     }
