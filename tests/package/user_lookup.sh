@@ -37,7 +37,7 @@ run_on_host() {
 }
 
 preflight_looks_up_known_and_unknown_users() {
-    local preflight=(verify "$LOOKUP_DIR/state" --preflight --quiet)
+    local preflight=(verify "$LOOKUP_DIR/state" --preflight --ignore NODE-016 --quiet)
     run_on_host "${preflight[@]}" --user conductor
     run_on_host "${preflight[@]}" --user conductor:conductor
     # This user has no name, and cannot read the state.

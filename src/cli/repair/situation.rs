@@ -115,6 +115,12 @@ pub(super) fn cannot_start() -> Situation {
     Situation("The state is intact, but op-conductor cannot start on this host.".to_owned())
 }
 
+pub(super) fn unsafe_host() -> Situation {
+    Situation(
+        "The state is intact, but the setup of this host can cause the loss of blocks.".to_owned(),
+    )
+}
+
 pub(super) fn unreadable_files() -> Situation {
     Situation("Some files could not be read.".to_owned())
 }

@@ -194,8 +194,9 @@ fn repair_host(report: &Report) -> Option<Repair> {
     }
     if has_error(report, FindingId::VolumeFullOrReadOnly) {
         Some(Repair::FixVolume)
-    } else {
-        // The remaining errors of the host are about file owners and modes.
+    } else if has_error(report, FindingId::FilesNotAccessible) {
         Some(Repair::FixPermissions)
+    } else {
+        Some(Repair::RemoveHazards)
     }
 }

@@ -9,6 +9,7 @@ use super::Repair;
 use super::cluster_model::ClusterModel;
 use super::finding_queries::{HeadProblem, has_error};
 use crate::report::{Category, Finding, FindingId, Severity};
+use crate::verify::preflight::is_hazard;
 
 /// A repair outside the members' Raft state. None of them loses data.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,6 +18,8 @@ pub(crate) enum Prerequisite {
     FixVolume,
     /// Correct the owner or mode of files.
     FixPermissions,
+    /// Correct a setup of the host with which op-conductor can lose blocks.
+    RemoveHazards,
     /// Run a release that can decode the stored blocks.
     ChangeRelease { readers: String },
     /// Move away corrupt directories that belong to no member, so that they are not started.
@@ -35,6 +38,9 @@ impl ClusterModel<'_> {
         }
         if has_error(self.report, FindingId::FilesNotAccessible) {
             prerequisites.push(Prerequisite::FixPermissions);
+        }
+        if self.report.findings.iter().any(is_hazard) {
+            prerequisites.push(Prerequisite::RemoveHazards);
         }
         if let Some(readers) = self.releases_that_read_heads()
             && !matches!(repair, Repair::ChangeRelease { .. })

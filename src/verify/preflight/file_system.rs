@@ -31,9 +31,11 @@ fn known_risk(file_system: &str) -> Option<(Severity, &'static str)> {
         // bbolt #257, boltdb #690
         "nfs" | "nfs4" | "cifs" | "smb3" | "smbfs" | "afs" | "ncpfs" | "ceph" => NETWORK_RISK,
         "tmpfs" | "ramfs" => {
-            "which is held in memory, so the server loses its votes and entries when the host \
-             restarts"
+            let risk = "which is held in memory, so the server loses its votes and entries when \
+                        the host restarts";
+            return Some((Severity::Error, risk));
         }
+        // Unlike memory, an overlay survives a reboot, and can be a host's permanent root.
         "overlay" | "aufs" => {
             "which is a container's writable layer, so the server loses its votes and entries when \
              the container is removed"

@@ -41,10 +41,21 @@ impl HostProblem {
         }
     }
 
+    /// Returns whether the problem keeps op-conductor from starting.
+    fn is_obstacle(&self) -> bool {
+        self.finding.severity == Severity::Error && !is_hazard(&self.finding)
+    }
+
     /// Returns whether the problem is a volume that is mounted read-only.
     pub(crate) fn is_read_only(&self) -> bool {
         self.volume_fault == Some(VolumeFault::ReadOnly)
     }
+}
+
+/// Returns whether `finding` is an error of the host with which op-conductor starts and works, but
+/// can lose blocks.
+pub(crate) fn is_hazard(finding: &Finding) -> bool {
+    finding.severity == Severity::Error && finding.is(FindingId::UnsuitableFileSystem)
 }
 
 /// The facts about the host that the servers will start on.
@@ -183,7 +194,7 @@ impl HostEnvironment {
 /// The problems that the servers would have when they start on a host.
 pub(crate) struct HostCheck {
     problems: Vec<HostProblem>,
-    /// Whether `problems` has the warnings too, and not only the errors.
+    /// Whether `problems` has all findings, and not only the obstacles to a start.
     is_complete: bool,
 }
 
@@ -237,7 +248,7 @@ impl HostCheck {
         let host = HostEnvironment::local(nodes, user).ok()?;
         let mut problems = Vec::new();
         for mut problem in host.find_problems(nodes, &DatabaseLocks::new()) {
-            if problem.finding.severity != Severity::Error {
+            if !problem.is_obstacle() {
                 continue;
             }
             if applies(&problem) {
@@ -265,11 +276,11 @@ impl HostCheck {
         finding.is(FindingId::FilesNotAccessible) && (self.is_complete || has_error_at_same_place)
     }
 
-    /// Returns each error, with the ids of the servers that it keeps from starting.
+    /// Returns each error that keeps servers from starting, with the ids of those servers.
     pub(super) fn obstacles(&self) -> impl Iterator<Item = (&[String], &Finding)> {
         self.problems
             .iter()
-            .filter(|problem| problem.finding.severity == Severity::Error)
+            .filter(|problem| problem.is_obstacle())
             .map(|problem| (problem.servers.as_slice(), &problem.finding))
     }
 

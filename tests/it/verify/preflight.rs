@@ -12,7 +12,9 @@ use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{AppendedAt, Index, LOGS_BUCKET, Log, LogType, Term};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::LOG_FILE;
-use op_conductor_init::testing::verify::{HostEnvironment, User, with_host};
+use op_conductor_init::testing::verify::{
+    HostEnvironment, Repair, User, forecast, repair, with_host,
+};
 use op_conductor_init::verify::verify;
 use serde_json::Value;
 
@@ -25,6 +27,7 @@ use crate::fixtures::cluster::{Cluster, block, identical_servers, noop};
 use crate::fixtures::verify_report::{
     finding_labels, findings_with_id, first_step_is_a_check_of, steps_text, verify_json,
 };
+use crate::local_host::{assert_contains, run_on_new_host};
 use crate::verify::finding_ids::{
     COPY_NOT_WRITABLE, DATABASES_IN_USE, FILES_NOT_ACCESSIBLE, UNSAFE_KERNEL,
     UNSUITABLE_FILE_SYSTEM, VOLUME_FULL_OR_READ_ONLY,
@@ -129,7 +132,13 @@ fn preflight_as(server: &Path, user: &str) -> UserAccess {
     let output = verify_json(
         Path::new("/"),
         server.to_str().unwrap(),
-        &["--preflight", "--user", user],
+        &[
+            "--preflight",
+            "--user",
+            user,
+            "--ignore",
+            UNSUITABLE_FILE_SYSTEM,
+        ],
     );
     let report = output.json();
     assert!(report["volumes"][0]["free_bytes"].as_u64().unwrap() > 0);
@@ -188,7 +197,8 @@ fn file_systems_without_durability_or_locks_are_reported() {
         ("9p", Some(Severity::Warning)),
         ("virtiofs", Some(Severity::Warning)),
         ("fuse.osxfs", Some(Severity::Warning)),
-        ("tmpfs", Some(Severity::Warning)),
+        ("tmpfs", Some(Severity::Error)),
+        ("ramfs", Some(Severity::Error)),
         ("overlay", Some(Severity::Warning)),
         ("fuse.glusterfs", Some(Severity::Note)),
     ] {
@@ -344,10 +354,13 @@ fn process_that_locks_the_databases_is_reported() {
 
 /// Runs `verify` with `flags` on server a on a full volume, in new namespaces without a network.
 /// Returns two reports: one for a mere copy, and one for a directory that a systemd service uses.
+/// An overlay hides that the volume is in memory, which would be another error.
 fn verify_on_full_volume(cluster: &Cluster, flags: &str) -> [Value; 2] {
     let start = "argv[]=x --raft.server.id=a --raft.storage.dir=$PWD/full";
     let script = format!(
-        r#"mkdir full bin && mount -t tmpfs -o size=20m none full && cp -a a full/ && ! cat /dev/zero >full/.rest &&
+        r#"mkdir full small bin && mount -t tmpfs -o size=20m none small && mkdir small/lower small/upper small/work &&
+        mount -t overlay -o lowerdir=small/lower,upperdir=small/upper,workdir=small/work none full &&
+        cp -a a full/ && ! cat /dev/zero >full/.rest &&
         "$0" verify full/a --format json {flags} >copy.json &&
         printf '#!/bin/sh\ncat unit' >bin/systemctl && chmod +x bin/systemctl &&
         printf "Id=op-conductor.service\nLoadState=loaded\nExecStart={{ {start} ; }}" >unit &&
@@ -419,6 +432,7 @@ fn bootstrap_flag_is_a_warning_for_its_own_server() {
     let state = create_test_cluster(temp.path());
     for (value, dir, expected_count) in [("true", ".", 1), ("false", ".", 0), ("true", "a", 0)] {
         let report = command(&state, &["verify", dir, "--preflight", "--json"])
+            .args(["--ignore", UNSUITABLE_FILE_SYSTEM])
             .env("OP_CONDUCTOR_RAFT_SERVER_ID", "b")
             .env("OP_CONDUCTOR_RAFT_STORAGE_DIR", &state)
             .env("OP_CONDUCTOR_RAFT_BOOTSTRAP", value)
@@ -428,4 +442,53 @@ fn bootstrap_flag_is_a_warning_for_its_own_server() {
         let findings = findings_with_id(&report, "NODE-039");
         assert_eq!(findings.count(), expected_count, "{report}");
     }
+}
+
+#[test]
+fn volume_in_memory_must_be_replaced_but_does_not_prevent_a_start() {
+    let dir = temp_dir();
+    let state = create_test_cluster(dir.path());
+    let host = HostEnvironment {
+        kernel: "6.12.1".to_owned(),
+        user: None,
+        volumes: ["a", "b", "c"]
+            .map(|id| (id.to_owned(), volume("tmpfs")))
+            .into(),
+    };
+    let before = verify(&state, None, &()).unwrap();
+    let election = forecast(&before).election.clone();
+
+    let report = with_host(before, &host);
+
+    assert_eq!(repair(&report), Repair::RemoveHazards);
+    assert_eq!(forecast(&report).election, election);
+}
+
+#[test]
+#[ignore = "extended: needs root, unshare and ip"]
+fn volume_in_memory_fails_only_the_preflight_check() {
+    let output = run_on_new_host(
+        r#"
+        ip link set lo up
+        echo '127.0.0.1 a b c' >hosts && mount --bind hosts /etc/hosts
+        mkdir memory && mount -t tmpfs none memory && cp -a state/. memory
+        program systemctl "echo 'Id=op-conductor.service
+LoadState=loaded
+ExecStart={ argv[]=op-conductor --raft.server.id=a --raft.storage.dir=$PWD/memory ; }'"
+        echo "preflight: $(run verify memory --preflight | tail -1)"
+        echo "ignored: $(run verify memory --preflight --ignore NODE-016 | tail -1)"
+        echo "plain: $(run verify memory | tail -1)"
+        run status --json
+        "#,
+    );
+    assert_contains(
+        &output,
+        &[
+            "preflight: status 1",
+            "ignored: status 0",
+            "plain: status 0",
+            "server_down",
+        ],
+    );
+    assert!(!output.contains("corrupt_state"), "{output}");
 }

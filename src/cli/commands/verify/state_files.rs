@@ -27,7 +27,7 @@ use crate::report::{FindingId, Severity};
 use crate::state::Node;
 use crate::verify::{
     ExternalFacts, HostCheck, HostEnvironment, HostProblem, Report, User, VolumeForecast,
-    verify_all,
+    is_hazard, verify_all,
 };
 
 /// The results of all checks of the state files, before any running cluster is queried.
@@ -391,12 +391,14 @@ fn plan_state_repair(
 }
 
 /// Returns the RPC address of the leader of `cluster`, unless `report` has an error for that
-/// server. An unreachable Raft address does not count, because the leader can correct it.
+/// server. An unreachable Raft address does not count, because the leader can correct it. Nor does
+/// a hazard of the host, with which the leader still works.
 fn usable_leader_rpc(cluster: &ClusterReport, report: &Report) -> Option<String> {
     let (id, rpc) = cluster.leader_rpc()?;
     let has_error = report.findings.iter().any(|finding| {
         finding.severity == Severity::Error
             && !finding.is(FindingId::MemberUnreachable)
+            && !is_hazard(finding)
             && finding.place.node.as_deref() == Some(id)
     });
     (!has_error).then(|| rpc.to_owned())

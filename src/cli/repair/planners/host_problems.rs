@@ -1,5 +1,7 @@
 //! Plans repairs for problems outside the Raft state: volumes, permissions and corrupt backups.
 
+use std::collections::BTreeSet;
+
 use crate::backup::MANIFEST_FILE;
 use crate::cli::repair::step::{self, MoveReason, RepairStep};
 use crate::cli::repair::{RepairContext, RepairPlan, condition, situation};
@@ -8,7 +10,7 @@ use crate::report::{FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::is_backup;
 use crate::state::origin::has_backup_name;
-use crate::verify::{VolumeFault, owner_of};
+use crate::verify::{VolumeFault, is_hazard, owner_of};
 
 /// Plans the `fixes` for intact state on which op-conductor cannot start, and a final check.
 pub(super) fn plan_start_fixes(
@@ -63,6 +65,23 @@ pub(super) fn fix_permissions(context: &RepairContext<'_>) -> Vec<RepairStep> {
         steps.push(step::follow_all_hints());
     }
     steps
+}
+
+/// Returns the steps for the errors of the host with which op-conductor can lose blocks.
+pub(super) fn remove_hazards(context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let findings = context.report.findings.iter();
+    let hints: BTreeSet<&str> = findings
+        .filter(|finding| is_hazard(finding))
+        .filter_map(|finding| finding.hint.as_deref())
+        .collect();
+    hints.into_iter().map(step::follow_hint).collect()
+}
+
+/// Plans the fixes for intact state on a host that can lose blocks, and a final check.
+pub(super) fn plan_remove_hazards(context: &RepairContext<'_>) -> RepairPlan {
+    let mut steps = remove_hazards(context);
+    steps.push(context.verify_again());
+    RepairPlan::new(situation::unsafe_host(), steps)
 }
 
 /// Returns a step for the hint of each finding of this kind.

@@ -117,6 +117,7 @@ fn prerequisite_steps(prerequisite: &Prerequisite, context: &RepairContext<'_>) 
     match prerequisite {
         Prerequisite::FixVolume => host_problems::fix_volumes(context),
         Prerequisite::FixPermissions => host_problems::fix_permissions(context),
+        Prerequisite::RemoveHazards => host_problems::remove_hazards(context),
         Prerequisite::ChangeRelease { readers } => vec![step::switch_release(readers)],
         Prerequisite::MoveAway { servers } => servers
             .iter()
@@ -167,6 +168,7 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
         Repair::FixVolume => {
             host_problems::plan_start_fixes(host_problems::fix_volumes(context), context)
         }
+        Repair::RemoveHazards => host_problems::plan_remove_hazards(context),
         Repair::ReplaceBackup => host_problems::plan_new_backup(context),
         Repair::ChangeRelease { readers } => RepairPlan::new(
             situation::unsupported_payload(),
