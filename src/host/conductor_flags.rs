@@ -101,6 +101,17 @@ impl ConductorFlags {
             .filter(|value| !value.is_empty())
     }
 
+    /// Returns the Raft address that op-conductor advertises, which by default is the one that it
+    /// listens on. (op-conductor/consensus/raft.go NewRaftConsensus)
+    pub(crate) fn advertised_address(&self) -> Option<String> {
+        if let Some(address) = self.get("consensus.advertised") {
+            return Some(address.to_owned());
+        }
+        let host = self.get("consensus.addr")?;
+        let port = self.get("consensus.port")?;
+        Some(format!("{host}:{port}"))
+    }
+
     /// Returns whether a switch has a value that Go's `strconv.ParseBool` reads as true.
     pub(crate) fn is_enabled(&self, flag: &str) -> bool {
         matches!(

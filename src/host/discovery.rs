@@ -192,7 +192,7 @@ fn add_if_new(conductors: &mut Vec<ConductorProcess>, candidate: ConductorProces
 }
 
 /// Returns the flags that op-conductor would read from the environment of this process.
-fn flags_from_own_environment() -> ConductorFlags {
+pub(super) fn flags_from_own_environment() -> ConductorFlags {
     let mut env_vars = Vec::new();
     for (name, value) in env::vars_os() {
         let name = name.to_string_lossy();

@@ -2,6 +2,7 @@
 //! resolution, its addresses and its user accounts. Nothing on the host is changed.
 
 mod accounts;
+mod advertised_address;
 mod conductor_flags;
 mod conductor_process;
 mod database_lock;

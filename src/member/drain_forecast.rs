@@ -43,7 +43,10 @@ impl DrainForecast {
             Err(Obstacle::OpNodeNotVisible(_)) => DrainForecast::NeedsMembersFile,
             // The other servers are up, but their RPC servers cannot be reached from here.
             Err(Obstacle::NoLeader | Obstacle::QuorumUnproven { .. })
-                if status.problems.is_empty() =>
+                if status
+                    .problems
+                    .iter()
+                    .all(|problem| problem.cause.is_latent()) =>
             {
                 DrainForecast::NeedsMembersFile
             }

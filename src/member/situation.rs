@@ -334,7 +334,8 @@ impl<'a> Situation<'a> {
 
     /// Describes the problem that most likely keeps `server` from taking over.
     pub(super) fn describe_problem(&self, server: &ServerObservation) -> String {
-        let problems = &self.status.problems;
+        let mut problems = Vec::from_iter(&self.status.problems);
+        problems.retain(|problem| !problem.cause.is_latent());
         let problem = problems
             .iter()
             .find(|problem| problem.affects(server))

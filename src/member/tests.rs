@@ -800,3 +800,13 @@ fn target_may_wait_up_to_ten_seconds_for_the_time_of_the_head() {
         assert_eq!(situation.clock_delay("b").as_secs(), expected);
     }
 }
+
+#[test]
+fn servers_that_all_advertise_loopback_can_be_drained() {
+    let cluster = visible().advertising_loopback(&ALL);
+    for id in ALL {
+        assert_eq!(decide(&cluster, &drain(id)), decide(&visible(), &drain(id)));
+        let forecast = DrainForecast::new(id, &cluster.0, &cluster.status());
+        assert_eq!(forecast, Some(DrainForecast::Succeeds));
+    }
+}

@@ -20,6 +20,8 @@ pub(super) const MAX_BLOCK_TIME: Duration = Duration::from_secs(60);
 #[derive(Debug, Deserialize)]
 pub(crate) struct LeaderInfo {
     pub(crate) id: String,
+    /// The address that the leader advertises, which it has resolved at its start.
+    pub(crate) addr: Option<String>,
 }
 
 /// The result of `conductor_clusterMembership`.

@@ -65,11 +65,12 @@ pub(crate) struct ClusterStatus {
 }
 
 impl ClusterStatus {
-    /// Returns the most relevant problem. A halt is a symptom, so any other problem precedes it.
+    /// Returns the most relevant problem. A halt is a symptom, so any problem that can explain it
+    /// precedes it.
     pub(crate) fn main_problem(&self) -> Option<&Problem> {
-        self.problems
-            .iter()
-            .min_by_key(|problem| matches!(problem.cause, ProblemCause::ChainHalted { .. }))
+        self.problems.iter().min_by_key(|problem| {
+            problem.cause.is_latent() || matches!(problem.cause, ProblemCause::ChainHalted { .. })
+        })
     }
 
     /// Returns whether the chain is producing blocks, and every problem concerns only these servers.

@@ -57,6 +57,7 @@ mod isolation;
 mod layers;
 mod local_host;
 mod log;
+mod loopback_address;
 mod manual;
 #[cfg(target_os = "linux")]
 mod member;

@@ -20,6 +20,9 @@ pub(super) fn find(
         if let Some(conflict) = &server.address_conflict {
             problems.add(ProblemCause::RaftAddressConflict(conflict.clone()), server);
         }
+        if let Some(address) = server.loopback_address {
+            problems.add(ProblemCause::LoopbackAdvertised(address), server);
+        }
         if let Some(shared) = &server.shared_op_node {
             problems.add(ProblemCause::SharedOpNode(shared.clone()), server);
         }

@@ -259,6 +259,8 @@ pub(crate) enum Runbook {
     ChangeAddress,
     /// docs/runbooks/address-conflict.md.
     AddressConflict,
+    /// NODE-041 in docs/reference/error-codes.md.
+    LoopbackAddress,
     /// `recover plan --set`, for a cluster that cannot elect a leader at its old addresses.
     RecoverAddresses,
     /// Stop a server that is in another cluster, and follow docs/runbooks/replace-server.md.

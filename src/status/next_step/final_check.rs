@@ -78,6 +78,7 @@ impl<'a> SequencerEffect<'a> {
                 | Runbook::AddAgain
                 | Runbook::ChangeAddress
                 | Runbook::AddressConflict
+                | Runbook::LoopbackAddress
                 | Runbook::RecoverAddresses
                 | Runbook::LeaveOtherCluster
                 | Runbook::ServerWithoutState

@@ -172,6 +172,15 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::RaftAddressConflict(_) => {
             vec![Action::FollowRunbook(Runbook::AddressConflict)]
         }
+        // The repair must not hide the steps that end a halt, or that find out whether there is one.
+        ProblemCause::LoopbackAdvertised(_) => match status.production {
+            BlockProduction::Halted | BlockProduction::Unknown => Vec::new(),
+            BlockProduction::Producing
+            | BlockProduction::External
+            | BlockProduction::BeforeGenesis { .. } => {
+                vec![Action::FollowRunbook(Runbook::LoopbackAddress)]
+            }
+        },
         ProblemCause::SharedOpNode(_) => {
             repair_dependency(view, status, &affected, Dependency::OpNodeUrl)
         }

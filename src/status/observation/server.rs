@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::chain::BlockRef;
 use super::key::ServerKey;
 use super::local::LocalServer;
+use crate::cluster::LoopbackAddress;
 use crate::raft::{Server, Suffrage};
 use crate::rpc::{NodeProgram, RpcAddress, SERVICE_UNAVAILABLE, TOO_MANY_REQUESTS};
 
@@ -28,6 +29,9 @@ pub(crate) struct ServerObservation {
     /// leader and the membership has another address.
     pub announced_address: Option<AnnouncedAddress>,
     pub address_conflict: Option<AddressConflict>,
+    /// The loopback address that the server advertises. It is visible only for a local server, and
+    /// for the leader.
+    pub loopback_address: Option<LoopbackAddress>,
     /// The address at which op-conductor was queried.
     pub rpc: RpcEndpoint,
     /// From a host that is not a member's, the Raft port is probed only if op-conductor does not
@@ -77,6 +81,7 @@ impl ServerObservation {
             raft_endpoints: Vec::new(),
             announced_address: None,
             address_conflict: None,
+            loopback_address: None,
             rpc,
             raft_port: PortState::Unknown,
             conductor: Err(NoResponse::NotQueried),
@@ -392,6 +397,8 @@ pub(crate) struct ConductorObservation {
     pub is_leader: bool,
     /// The leader that the server names. This is `None` if it knows no leader, or has an override.
     pub leader_id: Option<String>,
+    /// The address that the leader advertises, which can differ from that in the membership.
+    pub leader_address: Option<SocketAddr>,
     /// Whether `conductor_overrideLeader` is in force.
     pub has_override: bool,
     /// The members that the server knows. An empty list means that it has no state.

@@ -8,6 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::responses::{CONDUCTOR_QUERIES, decode_conductor};
+use crate::cluster::HostNetwork;
 use crate::host::{NameFollower, NameResolver, is_own_address};
 use crate::raft::Server;
 use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient, resolve_with_system};
@@ -137,6 +138,16 @@ impl NetworkView {
             Some(ip) => address.to_resolved_command_argument(ip),
             None => address.to_command_argument(),
         }
+    }
+}
+
+impl HostNetwork for NetworkView {
+    fn resolve(&self, host: &str) -> Vec<IpAddr> {
+        NetworkView::resolve(self, host)
+    }
+
+    fn is_own_address(&self, ip: IpAddr) -> bool {
+        is_own_address(ip)
     }
 }
 

@@ -74,9 +74,11 @@ pub(super) fn decode_conductor(
     let membership: Membership = response
         .result(Query::ClusterMembership)
         .ok_or(NoResponse::InvalidResponse)?;
-    let named_leader = response
-        .result::<LeaderInfo>(Query::LeaderWithId)
-        .map(|leader| leader.id);
+    let leader = response.result::<LeaderInfo>(Query::LeaderWithId);
+    let leader_address = leader
+        .as_ref()
+        .and_then(|leader| leader.addr.as_ref()?.parse().ok());
+    let named_leader = leader.map(|leader| leader.id);
     let has_override = response.result(Query::LeaderOverridden) == Some(true)
         || named_leader.as_deref() == Some(OVERRIDDEN_LEADER_ID);
 
@@ -87,6 +89,7 @@ pub(super) fn decode_conductor(
     Ok(ConductorObservation {
         is_leader: claims_leadership && !has_override,
         leader_id: named_leader.filter(|id| !id.is_empty() && !has_override),
+        leader_address,
         has_override,
         members: members.collect(),
         is_paused: response.result(Query::Paused),

@@ -54,6 +54,9 @@ impl fmt::Display for Problem {
                 f,
                 "the Raft address of {ids} is invalid, on loopback or shared"
             ),
+            ProblemCause::LoopbackAdvertised(address) => {
+                write!(f, "op-conductor on {ids} {address}")
+            }
             ProblemCause::RaftAddressChanged { address } => write!(
                 f,
                 "the membership lacks the new Raft address of {ids}, {}",

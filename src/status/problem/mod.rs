@@ -6,6 +6,7 @@ mod message;
 pub(crate) use message::Age;
 
 use super::observation::{AddressConflict, ServerKey, ServerObservation, SharedOpNode};
+use crate::cluster::LoopbackAddress;
 use crate::host::Freeze;
 
 /// A failed condition. Servers that fail it with the same evidence share one problem.
@@ -202,6 +203,9 @@ pub(crate) enum ProblemCause {
         block: u64,
         seconds: u64,
     },
+    /// The server advertises a loopback address. It works and can take over, so this problem comes
+    /// last, and stands in the way of no step. Its own repair needs a drain of one server at a time.
+    LoopbackAdvertised(LoopbackAddress),
 }
 
 /// The effect of a problem on a failover.
@@ -302,6 +306,7 @@ impl ProblemCause {
             ProblemCause::ProxyDisabled => "proxy_disabled",
             ProblemCause::Intermittent { .. } => "intermittent_problem",
             ProblemCause::ChainHalted { .. } => "chain_halted",
+            ProblemCause::LoopbackAdvertised(_) => "loopback_advertised",
         }
     }
 
@@ -311,6 +316,7 @@ impl ProblemCause {
             | ProblemCause::ProxyDisabled
             | ProblemCause::CatchingUp { .. }
             | ProblemCause::FallingBehind { .. }
+            | ProblemCause::LoopbackAdvertised(_)
             | ProblemCause::SafeHeadStalled { .. } => FailoverImpact::None,
             ProblemCause::DatabasesDeleted
             | ProblemCause::OwnCluster
@@ -386,6 +392,11 @@ impl ProblemCause {
             self,
             ProblemCause::ServerUnhealthy | ProblemCause::TooFewPeers { .. }
         )
+    }
+
+    /// Returns whether the problem explains no failure, because it only endangers a later election.
+    pub(crate) fn is_latent(&self) -> bool {
+        matches!(self, ProblemCause::LoopbackAdvertised(_))
     }
 
     /// Returns whether the Raft address in the membership does not lead to the server.
@@ -467,7 +478,8 @@ impl ProblemCause {
             | ProblemCause::MembershipMismatch
             | ProblemCause::ProxyDisabled
             | ProblemCause::Intermittent { .. }
-            | ProblemCause::ChainHalted { .. } => false,
+            | ProblemCause::ChainHalted { .. }
+            | ProblemCause::LoopbackAdvertised(_) => false,
         }
     }
 
@@ -538,7 +550,8 @@ impl ProblemCause {
             | ProblemCause::MembershipMismatch
             | ProblemCause::ProxyDisabled
             | ProblemCause::Intermittent { .. }
-            | ProblemCause::ChainHalted { .. } => Scope::Symptom,
+            | ProblemCause::ChainHalted { .. }
+            | ProblemCause::LoopbackAdvertised(_) => Scope::Symptom,
         }
     }
 }

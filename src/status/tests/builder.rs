@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+use crate::cluster::LoopbackAddress;
 use crate::host::{ConductorProcess, Processes, StartupStage, Supervisor, UnitActivity};
 use crate::payload::Hash;
 use crate::raft::{Server, Suffrage};
@@ -194,6 +195,14 @@ impl Cluster {
     /// Changes the process and the files of a local server.
     pub(crate) fn local(self, id: &str, change: impl FnOnce(&mut LocalServer)) -> Cluster {
         self.server(id, |server| change(server.local.as_mut().unwrap()))
+    }
+
+    /// Lets these servers advertise 127.0.1.1.
+    pub(crate) fn advertising_loopback(self, ids: &[&str]) -> Cluster {
+        let address = LoopbackAddress([127, 0, 1, 1].into());
+        ids.iter().fold(self, |cluster, id| {
+            cluster.server(id, |server| server.loopback_address = Some(address))
+        })
     }
 
     /// Observes the cluster from a server's host, which shows its op-node and its log.

@@ -6,7 +6,7 @@ use super::builder::{Cluster, check, ids};
 use crate::status::cluster_status::State;
 use crate::status::cluster_view::ClusterView;
 use crate::status::durability::is_unsafe_interval_too_long;
-use crate::status::next_step::{Action, Dependency, Runbook, is_safe};
+use crate::status::next_step::{Action, Dependency, Runbook, choose_next_step, is_safe};
 use crate::status::notes::{Note, find_notes};
 use crate::status::observation::{
     AddressConflict, AnnouncedAddress, BackendHost, NodeApi, SharedOpNode,
@@ -146,4 +146,23 @@ fn unsafe_interval_may_be_ten_seconds_or_five_block_times() {
         assert!(!is_unsafe_interval_too_long(longest, block_time));
         assert!(is_unsafe_interval_too_long(longest + 1, block_time));
     }
+}
+
+#[test]
+fn loopback_address_degrades_the_cluster_but_does_not_explain_a_halt() {
+    Cluster::healthy()
+        .advertising_loopback(&["a", "b"])
+        .assert_state(State::Degraded, &["loopback_advertised"])
+        .assert_step(Action::FollowRunbook(Runbook::LoopbackAddress));
+
+    let halted = Cluster::healthy().halted();
+    let with_fault = halted.clone().advertising_loopback(&["a", "b"]);
+    assert_eq!(
+        with_fault.status().main_problem(),
+        halted.status().main_problem()
+    );
+    assert_eq!(
+        choose_next_step(&with_fault.0, &with_fault.status()),
+        choose_next_step(&halted.0, &halted.status())
+    );
 }

@@ -7,8 +7,11 @@ use std::collections::BTreeMap;
 
 use super::checks::permissions::{self, User};
 use super::forecast::VolumeFault;
+use super::node_queries::members_of;
+use crate::cluster::LOOPBACK_ADDRESS_HINT;
 use crate::durable::{IoError, Volume};
 use crate::host::{ConductorProcess, DatabaseLock};
+use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::{Growth, Node};
 
@@ -55,7 +58,9 @@ impl HostProblem {
 /// Returns whether `finding` is an error of the host with which op-conductor starts and works, but
 /// can lose blocks.
 pub(crate) fn is_hazard(finding: &Finding) -> bool {
-    finding.severity == Severity::Error && finding.is(FindingId::UnsuitableFileSystem)
+    finding.severity == Severity::Error
+        && (finding.is(FindingId::UnsuitableFileSystem)
+            || finding.is(FindingId::LoopbackAdvertised))
 }
 
 /// The facts about the host that the servers will start on.
@@ -211,23 +216,21 @@ impl HostCheck {
         }
     }
 
-    /// Adds a warning for each of the `nodes` whose op-conductor has `--raft.bootstrap`.
+    /// Adds the problems in the flags of those `conductors` that run one of the `nodes`.
     pub(crate) fn with_flags(
         mut self,
         nodes: &[Node],
         conductors: &[ConductorProcess],
     ) -> HostCheck {
+        let members = members_of(nodes);
         for node in nodes {
-            let has_flag = conductors.iter().any(|conductor| {
-                conductor.flags.is_enabled("raft.bootstrap") && conductor.uses_directory(&node.path)
-            });
-            if has_flag {
-                let finding = Finding::warning(
-                    FindingId::BootstrapFlagSet,
-                    "op-conductor has --raft.bootstrap, so it can form a second cluster if it \
-                     loses its disk",
-                )
-                .hint("remove that flag or OP_CONDUCTOR_RAFT_BOOTSTRAP before the next start");
+            let conductor = conductors
+                .iter()
+                .find(|conductor| conductor.uses_directory(&node.path));
+            let Some(conductor) = conductor else {
+                continue;
+            };
+            for finding in check_flags(conductor, &members) {
                 let servers = std::slice::from_ref(&node.id);
                 self.problems.push(HostProblem::new(servers, finding, None));
             }
@@ -294,6 +297,26 @@ impl HostCheck {
     pub(super) fn into_findings(self) -> impl Iterator<Item = Finding> {
         self.problems.into_iter().map(|problem| problem.finding)
     }
+}
+
+/// Reports the flags with which `conductor` endangers the cluster of `members`.
+fn check_flags(conductor: &ConductorProcess, members: &Configuration) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if conductor.flags.is_enabled("raft.bootstrap") {
+        let message = "op-conductor has --raft.bootstrap, so it can form a second cluster if it \
+                       loses its disk";
+        let hint = "remove that flag or OP_CONDUCTOR_RAFT_BOOTSTRAP before the next start";
+        findings.push(Finding::warning(FindingId::BootstrapFlagSet, message).hint(hint));
+    }
+    if let Some(address) = conductor.find_loopback_address(members) {
+        let message = format!("op-conductor {address}");
+        let hint = format!(
+            "{LOOPBACK_ADDRESS_HINT}. If the server is running, then run `member drain` for it, \
+             and restart its op-conductor"
+        );
+        findings.push(Finding::error(FindingId::LoopbackAdvertised, message).hint(hint));
+    }
+    findings
 }
 
 /// Reports who holds the database locks of the server `id`, unless they are known to be free.

@@ -6,7 +6,6 @@
 
 use super::Sampler;
 use crate::cluster::is_same_endpoint;
-use crate::host::ConductorProcess;
 use crate::raft::Server;
 use crate::status::observation::{AddressConflict, AnnouncedAddress};
 use crate::status::observe::roster::Contact;
@@ -16,7 +15,7 @@ impl Sampler<'_> {
     pub(super) fn find_address_conflict(&self, contact: &Contact) -> Option<AddressConflict> {
         let member = contact.member.as_ref()?;
         let local = contact.local.as_ref();
-        let address = match local.and_then(|local| advertised_address(&local.process)) {
+        let address = match local.and_then(|local| local.process.flags.advertised_address()) {
             Some(advertised) => AnnouncedAddress::Advertised(advertised),
             None => AnnouncedAddress::Listed(self.roster.listed_address(&member.id)?.to_owned()),
         };
@@ -45,16 +44,4 @@ impl Sampler<'_> {
             .iter()
             .any(|endpoint| announced.contains(endpoint))
     }
-}
-
-/// Returns the Raft address that `process` advertises, which by default is the one that it listens
-/// on. (op-conductor/consensus/raft.go NewRaftConsensus)
-fn advertised_address(process: &ConductorProcess) -> Option<String> {
-    let flags = &process.flags;
-    if let Some(address) = flags.get("consensus.advertised") {
-        return Some(address.to_owned());
-    }
-    let host = flags.get("consensus.addr")?;
-    let port = flags.get("consensus.port")?;
-    Some(format!("{host}:{port}"))
 }

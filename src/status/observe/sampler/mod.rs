@@ -5,6 +5,7 @@ mod address_conflicts;
 mod backend_urls;
 mod clients;
 mod diagnosis;
+mod loopback_address;
 mod quiet;
 mod requests;
 
@@ -253,6 +254,7 @@ impl<'a> Sampler<'a> {
         };
         self.check_raft_address(contact, &mut server);
         server.address_conflict = self.find_address_conflict(contact);
+        server.loopback_address = self.find_loopback_address(contact, &server);
         server.is_absent_here = self.is_absent_here(contact, &server);
 
         let mut sample = ServerSample {

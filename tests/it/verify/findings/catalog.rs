@@ -754,6 +754,7 @@ fn each_case_triggers_its_finding() {
 /// - host findings in tests/it/verify/preflight.rs, and NODE-036 in tests/it/local_host.rs
 /// - NODE-037 and NODE-038 in tests/it/recover/leftovers.rs
 /// - NODE-040 in tests/it/watcher_checks.rs
+/// - NODE-041 in tests/it/loopback_address.rs
 /// - CLUSTER-026 in tests/it/verify/addresses.rs
 /// - CLUSTER-029 in tests/it/verify/printed_recovery.rs
 /// - CLUSTER-030 in tests/it/recover/returned_host.rs
@@ -763,7 +764,8 @@ fn error_catalog_lists_exactly_the_tested_findings() {
     let tested_elsewhere = (1..=29)
         .map(|number| format!("BOLT-{number:03}"))
         .chain(
-            [6, 15, 16, 17, 32, 33, 36, 37, 38, 39, 40].map(|number| format!("NODE-{number:03}")),
+            [6, 15, 16, 17, 32, 33, 36, 37, 38, 39, 40, 41]
+                .map(|number| format!("NODE-{number:03}")),
         )
         .chain(["PAY-010", "CLUSTER-026", "CLUSTER-029", "CLUSTER-030"].map(str::to_owned));
     let tested: BTreeSet<String> = tested_here.chain(tested_elsewhere).collect();

@@ -18,7 +18,7 @@ use crate::cluster::{ClusterSpec, check_id};
 use crate::durable::Root;
 use crate::generate::{
     self, ClusterSearch, ClusterSearchError, EmptyServer, EmptyServerDecision, ExistingState,
-    PeerLocations, inspect_existing_state,
+    PeerLocations, check_first_start, inspect_existing_state,
 };
 use crate::head::Endpoint;
 use crate::payload::Head;
@@ -85,6 +85,9 @@ impl Options {
 
         let empty_node = match self.inspect_server(id, spec)? {
             ExistingState::Own(node) => {
+                if node.is_freshly_generated() {
+                    check_first_start(id, members, &self.output_dir)?;
+                }
                 let changed = generate::find_changed_inputs(&node, spec, || self.head_to_compare());
                 if let Some(warning) = text::changed_inputs_warning(&changed) {
                     error_if_quiet(format_args!("warning: {warning}"));
@@ -110,8 +113,15 @@ impl Options {
         };
         let search = self.init_container.find_cluster(&server)?;
         match server.decide(search, empty_node) {
-            EmptyServerDecision::Generate => Ok(None),
+            EmptyServerDecision::Generate => {
+                check_first_start(id, members, &self.output_dir)?;
+                Ok(None)
+            }
             EmptyServerDecision::Join { join, node } => {
+                // The other servers may have elected their first leader without this one.
+                if server.is_first_start {
+                    check_first_start(id, members, &self.output_dir)?;
+                }
                 let message = text::joining_message(&join, id, members);
                 Ok(Some(SkippedServer {
                     reason: SkipReason::Empty,

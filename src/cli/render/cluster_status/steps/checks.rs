@@ -4,6 +4,7 @@ use super::{DISCARD_BLOCKS, MANUAL_START, hosts_of, manual_step, step};
 use crate::cli::render::actions::{ActionId, RenderedStep};
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::shell_quote;
+use crate::cluster::LOOPBACK_ADDRESS_HINT;
 use crate::rpc::CERTIFICATE_HINT;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{Dependency, Runbook, UNBLOCK_LEADER, may_be_blocked_leader};
@@ -365,6 +366,11 @@ pub(super) fn follow_runbook(runbook: Runbook) -> RenderedStep {
              `generate --nodes`, or in the members file. Keep the leader running, and \
              follow `explain runbooks/address-conflict`"
         }
+        Runbook::LoopbackAddress => &format!(
+            "Repair one server at a time: {LOOPBACK_ADDRESS_HINT}. Then run `member drain` for that \
+             server, and restart its op-conductor. Run `status` on the other hosts too, and see \
+             `explain NODE-041`"
+        ),
         Runbook::RecoverAddresses => {
             "Give the servers their old Raft addresses back if you can, because no leader can be \
              elected without them. Otherwise follow `explain runbooks/disaster-recovery`, and give \

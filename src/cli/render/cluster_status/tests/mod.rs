@@ -45,6 +45,7 @@ fn healthy(ids: &[&str]) -> Observations {
         server.conductor = Ok(ConductorObservation {
             is_leader: member.id == ids[0],
             leader_id: Some(ids[0].to_owned()),
+            leader_address: None,
             has_override: false,
             members: members.clone(),
             is_paused: Some(false),
