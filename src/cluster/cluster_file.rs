@@ -86,10 +86,8 @@ impl ClusterFile {
     /// # Errors
     /// Fails if the JSON is invalid, or if only a newer release can read its format.
     pub fn decode(bytes: &[u8]) -> Result<ClusterFile, serde_json::Error> {
-        // If the bytes are not text, pass them on unchanged so that the JSON parser reports the
-        // error.
-        let text = decode_text(bytes);
-        let bytes = text.as_ref().map_or(bytes, |text| text.as_bytes());
+        let text = decode_text(bytes).map_err(serde_json::Error::custom)?;
+        let bytes = text.as_bytes();
         check_version(bytes, FORMAT_VERSION).map_err(serde_json::Error::custom)?;
         serde_json::from_slice(bytes)
     }

@@ -125,9 +125,6 @@ pub enum JsonError {
     /// The text is not JSON.
     #[error("invalid JSON: {0}")]
     Syntax(serde_json::Error),
-    /// The file is text in none of the supported formats.
-    #[error("expected an execution payload, found text that starts with {first:?}")]
-    Text { first: String },
     /// The file starts like hexadecimal text, but cannot be decoded.
     #[error("invalid hexadecimal data: {0}")]
     Hex(FromHexError),

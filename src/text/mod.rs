@@ -3,6 +3,7 @@
 //! They decode and clean up the text that users provide, and escape, quote and redact text before
 //! it is printed.
 
+mod command_output;
 mod decoding;
 mod escape;
 mod format_version;

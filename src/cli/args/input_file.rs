@@ -1,8 +1,7 @@
 //! Reads the text files that flags name.
 //!
-//! A file may be compressed with gzip or encoded as UTF-16, and may start with the HTTP headers that
-//! `curl -i` prints. In a file that contains cluster members or an unsafe head, the status lines
-//! that `kubectl` prints around the data are ignored.
+//! A file may be compressed with gzip or encoded as UTF-16, and may be the unedited output of
+//! `curl -i` or `kubectl`.
 
 use std::path::Path;
 

@@ -20,15 +20,6 @@ pub enum MembersError {
         crate::text::describe_toml_error(.0)
     )]
     Toml(toml::de::Error),
-    /// The file has an unsupported format, which `found` describes.
-    #[error("the file contains {found}. {MEMBERS_FORMATS}")]
-    Form { found: &'static str },
-    /// A line contains a typographic quote instead of an ASCII quote.
-    #[error(
-        "line {line} contains the typographic quote {quote:?} (U+{:04X}) instead of an ASCII quote",
-        u32::from(*.quote)
-    )]
-    Quote { line: usize, quote: char },
     /// The file contains a JSON-RPC error response.
     #[error("the response is the RPC error {code}: {message}")]
     Answer { code: i64, message: String },

@@ -66,6 +66,16 @@ impl<'a> LenientObject<'a> {
     }
 }
 
+/// Describes an unexpected value for an error message. Text is not quoted, because it may be a secret.
+pub(super) fn describe_value(value: &Value) -> String {
+    match value {
+        Value::String(_) => "a string".to_owned(),
+        Value::Array(_) => "a list".to_owned(),
+        Value::Object(_) => "an object".to_owned(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => value.to_string(),
+    }
+}
+
 /// Returns whether two keys differ only in case and separators.
 fn is_same_key(a: &str, b: &str) -> bool {
     a == b || normalized_chars(a).eq(normalized_chars(b))

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::MembersError;
-use super::json_object::{LenientObject, resembles};
+use super::json_object::{LenientObject, describe_value, resembles};
 use crate::raft::{Server, Suffrage};
 use crate::text::trim_pasted;
 
@@ -116,7 +116,7 @@ impl<'a> MemberEntry<'a> {
 
     fn object(&self) -> Result<LenientObject<'a>, MembersError> {
         LenientObject::from_value(self.value)
-            .ok_or_else(|| self.invalid_field("id", self.value.to_string()))
+            .ok_or_else(|| self.invalid_field("id", describe_value(self.value)))
     }
 
     fn invalid_field(&self, field: &'static str, found: String) -> MembersError {
@@ -133,7 +133,8 @@ impl<'a> MemberEntry<'a> {
         match object.entry(keys) {
             Some((_, Value::String(text))) => Ok(trim_pasted(text).to_owned()),
             Some((_, other)) => {
-                Err(self.invalid_field(field, format!("{other}, which is not a string")))
+                let found = format!("{}, which is not a string", describe_value(other));
+                Err(self.invalid_field(field, found))
             }
             None => Err(self.invalid_field(field, object.describe_keys())),
         }

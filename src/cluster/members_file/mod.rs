@@ -3,7 +3,6 @@
 //! The supported formats are our `cluster.json`, Raft's `peers.json`, the `config.toml` of
 //! op-conductor-ops, and a response of the RPC `conductor_clusterMembership`.
 
-mod diagnose;
 mod error;
 mod json_object;
 mod member;

@@ -4,17 +4,12 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
-use super::diagnose::diagnose_syntax;
-use super::json_object::LenientObject;
+use super::json_object::{LenientObject, describe_value};
 use super::member::MemberEntry;
 use super::settings::check_format_version;
 use super::{MemberList, MembersError, MembersFile, SequencerTables};
-use crate::cluster::strip_kubectl_messages;
 use crate::raft::Suffrage;
-use crate::text::{KeyPolicy, ValueWithKeyPolicy, truncate_with_ellipsis};
-
-/// The maximum number of characters that an error message quotes from an unexpected value.
-const MAX_QUOTED_CHARS: usize = 60;
+use crate::text::{KeyPolicy, ValueWithKeyPolicy};
 
 impl MembersFile {
     /// Parses the text of a file in any of the supported formats.
@@ -22,18 +17,28 @@ impl MembersFile {
     /// # Errors
     /// Fails if the format is not supported, a member is invalid, or the file has no members.
     pub fn parse(text: &str) -> Result<MembersFile, MembersError> {
-        let text = strip_kubectl_messages(text);
         let file = match parse_json_values(text) {
             Ok(value) => from_json(&value)?,
             Err(json_error) => match toml::from_str(text) {
                 Ok(table) => from_toml(&table)?,
-                Err(toml_error) => return Err(diagnose_syntax(text, json_error, toml_error)),
+                Err(_) if starts_like_json(text) => return Err(MembersError::Json(json_error)),
+                Err(toml_error) => return Err(MembersError::Toml(toml_error)),
             },
         };
         if file.lists.iter().all(|list| list.servers.is_empty()) {
             return Err(MembersError::Empty);
         }
         Ok(file)
+    }
+}
+
+/// Returns whether `text` starts with a JSON object or list, and not with a TOML key or table.
+fn starts_like_json(text: &str) -> bool {
+    let text = text.trim_start();
+    // A TOML table name can start with a quotation mark too, but none in the supported files does.
+    match text.strip_prefix('[') {
+        Some(rest) => rest.trim_start().starts_with(['{', '"', ']']),
+        None => text.starts_with('{'),
     }
 }
 
@@ -60,7 +65,7 @@ fn from_json(json: &Value) -> Result<MembersFile, MembersError> {
         Value::Object(object) => from_json_object(object),
         other => Err(MembersError::NoList {
             form: "JSON",
-            found: truncate_with_ellipsis(&other.to_string(), MAX_QUOTED_CHARS),
+            found: describe_value(other),
         }),
     }
 }
@@ -177,7 +182,10 @@ fn parse_network(
         return Err(MembersError::Field {
             key: format!("networks.{name}"),
             expected: "a list of sequencers",
-            found: network.to_string(),
+            found: match LenientObject::from_value(network) {
+                Some(object) => object.describe_keys(),
+                None => describe_value(network),
+            },
         });
     };
 
@@ -222,9 +230,7 @@ impl KeyPolicy for RefuseConflictingKeys {
         if let Some(earlier) = object.get(&key)
             && *earlier != value
         {
-            return Err(E::custom(format_args!(
-                "{key:?} has two values, {earlier} and {value}"
-            )));
+            return Err(E::custom(format_args!("{key:?} has two different values")));
         }
         object.insert(key, value);
         Ok(())

@@ -134,7 +134,7 @@ fn sequencers_are_voters_if_none_states_its_suffrage() {
 }
 
 #[test]
-fn unsupported_format_is_identified() {
+fn unsupported_format_gets_the_error_of_the_parser() {
     let response = r#"{"jsonrpc":"2.0","id":1,"result":{"servers":[{"id":"a","addr":"x:1"}]}}"#;
     assert_eq!(servers(&format!("[{response}]")).unwrap().len(), 1);
     let batch = format!("[{response},{response}]");
@@ -144,7 +144,8 @@ fn unsupported_format_is_identified() {
         "{\n\u{201c}id\u{201d}: 1}",
         "null",
         &batch,
-        "<html><body>Bad gateway"
+        "# Servers, by owner: us\n[sequencers.a]\nnode_rpc_url = \"https://me:secret@a\n",
+        "[networks.n]\nsequencers = ['a']\n[sequencers]\na = 'secret'\n",
     ]));
     assert_eq!(
         servers("{\"id\":\"a\",\"addr\":\"x:1\"}\n{\"id\":\"b\",\"addr\":\"y:1\"}\n")

@@ -246,6 +246,14 @@ fn read_collected_file(path: &Path) -> Result<Vec<Input>, Error> {
     let bytes = read_input(path, MAX_COLLECTED_LEN)?;
     match CollectedFile::decode(&bytes) {
         Ok(file) => file.into_inputs(path),
+        Err(FormatError::Text(cause @ TextError::Encoding { .. }))
+            if String::from_utf8_lossy(&bytes).contains(CollectedFile::FORMAT) =>
+        {
+            Err(Error::Format {
+                path: path.to_owned(),
+                cause: cause.into(),
+            })
+        }
         Err(FormatError::Format { .. } | FormatError::Text(TextError::Encoding { .. })) => {
             Err(Error::UnrecognizedInput {
                 path: path.to_owned(),
@@ -298,5 +306,6 @@ fn may_hold_state(path: &Path) -> bool {
     let mut prefix = Vec::new();
     let read = open_file(path).and_then(|file| file.take(PREFIX_LEN).read_to_end(&mut prefix));
     let is_utf16 = prefix.starts_with(b"\xff\xfe") || prefix.starts_with(b"\xfe\xff");
-    read.is_err() || prefix.is_empty() || is_archive(&prefix) || (prefix.contains(&0) && !is_utf16)
+    let is_binary = prefix.iter().any(|byte| *byte < b'\t') && !is_utf16;
+    read.is_err() || prefix.is_empty() || is_archive(&prefix) || is_binary
 }
