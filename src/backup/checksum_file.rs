@@ -5,6 +5,9 @@
 
 use std::collections::BTreeSet;
 
+/// The number of digits in a hash. As in `sha256sum -c`, a line with another number is malformed.
+const SHA256_HEX_LEN: usize = 64;
+
 /// The files that a checksum file lists.
 pub(super) type Checksums = BTreeSet<ListedFile>;
 
@@ -49,6 +52,9 @@ fn parse_line(line: &str) -> Option<ListedFile> {
         let (hash, rest) = line.split_once([' ', '\t'])?;
         (hash, rest.strip_prefix([' ', '*']).unwrap_or(rest))
     };
+    if hash.len() != SHA256_HEX_LEN {
+        return None;
+    }
     let name = name.strip_prefix("./").unwrap_or(name);
     Some(ListedFile {
         sha256: hash.to_ascii_lowercase(),
@@ -60,10 +66,16 @@ fn parse_line(line: &str) -> Option<ListedFile> {
 mod tests {
     use super::*;
 
+    /// Parses a list in which `0a1b` stands for a whole hash.
+    fn parse_short(text: &str) -> Option<Checksums> {
+        let text = text.replace("0a1b", &"0a1b".repeat(16));
+        parse(&text.replace("0A1B", &"0A1B".repeat(16)))
+    }
+
     #[test]
     fn spelling_does_not_change_the_list() {
         let expected = Checksums::from([ListedFile {
-            sha256: "0a1b".to_owned(),
+            sha256: "0a1b".repeat(16),
             name: "a/Log *1".to_owned(),
         }]);
         for text in [
@@ -73,13 +85,14 @@ mod tests {
             "# comment\n0a1b a/Log *1\n",
             "SHA256 (./a/Log *1) = 0A1B\n",
         ] {
-            assert_eq!(parse(text).as_ref(), Some(&expected), "{text:?}");
+            assert_eq!(parse_short(text).as_ref(), Some(&expected), "{text:?}");
         }
     }
 
     #[test]
     fn names_are_case_sensitive_and_malformed_lines_are_rejected() {
-        assert_ne!(parse("0a1b  a/log"), parse("0a1b  a/LOG"));
-        assert_eq!(parse("0a1b  a/log\n0a1b\n"), None);
+        assert_ne!(parse_short("0a1b  a/log"), parse_short("0a1b  a/LOG"));
+        assert_eq!(parse_short("0a1b  a/log\n0a1b\n"), None);
+        assert_eq!(parse("0a1b  a/log\n"), None);
     }
 }

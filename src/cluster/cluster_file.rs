@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterSpec, Election};
 use crate::raft::{Index, Server, Term};
-use crate::text::{check_version, decode_text};
+use crate::text::{check_stored_json_size, check_version, decode_text};
 
 /// The name of the file.
 pub const CLUSTER_FILE: &str = "cluster.json";
@@ -89,6 +89,7 @@ impl ClusterFile {
         let text = decode_text(bytes).map_err(serde_json::Error::custom)?;
         let bytes = text.as_bytes();
         check_version(bytes, FORMAT_VERSION).map_err(serde_json::Error::custom)?;
+        check_stored_json_size(bytes)?;
         serde_json::from_slice(bytes)
     }
 

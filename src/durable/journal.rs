@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::JournalError;
 use super::fingerprint::EntryFingerprint;
-use crate::text::check_version;
+use crate::text::{check_stored_json_size, check_version};
 
 /// The current format version. Version 1 had only inodes in release 0.1.0, and full fingerprints
 /// in 0.2.0.
@@ -84,6 +84,7 @@ impl Journal {
     /// Decodes a journal, and rejects any name that could escape from the output directory.
     pub(super) fn decode(bytes: &[u8]) -> Result<Journal, JournalError> {
         check_version(bytes, VERSION)?;
+        check_stored_json_size(bytes).map_err(JournalError::Json)?;
         let journal: Journal = serde_json::from_slice(bytes).map_err(JournalError::Json)?;
 
         for entry in &journal.entries {

@@ -12,6 +12,7 @@ use flate2::bufread::MultiGzDecoder;
 use rustix::fs::{Mode, OFlags};
 
 use super::error::IoError;
+use crate::text::format_limit;
 
 /// The size of the read buffer. It is small enough to stay in a core's cache.
 const BUFFER_LEN: usize = 256 << 10;
@@ -25,7 +26,7 @@ const GZIP_MAGIC: &[u8] = b"\x1f\x8b\x08";
 pub enum ReadError {
     #[error(transparent)]
     Io(#[from] IoError),
-    #[error("{} exceeds the size limit of {limit} bytes", path.display())]
+    #[error("{} exceeds the size limit of {}", path.display(), format_limit(*limit))]
     TooLarge { path: PathBuf, limit: u64 },
 }
 

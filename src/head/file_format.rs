@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 use super::{Error, block_json};
 use crate::payload::Envelope;
 use crate::rpc::{JsonError, decode_object, truncate_message};
-use crate::text::{TextError, decode_text, trim_pasted};
+use crate::text::{TextError, check_json_size, decode_text, trim_pasted};
 
 /// The object in which `cast --json` wraps its output. (foundry crates/cli/src/json.rs
 /// JsonEnvelope)
@@ -19,8 +19,8 @@ struct CastOutput<'a> {
     success: bool,
     #[serde(borrow)]
     data: Option<&'a RawValue>,
-    #[serde(default)]
-    errors: Vec<CastError>,
+    #[serde(borrow)]
+    errors: Option<&'a RawValue>,
 }
 
 #[derive(Deserialize)]
@@ -73,13 +73,20 @@ fn unwrap_cast_output(json: &str) -> Result<&str, JsonError> {
         return Ok(json);
     };
     if !output.success {
-        let message = match output.errors.first() {
-            Some(error) => truncate_message(&error.message),
-            None => "no reason was given".to_owned(),
-        };
+        let message = output
+            .errors
+            .and_then(first_cast_error)
+            .unwrap_or_else(|| "no reason was given".to_owned());
         return Err(JsonError::CastFailed { message });
     }
     output.data.map(RawValue::get).ok_or(JsonError::NoBlock)
+}
+
+/// Returns the truncated message of the first element in cast's list of errors.
+fn first_cast_error(errors: &RawValue) -> Option<String> {
+    check_json_size(errors.get().as_bytes()).ok()?;
+    let errors: Vec<CastError> = serde_json::from_str(errors.get()).ok()?;
+    Some(truncate_message(&errors.first()?.message))
 }
 
 fn looks_like_hex(text: &str) -> bool {

@@ -14,6 +14,7 @@ use serde_json::value::RawValue;
 
 use crate::payload::rlp::{Encode, encode_list};
 use crate::payload::{Hash, Hex, MAX_TRANSACTIONS, Uint, keccak256};
+use crate::text::check_list_size;
 
 type Address = Hex<[u8; 20]>;
 type Bytes = Hex<Vec<u8>>;
@@ -327,6 +328,7 @@ impl<'de> Visitor<'de> for TransactionListVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<TransactionList, A::Error> {
         let mut list = TransactionList::default();
+        let mut json_len = 0;
         while let Some(element) = elements.next_element::<&RawValue>()? {
             let index = list.encoded.len();
             if index == MAX_TRANSACTIONS {
@@ -334,6 +336,8 @@ impl<'de> Visitor<'de> for TransactionListVisitor {
                     "expected at most {MAX_TRANSACTIONS} transactions"
                 )));
             }
+            json_len += element.get().len();
+            check_list_size::<A::Error>(index, json_len)?;
             list.push(element.get())
                 .map_err(|error| A::Error::custom(format_args!("transaction {index}: {error}")))?;
         }
@@ -475,7 +479,8 @@ mod tests {
 
     #[test]
     fn more_transactions_than_go_decodes_are_rejected() {
-        let json = format!("[{}\"0x\"]", "\"0x\",".repeat(MAX_TRANSACTIONS));
+        let transaction = format!("\"0x{}\",", "00".repeat(28));
+        let json = format!("[{}\"0x\"]", transaction.repeat(MAX_TRANSACTIONS));
         let error = serde_json::from_str::<TransactionList>(&json)
             .unwrap_err()
             .to_string();

@@ -14,6 +14,7 @@ use super::processes::{Freeze, ProcessDir, Processes};
 use super::supervisor::Supervisor;
 use super::systemd::UnitState;
 use crate::rpc::RpcAddress;
+use crate::text::check_json_size;
 
 /// Timeout for reading the rollup configuration.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -345,6 +346,7 @@ fn chain_name_or_genesis_hash(
     }
     let path = file_system.resolve(flags.get("rollup.config")?)?;
     let text = read_file_with_timeout(&path, READ_TIMEOUT).ok()?;
+    check_json_size(text.as_bytes()).ok()?;
     let config: Value = serde_json::from_str(&text).ok()?;
     Some(config.pointer("/genesis/l2/hash")?.as_str()?.to_owned())
 }

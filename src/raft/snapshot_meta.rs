@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::configuration::{Configuration, Server, Suffrage};
 use super::error::{DecodeError, Error};
 use super::log::{Index, Term};
-use crate::text::{KeyPolicy, ValueWithKeyPolicy};
+use crate::text::{KeyPolicy, ValueWithKeyPolicy, check_json_size};
 
 /// Name of the file in which raft describes a snapshot. (hashicorp/raft file_snapshot.go
 /// metaFilePath)
@@ -139,6 +139,7 @@ struct GoMeta {
 impl GoMeta {
     /// Parses the first JSON value in `text`.
     fn parse(text: &str) -> serde_json::Result<GoMeta> {
+        check_json_size(text.as_bytes())?;
         let value = ValueWithKeyPolicy::<CaseInsensitiveKeys>::deserialize(
             &mut serde_json::Deserializer::from_str(text),
         )?

@@ -17,7 +17,7 @@ use crate::payload::{Envelope, Head};
 use crate::plan::{NodePlan, Plan, Role};
 use crate::raft::{Configuration, Index, Server, Term};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::text::{check_version, decode_text};
+use crate::text::{check_stored_json_size, check_version, decode_text};
 
 /// A recovery plan: the state that each server will start from, and the evidence for it.
 ///
@@ -188,6 +188,7 @@ impl PlanFile {
             });
         }
         check_version(text.as_bytes(), PlanFile::VERSION)?;
+        check_stored_json_size(text.as_bytes())?;
         serde_json::from_str(&text).map_err(FormatError::from_json_error)
     }
 

@@ -58,7 +58,13 @@ fn parse_document(
 
 /// Joins wrapped lines and collapses repeated whitespace.
 pub(super) fn collapse_whitespace(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
+    // A list of the words would take eight times the memory of a log that is one long line.
+    let mut collapsed: String = text
+        .split_whitespace()
+        .flat_map(|word| [word, " "])
+        .collect();
+    collapsed.pop();
+    collapsed
 }
 
 /// Returns whether `fragment` occurs in `text` at the start of a word, ignoring case.

@@ -8,6 +8,7 @@ use const_hex::FromHexError;
 use super::block_id::BlockId;
 use super::rejection::{StartRejection, is_sequencer_rejection};
 use crate::payload::Hash;
+use crate::text::format_limit;
 
 /// A follower's error for a proxied call. (op-conductor/rpc/execution_proxy.go)
 const NOT_LEADER_MESSAGE: &str = "refusing to proxy request to non-leader sequencer";
@@ -110,7 +111,7 @@ pub enum TransportError {
     #[error("no connection within {:.1} s", limit.as_secs_f32())]
     NoConnection { limit: Duration },
     /// The response body is too large.
-    #[error("the response exceeds the limit of {limit} bytes")]
+    #[error("the response exceeds the limit of {}", format_limit(*limit))]
     TooLong { limit: u64 },
     /// Name resolution, the connection, TLS or the HTTP protocol failed.
     #[error(transparent)]

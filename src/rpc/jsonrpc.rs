@@ -7,6 +7,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::error::JsonError;
+use crate::text::check_json_size;
 
 /// The code that is reported for an `error` member that is not a JSON-RPC error object.
 const MALFORMED_ERROR_CODE: i64 = 0;
@@ -43,8 +44,10 @@ pub(super) fn decode_result<T: DeserializeOwned>(body: &[u8]) -> Result<T, JsonE
     if let Some(error) = response.error {
         return Err(decode_unredacted_error(error));
     }
-    let result = response.result.map_or("null", RawValue::get);
-    decode_part("the result", result.as_bytes())
+    let part = "the result";
+    let result = response.result.map_or("null", RawValue::get).as_bytes();
+    check_json_size(result).map_err(|cause| JsonError::Part { part, cause })?;
+    decode_part(part, result)
 }
 
 /// Returns the unredacted message of the JSON-RPC error in `body`, if `body` has a valid one.

@@ -27,6 +27,7 @@ use super::system_resolver::FixedResolver;
 use super::tls::TrustStore;
 use super::trace::trace_request;
 use super::transport::base_config;
+use crate::text::check_json_size;
 
 /// The most bytes that are read of a response. A block's list of transaction hashes is the largest.
 const MAX_RESPONSE_LEN: u64 = 8 << 20;
@@ -144,8 +145,9 @@ impl BatchResponse {
     }
 
     /// Decodes the response to `queries`. Returns `None` if it does not have the form of the
-    /// request, or has an unknown id.
+    /// request, has an unknown id, or has too many values.
     fn decode(queries: &[Query], body: &[u8]) -> Option<BatchResponse> {
+        check_json_size(body).ok()?;
         let responses: Vec<Value> = match queries {
             [_] => vec![serde_json::from_slice(body).ok()?],
             _ => serde_json::from_slice(body).ok()?,

@@ -12,6 +12,7 @@ use serde_json::value::RawValue;
 use super::error::{CallError, JsonError};
 use super::jsonrpc::decode_unredacted_error;
 use super::responses::SyncStatus;
+use crate::text::check_json_size;
 
 #[derive(Deserialize)]
 struct TracedCall {
@@ -45,11 +46,9 @@ fn describe_calls(request: &str, response: Result<&[u8], String>) -> String {
     let calls: Vec<TracedCall> = decode_one_or_many(request.as_bytes());
     let responses: Vec<TracedResponse> = match response {
         Ok(_) if calls.is_empty() => return "ok".to_owned(),
-        Ok(body) => decode_one_or_many(body),
-        Err(reason) => {
-            let methods: Vec<&str> = calls.iter().map(|call| call.method.as_str()).collect();
-            return format!("{} failed: {reason}", methods.join(", "));
-        }
+        Ok(body) if check_json_size(body).is_ok() => decode_one_or_many(body),
+        Ok(_) => return format!("{} = a large response", list_methods(&calls)),
+        Err(reason) => return format!("{} failed: {reason}", list_methods(&calls)),
     };
     let mut descriptions = Vec::new();
     for call in &calls {
@@ -58,6 +57,11 @@ fn describe_calls(request: &str, response: Result<&[u8], String>) -> String {
         descriptions.push(format!("{} = {result}", call.method));
     }
     descriptions.join(", ")
+}
+
+fn list_methods(calls: &[TracedCall]) -> String {
+    let methods: Vec<&str> = calls.iter().map(|call| call.method.as_str()).collect();
+    methods.join(", ")
 }
 
 /// Returns the elements of a batch or a single object, or nothing if `json` is neither.

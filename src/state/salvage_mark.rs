@@ -13,7 +13,7 @@ use super::entries::appended_entry::AppendedEntry;
 use crate::durable::{IoError, ReadError, read_file};
 use crate::raft::{Index, LogSummary, Term};
 use crate::report::{Finding, FindingId, with_sources};
-use crate::text::check_version;
+use crate::text::{check_stored_json_size, check_version};
 
 /// Maximum length of salvage.json.
 const MAX_MARK_LEN: u64 = 1 << 20;
@@ -85,6 +85,7 @@ impl SalvageMark {
 
     fn decode(bytes: &[u8]) -> Result<SalvageMark, serde_json::Error> {
         check_version(bytes, SalvageMark::VERSION).map_err(serde_json::Error::custom)?;
+        check_stored_json_size(bytes)?;
         serde_json::from_slice(bytes)
     }
 }

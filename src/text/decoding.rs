@@ -26,7 +26,11 @@ pub enum TextError {
 /// # Errors
 /// Fails if the bytes are in another encoding, or if the text is empty.
 pub(crate) fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
-    let text = extract_data(Cow::Owned(TextDecoder::new().decode(bytes, true)?));
+    let text = extract_data(match str::from_utf8(bytes) {
+        // A large plan or block is not copied if the decoder would leave it unchanged.
+        Ok(text) if !text.starts_with('\u{feff}') && !text.contains('\0') => Cow::Borrowed(text),
+        _ => Cow::Owned(TextDecoder::new().decode(bytes, true)?),
+    });
     if text.trim_start().is_empty() {
         return Err(TextError::Empty);
     }

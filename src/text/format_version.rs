@@ -5,6 +5,7 @@
 use std::fmt;
 
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
 /// The error for a file whose format version only a newer release can read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -31,17 +32,18 @@ impl fmt::Display for UnsupportedVersion {
 
 /// The keys that all stored formats have in common, in every version.
 #[derive(Deserialize)]
-struct VersionHeader {
+struct VersionHeader<'a> {
     #[serde(alias = "version")]
     format_version: u32,
-    tool_version: Option<serde_json::Value>,
+    #[serde(borrow)]
+    tool_version: Option<&'a RawValue>,
 }
 
 /// Fails if `json` declares a format version greater than `newest_supported`.
 ///
 /// Input without a readable version passes, so that the parser of the format reports the error.
 pub(crate) fn check_version(json: &[u8], newest_supported: u32) -> Result<(), UnsupportedVersion> {
-    let Ok(header) = serde_json::from_slice::<VersionHeader>(json) else {
+    let Ok(header) = serde_json::from_slice::<VersionHeader<'_>>(json) else {
         return Ok(());
     };
     if header.format_version <= newest_supported {
@@ -49,7 +51,7 @@ pub(crate) fn check_version(json: &[u8], newest_supported: u32) -> Result<(), Un
     }
     let written_by = header
         .tool_version
-        .and_then(|release| release.as_str().map(str::to_owned));
+        .and_then(|release| serde_json::from_str(release.get()).ok());
     Err(UnsupportedVersion {
         found: header.format_version,
         written_by,

@@ -8,6 +8,7 @@ mod decoding;
 mod escape;
 mod format_version;
 mod json_key_policy;
+mod limits;
 mod redact;
 mod shell_quoting;
 mod user_input;
@@ -21,6 +22,9 @@ pub(crate) use escape::{
 pub use format_version::UnsupportedVersion;
 pub(crate) use format_version::check_version;
 pub(crate) use json_key_policy::{KeyPolicy, ValueWithKeyPolicy};
+pub(crate) use limits::{
+    check_json_size, check_list_size, check_stored_json_size, check_toml_size, format_limit,
+};
 pub(crate) use redact::{REDACTED, describe_toml_error, redact_url, redact_urls};
 pub(crate) use shell_quoting::{shell_quote, shell_quote_path};
 pub(crate) use user_input::{

@@ -69,6 +69,7 @@ mod member_gossip;
 mod member_pause;
 #[cfg(target_os = "linux")]
 mod member_transfer_faults;
+mod memory_limits;
 mod monitoring;
 #[cfg(target_os = "linux")]
 mod observer_link;

@@ -20,7 +20,7 @@ use crate::durable::utc_now;
 use crate::raft::{Server, SnapshotMeta};
 use crate::state::Node;
 use crate::state::dir::BACKUP_MARKER_FILES;
-use crate::text::{UnsupportedVersion, check_version, decode_text};
+use crate::text::{UnsupportedVersion, check_stored_json_size, check_version, decode_text};
 
 /// The name of the manifest.
 pub(crate) const MANIFEST_FILE: &str = BACKUP_MARKER_FILES[0];
@@ -248,6 +248,7 @@ impl Manifest {
     /// Decodes and validates a manifest. Paths that could escape from the backup are rejected.
     pub fn decode(bytes: &[u8]) -> Result<Manifest, ManifestError> {
         check_version(bytes, FORMAT_VERSION)?;
+        check_stored_json_size(bytes)?;
         let manifest: Manifest = serde_json::from_slice(bytes)?;
         validation::validate(&manifest)?;
         Ok(manifest)

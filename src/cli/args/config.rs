@@ -19,9 +19,11 @@ use toml::{Table, Value};
 
 use crate::cli::failure::Failure;
 use crate::durable::read_input;
-use crate::text::{TextError, decode_text, describe_toml_error, trim_pasted};
+use crate::text::{TextError, check_toml_size, decode_text, describe_toml_error, trim_pasted};
 
 const MAX_FILE_LEN: u64 = 1 << 20;
+/// The maximum length of a key with the names of its tables, which each entry repeats.
+const MAX_KEY_LEN: usize = 256;
 
 /// The contents of a config file.
 pub(super) struct ConfigFile {
@@ -72,6 +74,7 @@ fn read_entries(path: &Path, entries: &mut Vec<ConfigEntry>) -> anyhow::Result<(
         Err(TextError::Empty) => return Ok(()),
         decoded => decoded?,
     };
+    check_toml_size(&text).map_err(|error| anyhow!(describe_toml_error(&error)))?;
     let result = match text.parse() {
         Ok(table) => flatten_table("", &table, entries),
         Err(error) => Err(anyhow!("invalid TOML: {}", describe_toml_error(&error))),
@@ -104,6 +107,9 @@ fn flatten_table(
 ) -> anyhow::Result<()> {
     for (name, value) in table {
         let key = format!("{prefix}{name}");
+        if key.len() > MAX_KEY_LEN {
+            bail!("a key is longer than {MAX_KEY_LEN} bytes");
+        }
         match value {
             Value::Table(nested) => flatten_table(&format!("{key}."), nested, entries)?,
             Value::Array(items) => {

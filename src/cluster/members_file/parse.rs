@@ -1,5 +1,6 @@
 //! Detects the format of a members file, and parses it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Map, Value};
@@ -8,8 +9,10 @@ use super::json_object::{LenientObject, describe_value};
 use super::member::MemberEntry;
 use super::settings::check_format_version;
 use super::{MemberList, MembersError, MembersFile, SequencerTables};
-use crate::raft::Suffrage;
-use crate::text::{KeyPolicy, ValueWithKeyPolicy};
+use crate::raft::{Server, Suffrage};
+use crate::text::{
+    KeyPolicy, ValueWithKeyPolicy, check_json_size, check_list_size, check_toml_size,
+};
 
 impl MembersFile {
     /// Parses the text of a file in any of the supported formats.
@@ -19,7 +22,7 @@ impl MembersFile {
     pub fn parse(text: &str) -> Result<MembersFile, MembersError> {
         let file = match parse_json_values(text) {
             Ok(value) => from_json(&value)?,
-            Err(json_error) => match toml::from_str(text) {
+            Err(json_error) => match check_toml_size(text).and_then(|()| toml::from_str(text)) {
                 Ok(table) => from_toml(&table)?,
                 Err(_) if starts_like_json(text) => return Err(MembersError::Json(json_error)),
                 Err(toml_error) => return Err(MembersError::Toml(toml_error)),
@@ -45,11 +48,13 @@ fn starts_like_json(text: &str) -> bool {
 /// Parses JSON text. Several consecutive values, as jq prints the elements of a list, become one
 /// array.
 fn parse_json_values(text: &str) -> Result<Value, serde_json::Error> {
+    check_json_size(text.as_bytes())?;
     let stream = serde_json::Deserializer::from_str(text)
         .into_iter::<ValueWithKeyPolicy<RefuseConflictingKeys>>();
     let mut values = Vec::new();
     for value in stream {
         values.push(value?.0);
+        check_list_size::<serde_json::Error>(values.len(), text.len())?;
     }
     if values.len() == 1 {
         Ok(values.remove(0))
@@ -146,8 +151,9 @@ fn from_toml(table: &Map<String, Value>) -> Result<MembersFile, MembersError> {
         && let Some(Value::Object(sequencers)) = object.get("sequencers")
     {
         let mut lists = Vec::new();
+        let mut parsed = BTreeMap::new();
         for (name, network) in networks {
-            lists.push(parse_network(name, network, sequencers)?);
+            lists.push(parse_network(name, network, sequencers, &mut parsed)?);
         }
         return Ok(MembersFile {
             lists,
@@ -171,10 +177,14 @@ fn from_toml(table: &Map<String, Value>) -> Result<MembersFile, MembersError> {
 
 /// Parses the table `[networks.NAME]` of op-conductor-ops, whose members are described in
 /// `sequencers`.
+///
+/// `parsed` has the servers of earlier networks by id. They are shared, because a small file can list
+/// a long address many times.
 fn parse_network(
     name: &str,
     network: &Value,
     sequencers: &Map<String, Value>,
+    parsed: &mut BTreeMap<String, Arc<Server>>,
 ) -> Result<MemberList, MembersError> {
     let Some(Value::Array(ids)) =
         LenientObject::from_value(network).and_then(|object| object.get("sequencers"))
@@ -210,7 +220,10 @@ fn parse_network(
     };
     let mut servers = Vec::new();
     for (id, entry) in &entries {
-        servers.push(Arc::new(entry.parse_sequencer(id, default_suffrage)?));
+        // Another network may allow a default suffrage where this one does not.
+        let server = entry.parse_sequencer(id, default_suffrage)?;
+        let shared = parsed.entry(id.clone()).or_insert_with(|| Arc::new(server));
+        servers.push(Arc::clone(shared));
     }
     Ok(MemberList {
         network: Some(name.to_owned()),

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::gate::container::Container;
 use crate::gate::{Cause, Error, START_TIMEOUT, wait_for};
 use crate::rpc::{encode_request, send_to_container};
+use crate::text::check_json_size;
 
 /// Timeout for a request that needs no agreement between servers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -41,9 +42,11 @@ impl Container {
         timeout: Duration,
     ) -> Result<Value, Error> {
         let text = self.request_text(node, method, path, body, timeout).await?;
-        serde_json::from_str(&text).map_err(|_| {
-            Error::unexpected_response(node, &format!("{method} {path}"), "JSON", &text)
-        })
+        check_json_size(text.as_bytes())
+            .and_then(|()| serde_json::from_str(&text))
+            .map_err(|_| {
+                Error::unexpected_response(node, &format!("{method} {path}"), "JSON", &text)
+            })
     }
 
     /// Requests `path` as the HTTP probe of a deployment does, which reads only the status.

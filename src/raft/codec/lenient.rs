@@ -5,9 +5,12 @@
 //! byte string may be str, bin, nil or an array of integers. Trailing bytes are ignored.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Unexpected, Visitor};
+use serde::de::{
+    Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Unexpected, Visitor,
+};
 use serde_bytes::ByteBuf;
 
 use super::decode_time;
@@ -16,6 +19,9 @@ use crate::raft::{AppendedAt, Index, Log, LogType, Term};
 
 /// The maximum nesting depth. Real entries have four levels, so only malicious input exceeds it.
 const MAX_DEPTH: usize = 32;
+/// The maximum number of values, each of which can be one byte and take 32 in memory. A server has
+/// seven, so this is enough for a configuration of 37,000.
+const MAX_VALUE_COUNT: usize = 1 << 18;
 
 /// A dynamically typed msgpack value.
 #[derive(Debug, Default)]
@@ -85,7 +91,12 @@ impl<'a> Value<'a> {
     fn decode(bytes: &'a [u8]) -> Result<Value<'a>, DecodeError> {
         let mut deserializer = rmp_serde::Deserializer::from_read_ref(bytes);
         deserializer.set_max_depth(MAX_DEPTH);
-        Value::deserialize(&mut deserializer).map_err(DecodeError::new)
+        let visitor = ValueVisitor {
+            value_count: &Cell::new(0),
+        };
+        visitor
+            .deserialize(&mut deserializer)
+            .map_err(DecodeError::new)
     }
 
     /// Returns the fields of a Go struct, with nil for each missing field. `names` must be in the
@@ -236,16 +247,28 @@ fn be_uint(bytes: &[u8]) -> u64 {
         .fold(0, |value, byte| value << 8 | u64::from(*byte))
 }
 
-impl<'de> Deserialize<'de> for Value<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Value<'de>, D::Error> {
-        deserializer.deserialize_any(ValueVisitor)
+/// Builds a [`Value`] from any msgpack type.
+#[derive(Clone, Copy)]
+struct ValueVisitor<'a> {
+    /// The number of values so far, at all depths.
+    value_count: &'a Cell<usize>,
+}
+
+impl<'de> DeserializeSeed<'de> for ValueVisitor<'_> {
+    type Value = Value<'de>;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value<'de>, D::Error> {
+        self.value_count.set(self.value_count.get() + 1);
+        if self.value_count.get() > MAX_VALUE_COUNT {
+            return Err(D::Error::custom(format_args!(
+                "expected at most {MAX_VALUE_COUNT} values"
+            )));
+        }
+        deserializer.deserialize_any(self)
     }
 }
 
-/// Builds a [`Value`] from any msgpack type.
-struct ValueVisitor;
-
-impl<'de> Visitor<'de> for ValueVisitor {
+impl<'de> Visitor<'de> for ValueVisitor<'_> {
     type Value = Value<'de>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -290,7 +313,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Value<'de>, A::Error> {
         let mut values = Vec::new();
-        while let Some(value) = seq.next_element()? {
+        while let Some(value) = seq.next_element_seed(self)? {
             values.push(value);
         }
         Ok(Value::List(values))
@@ -298,7 +321,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value<'de>, A::Error> {
         let mut pairs = Vec::new();
-        while let Some(pair) = map.next_entry()? {
+        while let Some(pair) = map.next_entry_seed(self, self)? {
             pairs.push(pair);
         }
         Ok(Value::Map(pairs))

@@ -19,7 +19,7 @@ use crate::raft::Term;
 use crate::recover::error::{Error, FormatError};
 use crate::report::{Finding, FindingId};
 use crate::state::{ServerDirs, StateOrigin};
-use crate::text::{check_version, decode_text};
+use crate::text::{check_stored_json_size, check_version, decode_text};
 use crate::verify::{Claim, LogOutline, MajorityProof, StoredEntries};
 
 /// Number of blocks at the end of a log whose identities are collected, which take about 300 KB.
@@ -292,6 +292,7 @@ impl CollectedFile {
             return Err(wrong_format);
         }
         check_version(text.as_bytes(), CollectedFile::VERSION)?;
+        check_stored_json_size(text.as_bytes())?;
 
         let file: CollectedFile =
             serde_json::from_str(&text).map_err(FormatError::from_json_error)?;

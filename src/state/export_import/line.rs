@@ -1,17 +1,20 @@
 //! The JSON line format of `log export` and `log import`.
 
 use std::borrow::Cow;
+use std::fmt;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use serde::de::value::SeqAccessDeserializer;
+use serde::de::{self, SeqAccess, Visitor};
 use serde::ser::Error as _;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 
 use crate::durable::{ReadError, read_file};
 use crate::raft::{self, AppendedAt, Index, Log, LogType, Term};
-use crate::text::{UnsupportedVersion, check_version};
+use crate::text::{UnsupportedVersion, check_version, format_limit};
 
 /// Maximum length of a payload file, which is the maximum length of a value in bbolt.
 const MAX_PAYLOAD_LEN: u64 = (1 << 31) - 2;
@@ -82,7 +85,7 @@ fn first_version() -> u32 {
 }
 
 /// An append time with the full precision that Raft stores.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Time {
     /// A time in UTC, written in RFC 3339 format.
@@ -90,6 +93,34 @@ pub enum Time {
     /// A time that RFC 3339 cannot express: seconds since the year 1, nanoseconds, and minutes east
     /// of UTC (-1 means UTC).
     Exact(i64, u32, i16),
+}
+
+impl<'de> Deserialize<'de> for Time {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Time, D::Error> {
+        deserializer.deserialize_any(TimeVisitor)
+    }
+}
+
+/// Decodes a [`Time`] directly. An untagged enum would first buffer a list of any length.
+struct TimeVisitor;
+
+impl<'de> Visitor<'de> for TimeVisitor {
+    type Value = Time;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an RFC 3339 time, or a list of three numbers")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Time, E> {
+        text.parse()
+            .map(Time::Utc)
+            .map_err(|_| E::custom("appended_at is not an RFC 3339 time"))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Time, A::Error> {
+        let (seconds, nanos, zone) = Deserialize::deserialize(SeqAccessDeserializer::new(list))?;
+        Ok(Time::Exact(seconds, nanos, zone))
+    }
 }
 
 impl From<AppendedAt> for Time {
@@ -154,7 +185,7 @@ pub enum LineError {
     #[error("the entry has both data and data_file, but only one of them is allowed")]
     TwiceData,
     /// The line is longer than `most` bytes.
-    #[error("the line is too long (the limit is {most} bytes)")]
+    #[error("the line is too long (the limit is {})", format_limit(*most))]
     TooLong { most: u64 },
     /// The line refers to a payload file, but there is no payload directory.
     #[error("the entry has a data_file, but no payload directory was given")]

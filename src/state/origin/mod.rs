@@ -13,6 +13,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use super::dir::{BACKUP_MARKER_FILES, StateDir};
 use super::node::Node;
@@ -203,8 +204,19 @@ fn may_exist(path: &Path) -> bool {
 
 /// Returns whether `bytes` are a complete JSON document that is not a manifest of any release.
 fn is_unrelated_json(bytes: &[u8]) -> bool {
-    serde_json::from_slice::<serde_json::Value>(bytes)
-        .is_ok_and(|document| document.get("format_version").is_none())
+    #[derive(Deserialize)]
+    struct Header {
+        format_version: Option<IgnoredAny>,
+    }
+
+    let Ok(text) = str::from_utf8(bytes) else {
+        return false;
+    };
+    if text.trim_start().starts_with('{') {
+        serde_json::from_str::<Header>(text).is_ok_and(|header| header.format_version.is_none())
+    } else {
+        serde_json::from_str::<IgnoredAny>(text).is_ok()
+    }
 }
 
 /// Returns whether `bytes` are complete lines, none of which names a manifest as a backup's list

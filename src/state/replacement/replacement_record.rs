@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fingerprint::StateFingerprint;
 use crate::durable::{RECORD_FILE, ReadError, is_entry_name, read_file};
-use crate::text::{UnsupportedVersion, check_version};
+use crate::text::{UnsupportedVersion, check_stored_json_size, check_version};
 
 const FORMAT_VERSION: u32 = 1;
 /// Length of the longest record that is read. A server takes about 1 KiB.
@@ -187,6 +187,7 @@ impl ReplacementRecord {
     /// Decodes a record, and rejects names that could lead out of the state directory.
     fn decode(bytes: &[u8]) -> Result<ReplacementRecord, RecordError> {
         check_version(bytes, FORMAT_VERSION)?;
+        check_stored_json_size(bytes)?;
         let record: ReplacementRecord = serde_json::from_slice(bytes)?;
         if let Some(entry) = record
             .entries

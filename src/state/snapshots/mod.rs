@@ -24,6 +24,7 @@ use crate::report::{Finding, FindingId};
 use crate::state::Error;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::dir::path_kind::LOST_FOUND;
+use crate::text::format_limit;
 
 /// Maximum length of meta.json. A file for 100,000 servers is shorter.
 const MAX_META_LEN: u64 = 16 << 20;
@@ -53,7 +54,7 @@ pub enum Ignored {
     Unfinished,
     #[error("cannot read {META_FILE}: {}", .0.source)]
     Unreadable(Arc<IoError>),
-    #[error("{META_FILE} is larger than the limit of {limit} bytes")]
+    #[error("{META_FILE} is larger than the limit of {}", format_limit(*limit))]
     TooLarge { limit: u64 },
     /// The snapshot's `meta.json` cannot be decoded, or has an unsupported version.
     #[error(transparent)]

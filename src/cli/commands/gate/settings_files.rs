@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::cli::failure::Failure;
 use crate::durable::read_input;
-use crate::text::decode_text;
+use crate::text::{check_json_size, decode_text};
 
 /// The maximum size of either file.
 const MAX_FILE_LEN: u64 = 16 << 20;
@@ -38,7 +38,9 @@ pub(super) fn read_settings(path: &Path) -> Result<String, Failure> {
 /// Returns the content of a rollup configuration, in the encoding that op-conductor reads.
 pub(super) fn read_rollup_config(path: &Path) -> Result<Vec<u8>, Failure> {
     let text = read_text(path).map_err(|error| Failure::new(error).context("--rollup-config"))?;
-    let (problem, hint) = match serde_json::from_str::<Value>(&text) {
+    let parsed =
+        check_json_size(text.as_bytes()).and_then(|()| serde_json::from_str::<Value>(&text));
+    let (problem, hint) = match parsed {
         Ok(response) if response["result"]["genesis"].is_object() => (
             "found a JSON-RPC response".to_owned(),
             "extract the configuration with `jq .result`",
