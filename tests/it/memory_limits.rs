@@ -138,7 +138,7 @@ fn sequencer_of_many_networks_is_stored_once() {
     let dir = temp_dir();
     let text = ops_config(1000, 1, &"x".repeat(INPUT_LEN / 3));
     fs::write(dir.path().join("input"), text).unwrap();
-    run_with_memory_limit(dir.path(), "generate --dry-run --members input")
+    run_with_memory_limit(dir.path(), "generate --members input --initial-leader s0")
         .expect_exit(2)
         .expect_in_stderr("several networks");
 }
