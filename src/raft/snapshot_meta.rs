@@ -139,6 +139,7 @@ struct GoMeta {
 impl GoMeta {
     /// Parses the first JSON value in `text`.
     fn parse(text: &str) -> serde_json::Result<GoMeta> {
+        // Go would read a file with that many values, but Raft never writes one.
         check_json_size(text.as_bytes())?;
         let value = ValueWithKeyPolicy::<CaseInsensitiveKeys>::deserialize(
             &mut serde_json::Deserializer::from_str(text),

@@ -64,6 +64,6 @@ mod tests {
             .unwrap();
         let reason = rejection_reason(&path);
         assert!(reason.contains(path.to_str().unwrap()), "{reason}");
-        assert!(reason.contains("16777216"), "{reason}");
+        assert!(reason.contains("16 MiB"), "{reason}");
     }
 }

@@ -20,6 +20,9 @@ pub enum MembersError {
         crate::text::describe_toml_error(.0)
     )]
     Toml(toml::de::Error),
+    /// Parsing the file would take too much memory.
+    #[error("the file has too many values for a list of members. {MEMBERS_FORMATS}")]
+    TooManyValues,
     /// The file contains a JSON-RPC error response.
     #[error("the response is the RPC error {code}: {message}")]
     Answer { code: i64, message: String },

@@ -20,11 +20,18 @@ impl MembersFile {
     /// # Errors
     /// Fails if the format is not supported, a member is invalid, or the file has no members.
     pub fn parse(text: &str) -> Result<MembersFile, MembersError> {
+        let is_json = starts_like_json(text);
+        let fits_as_toml = check_toml_size(text).is_ok();
+        if check_json_size(text.as_bytes()).is_err() || !(is_json || fits_as_toml) {
+            return Err(MembersError::TooManyValues);
+        }
+
         let file = match parse_json_values(text) {
             Ok(value) => from_json(&value)?,
-            Err(json_error) => match check_toml_size(text).and_then(|()| toml::from_str(text)) {
+            Err(json_error) if !fits_as_toml => return Err(MembersError::Json(json_error)),
+            Err(json_error) => match toml::from_str(text) {
                 Ok(table) => from_toml(&table)?,
-                Err(_) if starts_like_json(text) => return Err(MembersError::Json(json_error)),
+                Err(_) if is_json => return Err(MembersError::Json(json_error)),
                 Err(toml_error) => return Err(MembersError::Toml(toml_error)),
             },
         };
@@ -48,7 +55,6 @@ fn starts_like_json(text: &str) -> bool {
 /// Parses JSON text. Several consecutive values, as jq prints the elements of a list, become one
 /// array.
 fn parse_json_values(text: &str) -> Result<Value, serde_json::Error> {
-    check_json_size(text.as_bytes())?;
     let stream = serde_json::Deserializer::from_str(text)
         .into_iter::<ValueWithKeyPolicy<RefuseConflictingKeys>>();
     let mut values = Vec::new();
