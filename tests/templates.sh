@@ -108,7 +108,7 @@ echo "two uses of the action: fine"
 
 # The workflow for a fork builds a small Go program with the guide's Dockerfile. In place of gate, a script prints its arguments
 # and its configuration file, and starts the image.
-guide=$root/docs/guides/upgrade-testing.md
+guide=$root/docs/guides/test-a-fork.md
 cache=$scratch/fork-cache
 mkdir -p "$cache" "$scratch/fork/op-conductor/cmd"
 echo 'module example.org/fork' >"$scratch/fork/go.mod"

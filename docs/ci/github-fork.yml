@@ -1,5 +1,5 @@
 # An example workflow for GitHub Actions that tests each change to a fork of op-conductor. It needs the file
-# op-conductor/gate.Dockerfile from "Test a fork" in docs/guides/upgrade-testing.md. Copy the workflow to .github/workflows/, and
+# op-conductor/gate.Dockerfile from docs/guides/test-a-fork.md. Copy the workflow to .github/workflows/, and
 # replace OWNER and REF with the owner and the version of the action.
 name: op-conductor fork
 on:

@@ -9,8 +9,8 @@ use crate::payload::{Release, TestStatus, UnknownRelease};
 pub(crate) const RAFT_VERSIONS: [&str; 4] = ["1.6.1", "1.7.1", "1.7.3", "1.8.0"];
 
 /// The advice for a user who has a binary of op-conductor instead of an image.
-pub(crate) const BUILD_IMAGE_HINT: &str = "to test a binary, build an image of it, as \"Test a fork\" in \
-                                           `explain guides/upgrade-testing` shows";
+pub(crate) const BUILD_IMAGE_HINT: &str =
+    "to test a binary, build an image of it, as `explain guides/test-a-fork` shows";
 
 /// A program that the gate boots on the state.
 #[derive(Debug, Clone, PartialEq, Eq)]

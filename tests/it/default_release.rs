@@ -19,6 +19,7 @@ const SEARCHED: &[&str] = &[
     "docker",
     "docs/ci",
     "docs/guides",
+    "docs/reference/gate.md",
     "justfile",
     "oracle",
     "tests",
