@@ -152,7 +152,9 @@ impl Obstacle {
                 "if a watcher has saved these blocks, give its directory in --saved-blocks. \
                  Otherwise run `replay` on the other servers or on a backup whose log still has \
                  them, or let the execution client sync from a replica. If no copy exists, give the \
-                 blocks up, and follow {MANUAL_START}"
+                 blocks up, and follow {MANUAL_START}. If the client was restored from a snapshot, \
+                 follow `explain runbooks/disaster-recovery#if-the-client-snapshots-are-too-old` \
+                 instead"
             ),
             Obstacle::CorruptBlock { .. } => "replay from the state of another server",
             Obstacle::NewerFormat => UPGRADE_HINT,

@@ -176,6 +176,20 @@ fn kill_clients(world: &mut World) {
     world.advance(30_000);
 }
 
+/// No op-conductor runs on a rebuilt site, so a manual start of the sequencer is no way forward there.
+#[test]
+fn refusal_for_missing_blocks_names_the_procedure_for_a_restored_client() {
+    let outage = Outage::new(|world| {
+        fail_power(world);
+        world.push_blocks_out_of_logs(0);
+    });
+    let report = outage.replay(&["--yes"], 1);
+    assert_eq!(report["reason"], "blocks_missing");
+    let hint = report["hint"].as_str().unwrap();
+    assert!(hint.contains("runbooks/disaster-recovery#"), "{hint}");
+    outage.assert_nothing_posted();
+}
+
 #[test]
 fn dry_run_and_refusal_post_nothing_and_agree_with_the_replay() {
     let outage = Outage::after_power_failure();
