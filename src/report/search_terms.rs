@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 /// Words that every search ignores.
-const STOP_WORDS: [&str; 17] = [
-    "a", "an", "the", "is", "are", "was", "has", "my", "our", "all", "how", "do", "does", "i",
-    "to", "of", "op",
+const STOP_WORDS: [&str; 16] = [
+    "a", "an", "the", "is", "are", "was", "has", "my", "our", "how", "do", "does", "i", "to", "of",
+    "op",
 ];
 
 /// Pairs of words that are also written as one word.
@@ -21,6 +21,16 @@ const COMPOUNDS: [(&str, &str); 6] = [
 /// Returns the distinct terms of `text`.
 pub(super) fn search_terms(text: &str) -> BTreeSet<String> {
     split_terms(text).into_iter().collect()
+}
+
+/// Returns the terms by which `text` is compared with the name of a symptom or a procedure.
+///
+/// A symptom is the same on one server and on all of them, so the word "all" is left out. A search of
+/// the manual keeps it, because the loss of all servers has another runbook than the loss of one.
+pub(super) fn name_terms(text: &str) -> BTreeSet<String> {
+    let mut terms = search_terms(text);
+    terms.remove("all");
+    terms
 }
 
 /// Splits `text` into lower-case word stems, without stop words.

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::explain::{MIN_FRAGMENT_LEN, collapse_whitespace, contains_at_word_start};
 use super::manual::{self, LOG_MESSAGES, Section};
 use super::search_index::{SEARCH_INDEX, Topic, symptom_terms};
-use super::search_terms::search_terms;
+use super::search_terms::name_terms;
 
 const DOCUMENT: &str = include_str!("../../docs/runbooks/log-messages.md");
 const OPERATIONS_GUIDE: &str = "guides/operations";
@@ -54,7 +54,7 @@ impl Symptom {
 
 /// Returns the procedure whose title equals `query`, ignoring word order and inflection.
 pub(crate) fn find_procedure(query: &str) -> Option<Section> {
-    let query = search_terms(query);
+    let query = name_terms(query);
     // Titles of one word, such as "Steps", name no task.
     if query.len() < 2 {
         return None;
@@ -64,7 +64,7 @@ pub(crate) fn find_procedure(query: &str) -> Option<Section> {
         .filter_map(manual::document)
         .flat_map(manual::Document::sections)
         .filter(|section| section.markdown.starts_with("## "))
-        .find(|section| search_terms(section.title) == query)
+        .find(|section| name_terms(section.title) == query)
 }
 
 /// Returns the definition of the shell function `rpc`, which the fixes use.
@@ -284,14 +284,14 @@ pub(crate) fn with_fragment(fragment: &str) -> Vec<&'static Symptom> {
 /// Returns the symptoms and topics with a keyword that equals `query`, ignoring word order and
 /// inflection.
 pub(crate) fn with_keyword(query: &str) -> Vec<&'static Symptom> {
-    let query = search_terms(query);
+    let query = name_terms(query);
     KEYWORD_ENTRIES
         .iter()
         .filter(|entry| {
             entry
                 .keywords
                 .iter()
-                .any(|keyword| search_terms(keyword) == query)
+                .any(|keyword| name_terms(keyword) == query)
         })
         .map(|entry| &entry.symptom)
         .collect()
@@ -302,7 +302,7 @@ pub(crate) fn with_keyword(query: &str) -> Vec<&'static Symptom> {
 /// The keyword must make up at least half of the query, so that one word of an unknown log line
 /// selects nothing.
 pub(crate) fn with_keyword_in(query: &str) -> Vec<&'static Symptom> {
-    let query = search_terms(query);
+    let query = name_terms(query);
     let mut best_len = query.len().div_ceil(2);
     let mut found = Vec::new();
     for entry in KEYWORD_ENTRIES.iter() {
@@ -312,7 +312,7 @@ pub(crate) fn with_keyword_in(query: &str) -> Vec<&'static Symptom> {
         {
             continue;
         }
-        let keywords = entry.keywords.iter().map(|keyword| search_terms(keyword));
+        let keywords = entry.keywords.iter().map(|keyword| name_terms(keyword));
         let Some(len) = keywords
             .filter(|terms| terms.is_subset(&query))
             .map(|terms| terms.len())

@@ -100,6 +100,25 @@ fn search_for_restoring_never_leads_to_the_first_start() {
 }
 
 #[test]
+fn loss_of_all_servers_and_loss_of_one_lead_to_different_runbooks() {
+    for query in [
+        "all servers are gone",
+        "lost all servers",
+        "site lost",
+        "the whole site burned down",
+    ] {
+        assert_eq!(
+            listed_references(query)[0],
+            "runbooks/disaster-recovery#recover-from-a-lost-site",
+            "{query}"
+        );
+    }
+    for query in ["server is gone", "lost a server"] {
+        assert_eq!(listed_references(query)[0], "runbooks/replace-server");
+    }
+}
+
+#[test]
 fn power_failure_leads_to_the_replay() {
     for query in ["power failure", "power cut", "lost blocks"] {
         let text = explain_text(query);
