@@ -387,3 +387,11 @@ pub(super) fn client_head_number(host: &str) -> u64 {
         rpc::parse_quantity(&block["number"])
     })
 }
+
+/// Waits until the execution client on `host` has the block `number`, and returns its hash.
+pub(super) fn block_hash(host: &str, number: u64) -> String {
+    wait_for("a block of the execution client", || {
+        let block = rpc::get_block(&rpc::execution_url(host), &format!("{number:#x}"))?;
+        block["hash"].as_str().map(str::to_owned)
+    })
+}

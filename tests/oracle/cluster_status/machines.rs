@@ -1,8 +1,14 @@
-//! Stops and starts all programs of a server together, as its machine would.
+//! Stops and starts all programs of a server together, as its machine would, and takes snapshots of
+//! its execution client's disk.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use rustix::process::Signal;
 
 use super::cluster::{LocalCluster, client_head_number};
+use crate::common::output::Capture;
 
 impl LocalCluster {
     /// Kills every program on `hosts` at once.
@@ -41,5 +47,26 @@ impl LocalCluster {
             self.start_conductor(host);
         }
         highest_kept
+    }
+
+    /// Copies the files of the op-geth on `host` while it is frozen, and returns the copy.
+    pub(super) fn snapshot_client(&self, host: &str) -> PathBuf {
+        let devnet = &self.devnet;
+        let copy = devnet.path().join(format!("{host}-disk"));
+        devnet.send_signal(host, "op-geth", Signal::STOP);
+        Command::new("cp")
+            .arg("-a")
+            .arg(devnet.client_data_dir(host))
+            .arg(&copy)
+            .capture()
+            .expect_exit(0);
+        devnet.send_signal(host, "op-geth", Signal::CONT);
+        copy
+    }
+
+    /// Replaces the files of the stopped op-geth on `host` with `snapshot`.
+    pub(super) fn restore_client(&self, host: &str, snapshot: &Path) {
+        self.devnet.delete_client_data(host);
+        fs::rename(snapshot, self.devnet.client_data_dir(host)).unwrap();
     }
 }

@@ -1,17 +1,12 @@
 //! All programs of all servers are killed at once, and `replay --watch` brings the chain back.
 
 use std::fs;
-use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 
-use rustix::process::Signal;
-
-use super::cluster::{LocalCluster, client_head_number};
+use super::cluster::{LocalCluster, block_hash, client_head_number};
 use super::watcher::Watcher;
-use crate::common::output::Capture;
 use crate::common::poll_until;
-use crate::devnet::{TIMEOUT, rpc, wait_for, wait_until};
+use crate::devnet::{TIMEOUT, rpc, wait_until};
 
 /// The fewest blocks that each client loses. op-conductor repairs the loss of a single one itself.
 const MIN_LOST_COUNT: u64 = 3;
@@ -20,7 +15,7 @@ pub(super) fn check_unattended_replay(cluster: &mut LocalCluster) {
     let hosts = cluster.hosts();
     // op-geth decides when it writes its blocks, so a kill alone may lose none. Its files therefore
     // go back to an earlier moment, as they do if the page cache is lost.
-    let copies = Vec::from_iter(hosts.iter().map(|host| copy_client_data(cluster, host)));
+    let copies = Vec::from_iter(hosts.iter().map(|host| cluster.snapshot_client(host)));
     let number = hosts
         .iter()
         .map(|host| client_head_number(host))
@@ -33,8 +28,7 @@ pub(super) fn check_unattended_replay(cluster: &mut LocalCluster) {
 
     cluster.cut_power(&hosts);
     for (host, copy) in hosts.iter().zip(copies) {
-        cluster.devnet.delete_client_data(host);
-        fs::rename(copy, cluster.devnet.client_data_dir(host)).unwrap();
+        cluster.restore_client(host, &copy);
     }
     let highest_kept = cluster.boot(&hosts);
     assert!(
@@ -59,21 +53,6 @@ pub(super) fn check_unattended_replay(cluster: &mut LocalCluster) {
     wait_or_report(cluster, "exactly one sequencer", || {
         cluster.devnet.active_sequencers().len() == 1
     });
-}
-
-/// Copies the files of the op-geth on `host` while it is frozen, and returns the copy.
-fn copy_client_data(cluster: &LocalCluster, host: &str) -> PathBuf {
-    let devnet = &cluster.devnet;
-    let copy = devnet.path().join(format!("{host}-disk"));
-    devnet.send_signal(host, "op-geth", Signal::STOP);
-    Command::new("cp")
-        .arg("-a")
-        .arg(devnet.client_data_dir(host))
-        .arg(&copy)
-        .capture()
-        .expect_exit(0);
-    devnet.send_signal(host, "op-geth", Signal::CONT);
-    copy
 }
 
 /// Waits for `condition`. A timeout reports the heads, the watchers' logs and the end of all others.
@@ -110,11 +89,4 @@ fn watcher_log(cluster: &LocalCluster, host: &str) -> String {
 
 fn op_node_number(host: &str) -> Option<u64> {
     rpc::unsafe_head(&rpc::node_url(host))?["number"].as_u64()
-}
-
-fn block_hash(host: &str, number: u64) -> String {
-    wait_for("a block of the execution client", || {
-        let block = rpc::get_block(&rpc::execution_url(host), &format!("{number:#x}"))?;
-        block["hash"].as_str().map(str::to_owned)
-    })
 }
