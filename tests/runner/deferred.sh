@@ -18,6 +18,7 @@ DEFERRED_ORACLE_TESTS=(
     # Real chains, which run one at a time.
     cluster_status::conductor_starts_with_the_example_
     cluster_status::conformance::
+    cluster_status::lost_site_
     cluster_status::monitoring_commands_
     cluster_status::printed_commands_end_both_halts_
     cluster_status::profiles::follower_is_not_ready_

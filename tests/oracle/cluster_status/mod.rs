@@ -9,6 +9,7 @@ mod conformance;
 mod environments;
 mod guides;
 mod incidents;
+mod lost_site;
 mod machines;
 mod operator;
 mod power_failure;
@@ -79,6 +80,15 @@ async fn watchers_bring_the_chain_back_after_a_power_failure() {
         || {
             power_failure::check_unattended_replay(&mut start_healthy_cluster());
         },
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_site_continues_on_the_last_block_of_its_backup() {
+    run_alone(
+        "lost_site_continues_on_the_last_block_of_its_backup",
+        || lost_site::check_runbook(start_healthy_cluster()),
     )
     .await;
 }
