@@ -73,7 +73,7 @@ You can also use the image that docker/build.sh builds. gate requires Docker.";
 /// without a bootstrap server and elects the leader that you choose. `info`, `verify` and `status`
 /// change nothing, and are safe to use on running servers.
 #[derive(Debug, Parser)]
-#[command(name = "op-conductor-init", version, max_term_width = 80, after_help = AFTER_HELP)]
+#[command(name = "op-conductor-init", version, term_width = 80, after_help = AFTER_HELP)]
 struct Cli {
     #[command(subcommand)]
     subcommand: Subcommand,

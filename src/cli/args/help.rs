@@ -1,15 +1,16 @@
-//! Renders the help. `-h` fits on one screen and has the most common flags, and `--help` has all.
+//! Selects the content of the help, which clap renders. `-h` fits on one screen and has the most
+//! common flags. `--help` has all flags, with the first paragraph of each description.
 //!
-//! clap's own layout takes about twice as many lines, so it is used only for the reference of a
-//! command, which has the same details as its man page.
+//! Both use clap's short layout. Its long layout has every detail and the names of the variables,
+//! and serves as the reference of a command. No page is built from the environment, so none can
+//! show the value of a variable.
 
-use clap::builder::StyledStr;
+use clap::builder::{Resettable, StyledStr};
 use clap::{Arg, Command};
 
 use super::argv::Argv;
 use super::help_definition;
 use crate::cli::render::output;
-use crate::cli::render::text::{MAX_COLUMNS, paragraph, wrap};
 
 /// The subcommands that most operators need, grouped by task. [`main_commands`] fills in `{gate}`.
 const MAIN_COMMANDS: &str = "\
@@ -40,77 +41,43 @@ Other commands:
   snapshot     Show and check the snapshots of a server
   pages        Show the pages of a bbolt database file
   completions  Print a shell completion script
-  man          Write the man pages";
-/// The flags that the short help shows as far as they fit, in order of importance.
-const COMMON_FLAGS: &[&str] = &[
-    "nodes",
-    "initial-leader",
-    "from",
-    "to",
-    "conductor",
-    "follower",
-    "target",
-    "output",
-    "output-dir",
-    "in-place",
-    "execution-rpc",
-    "remove",
-    "set",
-    "dry-run",
-    "force",
-    "only",
-    "keep",
-    "keep-within",
-    "max-age",
-    "archive",
-    "after",
-    "tail",
-    "block",
-    "term",
-    "payload",
-    "members",
-    "upgrade",
-    "expect",
-    "preflight",
-    "allow",
-    "verbose",
-    "format",
-];
-/// The commands for which [`COMMON_FLAGS`] would miss what their runbook needs, with their flags.
-const COMMAND_FLAGS: [(&str, &[&str]); 5] = [
+  man          Write the man pages
+";
+/// The flags that the short help of a command shows. Any other command shows [`COMMON_FLAGS`].
+const COMMAND_FLAGS: [(&str, &str); 21] = [
+    ("backup", "archive format"),
+    ("backups prune", "keep keep-within dry-run format"),
+    ("backups verify", "max-age format"),
+    ("compact", "output-dir in-place dry-run format"),
+    ("gate", "sample target upgrade junit html format"),
     (
-        "gate",
-        &[
-            "sample",
-            "target",
-            "upgrade",
-            "conductor-settings",
-            "junit",
-            "html",
-            "verbose",
-            "format",
-        ],
+        "generate",
+        "nodes members initial-leader execution-rpc output-dir dry-run force only",
     ),
+    ("handover", "from to conductor follower"),
+    ("log", ""),
+    ("log cut", "after allow dry-run format"),
+    ("log export", "tail payloads"),
+    ("log search", "type term block format"),
+    ("member pause", "all members dry-run format"),
+    ("member resume", "all members yes dry-run format"),
+    ("recover apply", "output-dir only execution-rpc dry-run"),
     (
-        "plan",
-        &[
-            "output",
-            "execution-rpc",
-            "allow",
-            "op-nodes",
-            "verbose",
-            "set",
-            "remove",
-        ],
+        "recover plan",
+        "output execution-rpc op-nodes allow set remove verbose",
     ),
-    ("pause", &["all", "members", "dry-run", "format"]),
-    ("resume", &["all", "members", "yes", "dry-run", "format"]),
-    ("status", &["members", "wait", "watch", "verbose", "format"]),
+    ("replay", "members dry-run"),
+    ("restore", "execution-rpc dry-run force allow"),
+    ("salvage", "output-dir in-place dry-run format"),
+    ("status", "members wait watch verbose format"),
+    ("undo", "execution-rpc dry-run force allow"),
+    ("verify", "execution-rpc expect preflight verbose format"),
 ];
-/// The height of the short help. Together with the prompt, it fills a terminal of 24 lines.
-const MAX_SHORT_HELP_LINES: usize = 23;
+const COMMON_FLAGS: &str = "output output-dir members dry-run allow verbose format";
 /// The short help cuts a description at the first of these.
 const CLAUSE_SEPARATORS: [&str; 5] = [". ", ": ", "; ", " (", " ["];
+/// The beginning of the top-level help. clap cannot group subcommands, so their list follows as text.
+const ROOT_TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}\n\n";
 
 /// Returns the list of the main subcommands, which says if this build lacks `gate`.
 fn main_commands() -> String {
@@ -138,259 +105,101 @@ pub(crate) fn print_for_missing_arguments(argv: &Argv<'_>) {
     output::print_error(short_help(argv).trim_end());
 }
 
-/// Returns an argument as the help lists it, such as `-o, --output <FILE>`. The optional value of a
-/// switch is omitted.
-fn synopsis(arg: &Arg) -> String {
-    let long_form = match arg.get_long() {
-        Some(long) if arg.is_require_equals_set() => format!("--{long}"),
-        _ => arg.to_string(),
-    };
-    match arg.get_short() {
-        Some(short) => format!("-{short}, {long_form}"),
-        None => long_form,
-    }
-}
-
 /// Returns the long help of the invoked command.
 fn long_help(argv: &Argv<'_>) -> String {
-    let mut command = help_definition::invoked_command(argv);
-    let is_root = argv.subcommand_name().is_none();
+    let mut command = help_definition::invoked_command(argv).mut_args(describe_for_long_help);
+    if let Some(about) = command.get_long_about().cloned() {
+        command = command.about(about);
+    }
+    if argv.subcommand_name().is_none() {
+        let commands = main_commands() + OTHER_COMMANDS;
+        return render(command.help_template(format!(
+            "{ROOT_TEMPLATE}{commands}\nOptions:\n{{options}}{{after-help}}"
+        )));
+    }
 
-    let about = unstyled(command.get_long_about().or(command.get_about()));
-    let mut sections: Vec<String> = about.split("\n\n").map(paragraph).collect();
-    sections.push(format!("{}\n", command.render_usage()));
-    if is_root {
-        sections.push(format!("{}{OTHER_COMMANDS}\n", main_commands()));
-    } else if command.has_subcommands() {
-        sections.push(subcommand_section(&command));
-    }
-    sections.extend(argument_sections(&command));
-    if let Some(notes) = command.get_after_help() {
-        sections.push(notes.to_string().lines().map(note_line).collect());
-    }
-    if !is_root {
-        sections.push(reference_section(argv));
-    }
-    sections.join("\n")
+    let anchor = argv.full_subcommand_name().replace(' ', "-");
+    format!(
+        "{}\n\
+         Most flags can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. For these\n\
+         variables and further details, read the man page, or run:\n  \
+         op-conductor-init explain reference/cli#{anchor}\n",
+        render(command)
+    )
 }
 
-/// Renders a line of the examples and notes, which keeps its layout unless it is too long.
-fn note_line(line: &str) -> String {
-    if line.chars().count() > MAX_COLUMNS {
-        paragraph(line)
-    } else {
-        format!("{line}\n")
+/// Gives a positional its long description, which names the flag that it stands for.
+fn describe_for_long_help(arg: Arg) -> Arg {
+    if arg.get_id() == "help" {
+        return arg.help("Print help (see a summary with -h)");
     }
-}
-
-fn subcommand_section(command: &Command) -> String {
-    let mut text = String::from("Commands:\n");
-    for subcommand in command.get_subcommands() {
-        if !subcommand.is_hide_set() && subcommand.get_name() != "help" {
-            text += &help_row(subcommand.get_name(), &unstyled(subcommand.get_about()));
+    match arg.get_long_help() {
+        Some(help) if arg.is_positional() => {
+            let help = help.to_string().replace("\n\n", " ");
+            arg.help(help)
         }
+        _ => arg,
     }
-    text
-}
-
-/// Returns a section for the positionals, one for the general flags, and one for each heading that
-/// the command declares.
-fn argument_sections(command: &Command) -> Vec<String> {
-    let mut args: Vec<&Arg> = command
-        .get_arguments()
-        .filter(|arg| !arg.is_hide_set())
-        .collect();
-    args.sort_by_key(|arg| (arg.get_index(), arg.get_display_order()));
-
-    let mut headings = vec!["Arguments", "Options"];
-    for heading in command.get_arguments().map(heading_of) {
-        if !headings.contains(&heading) {
-            headings.push(heading);
-        }
-    }
-
-    let mut sections = Vec::new();
-    for heading in headings {
-        let rows: String = args
-            .iter()
-            .filter(|arg| heading_of(arg) == heading)
-            .map(|arg| help_row(&synopsis(arg), &long_description(arg)))
-            .collect();
-        if !rows.is_empty() {
-            sections.push(format!("{heading}:\n{rows}"));
-        }
-    }
-    sections
-}
-
-fn heading_of(arg: &Arg) -> &str {
-    if arg.is_positional() {
-        "Arguments"
-    } else {
-        arg.get_help_heading().unwrap_or("Options")
-    }
-}
-
-/// Returns the first paragraph of an argument's help, with its values, default and aliases.
-fn long_description(arg: &Arg) -> String {
-    // The long text of a directory names its flag, and clap's short text for `--help` refers to
-    // this very page.
-    let help = if arg.is_positional() || arg.get_id() == "help" {
-        arg.get_long_help().or(arg.get_help())
-    } else {
-        arg.get_help()
-    };
-    let mut text = unstyled(help).replace("\n\n", " ");
-
-    let values = visible_values(arg);
-    if !values.is_empty() {
-        text += &format!(" [values: {}]", values.join(", "));
-    }
-    if let Some(default) = visible_default(arg) {
-        text += &format!(" [default: {default}]");
-    }
-    for alias in arg.get_visible_aliases().unwrap_or_default() {
-        text += &format!(" [alias: --{alias}]");
-    }
-    text
-}
-
-/// Returns the end of a subcommand's long help, which says where the remaining details are.
-fn reference_section(argv: &Argv<'_>) -> String {
-    let names: Vec<&str> = argv.commands()[1..]
-        .iter()
-        .map(|command| command.get_name())
-        .collect();
-    let introduction = paragraph(
-        "Most flags can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. For these variables \
-         and further details, read the man page, or run:",
-    );
-    let anchor = names.join("-");
-    format!("{introduction}  op-conductor-init explain reference/cli#{anchor}\n")
 }
 
 /// Returns the short help of the invoked command.
 fn short_help(argv: &Argv<'_>) -> String {
     let command = help_definition::invoked_command(argv);
     if argv.subcommand_name().is_none() {
-        root_short_help(&command)
-    } else {
-        subcommand_short_help(&command)
+        return render(command.help_template(format!(
+            "{ROOT_TEMPLATE}{}\nRun with --help to list all commands. `explain manual` lists the \
+             guides.",
+            main_commands()
+        )));
     }
-}
 
-fn root_short_help(root: &Command) -> String {
-    format!(
-        "{}{}\nRun with --help to list all commands. `explain manual` lists the guides.\n",
-        about_and_usage(root),
-        main_commands()
+    let name = argv.full_subcommand_name();
+    let flags = COMMAND_FLAGS
+        .iter()
+        .find(|(command_name, _)| *command_name == name)
+        .map_or(COMMON_FLAGS, |(_, flags)| flags);
+    let first_examples = unstyled(command.get_after_help())
+        .split("\n\n")
+        .find(|section| section.starts_with("Examples:"))
+        .map(|section| StyledStr::from(section.to_owned()));
+    render(
+        command
+            .mut_args(|arg| describe_for_short_help(arg, flags))
+            .mut_subcommands(|subcommand| {
+                let about = first_clause(subcommand.get_about());
+                subcommand.about(about)
+            })
+            .after_help(Resettable::from(first_examples)),
     )
 }
 
-/// Returns the purpose and the usage of a subcommand, as many rows as fit, and its examples.
-fn subcommand_short_help(command: &Command) -> String {
-    let mut footer = String::new();
-    let after_help = unstyled(command.get_after_help());
-    if let Some(examples) = after_help
-        .split("\n\n")
-        .find(|section| section.starts_with("Examples:"))
-    {
-        footer += &format!("\n{examples}\n");
+/// Shortens the description of a positional or of one of the `flags`, and hides any other flag.
+fn describe_for_short_help(arg: Arg, flags: &str) -> Arg {
+    if arg.get_id() == "help" {
+        return arg.help("Print help (see all options with --help)");
     }
-    footer += "\nRun with --help to list all options.\n";
-
-    let mut text = about_and_usage(command);
-    for row in short_help_rows(command) {
-        let line_count = text.lines().count() + row.lines().count() + footer.lines().count();
-        if line_count <= MAX_SHORT_HELP_LINES {
-            text += &row;
-        }
-    }
-    text + &footer
+    let is_shown = arg.is_positional() || flags.split(' ').any(|flag| arg.get_long() == Some(flag));
+    let help = first_clause(arg.get_help());
+    // The values of `--allow` would take several lines.
+    let hides_values = arg.is_hide_possible_values_set() || arg.get_long() == Some("allow");
+    arg.hide_short_help(!is_shown)
+        .hide_possible_values(hides_values)
+        .help(help)
+        .help_heading(None)
+        .visible_alias(None)
 }
 
-fn about_and_usage(command: &Command) -> String {
-    let about = wrap("", 0, &unstyled(command.get_about()));
-    format!("{about}\n{}\n\n", command.clone().render_usage())
-}
-
-/// Returns a row for each nested subcommand, positional and common flag, in that order.
-fn short_help_rows(command: &Command) -> Vec<String> {
-    let mut rows = Vec::new();
-    for subcommand in command.get_subcommands() {
-        if subcommand.get_name() != "help" {
-            rows.push(help_row(
-                subcommand.get_name(),
-                &first_clause(subcommand.get_about()),
-            ));
+/// Renders `command` in clap's short layout. A switch is shown without the optional value that it
+/// takes, as in `--force=false`.
+fn render(command: Command) -> String {
+    let mut command = command.mut_args(|arg| {
+        if arg.is_require_equals_set() {
+            arg.num_args(0)
+        } else {
+            arg
         }
-    }
-    let flag_names = COMMAND_FLAGS
-        .iter()
-        .find(|(name, _)| *name == command.get_name())
-        .map_or(COMMON_FLAGS, |(_, flags)| flags);
-    let common_flags = flag_names.iter().filter_map(|long| {
-        command
-            .get_arguments()
-            .find(|arg| arg.get_long() == Some(long))
     });
-    for arg in command.get_positionals().chain(common_flags) {
-        if !arg.is_hide_set() {
-            rows.push(help_row(&synopsis(arg), &short_description(arg)));
-        }
-    }
-    rows
-}
-
-/// Renders a name and its description in two columns.
-fn help_row(name: &str, description: &str) -> String {
-    wrap(&format!("  {name:<22}  "), 26, description)
-}
-
-/// Returns the first clause of an argument's help and its default. `--format` lists its values.
-fn short_description(arg: &Arg) -> String {
-    let default = visible_default(arg);
-    let values = visible_values(arg);
-    if arg.get_long() == Some("format") && !values.is_empty() {
-        let names = values.into_iter().map(|value| {
-            if Some(value.as_str()) == default {
-                format!("{value} (default)")
-            } else {
-                value
-            }
-        });
-        return format!("Output as {}", names.collect::<Vec<_>>().join(", "));
-    }
-    let clause = first_clause(arg.get_help());
-    match default {
-        Some(default) => format!("{clause} [default: {default}]"),
-        None => clause,
-    }
-}
-
-/// Returns the default of an argument. A switch shows none.
-fn visible_default(arg: &Arg) -> Option<&str> {
-    match arg.get_default_values() {
-        [value] if !is_switch(arg) && !arg.is_hide_default_value_set() => value.to_str(),
-        _ => None,
-    }
-}
-
-/// Returns the values from which the user chooses. A switch shows none.
-fn visible_values(arg: &Arg) -> Vec<String> {
-    if is_switch(arg) || arg.is_hide_possible_values_set() {
-        return Vec::new();
-    }
-    arg.get_possible_values()
-        .iter()
-        .filter(|value| !value.is_hide_set())
-        .map(|value| value.get_name().to_owned())
-        .collect()
-}
-
-/// Returns whether `arg` takes no value, or only an optional one, as in `--force=false`.
-fn is_switch(arg: &Arg) -> bool {
-    arg.is_require_equals_set() || !arg.get_action().takes_values()
+    command.render_help().to_string()
 }
 
 fn first_clause(description: Option<&StyledStr>) -> String {
@@ -418,6 +227,21 @@ mod tests {
         for subcommand in crate::cli::command().get_subcommands() {
             let name = subcommand.get_name();
             assert!(list.contains(&format!("\n  {name} ")), "{name}");
+        }
+    }
+
+    #[test]
+    fn flags_of_the_short_help_exist() {
+        let root = help_definition::documented(crate::cli::command());
+        for (name, flags) in COMMAND_FLAGS {
+            if name == "gate" && !cfg!(feature = "gate") {
+                continue;
+            }
+            let argv = Argv::from_strs(&root, name.split(' '));
+            assert_eq!(argv.full_subcommand_name(), name);
+            for flag in flags.split_whitespace() {
+                assert!(argv.flag(format!("--{flag}")).is_some(), "{name} --{flag}");
+            }
         }
     }
 }

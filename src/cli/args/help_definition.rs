@@ -17,7 +17,7 @@ pub(crate) fn documented(root: Command) -> Command {
 
 /// Returns the documented definition of the command that `argv` invokes.
 pub(crate) fn invoked_command(argv: &Argv<'_>) -> Command {
-    let mut command = documented(argv.root_command().clone());
+    let mut command = documented(argv.root_command().clone()).disable_help_subcommand(true);
     command.build();
     for invoked in &argv.commands()[1..] {
         if let Some(subcommand) = command.find_subcommand(invoked.get_name()) {

@@ -4,7 +4,8 @@ use std::fs;
 
 use insta::assert_snapshot;
 
-use crate::common::command::run_in;
+use crate::common::command::{command, run, run_in};
+use crate::common::output::Capture;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
 
@@ -54,23 +55,28 @@ fn listed_flags(help: &str) -> Vec<&str> {
         .collect()
 }
 
+/// Returns the name of every command that has a man page, such as `recover plan`.
+fn command_names() -> Vec<String> {
+    let dir = temp_dir();
+    run_line(dir.path(), "man --output-dir .").expect_exit(0);
+    let mut names = Vec::new();
+    for page in fs::read_dir(dir.path()).unwrap() {
+        let file_name = page.unwrap().file_name().into_string().unwrap();
+        if let Some(name) = file_name.strip_prefix("op-conductor-init-") {
+            names.push(name.trim_end_matches(".1").replacen('-', " ", 1));
+        }
+    }
+    assert!(names.len() > 40, "{names:?}");
+    names
+}
+
 #[test]
 fn every_command_has_a_short_page_and_a_complete_reference() {
     let dir = temp_dir();
-    run_line(dir.path(), "man --output-dir .").expect_exit(0);
-    let mut anchors = Vec::new();
-    for page in fs::read_dir(dir.path()).unwrap() {
-        let name = page.unwrap().file_name().into_string().unwrap();
-        if let Some(anchor) = name.strip_prefix("op-conductor-init-") {
-            anchors.push(anchor.trim_end_matches(".1").to_owned());
-        }
-    }
-    assert!(anchors.len() > 40, "{anchors:?}");
-
-    for anchor in anchors {
-        let command = anchor.replacen('-', " ", 1);
+    for command in command_names() {
+        let anchor = command.replace(' ', "-");
         let help = run_line(dir.path(), &format!("{command} --help")).stdout;
-        assert!(help.lines().count() <= 120, "{help}");
+        assert!(help.lines().count() <= 160, "{help}");
         for line in help.lines().filter(|line| !line.starts_with("Usage:")) {
             assert!(line.chars().count() <= 80, "{command}: {line}");
         }
@@ -102,47 +108,53 @@ fn reference_of_a_command_names_its_variables_in_text_and_json() {
 
 #[test]
 fn short_help_fits_on_one_screen() {
-    let dir = temp_dir();
+    let mut commands = command_names();
     // The empty string stands for the top-level help.
-    let subcommands = [
-        "generate",
-        "handover",
-        "member",
-        "replay",
-        "verify",
-        "status",
-        "explain",
-        "recover",
-        "recover plan",
-        "recover apply",
-        "backup",
-        "backups",
-        "backups prune",
-        "restore",
-        "undo",
-        "info",
-        "log",
-        "log search",
-        "salvage",
-        "compact",
-        "snapshot",
-        "pages",
-        "gate",
-        "",
-    ];
-    for subcommand in subcommands {
-        let text = run_line(dir.path(), &format!("{subcommand} -h"))
+    commands.push(String::new());
+
+    let dir = temp_dir();
+    let mut too_large = String::new();
+    for command in commands {
+        let text = run_line(dir.path(), &format!("{command} -h"))
             .expect_exit(0)
             .stdout;
-        assert!(
-            text.contains("Usage: op-conductor-init"),
-            "{subcommand}: {text}"
-        );
-        assert!(text.lines().count() < 24, "{subcommand}: {text}");
-        assert!(
-            text.lines().all(|line| line.chars().count() <= 80),
-            "{subcommand}: {text}"
-        );
+        assert!(text.contains("Usage: op-conductor-init"), "{text}");
+        if text.lines().count() >= 24 || text.lines().any(|line| line.chars().count() > 80) {
+            too_large += &text;
+        }
+    }
+    assert!(too_large.is_empty(), "{too_large}");
+}
+
+#[test]
+fn short_help_shows_the_common_flags_and_the_first_examples() {
+    let dir = temp_dir();
+    let pages = ["generate -h", "member -h", "recover plan -h"]
+        .map(|line| run_line(dir.path(), line).stdout);
+    assert_snapshot!(pages.join("--\n"));
+}
+
+#[test]
+fn help_does_not_depend_on_the_environment() {
+    let dir = temp_dir();
+    for args in [
+        &["-h"][..],
+        &["--help"],
+        &["generate", "-h"],
+        &["generate", "--help"],
+        &["explain", "reference/cli#generate"],
+    ] {
+        let with_variables = command(dir.path(), args)
+            .env(
+                "OP_CONDUCTOR_INIT_GENERATE_RPC_HEADER",
+                "Authorization: secret",
+            )
+            .env("OP_CONDUCTOR_INIT_GENERATE_OUTPUT_DIR", "secret")
+            .env("COLUMNS", "40")
+            .capture()
+            .expect_exit(0);
+        assert!(!with_variables.text().contains("secret"), "{args:?}");
+        assert_eq!(with_variables.stdout, run(args).stdout);
     }
 }
 
@@ -158,10 +170,7 @@ fn short_help_has_what_the_runbooks_need() {
             "recover plan -h",
             &["--allow <", "--op-nodes <", "--verbose"],
         ),
-        (
-            "status -h",
-            &["--watch", "text (default), json, prometheus"],
-        ),
+        ("status -h", &["--watch", "[default: text]", "prometheus"]),
     ] {
         let text = run_line(dir.path(), line).stdout;
         for part in parts {

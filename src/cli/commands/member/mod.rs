@@ -82,7 +82,7 @@ pub(crate) struct Options {
 enum MemberCommand {
     /// List the members and the leader, or draft a config.toml
     List(list::ListOptions),
-    /// Add a server as a nonvoter, and promote it once it could take over
+    /// Add a server as a nonvoter, and promote it once it is ready
     Add {
         #[command(flatten)]
         entry: EntryOptions,
@@ -119,7 +119,7 @@ enum MemberCommand {
         #[command(flatten)]
         change: ChangeOptions,
     },
-    /// Move leadership right after a block, and wait for a block of the new leader
+    /// Move leadership right after a block, and wait for the next one
     #[command(after_help = TRANSFER_HELP)]
     Transfer {
         /// Raft id of the new leader [default: the best standby]
@@ -133,7 +133,7 @@ enum MemberCommand {
         #[command(flatten)]
         change: ChangeOptions,
     },
-    /// Prepare the restart of a server, so that the chain continues without it
+    /// Prepare a server for a restart, so that the chain continues
     #[command(after_help = DRAIN_HELP)]
     Drain {
         /// Raft id of the server

@@ -16,7 +16,7 @@ use crate::report::Progress;
 use crate::state::entries::{Entries, LogStatistics};
 use crate::state::{ALL_INDEXES, Growth, Store};
 
-/// Show the number and size of log entries by type and term, and the growth rate of the log
+/// Show the number, size and growth of log entries, by type and term
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
