@@ -12,7 +12,7 @@ use serde::Serialize;
 use crate::head::{self, Source, fetch_head, time_until_next_block};
 use crate::host::threads::map_concurrently;
 use crate::payload::{Ancestry, BlockRef, Fate, Hash, Head};
-use crate::report::with_sources;
+use crate::report::{SharedMessage, with_sources};
 use crate::rpc::{Block, BlockId, Endpoint, OpNodeClient, RpcError};
 
 /// Timeout of each request to an op-node.
@@ -117,6 +117,20 @@ impl fmt::Display for ObservedClient {
 }
 
 impl ObservedClient {
+    /// Returns a statement about this client that the clients of other servers can share, or `None`
+    /// if its server is unknown. `predicate` continues "the op-node" or "the execution client".
+    pub(crate) fn shared_message(
+        &self,
+        predicate: &str,
+        detail: Option<String>,
+    ) -> Option<SharedMessage> {
+        Some(SharedMessage {
+            server: self.server.clone()?,
+            statement: format!("the {} {predicate}", self.kind),
+            detail,
+        })
+    }
+
     /// Returns the blocks that are known to be on the client's branch.
     pub(crate) fn blocks(&self) -> impl Iterator<Item = BlockRef> {
         self.latest.iter().chain(&self.ancestors).copied()

@@ -14,6 +14,7 @@ use crate::clients::{
 use crate::cluster::{ClusterSpec, Election};
 use crate::head::{self, BlockId, Endpoint, Source, UnsafeHead, fetch_head};
 use crate::payload::{Ancestry, BlockRef, Head};
+use crate::report::SharedMessage;
 
 /// Options for [`fetch_unsafe_head`].
 #[derive(Debug, Clone, Copy)]
@@ -50,7 +51,16 @@ pub struct FetchedHead {
     pub conflicts: Vec<String>,
     /// The checks that could not be made.
     pub unchecked: Vec<String>,
+    /// The content of `unchecked` and `conflicts`, for the text output.
+    pub(crate) warnings: Vec<ClientWarning>,
     pub(crate) clients: Vec<(ObservedClient, ClientFit)>,
+}
+
+/// A warning about a client, with the form in which several clients can share it.
+#[derive(Debug)]
+pub(crate) struct ClientWarning {
+    pub message: String,
+    pub shared: Option<SharedMessage>,
 }
 
 /// Fetches the unsafe head for the cluster `spec`, and compares it with all clients. For the latest
@@ -91,12 +101,22 @@ pub fn fetch_unsafe_head(
     if is_latest {
         comparison.check()?;
     }
+    let conflicts = comparison.conflicts();
+    let unchecked = comparison.unchecked();
     Ok(FetchedHead {
-        conflicts: comparison.conflicts(),
-        unchecked: comparison.unchecked(),
+        conflicts: messages(&conflicts),
+        unchecked: messages(&unchecked),
+        warnings: unchecked.into_iter().chain(conflicts).collect(),
         clients: comparison.clients,
         unsafe_head,
     })
+}
+
+fn messages(warnings: &[ClientWarning]) -> Vec<String> {
+    warnings
+        .iter()
+        .map(|warning| warning.message.clone())
+        .collect()
 }
 
 fn load(
@@ -230,7 +250,11 @@ impl<'a> Comparison<'a> {
             });
         }
 
-        let discarded = self.discarded_blocks();
+        let discarded: Vec<String> = self
+            .discarded_blocks()
+            .iter()
+            .map(|(client, blocks)| format!("{client} has {blocks}"))
+            .collect();
         if !discarded.is_empty() {
             return Err(HeadError::DiscardsBlocks {
                 head: *self.head,
@@ -250,32 +274,47 @@ impl<'a> Comparison<'a> {
 
     /// Describes what [`Comparison::check`] refuses, as warnings about a block that the user has
     /// chosen.
-    fn conflicts(&self) -> Vec<String> {
+    fn conflicts(&self) -> Vec<ClientWarning> {
+        let consequence = format!(
+            "Its server cannot start sequencing until the client is rolled back to the unsafe \
+             head, block {}",
+            self.head.number
+        );
         let mut conflicts = Vec::new();
-        for discarded in self.discarded_blocks() {
-            conflicts.push(format!(
-                "{discarded}. Its server cannot start sequencing until the client is rolled back \
-                 to the unsafe head, block {}",
-                self.head.number
-            ));
+        for (client, blocks) in self.discarded_blocks() {
+            conflicts.push(ClientWarning {
+                message: format!("{client} has {blocks}. {consequence}"),
+                shared: client.shared_message(
+                    &format!("has blocks that the cluster discards. {consequence}"),
+                    Some(blocks),
+                ),
+            });
         }
         if let Some((client, latest)) = self.lagging_leader() {
-            conflicts.push(self.describe_lag(client, latest));
+            conflicts.push(ClientWarning {
+                message: self.describe_lag(client, latest),
+                shared: None,
+            });
         }
         conflicts
     }
 
     /// Describes the questions that the clients have not answered.
-    fn unchecked(&self) -> Vec<String> {
+    fn unchecked(&self) -> Vec<ClientWarning> {
         let mut unchecked = Vec::new();
         for (client, _) in &self.clients {
             if let Err(reason) = &client.latest {
-                unchecked.push(format!("{client} was not checked: {reason}"));
+                unchecked.push(ClientWarning {
+                    message: format!("{client} was not checked: {reason}"),
+                    shared: client.shared_message("was not checked", Some(reason.clone())),
+                });
             } else if client.kind == ClientKind::OpNode && client.is_sequencing.is_none() {
-                unchecked.push(format!(
-                    "{client} did not answer admin_sequencerActive. Make sure that this op-node \
-                     is not sequencing"
-                ));
+                let predicate = "did not answer admin_sequencerActive. Make sure that this op-node \
+                                 is not sequencing";
+                unchecked.push(ClientWarning {
+                    message: format!("{client} {predicate}"),
+                    shared: client.shared_message(predicate, None),
+                });
             }
         }
 
@@ -286,21 +325,25 @@ impl<'a> Comparison<'a> {
                 .iter()
                 .any(|(client, _)| client.server.is_none() || belongs_to(client, leader))
         {
-            unchecked.push(format!(
+            let message = format!(
                 "the execution client of the initial leader {leader} was not checked, because it \
                  is not listed"
-            ));
+            );
+            unchecked.push(ClientWarning {
+                message,
+                shared: None,
+            });
         }
         unchecked
     }
 
     /// Names the blocks of each client that is ahead of the head or on another branch.
-    fn discarded_blocks(&self) -> Vec<String> {
+    fn discarded_blocks(&self) -> Vec<(&ObservedClient, String)> {
         let mut discarded = Vec::new();
         for (client, fit) in &self.clients {
             if let (Ok(latest), ClientFit::Ahead | ClientFit::OtherBranch) = (&client.latest, fit) {
                 let blocks = self.ancestry.describe_discarded(*latest, self.head.into());
-                discarded.push(format!("{client} has {blocks}"));
+                discarded.push((client, blocks));
             }
         }
         discarded

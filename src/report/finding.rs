@@ -7,6 +7,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::grouping::SharedMessage;
 use super::{Category, FindingId};
 
 /// How serious a finding is.
@@ -90,6 +91,10 @@ pub struct Finding {
     /// The suggested fix, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
+    /// The form of `message` for text output in which several servers have this finding. A message
+    /// needs one only if it names its server, or has details that differ between servers.
+    #[serde(skip)]
+    pub(crate) shared: Option<Box<SharedMessage>>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
@@ -107,6 +112,7 @@ impl Finding {
             message: message.into(),
             count: 1,
             hint: None,
+            shared: None,
         }
     }
 
@@ -191,6 +197,23 @@ impl Finding {
     pub(crate) fn at_indexes(mut self, first: u64, last: u64) -> Finding {
         self.place.first_index = Some(first);
         self.place.last_index = Some(last);
+        self
+    }
+
+    /// Sets the form of the message that several servers can share.
+    #[must_use]
+    pub(crate) fn shared_as(mut self, shared: Option<SharedMessage>) -> Finding {
+        self.shared = shared.map(Box::new);
+        self
+    }
+
+    /// Appends `suffix` to both forms of the message.
+    #[must_use]
+    pub(crate) fn with_suffix(mut self, suffix: &str) -> Finding {
+        self.message += suffix;
+        if let Some(shared) = &mut self.shared {
+            shared.statement += suffix;
+        }
         self
     }
 

@@ -80,6 +80,7 @@ mod permission_matrix;
 mod public_api;
 mod recover;
 mod released;
+mod repeated_findings;
 mod replace;
 #[cfg(target_os = "linux")]
 mod replay;

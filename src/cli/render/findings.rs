@@ -1,14 +1,16 @@
 //! Renders findings as text, in the style of compiler diagnostics.
 //!
 //! One corrupt page can cause hundreds of findings, so the text has one finding for each page and
-//! counts the others. JSON and `verify --verbose` list them all.
+//! counts the others. JSON and `verify --verbose` list them all. A finding that several servers have
+//! is printed once, and so is a fix that consecutive findings share.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::output::set_quiet_summary;
+use super::server_lists::shared_message_text;
 use super::text::{name_list, pluralize, wrap};
-use crate::report::{Category, Finding, FindingId, Severity, explain};
+use crate::report::{Category, Finding, FindingId, Severity, explain, group_by_key};
 
 /// Maximum number of corrupt pages of one file that are described. The others are only named.
 const MAX_PAGES_PER_FILE: usize = 3;
@@ -203,34 +205,87 @@ impl FileCorruption {
     }
 }
 
-/// Findings that differ only in their server.
-struct FindingGroup {
-    /// The common finding, whose location names no server.
-    finding: Finding,
-    servers: Vec<String>,
+/// Findings that differ only in their server, and in the details of a shared message. Findings
+/// without a server may differ in their file instead.
+pub(crate) struct FindingGroup<'a> {
+    first: &'a Finding,
+    /// All findings of the group, including the first.
+    pub findings: Vec<&'a Finding>,
 }
 
-impl FindingGroup {
-    /// Returns one finding whose location names all servers. Only the file of a single server is
-    /// shown as a path.
-    fn merge(self) -> Finding {
-        let FindingGroup {
-            mut finding,
-            servers,
-        } = self;
-        match &servers[..] {
-            [] => finding,
-            [server] => finding.in_node(server),
+impl<'a> FindingGroup<'a> {
+    /// Divides `findings` into groups, in the order of their first findings.
+    pub(crate) fn from_findings(
+        findings: impl IntoIterator<Item = &'a Finding>,
+    ) -> Vec<FindingGroup<'a>> {
+        let keyed = findings.into_iter().map(|finding| {
+            let mut place = finding.place.clone();
+            let is_named_by_file = place.node.take().is_none() && place.file.take().is_some();
+            let statement = match &finding.shared {
+                Some(shared) => &shared.statement,
+                None => &finding.message,
+            };
+            let problem = (finding.id, finding.severity, statement, finding.count);
+            ((problem, place, is_named_by_file, &finding.hint), finding)
+        });
+        group_by_key(keyed)
+            .into_iter()
+            .filter_map(|(_, findings)| {
+                Some(FindingGroup {
+                    first: findings.first().copied()?,
+                    findings,
+                })
+            })
+            .collect()
+    }
+
+    /// Renders the group without its fix.
+    fn problem_text(&self) -> String {
+        let shared: Vec<_> = self
+            .findings
+            .iter()
+            .filter_map(|finding| finding.shared.as_deref())
+            .collect();
+        if shared.len() > 1 {
+            shared_message_text(&label(self.first), &shared)
+        } else {
+            problem_text(&self.merge())
+        }
+    }
+
+    /// Returns one finding whose location names all servers or files. Only the file of a single
+    /// server is shown as a path.
+    fn merge(&self) -> Finding {
+        let mut servers = Vec::new();
+        let mut files = Vec::new();
+        for finding in &self.findings {
+            servers.extend(&finding.place.node);
+            files.extend(&finding.place.file);
+        }
+        files.dedup();
+
+        let mut finding = self.first.clone();
+        // A location holds only one server and one file, so this copy for display has the list in
+        // their place.
+        match (&servers[..], &files[..]) {
+            ([], []) => finding,
+            ([], _) => finding.in_file(&name_list(&files)),
+            ([server], _) => finding.in_node(server),
             _ => {
                 let location = match finding.place.file.take() {
                     Some(file) => format!("{file} on servers {}", name_list(&servers)),
                     None => format!("servers {}", name_list(&servers)),
                 };
-                // A location holds only one server, so this copy for display has the list in its
-                // place.
                 finding.in_node(&location)
             }
         }
+    }
+
+    /// Returns whether both groups are of the same kind, and have the same fix.
+    fn shares_fix_with(&self, other: &FindingGroup<'_>) -> bool {
+        self.first.id == other.first.id
+            && self.first.hint.is_some()
+            && self.first.hint == other.first.hint
     }
 }
 
@@ -269,39 +324,47 @@ fn as_accepted_risk(finding: &Finding) -> Finding {
         FindingId::RecoveryMayLoseEntries,
         FindingId::RecoveryRisksSplitBrain,
     ]);
-    let risk = match explain::find(finding.id) {
-        Some(entry) if is_summarized => entry.title,
-        _ => &finding.message,
-    };
-    Finding {
-        message: format!("{risk} (allowed)"),
-        hint: None,
-        ..finding.clone()
+    let mut risk = finding.clone();
+    risk.hint = None;
+    if is_summarized && let Some(entry) = explain::find(finding.id) {
+        entry.title.clone_into(&mut risk.message);
     }
+    risk.with_suffix(" (allowed)")
 }
 
 /// Renders every finding. Those that differ only in their server are merged into one.
 pub(crate) fn all_findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
-    let mut groups: Vec<FindingGroup> = Vec::new();
-    for mut finding in findings.into_iter().cloned() {
-        let server = finding.place.node.take();
-        match groups.iter_mut().find(|group| group.finding == finding) {
-            Some(group) => group.servers.extend(server),
-            None => groups.push(FindingGroup {
-                finding,
-                servers: Vec::from_iter(server),
-            }),
+    groups_text(&FindingGroup::from_findings(findings))
+}
+
+/// Renders groups of findings. A fix follows the last of the consecutive groups that share it.
+pub(crate) fn groups_text(groups: &[FindingGroup<'_>]) -> String {
+    let mut text = String::new();
+    for (index, group) in groups.iter().enumerate() {
+        text += &group.problem_text();
+        if !groups
+            .get(index + 1)
+            .is_some_and(|next| group.shares_fix_with(next))
+        {
+            text += &fix_text(group.first);
+            text += "\n";
         }
     }
-    groups
-        .into_iter()
-        .map(|group| finding_text(&group.merge()))
-        .collect()
+    text
 }
 
 /// Renders one finding, followed by an empty line. Line breaks in the finding are escaped.
 pub(crate) fn finding_text(finding: &Finding) -> String {
-    let mut headline = format!("{}[{}]: ", finding.severity, finding.id);
+    problem_text(finding) + &fix_text(finding) + "\n"
+}
+
+fn label(finding: &Finding) -> String {
+    format!("{}[{}]: ", finding.severity, finding.id)
+}
+
+/// Renders a finding without its fix.
+fn problem_text(finding: &Finding) -> String {
+    let mut headline = label(finding);
     let location = finding.place.to_string();
     if !location.is_empty() {
         // The message about a page begins with that page, which continues the location.
@@ -317,16 +380,18 @@ pub(crate) fn finding_text(finding: &Finding) -> String {
     if finding.count > 1 {
         headline += &format!(" ({} occurrences)", finding.count);
     }
-    let mut text = wrap("", 2, &headline);
+    wrap("", 2, &headline)
+}
 
-    if let Some(hint) = &finding.hint {
-        let mut fix = hint.clone();
-        if let Some(flags) = finding.kind().and_then(flags_for_hint) {
-            fix += &format!(" ({flags})");
-        }
-        text += &wrap("  fix: ", 7, &fix);
+/// Renders the fix of a finding, or nothing if it has none.
+fn fix_text(finding: &Finding) -> String {
+    let Some(mut fix) = finding.hint.clone() else {
+        return String::new();
+    };
+    if let Some(flags) = finding.kind().and_then(flags_for_hint) {
+        fix += &format!(" ({flags})");
     }
-    text + "\n"
+    wrap("  fix: ", 7, &fix)
 }
 
 /// Returns the flags that carry out the hint of a finding. The library's hints never name the flags

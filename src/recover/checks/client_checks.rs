@@ -4,7 +4,7 @@ use crate::payload::{Ancestry, Head, Relation};
 use crate::raft::Configuration;
 use crate::recover::choices::head_choice::SeenBlocks;
 use crate::recover::clients::{ClientFit, ClientKind, ObservedClient};
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, Severity};
 
 /// The clients, and the head that they are compared with.
 pub(crate) struct ClientComparison<'a> {
@@ -94,17 +94,13 @@ impl<'a> ClientComparison<'a> {
             };
             let is_voter = members.voters().any(|voter| voter.id == *id);
             if self.fit(client) == ClientFit::Behind && is_voter && !can_start {
-                finding = Finding::error(
-                    FindingId::RecoveryExecutionClientMismatch,
-                    format!(
-                        "{}, and no other voter is known to be ready",
-                        finding.message
-                    ),
-                )
-                .hint(
-                    "send the client the missing blocks with `replay`, or let it sync, and run \
-                     this command again",
-                );
+                finding.severity = Severity::Error;
+                finding = finding
+                    .with_suffix(", and no other voter is known to be ready")
+                    .hint(
+                        "send the client the missing blocks with `replay`, or let it sync, and run \
+                         this command again",
+                    );
             }
             findings.push(finding);
         }
@@ -127,36 +123,51 @@ impl<'a> ClientComparison<'a> {
                          than the plan, the recovery discards them"
                     }
                 };
-                return Some(Finding::warning(FindingId::RecoveryNotChecked, message).hint(hint));
+                let shared = client.shared_message("was not checked", Some(reason.clone()));
+                let finding = Finding::warning(FindingId::RecoveryNotChecked, message);
+                return Some(finding.hint(hint).shared_as(shared));
             }
         };
         match self.fit(client) {
             ClientFit::Ready | ClientFit::Advancing | ClientFit::NotChecked => None,
             ClientFit::Behind => {
-                let mut message = format!(
-                    "{client} is at block {}, so it cannot start sequencing on block {}",
-                    latest.number, self.head.number
+                let remark = if self.ancestry.relation(latest, self.head) == Relation::Unknown {
+                    " (its branch was not checked)"
+                } else {
+                    ""
+                };
+                let consequence = format!(
+                    "so it cannot start sequencing on block {}",
+                    self.head.number
                 );
-                if self.ancestry.relation(latest, self.head) == Relation::Unknown {
-                    message += " (its branch was not checked)";
-                }
+                let position = format!("at block {}", latest.number);
+                let message = format!("{client} is {position}, {consequence}{remark}");
+                let shared = client.shared_message(
+                    &format!("is behind, {consequence}"),
+                    Some(position + remark),
+                );
                 let hint = "if no other client has the missing blocks, run `replay` on the source \
                             server, which also reads the old Raft log in .replaced-<time>";
                 Some(
                     Finding::warning(FindingId::RecoveryExecutionClientMismatch, message)
-                        .hint(hint),
+                        .hint(hint)
+                        .shared_as(shared),
                 )
             }
             ClientFit::Ahead | ClientFit::OtherBranch => {
-                let message = format!(
-                    "the plan discards what {client} has: {}. The planned head is block {}",
-                    self.ancestry.describe_discarded(latest, self.head.into()),
-                    self.head.number
+                let discarded = self.ancestry.describe_discarded(latest, self.head.into());
+                let planned = format!("The planned head is block {}", self.head.number);
+                let message =
+                    format!("the plan discards what {client} has: {discarded}. {planned}");
+                let shared = client.shared_message(
+                    &format!("has blocks that the plan discards. {planned}"),
+                    Some(discarded),
                 );
                 let hint = "to keep these blocks, create the plan with a bare --execution-rpc URL \
                             for that server's execution client. To discard them, roll the client \
                             back to the planned block";
-                Some(Finding::error(FindingId::RecoveryDiscardsClientBlocks, message).hint(hint))
+                let finding = Finding::error(FindingId::RecoveryDiscardsClientBlocks, message);
+                Some(finding.hint(hint).shared_as(shared))
             }
         }
     }
@@ -190,12 +201,19 @@ pub(crate) fn check_clients_for_apply(
         if let (Some(leader), Ok(latest)) = (running_leader, &client.latest)
             && ancestry.relation(*latest, head) == Relation::Descendant
         {
+            let condition = format!(
+                "These blocks are kept only if the leader {leader} was started from this plan"
+            );
             let message = format!(
-                "{client} has continued from the planned head to block {}. These blocks are kept \
-                 only if the leader {leader} was started from this plan",
+                "{client} has continued from the planned head to block {}. {condition}",
                 latest.number
             );
-            findings.push(Finding::warning(FindingId::RecoveryNotChecked, message));
+            let shared = client.shared_message(
+                &format!("has continued from the planned head. {condition}"),
+                Some(format!("at block {}", latest.number)),
+            );
+            findings
+                .push(Finding::warning(FindingId::RecoveryNotChecked, message).shared_as(shared));
         } else {
             findings.extend(comparison.check(client));
         }
@@ -205,18 +223,25 @@ pub(crate) fn check_clients_for_apply(
 
 /// Refuses a plan while an op-node is sequencing, because its head would be outdated (RECOVER-008).
 fn check_not_sequencing(client: &ObservedClient) -> Option<Finding> {
-    match client.is_sequencing {
-        Some(true) => {
-            let message =
-                format!("{client} is the active sequencer, so the chain can still advance");
-            let hint = "call admin_stopSequencer on that op-node";
-            Some(Finding::error(FindingId::RecoveryServerRunning, message).hint(hint))
-        }
-        None if client.kind == ClientKind::OpNode && client.latest.is_ok() => {
-            let message = format!("{client} did not answer admin_sequencerActive");
-            let hint = "make sure that this op-node is not sequencing";
-            Some(Finding::warning(FindingId::RecoveryNotChecked, message).hint(hint))
-        }
-        Some(false) | None => None,
-    }
+    let (severity, id, predicate, hint) = match client.is_sequencing {
+        Some(true) => (
+            Severity::Error,
+            FindingId::RecoveryServerRunning,
+            "is the active sequencer, so the chain can still advance",
+            "call admin_stopSequencer on that op-node",
+        ),
+        None if client.kind == ClientKind::OpNode && client.latest.is_ok() => (
+            Severity::Warning,
+            FindingId::RecoveryNotChecked,
+            "did not answer admin_sequencerActive",
+            "make sure that this op-node is not sequencing",
+        ),
+        Some(false) | None => return None,
+    };
+    let finding = Finding::with_severity(id, severity, format!("{client} {predicate}"));
+    Some(
+        finding
+            .hint(hint)
+            .shared_as(client.shared_message(predicate, None)),
+    )
 }

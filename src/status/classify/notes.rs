@@ -5,42 +5,45 @@ use std::fmt;
 
 use super::clocks::{ClockSkew, find_large_skews};
 use super::server_problems::missing_flag_causes;
+use crate::report::group_by_key;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::observation::{BackendHost, Observations, ServerObservation};
-use crate::status::problem::Problem;
+use crate::status::problem::{Problem, ProblemCause};
 
 /// An unusual setting. It is displayed as a clause without a full stop.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Note<'a> {
-    /// The URL in a `flag` of the server `id` names the host of the member `host_id`.
+    /// The URL in a `flag` of the servers `ids` names the host of the member `host_id`.
     BackendOnOtherHost {
-        id: &'a str,
+        ids: Vec<&'a str>,
         flag: &'static str,
         host_id: &'a str,
     },
     /// An op-node lacks a flag that op-conductor needs, but may be meant to run without one.
     MissingFlag(Problem),
     ClockSkew(ClockSkew),
-    /// The log of the server `id` ends in entries of an unknown format.
+    /// The log of the servers `ids` ends in entries of an unknown format.
     UnknownHead {
-        id: &'a str,
+        ids: Vec<&'a str>,
     },
 }
 
 impl fmt::Display for Note<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Note::BackendOnOtherHost { id, flag, host_id } => write!(
+            Note::BackendOnOtherHost { ids, flag, host_id } => write!(
                 f,
-                "the {flag} of {id} names the host of {host_id}, so {id} cannot take over if that \
-                 host fails"
+                "the {flag} of {ids} names the host of {host_id}, so {ids} cannot take over if that \
+                 host fails",
+                ids = ids.join(", ")
             ),
             Note::MissingFlag(problem) => write!(f, "{problem}, so its op-conductor cannot start"),
             Note::ClockSkew(skew) => write!(f, "{skew}, unless a gateway has set the time"),
-            Note::UnknownHead { id } => write!(
+            Note::UnknownHead { ids } => write!(
                 f,
-                "the Raft log of {id} ends in entries of an unknown format (PAY-003), so it was not \
-                 compared with the chain"
+                "the Raft log of {} ends in entries of an unknown format (PAY-003), so it was not \
+                 compared with the chain",
+                ids.join(", ")
             ),
         }
     }
@@ -51,15 +54,16 @@ pub(crate) fn find_notes<'a>(
     observations: &'a Observations,
     status: &ClusterStatus,
 ) -> Vec<Note<'a>> {
-    let mut notes = Vec::new();
+    let mut backends = Vec::new();
+    let mut unknown_heads = Vec::new();
+    let mut missing_flags = Vec::new();
     for server in &observations.servers {
         for (flag, host) in [
             ("--node.rpc", &server.op_node_host),
             ("--execution.rpc", &server.client_host),
         ] {
             if let Some(BackendHost::Member(host_id)) = host {
-                let id = &server.id;
-                notes.push(Note::BackendOnOtherHost { id, flag, host_id });
+                backends.push(((flag, host_id.as_str()), server.id.as_str()));
             }
         }
         if server
@@ -67,11 +71,24 @@ pub(crate) fn find_notes<'a>(
             .as_ref()
             .is_some_and(|local| local.has_unknown_head)
         {
-            notes.push(Note::UnknownHead { id: &server.id });
+            unknown_heads.push(server.id.as_str());
         }
         if server.response().is_none() && status.production != BlockProduction::External {
-            notes.extend(unreported_flags(server, status));
+            for cause in unreported_flags(server, status) {
+                missing_flags.push((cause, server.key()));
+            }
         }
+    }
+
+    let mut notes = Vec::new();
+    for ((flag, host_id), ids) in group_by_key(backends) {
+        notes.push(Note::BackendOnOtherHost { ids, flag, host_id });
+    }
+    if !unknown_heads.is_empty() {
+        notes.push(Note::UnknownHead { ids: unknown_heads });
+    }
+    for (cause, servers) in group_by_key(missing_flags) {
+        notes.push(Note::MissingFlag(Problem { cause, servers }));
     }
     notes.extend(
         find_large_skews(observations)
@@ -81,15 +98,14 @@ pub(crate) fn find_notes<'a>(
     notes
 }
 
-/// Returns a note for each flag that the op-node of `server` lacks, unless a problem names it.
-fn unreported_flags(server: &ServerObservation, status: &ClusterStatus) -> Vec<Note<'static>> {
-    let mut notes = Vec::new();
+/// Returns a cause for each flag that the op-node of `server` lacks, unless a problem names it.
+fn unreported_flags(server: &ServerObservation, status: &ClusterStatus) -> Vec<ProblemCause> {
+    let mut causes = Vec::new();
     for cause in missing_flag_causes(server) {
         let mut problems = status.problems.iter();
         if !problems.any(|problem| problem.cause == cause && problem.affects(server)) {
-            let servers = vec![server.key()];
-            notes.push(Note::MissingFlag(Problem { cause, servers }));
+            causes.push(cause);
         }
     }
-    notes
+    causes
 }

@@ -104,7 +104,7 @@ fn log_in_an_unknown_format_is_a_note() {
     });
     cluster.assert_state(State::Healthy, &[]);
     let notes = find_notes(&cluster.0, &cluster.status());
-    assert_eq!(notes, [Note::UnknownHead { id: "a" }]);
+    assert_eq!(notes, [Note::UnknownHead { ids: vec!["a"] }]);
 }
 
 #[test]

@@ -8,12 +8,16 @@ use std::fs;
 
 use crate::payload::{BlockRef, Head, Relation, Release};
 use crate::raft::Index;
-use crate::report::{Finding, FindingId, Severity};
+use crate::report::{Finding, FindingId, Severity, SharedMessage};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::entries::Entries;
 use crate::verify::log_reread::relation_in_log;
 use crate::verify::node_queries::{highest_head, most_up_to_date, unsafe_head};
+
+/// What a leader does if its execution client is at neither the unsafe head nor its parent.
+const MISMATCH_CONSEQUENCE: &str =
+    "will report \"unsafe head mismatch\" and will not produce blocks";
 
 /// Whether the elected leader will produce blocks and, if it will not, the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -218,11 +222,18 @@ fn client_mismatch_finding(
         Some(id) => format!("as the leader, {id}"),
         None => "a new leader".to_owned(),
     };
-    let message = format!(
-        "the execution client's latest block, {number} ({hash}), is {relation} Raft's unsafe \
-         head, {} ({}). Sequencing requires the unsafe head or its parent, so {leader} will \
-         report \"unsafe head mismatch\" and will not produce blocks",
+    let position = format!(
+        "is {relation} Raft's unsafe head, {} ({}). Sequencing requires the unsafe head or its \
+         parent",
         head.number, head.hash
+    );
+    let message = format!(
+        "the execution client's latest block, {number} ({hash}), {position}, so {leader} \
+         {MISMATCH_CONSEQUENCE}"
+    );
+    let statement = format!(
+        "the execution client's latest block {position}, so as the leader, each of these servers \
+         {MISMATCH_CONSEQUENCE}"
     );
     let hint = if can_catch_up && severity == Severity::Warning {
         "if this execution client does not catch up, search its log for INVALID. Leave the Raft \
@@ -241,6 +252,7 @@ fn client_mismatch_finding(
     attach_server(
         Finding::with_severity(FindingId::ExecutionClientMismatch, severity, message).hint(hint),
         client,
+        statement,
     )
 }
 
@@ -251,40 +263,55 @@ pub(crate) fn client_below_bound_finding(
     client: &ClientHead,
     severity: Severity,
 ) -> Finding {
+    let problem = format!(
+        "is behind Raft's unsafe head, which is at least block {lower_bound}. Sequencing requires \
+         the unsafe head or its parent, so a leader with this client {MISMATCH_CONSEQUENCE}"
+    );
     let message = format!(
-        "the execution client's latest block, {} ({}), is behind Raft's unsafe head, which is at \
-         least block {lower_bound}. Sequencing requires the unsafe head or its parent, so a leader \
-         with this client will report \"unsafe head mismatch\" and will not produce blocks",
+        "the execution client's latest block, {} ({}), {problem}",
         client.latest.number, client.latest.hash
     );
     let hint = "let this execution client sync from its peers. Leave the Raft state unchanged";
     attach_server(
         Finding::with_severity(FindingId::ExecutionClientMismatch, severity, message).hint(hint),
         client,
+        format!("the execution client's latest block {problem}"),
     )
 }
 
 /// Returns the note about a client that is ahead of the unsafe head of the only checked server.
 pub(crate) fn client_ahead_note(head: &Head, client: &ClientHead) -> Finding {
+    let explanation = "The other servers should have the missing blocks, unless those blocks were \
+                       produced without op-conductor";
     let message = format!(
         "this server's latest block is {}, but the execution client is already at block {} ({}). \
-         The other servers should have the missing blocks, unless those blocks were produced \
-         without op-conductor",
+         {explanation}",
         head.number, client.latest.number, client.latest.hash
+    );
+    let statement = format!(
+        "the execution client is ahead of the latest stored block, {}. {explanation}",
+        head.number
     );
     let hint = "to find out, verify the directories of all servers together";
     attach_server(
         Finding::note(FindingId::ExecutionClientMismatch, message).hint(hint),
         client,
+        statement,
     )
 }
 
-/// Names the client's server in `finding`, if that server is known.
-fn attach_server(finding: Finding, client: &ClientHead) -> Finding {
-    match &client.server {
-        Some(id) => finding.in_node(id),
-        None => finding,
-    }
+/// Names the client's server in `finding`, if that server is known. `statement` is the message
+/// without that server and its client's latest block.
+fn attach_server(finding: Finding, client: &ClientHead, statement: String) -> Finding {
+    let Some(id) = &client.server else {
+        return finding;
+    };
+    let Head { number, hash, .. } = client.latest;
+    finding.in_node(id).shared_as(Some(SharedMessage {
+        server: id.clone(),
+        statement,
+        detail: Some(format!("at block {number} ({hash})")),
+    }))
 }
 
 /// Returns whether a client at `block` is behind `head`, and is not known to be on another branch.

@@ -118,3 +118,16 @@ fn intact_server_does_not_hide_an_empty_one_in_the_same_backup() {
     backups.add(&cluster);
     assert_eq!(overdue_servers(&backups), json!(["b"]));
 }
+
+#[test]
+fn overdue_servers_share_their_advice() {
+    let backups = Backups::new();
+    let cluster = cluster_at(100);
+    backups.add_hours_ago(30, &cluster.path().join("a"));
+    backups.add_hours_ago(40, &cluster.path().join("c"));
+
+    let text = backups.stdout("backups verify backups --max-age 26h");
+    for part in ["Read", "\n  - a: 20", "\n  - c: 20"] {
+        assert_eq!(text.matches(part).count(), 1, "{text}");
+    }
+}

@@ -20,10 +20,11 @@ use crate::cli::render::findings::{findings_text, set_quiet_findings};
 use crate::cli::render::json::backups::{AuditOutput, BackupVerifyOutput};
 use crate::cli::render::output::{notice, print, print_json};
 use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::server_lists::{detail_lines, ids_with_noun};
 use crate::cli::render::text::{
-    ResultWord, fields, format_bytes, paragraph, pluralize, result_line, table,
+    ResultWord, fields, format_bytes, paragraph, pluralize, result_line, table, wrap,
 };
-use crate::report::{Finding, Severity};
+use crate::report::{Severity, group_by_key};
 use crate::state::{Node, Validity};
 
 /// Verify the checksums of backups and the Raft state in them
@@ -133,23 +134,9 @@ impl VerifyOptions {
 /// without a recent backup.
 fn render_many(backups: &[AuditedBackup], overdue: &[OverdueBackup], verdict: Verdict) -> String {
     let mut rows = Vec::new();
-    let mut errors = Vec::new();
     let mut has_warnings = false;
     for audited in backups {
         let path = audited.backup.display().to_string();
-        let first_error = audited
-            .findings
-            .iter()
-            .find(|finding| finding.severity == Severity::Error);
-        if let Some(problem) = &audited.problem {
-            errors.push(paragraph(&format!("{path}: {problem}")));
-        } else if let Some(Finding {
-            id, place, message, ..
-        }) = first_error
-        {
-            errors.push(paragraph(&format!("{path}: {id} in {place}: {message}")));
-        }
-
         let ids: BTreeSet<&str> = audited
             .findings
             .iter()
@@ -186,11 +173,16 @@ fn render_many(backups: &[AuditedBackup], overdue: &[OverdueBackup], verdict: Ve
         summary = format!("a recent backup is missing (--max-age). {summary}");
     }
     let mut sections = vec![result_line(word, &summary)];
-    sections.extend(overdue.iter().map(render_overdue));
+    let by_cause = overdue
+        .iter()
+        .map(|server| ((&server.directory, server.latest.is_some()), server));
+    for ((directory, _), servers) in group_by_key(by_cause) {
+        sections.push(render_overdue(directory, &servers));
+    }
     if !rows.is_empty() {
         sections.push(table(&["BACKUP", "RESULT", "FINDINGS"], rows));
     }
-    sections.extend(errors);
+    sections.extend(render_first_errors(backups));
     if has_warnings || valid_count < backups.len() {
         sections.push(paragraph(
             "To see all findings of a backup, run `backups verify BACKUP`.",
@@ -199,22 +191,67 @@ fn render_many(backups: &[AuditedBackup], overdue: &[OverdueBackup], verdict: Ve
     sections.join("\n")
 }
 
-fn render_overdue(overdue: &OverdueBackup) -> String {
-    let directory = overdue.directory.display();
-    let subject = match &overdue.server {
-        Some(id) => format!("backup of server {id}"),
-        None => "backup".to_owned(),
+/// Renders the first error of each backup that has one. Backups with the same error share a section.
+fn render_first_errors(backups: &[AuditedBackup]) -> Vec<String> {
+    let mut errors = Vec::new();
+    for audited in backups {
+        let path = audited.backup.display().to_string();
+        let mut findings = audited.findings.iter();
+        if let Some(problem) = &audited.problem {
+            errors.push((problem.clone(), path));
+        } else if let Some(error) = findings.find(|finding| finding.severity == Severity::Error) {
+            let mut source = path;
+            let place = error.place.to_string();
+            if !place.is_empty() {
+                source += &format!(" ({place})");
+            }
+            errors.push((format!("{}: {}", error.id, error.message), source));
+        }
+    }
+
+    let mut sections = Vec::new();
+    for (error, sources) in group_by_key(errors) {
+        let mut text = wrap("", 2, &error);
+        text.extend(sources.iter().map(|source| wrap("  - ", 4, source)));
+        sections.push(text);
+    }
+    sections
+}
+
+/// Renders the `overdue` servers of `directory`. Either all of them have an earlier backup, or none.
+fn render_overdue(directory: &Path, overdue: &[&OverdueBackup]) -> String {
+    let directory = directory.display();
+    let mut ids = Vec::new();
+    let mut times = Vec::new();
+    for OverdueBackup { server, latest, .. } in overdue {
+        ids.extend(server);
+        if let Some(time) = latest {
+            let time = time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string();
+            times.push((server.as_deref().unwrap_or("-"), time));
+        }
+    }
+    let subject = if ids.is_empty() {
+        "backup".to_owned()
+    } else {
+        format!("backup of {}", ids_with_noun(&ids))
     };
-    paragraph(&match overdue.latest {
-        Some(time) => format!(
-            "The latest {subject} in {directory} is from {}. Read the log of the backup job.",
-            time.strftime("%Y-%m-%d %H:%M:%S UTC")
-        ),
-        None => format!(
+
+    match &times[..] {
+        [] => paragraph(&format!(
             "There is no {subject} in {directory}. Backups that are unreadable, empty or dated in \
              the future do not count."
-        ),
-    })
+        )),
+        [(_, time)] => paragraph(&format!(
+            "The latest {subject} in {directory} is from {time}. Read the log of the backup job."
+        )),
+        _ => {
+            paragraph(&format!(
+                "The latest backups of {} servers in {directory} are too old. Read the logs of the \
+                 backup jobs.",
+                times.len()
+            )) + &detail_lines(times)
+        }
+    }
 }
 
 /// Renders the `result` line, followed by the backup's details, servers and findings.

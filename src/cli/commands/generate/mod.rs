@@ -18,15 +18,17 @@ use crate::cli::args::unsafe_head::{EXECUTION_RPC_DETAILS, HeadOptions};
 use crate::cli::args::values;
 use crate::cli::failure::Failure;
 use crate::cli::render::json::generate::{GenerateOutput, MISSING_HEAD_WARNING};
-use crate::cli::render::output::{error_if_quiet, notice, warn_even_if_quiet};
+use crate::cli::render::output::{error_if_quiet, notice, print_error, warn_even_if_quiet};
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_unchanged,
 };
+use crate::cli::render::server_lists::shared_message_text;
 use crate::cli::render::text::shell_quote_path;
 use crate::cluster::{ClusterSpec, Election};
 use crate::durable::{self, Presence, Root, presence};
 use crate::generate::{self, Error, FetchedHead, Generated, WriteOptions};
 use crate::plan::Plan;
+use crate::report::group_by_key;
 
 /// The usage lines. clap cannot express that one of two groups of flags is required.
 const USAGE: &str = "\
@@ -303,11 +305,25 @@ impl Options {
 
 /// Prints the warnings about the clients that were compared with the unsafe head.
 fn report_comparison(fetched: &FetchedHead) {
-    for unchecked in &fetched.unchecked {
-        warn_even_if_quiet(format_args!("warning: {unchecked}"));
-    }
-    for conflict in &fetched.conflicts {
-        warn_even_if_quiet(format_args!("warning: {conflict}"));
+    let by_statement = fetched.warnings.iter().map(|warning| {
+        let shared = warning.shared.as_ref();
+        (
+            shared.map_or(&warning.message, |shared| &shared.statement),
+            warning,
+        )
+    });
+    for (_, warnings) in group_by_key(by_statement) {
+        let shared: Vec<_> = warnings
+            .iter()
+            .filter_map(|warning| warning.shared.as_ref())
+            .collect();
+        if shared.len() > 1 {
+            print_error(shared_message_text("warning: ", &shared).trim_end());
+        } else {
+            for warning in warnings {
+                warn_even_if_quiet(format_args!("warning: {}", warning.message));
+            }
+        }
     }
 }
 

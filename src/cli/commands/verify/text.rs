@@ -6,7 +6,9 @@ use std::path::Path;
 use super::forecast::forecast_text;
 use super::summary::{Headline, ServerRow, ServerStatus, quorum_text, server_rows};
 use crate::cli::commands::info::server_text;
-use crate::cli::render::findings::{AbridgedFindings, all_findings_text, most_severe};
+use crate::cli::render::findings::{
+    AbridgedFindings, FindingGroup, all_findings_text, groups_text, most_severe,
+};
 use crate::cli::render::output::set_quiet_summary;
 use crate::cli::render::text::{
     format_bytes, head_or_none, narrow_table, or_dash, paragraph, pluralize, result_line, wrap,
@@ -21,7 +23,8 @@ use crate::state::{Growth, Node, is_corruption};
 use crate::text::one_line;
 use crate::verify::{Repair, Report, VolumeForecast};
 
-/// Maximum number of findings with one id that are shown without `--verbose`.
+/// Maximum number of findings with one id that are shown without `--verbose`. A finding that
+/// several servers share counts as one.
 const MAX_FINDINGS_PER_ID: usize = 3;
 /// Maximum number of servers that are listed. A corrupt configuration can have thousands.
 pub(super) const MAX_ROWS: usize = 100;
@@ -364,17 +367,7 @@ fn advised_servers(report: &Report) -> BTreeSet<&str> {
 /// A generic hint is dropped for the `advised_servers`, because the next steps are more specific.
 fn abridged_findings(findings: &[Finding], advised_servers: &BTreeSet<&str>) -> String {
     let mut abridged = main_findings(findings);
-    let mut printed = Vec::new();
-    for group in abridged
-        .shown
-        .chunk_by(|left, right| left.id == right.id && left.severity == right.severity)
-    {
-        let (first, others) = group.split_at(group.len().min(MAX_FINDINGS_PER_ID));
-        printed.extend_from_slice(first);
-        abridged.omitted.extend_from_slice(others);
-    }
-
-    for finding in &mut printed {
+    for finding in &mut abridged.shown {
         let is_advised = finding
             .place
             .node
@@ -384,7 +377,19 @@ fn abridged_findings(findings: &[Finding], advised_servers: &BTreeSet<&str>) -> 
             finding.hint = None;
         }
     }
-    let mut text = all_findings_text(&printed);
+
+    let mut printed = Vec::new();
+    for same_kind in abridged
+        .shown
+        .chunk_by(|left, right| left.id == right.id && left.severity == right.severity)
+    {
+        let mut groups = FindingGroup::from_findings(same_kind).into_iter();
+        printed.extend(groups.by_ref().take(MAX_FINDINGS_PER_ID));
+        abridged
+            .omitted
+            .extend(groups.flat_map(|group| group.findings).cloned());
+    }
+    let mut text = groups_text(&printed);
     // The notes below the last finding need no empty line.
     text.pop();
     text + &abridged.omitted_note("Add --verbose")

@@ -9,6 +9,7 @@ use crate::cli::render::actions::RenderedStep;
 use crate::cli::render::server_lists::{ids_with_verb, join_with_and};
 use crate::cli::render::text::{narrow_table, paragraph, pluralize, wrap};
 use crate::cli::render::verbosity::Verbosity;
+use crate::report::group_by_key;
 use crate::status::cluster_status::{
     BlockProduction, ClassifiedServer, ClusterStatus, ConductorState, MemberKind, NotChecked,
     OptionalCheck, Quorum, RaftRole, State,
@@ -330,17 +331,11 @@ fn connection_lines(
     observations: &Observations,
     verbosity: Verbosity,
 ) -> String {
-    let mut text = String::new();
+    let mut guessed = Vec::new();
+    let mut silent = Vec::new();
     for server in observations.all_servers() {
         if server.identity == Identity::Guessed && server.rpc.is_derived {
-            text += &wrap(
-                "",
-                2,
-                &format!(
-                    "The port of {} is a guess. It may be another op-conductor's.",
-                    describe_endpoint(server)
-                ),
-            );
+            guessed.push(describe_endpoint(server));
         }
         let conductor = status.server(&server.key()).map(|server| server.conductor);
         let is_unreachable = matches!(conductor, None | Some(ConductorState::Unreachable));
@@ -349,13 +344,19 @@ fn connection_lines(
             && !server.is_in_other_cluster()
             && (is_unreachable || verbosity == Verbosity::Verbose)
         {
-            text += &wrap(
-                "",
-                2,
-                &format!("No response from {}: {reason}", describe_endpoint(server)),
-            );
+            silent.push((reason.to_string(), describe_endpoint(server)));
         }
     }
+
+    let mut text = String::new();
+    if !guessed.is_empty() {
+        let line = format!(
+            "The port of {} is a guess. It may be another op-conductor's.",
+            join_with_and(&guessed)
+        );
+        text += &wrap("", 2, &line);
+    }
+    text += &reason_lines("No response from", silent);
 
     let renamed: Vec<String> = observations
         .servers
@@ -389,19 +390,29 @@ fn connection_lines(
             ),
         );
     }
-    for server in observations
+    let unmatched: Vec<&String> = observations
         .unidentified
         .iter()
         .filter(|server| server.conductor.is_ok())
-    {
+        .map(|server| &server.rpc.display)
+        .collect();
+    if !unmatched.is_empty() {
+        let subject = ids_with_verb(&unmatched, "responds", "respond");
         text += &wrap(
             "",
             2,
-            &format!(
-                "{} responds, but cannot be matched to a member.",
-                server.rpc.display
-            ),
+            &format!("{subject}, but cannot be matched to a member."),
         );
+    }
+    text
+}
+
+/// Renders pairs of a reason and an endpoint, in one line for each reason.
+fn reason_lines(introduction: &str, failures: Vec<(String, String)>) -> String {
+    let mut text = String::new();
+    for (reason, endpoints) in group_by_key(failures) {
+        let line = format!("{introduction} {}: {reason}", join_with_and(&endpoints));
+        text += &wrap("", 2, &line);
     }
     text
 }
@@ -412,17 +423,16 @@ fn op_node_lines(status: &ClusterStatus, observations: &Observations) -> String 
     let ids = entries
         .filter(|entry| entry.check == OptionalCheck::OpNodeRpc)
         .flat_map(|entry| &entry.servers);
-    let mut text = String::new();
+    let mut failures = Vec::new();
     for server in ids.filter_map(|id| observations.server(id)) {
         if let (Some(rpc), Some(reason)) = (&server.op_node_rpc, &server.op_node_rpc_failure) {
-            let line = format!(
-                "No result from the op-node of {} at {}: {reason}",
-                server.id, rpc.display
-            );
-            text += &wrap("", 2, &line);
+            failures.push((
+                reason.to_string(),
+                format!("{} at {}", server.id, rpc.display),
+            ));
         }
     }
-    text
+    reason_lines("No result from the op-node of", failures)
 }
 
 /// Names a server together with the address at which it was queried.

@@ -4,6 +4,7 @@ use super::tables::{describe_change, removed_members, role_name};
 use crate::cli::render::clients::describe_fit;
 use crate::cli::render::text::{name_list, or_dash, wrap};
 use crate::recover::{ClientFit, ClientKind, ObservedClient, PlanFile};
+use crate::report::group_by_key;
 
 /// Renders the unsafe head of each input, and why inputs do not count toward the quorum.
 pub(super) fn inputs_summary(file: &PlanFile) -> String {
@@ -65,14 +66,8 @@ pub(super) fn members_summary(file: &PlanFile) -> String {
 /// Joins pairs of a server id and its facts, as in `a, b (block 7); c (block 6)`. Several servers
 /// that have the same facts and number `total` are counted instead of named.
 fn group(servers: impl IntoIterator<Item = (String, String)>, total: Option<usize>) -> String {
-    let mut groups: Vec<(Vec<String>, String)> = Vec::new();
-    for (id, facts) in servers {
-        match groups.iter_mut().find(|(_, known)| *known == facts) {
-            Some((ids, _)) => ids.push(id),
-            None => groups.push((vec![id], facts)),
-        }
-    }
-    let clauses = groups.iter().map(|(ids, facts)| {
+    let groups = group_by_key(servers.into_iter().map(|(id, facts)| (facts, id)));
+    let clauses = groups.iter().map(|(facts, ids)| {
         if ids.len() > 1 && Some(ids.len()) == total {
             format!("all {} ({facts})", ids.len())
         } else {
