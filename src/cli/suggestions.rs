@@ -11,10 +11,11 @@ use crate::payload::Release;
 
 /// The subcommands, each with other words for its job. clap would suggest a name that is merely
 /// spelled similarly.
-const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 16] = [
+const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 17] = [
     ("gate", &["test", "upgrade"]),
     ("generate", &["create", "init", "new"]),
     ("info", &["inspect", "show"]),
+    ("log diff", &["compare", "diff"]),
     ("member", &["members", "membership", "replace"]),
     ("member add", &["add", "add-server", "join", "promote"]),
     ("member drain", &["drain", "restart"]),
@@ -120,6 +121,13 @@ fn backups_hint(argv: &Argv<'_>) -> Option<String> {
     Some(format!(
         "did you mean `op-conductor-init backups {name}`? `backup` only creates a backup"
     ))
+}
+
+/// Returns a tip if the `flag` of `backup` that clap has rejected asks for a retention.
+pub(super) fn retention_tip(flag: &str, argv: &Argv<'_>) -> Option<String> {
+    (argv.subcommand_name() == Some("backup") && flag.starts_with("--keep")).then(|| {
+        "to remove old backups, run `op-conductor-init backups prune DIR --keep N`".to_owned()
+    })
 }
 
 /// Returns a tip if the `flag` of `status` that clap has rejected is one of `verify`.

@@ -70,6 +70,7 @@ fn improve_suggestions(error: &mut clap::Error, argv: &Argv<'_>) {
         tip = tip
             .or_else(|| suggestions::alias_tip(flag, argv))
             .or_else(|| suggestions::url_tip(flag, argv))
+            .or_else(|| suggestions::retention_tip(flag, argv))
             .or_else(|| suggestions::verify_tip(flag, argv))
             .or_else(|| suggestions::gate_tip(flag, argv));
     }

@@ -19,6 +19,8 @@ fn wrong_guess_leads_to_the_right_form() {
         ("pause", "member pause"),
         ("resume a", "member resume"),
         ("backup list", "backups list"),
+        ("backup state backups --keep 3", "backups prune"),
+        ("diff a b", "log diff"),
         ("member list http://127.0.0.1:0", "--conductor-rpc"),
         ("status seq-1", "http://HOST:8547"),
         ("status 127.0.0.1", "http://127.0.0.1:8547"),
