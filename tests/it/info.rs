@@ -186,6 +186,14 @@ fn used_state_shows_what_the_last_vote_says_about_the_leader() {
         put_store_value(&stable, b"conf", b"LastVoteTerm", &term.to_be_bytes());
         put_store_value(&stable, b"conf", b"LastVoteCand", candidate.as_bytes());
 
+        // `verify` omits the field if the vote shows nothing.
+        let report = run_line(cluster.path(), "verify a").stdout;
+        assert_eq!(
+            report.contains("Leadership:"),
+            candidate.contains("example"),
+            "{report}"
+        );
+
         let output = run_line(cluster.path(), "info a").expect_exit(0);
         let (fields, _) = output.stdout.split_once("\n\n").unwrap();
         text += &format!("{fields}\n\n");

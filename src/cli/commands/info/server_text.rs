@@ -29,7 +29,7 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
         node, last_entries, ..
     } = server;
     let servers = std::slice::from_ref(server);
-    let mut text = corruption_warning(servers) + &summary_fields(node);
+    let mut text = corruption_warning(servers) + &summary_fields(node, Some(leadership_text(node)));
     if let Some(writer) = Processes::local().find_writer([&*node.path]) {
         text += &field("In use by", &writer.to_string());
     }
@@ -62,21 +62,29 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
 
 /// Renders the main fields of a server and its members, without its log entries.
 pub(crate) fn overview(node: &Node) -> String {
-    let mut text = summary_fields(node);
+    // Raft records a vote with the resolved address, which no member has in a cluster with DNS names.
+    let leadership = match vote_evidence(node) {
+        VoteEvidence::ForUnlistedAddress(_) => None,
+        _ => Some(leadership_text(node)),
+    };
+    let mut text = summary_fields(node, leadership);
     if let Some(members) = node.members() {
         text += &format!("\n{}", member_table(&members.configuration));
     }
     text
 }
 
-/// Renders the fields that are always shown.
-fn summary_fields(node: &Node) -> String {
+/// Renders the fields that are always shown. `leadership` is shown only for a member that has run.
+fn summary_fields(node: &Node, leadership: Option<String>) -> String {
     let mut text = field("Server", &format!("{} ({})", node.id, node.path.display()));
     let role = stored_role(node);
     text += &field("Role", &role_text(&role));
     // In a renamed copy, the name of the directory does not show whose vote this is.
-    if node.has_been_used() && matches!(role, StoredRole::Member(_)) {
-        text += &field("Leadership", &leadership_text(node));
+    if node.has_been_used()
+        && matches!(role, StoredRole::Member(_))
+        && let Some(leadership) = leadership
+    {
+        text += &field("Leadership", &leadership);
     }
     text += &field(
         "Term",
