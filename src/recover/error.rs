@@ -83,8 +83,11 @@ pub enum Error {
         "an initial leader is required, because the source server {source_id:?} will not be a voter"
     )]
     InitialLeaderRequired { source_id: String },
-    /// The source server has no block, and none was given.
-    #[error("no unsafe head: the source server has stored no block, and none was given")]
+    /// The source server has no readable block, and no other block is known to continue its log.
+    #[error(
+        "no unsafe head: the source server has no readable block, and no block was given that is \
+         known to continue its log"
+    )]
     NoHead,
     /// The block that was stored last is not the highest.
     #[error(
@@ -267,7 +270,12 @@ impl Error {
                 "upgrade op-conductor-init, or pass the unsafe head with --execution-rpc URL or \
                  --unsafe-head FILE"
             }
-            Error::NoHead | Error::Head { .. } => {
+            Error::NoHead => {
+                "pass the unsafe head with --execution-rpc URL or --unsafe-head FILE. A client that \
+                 is given as ID=URL provides no head while it is behind the source server, so let \
+                 it sync first"
+            }
+            Error::Head { .. } => {
                 "pass the unsafe head with --execution-rpc URL or --unsafe-head FILE"
             }
             Error::NoEntries => {
