@@ -2,7 +2,7 @@
 //!
 //! The file is a systemd unit, YAML, or text in the syntax of a shell. Each of them is reduced to
 //! [`Command`]s, and the program that a command runs decides whether its settings count.
-//! docs/reference/gate-checks.md states the rules.
+//! docs/reference/gate.md states the rules.
 
 mod command;
 mod manifest;
