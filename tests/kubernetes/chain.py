@@ -55,6 +55,9 @@ OP_NODE_SCRIPT = (
     "c30b0b824ba84054b775c010f2388b2f2b2a59ff5e160282de82ecf5491999bf@127.0.0.1:9"
 )
 
+# The URL at which each execution client was last told to dial each of its peers.
+peer_urls: dict[tuple[str, str], str] = {}
+
 
 def start_clients() -> None:
     """Starts the L1 and the execution clients, and writes the rollup configuration."""
@@ -92,8 +95,17 @@ def delayed_clients() -> list[str]:
 def connect_clients() -> None:
     """Makes the execution clients peers, because a follower fetches the blocks that it has missed from the others."""
     for client, peer in itertools.combinations(CLIENTS, 2):
-        identity = rpc(peer, PORT, "admin_nodeInfo")["enode"].split("@")[0]
-        rpc(client, PORT, "admin_addPeer", f"{identity}@{pod_address(peer)}:30303")
+        add_client_peer(client, peer)
+
+
+def add_client_peer(client: str, peer: str) -> None:
+    """Makes `client` dial `peer`. op-geth keeps the first address of a peer, so that of a recreated pod is removed first."""
+    identity = rpc(peer, PORT, "admin_nodeInfo")["enode"].split("@")[0]
+    url = f"{identity}@{pod_address(peer)}:30303"
+    if peer_urls.get((client, peer), url) != url:
+        rpc(client, PORT, "admin_removePeer", url)
+    rpc(client, PORT, "admin_addPeer", url)
+    peer_urls[client, peer] = url
 
 
 def create_config_map(name: str, files: dict[str, str]) -> None:
@@ -173,8 +185,7 @@ def fourth_node() -> Iterator[None]:
 
 def try_connect_fourth_node() -> bool:
     for node, client in zip(OP_NODES, CLIENTS):
-        enode = rpc(client, PORT, "admin_nodeInfo")["enode"].split("@")[0]
-        rpc("op-reth-3", PORT, "admin_addPeer", f"{enode}@{pod_address(client)}:30303")
+        add_client_peer("op-reth-3", client)
         peer_id = rpc(node, PORT, "opp2p_self")["peerID"]
         rpc("op-node-3", PORT, "opp2p_connectPeer", f"/ip4/{pod_address(node)}/tcp/9222/p2p/{peer_id}")
     return True
