@@ -479,6 +479,18 @@ op_node_stops_with_its_client_until_another_server_leads() {
     wait_until_healthy
 }
 
+name_that_resolves_to_loopback_fails_status_but_not_a_later_start() {
+    on_host 1 op-conductor-init member drain sequencer-2 --members config.toml
+    on_host 2 sed -i.original "s/^$SUBNET.2 /127.0.1.1 /" /etc/hosts
+    on_host 2 systemctl restart op-conductor
+    wait_until rpc 2 conductor_active
+    expect_status 1 on_host 2 op-conductor-init status
+    expect_status 1 on_host 1 op-conductor-init status
+    on_host 2 mv /etc/hosts{.original,}
+    on_host 2 systemctl restart op-conductor
+    wait_until_healthy
+}
+
 client_can_start_without_op_node() {
     on_host 1 op-conductor-init member drain sequencer-2 --members config.toml
     on_host 2 systemctl stop op-node
@@ -600,6 +612,7 @@ for scenario in \
     watcher_accepts_the_default_port_and_a_members_file \
     ports_of_a_leader_move_to_its_address_in_the_cluster \
     op_node_stops_with_its_client_until_another_server_leads \
+    name_that_resolves_to_loopback_fails_status_but_not_a_later_start \
     client_can_start_without_op_node \
     runbook_kills_only_op_conductor_and_systemd_starts_it_again \
     watchers_replay_the_blocks_after_a_power_cut \
