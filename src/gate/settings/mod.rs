@@ -85,6 +85,8 @@ pub(crate) struct Settings {
     /// The number of servers that the file describes.
     server_count: usize,
     other_lines: Vec<usize>,
+    /// The first line that names a setting which is not in `from_file`.
+    unread_line: Option<usize>,
     verbatim: Vec<VerbatimFlag>,
 }
 
@@ -228,6 +230,7 @@ impl Settings {
             server_count,
             from_file: file.settings,
             other_lines: file.other_lines,
+            unread_line: file.unread_line,
             verbatim,
         })
     }
@@ -265,6 +268,13 @@ impl Settings {
         if self.has_file && self.from_file.is_empty() {
             let warning = "the settings file contains no flag and no variable of op-conductor";
             selection.warnings.push(warning.to_owned());
+        }
+        if let Some(line) = self.unread_line {
+            selection.warnings.push(format!(
+                "line {line} of the settings names a setting of op-conductor that gate did not \
+                 read, and so does not test; pass a file with only op-conductor's flags and \
+                 variables, one per line"
+            ));
         }
         let needs_url = |release: &ReleaseSettings| release.is_enabled("rollup-boost.next-enabled");
         if selection.releases.iter().any(needs_url)

@@ -43,6 +43,15 @@ fn ignored(selection: &Selection) -> Vec<(&str, IgnoreReason)> {
 }
 
 #[test]
+fn setting_that_is_not_read_is_a_warning() {
+    let settings = parse_settings("Environment=OP_CONDUCTOR_PAUSED=true\nExec=--raft.bootstrap");
+    let release = Help::new(&["paused", "raft.bootstrap"]);
+    let warnings = settings.select(&[release.interface()]).warnings;
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
+    assert!(warnings[0].starts_with("line 2 "), "{warnings:?}");
+}
+
+#[test]
 fn everything_but_addresses_paths_and_identities_is_applied_in_its_own_form() {
     let settings = parse_settings(
         "# a comment with --raft.trailing-logs=1\n\

@@ -33,6 +33,16 @@ impl Command {
         }
     }
 
+    /// Returns a command whose words cannot be read.
+    pub(super) fn from_error(error: SettingsError) -> Command {
+        Command {
+            program: Program::Unnamed,
+            has_program: false,
+            settings: Vec::new(),
+            error: Some(Box::new(error)),
+        }
+    }
+
     fn from_words(words: &[Word]) -> Command {
         let start = words.iter().position(|word| !is_prefix(&word.text));
         let program_index = start.filter(|&index| !words[index].text.starts_with('-'));
@@ -126,6 +136,7 @@ pub(super) fn read_commands(words: Vec<Word>) -> Result<Vec<Command>, SettingsEr
             }
             let mut command = Command::from_words(&flags);
             command.program = Program::Conductor;
+            command.has_program = false;
             commands.push(command);
         }
         commands.push(Command::from_words(&words));
@@ -169,6 +180,9 @@ fn expand_scripts(words: Vec<Word>) -> Result<Vec<Word>, SettingsError> {
     let mut expanded: Vec<Word> = Vec::new();
     let mut is_script = false;
     for word in words {
+        if is_script && word.text == "--" {
+            continue;
+        }
         let line = word.line;
         let announces_script = is_short_option(&word.text) && word.text.ends_with('c');
         if !is_script || !word.text.contains(char::is_whitespace) {
@@ -189,14 +203,24 @@ fn expand_scripts(words: Vec<Word>) -> Result<Vec<Word>, SettingsError> {
 }
 
 /// Returns the words of each command. In a list with one argument per line, a flag belongs to the
-/// command before it, and so does the value of a flag.
+/// command before it, and so does the value of a flag. An operator within `$(...)` or backticks does
+/// not end the command around it, but the end of a line does.
 fn group_words(words: Vec<Word>) -> Vec<Vec<Word>> {
     let mut groups: Vec<Vec<Word>> = Vec::new();
     let mut is_start = true;
     let mut follows_lone_flag = false;
+    let mut substitution_depth: usize = 0;
+    let mut is_in_backticks = false;
     for mut word in words {
+        substitution_depth += word.text.matches("$(").count();
+        substitution_depth = substitution_depth.saturating_sub(word.text.matches(')').count());
+        is_in_backticks ^= word.text.matches('`').count() % 2 == 1;
+        if word.text == ";" {
+            substitution_depth = 0;
+            is_in_backticks = false;
+        }
         let len = word.text.trim_end_matches([';', '&', '|']).len();
-        let is_end = len < word.text.len();
+        let is_end = len < word.text.len() && substitution_depth == 0 && !is_in_backticks;
         word.text.truncate(len);
         if word.text.is_empty() {
             is_start |= is_end;
@@ -241,7 +265,11 @@ fn identify_program(words: &[Word], start: usize) -> (Program, usize) {
             found = (program, index);
         }
     }
-    if found.0 == Program::Other && words.iter().any(|word| is_own_flag(&word.text)) {
+    // An option of the wrapper may name another program, as in `--network container:op-node`.
+    let has_own_setting = words
+        .iter()
+        .any(|word| is_own_flag(&word.text) || is_variable(&word.text));
+    if found.0 == Program::Other && has_own_setting {
         found.0 = Program::Conductor;
     }
     found
@@ -261,12 +289,19 @@ fn is_short_option(word: &str) -> bool {
 }
 
 /// Returns the value of an assignment such as `FLAGS="--raft.bootstrap --paused"`, if the name or
-/// one of the flags shows that the flags are op-conductor's.
+/// one of the flags shows that the flags are op-conductor's. The assignment may append to the
+/// variable, with `+=` or as in `FLAGS="$FLAGS --raft.bootstrap"`.
 fn flags_in_variable(word: &str) -> Option<&str> {
-    let (name, value) = split_assignment(word)?;
-    let is_own =
-        Program::from_name(name) == Program::Conductor || value.split_whitespace().any(is_own_flag);
-    (is_own && value.trim_start().starts_with('-')).then_some(value)
+    let (name, value) = word.split_once('=')?;
+    let name = name.strip_suffix('+').unwrap_or(name);
+    if !is_identifier(name) || !value.trim_start().starts_with(['-', '$']) {
+        return None;
+    }
+    let has_own_name = Program::from_name(name) == Program::Conductor;
+    let mut flags = value.split_whitespace().filter(|word| is_flag(word));
+    flags
+        .any(|flag| has_own_name || is_own_flag(flag))
+        .then_some(value)
 }
 
 /// Reads `NAME=value`, `NAME = value`, or a bare `NAME` that passes a variable through.

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 
 use super::command::{Command, collect_settings, read_commands};
-use super::program::Program;
+use super::program::{CONDUCTOR, Program};
 use super::words::{
     MAX_WORD_COUNT, Word, has_setting_line, is_flag, is_identifier, is_malformed_setting,
-    is_variable, split_assignment, split_value,
+    is_own_flag, is_variable, split_assignment, split_value,
 };
 use super::yaml::{Content, Node, parse_documents};
 use super::{ParsedFile, Setting, SettingsError, Value};
@@ -80,6 +80,8 @@ struct Reader {
     /// The commands of the scope that is being read.
     commands: Vec<Command>,
     setting_count: usize,
+    /// The value of [`ParsedFile::skipped_lines`].
+    skipped_lines: BTreeMap<usize, usize>,
 }
 
 /// Returns the settings and the servers in the YAML documents of `text`.
@@ -102,7 +104,10 @@ pub(super) fn read_manifests(text: &str) -> Result<ParsedFile, SettingsError> {
         .scopes
         .iter()
         .any(|scope| scope.program == Program::Conductor);
-    let mut file = ParsedFile::default();
+    let mut file = ParsedFile {
+        skipped_lines: reader.skipped_lines,
+        ..ParsedFile::default()
+    };
     for scope in reader.scopes {
         let is_read = scope.is_shared
             || scope.program == Program::Conductor
@@ -125,9 +130,8 @@ pub(super) fn read_manifests(text: &str) -> Result<ParsedFile, SettingsError> {
 impl Reader {
     fn read_node(&mut self, node: &Node<'_>, context: Context) -> Result<(), SettingsError> {
         match &node.content {
-            // A bare name, as in `key: OP_CONDUCTOR_PAUSED`, refers to a variable and sets nothing.
-            Content::Text(text) if !is_identifier(text) && has_setting_line(text) => {
-                self.add_words(split_value(text, node.line)?, context)
+            Content::Text(text) if has_settings(text) => {
+                self.add_words(split_value(text, node.line), context)
             }
             Content::Text(_) | Content::Null => Ok(()),
             Content::List(items) => self.read_list(items, context),
@@ -152,13 +156,13 @@ impl Reader {
         let mut texts = items.iter().filter_map(Node::text);
         let is_command = texts.any(|text| text.split_whitespace().next().is_some_and(is_flag));
         if is_command {
-            self.add_words(list_words(items)?, context)?;
+            self.add_words(list_words(items), context)?;
         }
         for item in items {
             match item.text() {
                 Some(_) if is_command => {}
                 Some(text) if is_identifier(text) || split_assignment(text).is_some() => {
-                    self.add_words(list_words(std::slice::from_ref(item))?, context)?;
+                    self.add_words(list_words(std::slice::from_ref(item)), context)?;
                 }
                 _ => self.read_node(item, context)?,
             }
@@ -183,12 +187,15 @@ impl Reader {
                 self.add_variable(key, value)?;
             } else if COMMAND_KEYS.contains(&name) && !matches!(value.content, Content::Map(_)) {
                 if !has_read_command {
-                    self.add_words(command_words(map)?, context)?;
+                    self.add_words(command_words(map), context)?;
                 }
                 has_read_command = true;
             } else if is_malformed_setting(name) || name.starts_with("raft.") {
-                return Err(SettingsError::Syntax { line: key.line });
-            } else if !is_skipped(name, context) {
+                self.add_words(Err(SettingsError::Syntax { line: key.line }), context)?;
+            } else if is_skipped(name, context) {
+                self.skipped_lines
+                    .insert(key.line, value.last_line().max(key.line));
+            } else {
                 self.read_node(value, inner.under(name))?;
             }
         }
@@ -244,9 +251,21 @@ impl Reader {
         self.add_command(Command::from_variable(setting), line)
     }
 
-    fn add_words(&mut self, words: Vec<Word>, context: Context) -> Result<(), SettingsError> {
-        let line = words.first().map_or(1, |word| word.line);
-        for mut command in read_commands(words)? {
+    /// Adds the commands that `words` form. A fault in them is kept for later, because it does not
+    /// matter in the container of another program.
+    fn add_words(
+        &mut self,
+        words: Result<Vec<Word>, SettingsError>,
+        context: Context,
+    ) -> Result<(), SettingsError> {
+        let first_word = words.iter().flatten().next();
+        let line = first_word.map_or(1, |word| word.line);
+        let commands = match words.and_then(read_commands) {
+            Ok(commands) => commands,
+            Err(error @ SettingsError::TooLong { .. }) => return Err(error),
+            Err(error) => vec![Command::from_error(error)],
+        };
+        for mut command in commands {
             if context.has_other_name && !command.program.is_known() && !command.has_variables() {
                 command.program = Program::Other;
             }
@@ -263,6 +282,15 @@ impl Reader {
         self.commands.push(command);
         Ok(())
     }
+}
+
+/// Returns whether a text outside of a command is read as settings or as a script.
+fn has_settings(text: &str) -> bool {
+    let mut words = text.split_whitespace();
+    let is_own_script = text.starts_with("#!")
+        && words.any(|word| is_own_flag(word) || is_variable(word) || word.ends_with(CONDUCTOR));
+    // A bare name, as in `key: OP_CONDUCTOR_PAUSED`, refers to a variable and sets nothing.
+    is_own_script || (!is_identifier(text) && has_setting_line(text))
 }
 
 /// Returns whether `map` describes a container. A map within a container is part of it, unless that

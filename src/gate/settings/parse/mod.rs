@@ -8,10 +8,11 @@ mod command;
 mod manifest;
 mod program;
 mod unit;
+mod unread;
 mod words;
 mod yaml;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use self::command::{Command, collect_settings, read_commands};
 use self::program::Program;
@@ -72,6 +73,10 @@ pub(super) struct ParsedFile {
     pub server_count: usize,
     /// Numbers of the lines that are not blank, not comments and not part of a setting.
     pub other_lines: Vec<usize>,
+    /// The first line that names a setting of op-conductor which was not read.
+    pub unread_line: Option<usize>,
+    /// The first and the last line of each YAML value that cannot configure a server.
+    skipped_lines: BTreeMap<usize, usize>,
 }
 
 /// A settings file cannot be used. Messages omit the file's text, which may contain a secret.
@@ -148,6 +153,7 @@ pub(super) fn parse(text: &str) -> Result<ParsedFile, SettingsError> {
             file.other_lines.push(number);
         }
     }
+    file.unread_line = unread::find_unread_line(&text, &file);
     Ok(file)
 }
 
@@ -165,7 +171,7 @@ impl ParsedFile {
                 .filter(|command| command.starts_conductor())
                 .count(),
             settings: collect_settings(commands, owner)?,
-            other_lines: Vec::new(),
+            ..ParsedFile::default()
         })
     }
 }
@@ -182,7 +188,8 @@ fn is_yaml(text: &str) -> bool {
     let first_line = text.lines().find(|line| !is_blank_or_comment(line));
     let first_word = first_line.and_then(|line| line.split_whitespace().next());
     let is_marked = first_word.is_some_and(|word| {
-        let is_key = word.ends_with(':') && !word.contains('=');
+        // A lone colon is a command of the shell.
+        let is_key = word.ends_with(':') && word != ":" && !word.contains('=');
         is_key || ["---", "-", "%YAML"].contains(&word) || word.starts_with(['{', '['])
     });
     is_marked && !text.starts_with("#!/")

@@ -34,6 +34,10 @@ fn a_variable_is_read_in_every_form() {
         "docker run --env=NAME=5s image",
         "NAME=5s op-conductor",
         "A=it's\nNAME=5s\nB=that's all",
+        ": \"${A:=1}\"\nexport NAME=5s",
+        "docker run --network container:op-node -e NAME=5s $IMAGE",
+        "docker run -v /srv/op-geth:/geth -e NAME=5s acme/ha",
+        "data:\n  start.sh: |\n    #!/bin/sh\n    if true; then export NAME=5s; fi",
         "; it's a comment\nKEY=\"first\nsecond==\"\nNAME=5s",
         "x-all: &all {NAME: 5s}\nenvironment: *all",
         "x-all: &all {NAME: 1s}\nenvironment: {<<: *all, NAME: 5s}",
@@ -66,6 +70,9 @@ fn a_flag_is_read_in_every_form() {
         "FLAGS=\"\n  --raft.lease-timeout=5s\n  --paused\"\nNODE_FLAGS=--rpc.port=1",
         "NODE=(\n --rpc.port=1\n)\nHA=(\n --raft.lease-timeout=5s\n --paused\n)",
         "op-conductor\n--raft.lease-timeout\n5s\n--paused",
+        "command: [bash, -c, --]\nargs: ['op-conductor --raft.lease-timeout=5s --paused']",
+        "data:\n  start.sh: |\n    #!/bin/sh\n    \
+         cd /data && exec op-conductor \"$@\" --raft.lease-timeout=5s --paused",
         "[\"--raft.lease-timeout=5s\", \"--paused\"]",
         "docker run --network host op-conductor:v1 --raft.lease-timeout=5s --paused",
         "[Unit]\nDescription=Bob's --raft.bootstrap\n[Service]\nExecStart=-/bin/ha \\\n\
@@ -79,6 +86,73 @@ fn a_flag_is_read_in_every_form() {
             ["--raft.lease-timeout=5s", "--paused=true"],
             "{form}"
         );
+    }
+}
+
+#[test]
+fn substitution_does_not_end_the_command_around_it() {
+    for value in [
+        "$(hostname | cut -d. -f1)",
+        "$(hostname -i | awk '{print $1}'):50050",
+        "$(cat $(ls a || ls b); true)",
+        "`hostname | cut -d- -f2`",
+    ] {
+        let text = format!(
+            "op-conductor --raft.server.id={value} --paused && da-server --rpc.port=1\n\
+             echo '$('\ntrue && da-server --rpc.port=2"
+        );
+        let expected = ["--raft.server.id=$", "--paused=true"];
+        assert_eq!(settings(&text), expected, "{value}");
+    }
+}
+
+#[test]
+fn flags_that_are_appended_to_a_variable_are_read() {
+    for line in [
+        "FLAGS=\"$FLAGS --raft.bootstrap\"",
+        "FLAGS+=\" --raft.bootstrap\"",
+    ] {
+        let text = format!("if true; then\n  {line}\nfi\nexec op-conductor $FLAGS --paused");
+        let expected = ["--raft.bootstrap=true", "--paused=true"];
+        assert_eq!(settings(&text), expected, "{line}");
+        assert_eq!(parse(&text).unwrap().server_count, 1, "{line}");
+    }
+}
+
+#[test]
+fn fault_counts_only_in_a_container_of_op_conductor() {
+    for keys in [
+        "command: [sh, -c, \"cat <<END\\ngeth isn't ready\\nEND\"]",
+        "command: echo it's",
+        "environment: {SEQUENCER_OP_CONDUCTOR_URL: url}",
+    ] {
+        let text = format!("a:\n  image: IMAGE\n  {keys}\nb:\n  command: op-conductor --paused");
+        for image in ["busybox", "op-geth"] {
+            let found = settings(&text.replace("IMAGE", image));
+            assert_eq!(found, ["--paused=true"], "{image}: {keys}");
+        }
+        let result = parse(&text.replace("IMAGE", "op-conductor"));
+        assert!(result.is_err(), "{keys}");
+    }
+}
+
+#[test]
+fn setting_that_is_named_but_not_read_is_noticed() {
+    for text in [
+        "[Unit]\n[Container]\nExec=op-conductor --raft.trailing-logs=5",
+        "labels: {a: b}\nvalues: |\n  extraArgs: [--raft.trailing-logs=5]",
+        "image: op-conductor\ncommand: [/start.sh]\nargs: [op-conductor --raft.bootstrap]",
+        "image: acme/ha\ncommand: >\n  echo it's; OP_CONDUCTOR_PAUSED=true ha",
+    ] {
+        assert_eq!(parse(text).unwrap().unread_line, Some(3), "{text}");
+    }
+    for text in [
+        "# --raft.bootstrap\nop-conductor --paused # not --raft.bootstrap",
+        "docker run ${OP_CONDUCTOR_IMAGE} --paused $OP_CONDUCTOR_FLAGS",
+        "OP_CONDUCTOR_INIT_NODES=a op-conductor-init verify",
+        "annotations:\n  a: b\n  note: |\n    Never add\n    --raft.bootstrap\nargs: [--paused]",
+    ] {
+        assert_eq!(parse(text).unwrap().unread_line, None, "{text}");
     }
 }
 
@@ -107,6 +181,7 @@ fn a_value_from_outside_the_file_is_marked() {
 fn the_shipped_manifests_yield_only_settings_of_op_conductor() {
     let compose = parse(include_str!("../../../../docker/compose.yaml")).unwrap();
     assert_eq!(compose.server_count, 3);
+    assert_eq!(compose.unread_line, None);
     let stateful_set = include_str!("../../../../deploy/kubernetes/statefulset.yaml");
     assert_eq!(parse(stateful_set).unwrap().server_count, 1);
     let found = settings(stateful_set);
@@ -312,6 +387,7 @@ fn valid_yaml_is_read_as_yaml() {
     ] {
         let text = form.replace("NAME", "OP_CONDUCTOR_X");
         assert_eq!(settings(&text), ["OP_CONDUCTOR_X=100"], "{form}");
+        assert_eq!(parse(&text).unwrap().unread_line, None, "{form}");
     }
 }
 
@@ -326,6 +402,7 @@ fn merged_settings_of_the_supplied_deployments_are_read() {
     let kubernetes = include_str!("../../../../tests/vectors/settings/kustomize.yaml");
     for (text, server_count) in [(systemd, 1), (compose, 3), (kubernetes, 1)] {
         assert_eq!(parse(text).unwrap().server_count, server_count);
+        assert_eq!(parse(text).unwrap().unread_line, None);
         let found = settings(text);
         assert_eq!(found.len(), 14 * server_count, "{found:?}");
         let intervals = found

@@ -145,7 +145,7 @@ pub(super) fn is_flag(word: &str) -> bool {
     flag != word
         && name.starts_with(|c: char| c.is_ascii_alphabetic())
         && !name.contains(|c: char| c.is_whitespace() || c == '/')
-        && (name.contains('.') || UNDOTTED_FLAGS.contains(&name))
+        && (name.trim_end_matches('.').contains('.') || UNDOTTED_FLAGS.contains(&name))
 }
 
 /// Returns whether `word` is a flag that no other program of a sequencer has.

@@ -51,6 +51,17 @@ impl<'a> Node<'a> {
         Some(value)
     }
 
+    /// Returns about the last line of the node. Folding and escapes change the lines of a text.
+    pub(super) fn last_line(&self) -> usize {
+        let last_line = match &self.content {
+            Content::Null => None,
+            Content::Text(text) => Some(self.line + text.trim_end().matches('\n').count()),
+            Content::List(items) => items.iter().map(Node::last_line).max(),
+            Content::Map(entries) => entries.iter().map(|(_, value)| value.last_line()).max(),
+        };
+        last_line.unwrap_or(self.line)
+    }
+
     /// Returns about the least number of bytes that the node would take without aliases.
     fn expanded_len(&self) -> usize {
         1 + match &self.content {
