@@ -15,7 +15,7 @@ use crate::raft::Server;
 /// The fix for a [`LoopbackAddress`], which takes effect at the next start of op-conductor.
 pub(crate) const LOOPBACK_ADDRESS_HINT: &str = "on the server's host, map the name in \
     --consensus.advertised to the address that the other servers connect to, usually in /etc/hosts, \
-    or put that IP address in the flag";
+    or replace the name with that IP address in every flag of op-conductor and op-node that has it";
 
 /// The host names and addresses as one host sees them.
 pub(crate) trait HostNetwork {

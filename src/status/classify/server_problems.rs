@@ -23,6 +23,14 @@ pub(super) fn find(
         if let Some(address) = server.loopback_address {
             problems.add(ProblemCause::LoopbackAdvertised(address), server);
         }
+        // op-conductor resolves the name only at its start, so a server that knows a leader may still
+        // listen on an earlier address.
+        if let Some(address) = server.loopback_listener
+            && let Some(response) = server.response()
+            && response.leader_id.is_none()
+        {
+            problems.add(ProblemCause::RaftPortOnLoopback(address), server);
+        }
         if let Some(shared) = &server.shared_op_node {
             problems.add(ProblemCause::SharedOpNode(shared.clone()), server);
         }

@@ -261,6 +261,8 @@ pub(crate) enum Runbook {
     AddressConflict,
     /// NODE-041 in docs/reference/error-codes.md.
     LoopbackAddress,
+    /// The row of `raft_port_on_loopback` in docs/reference/problems.md.
+    LoopbackListener,
     /// `recover plan --set`, for a cluster that cannot elect a leader at its old addresses.
     RecoverAddresses,
     /// Stop a server that is in another cluster, and follow docs/runbooks/replace-server.md.

@@ -71,7 +71,9 @@ impl<'a> SequencerEffect<'a> {
             | Action::ReplaceServer { .. }
             | Action::CompareHeads { .. } => SequencerEffect::EnablesStart,
             Action::FollowRunbook(runbook) => match runbook {
-                Runbook::ManualStart | Runbook::ReplayBlocks => SequencerEffect::EnablesStart,
+                Runbook::ManualStart | Runbook::ReplayBlocks | Runbook::LoopbackListener => {
+                    SequencerEffect::EnablesStart
+                }
                 Runbook::ReturnToRaft => SequencerEffect::StopsAllAndStarts,
                 Runbook::ChainHalted
                 | Runbook::ChangeMembership

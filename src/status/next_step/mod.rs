@@ -172,6 +172,9 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::RaftAddressConflict(_) => {
             vec![Action::FollowRunbook(Runbook::AddressConflict)]
         }
+        ProblemCause::RaftPortOnLoopback(_) => {
+            vec![Action::FollowRunbook(Runbook::LoopbackListener)]
+        }
         // The repair must not hide the steps that end a halt, or that find out whether there is one.
         ProblemCause::LoopbackAdvertised(_) => match status.production {
             BlockProduction::Halted | BlockProduction::Unknown => Vec::new(),

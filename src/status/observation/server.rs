@@ -32,6 +32,9 @@ pub(crate) struct ServerObservation {
     /// The loopback address that the server advertises. It is visible only for a local server, and
     /// for the leader.
     pub loopback_address: Option<LoopbackAddress>,
+    /// The loopback address to which the host name in `--consensus.addr` resolves, although a member
+    /// is on another host. It is visible only for a local server.
+    pub loopback_listener: Option<IpAddr>,
     /// The address at which op-conductor was queried.
     pub rpc: RpcEndpoint,
     /// From a host that is not a member's, the Raft port is probed only if op-conductor does not
@@ -82,6 +85,7 @@ impl ServerObservation {
             announced_address: None,
             address_conflict: None,
             loopback_address: None,
+            loopback_listener: None,
             rpc,
             raft_port: PortState::Unknown,
             conductor: Err(NoResponse::NotQueried),

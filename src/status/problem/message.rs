@@ -54,6 +54,10 @@ impl fmt::Display for Problem {
                 f,
                 "the Raft address of {ids} is invalid, on loopback or shared"
             ),
+            ProblemCause::RaftPortOnLoopback(address) => write!(
+                f,
+                "the --consensus.addr of {ids} resolves to {address}, which no other host can reach"
+            ),
             ProblemCause::LoopbackAdvertised(address) => {
                 write!(f, "op-conductor on {ids} {address}")
             }

@@ -3,6 +3,8 @@
 
 mod message;
 
+use std::net::IpAddr;
+
 pub(crate) use message::Age;
 
 use super::observation::{AddressConflict, ServerKey, ServerObservation, SharedOpNode};
@@ -66,6 +68,8 @@ pub(crate) enum ProblemCause {
     RaftAddressChanged {
         address: String,
     },
+    /// The server knows no leader, and the name on which its Raft port listens resolves to loopback.
+    RaftPortOnLoopback(IpAddr),
     VolumeUnresponsive,
     DiskFull,
     /// op-conductor cannot start on the server's files. `detail` describes the first error.
@@ -307,6 +311,7 @@ impl ProblemCause {
             ProblemCause::Intermittent { .. } => "intermittent_problem",
             ProblemCause::ChainHalted { .. } => "chain_halted",
             ProblemCause::LoopbackAdvertised(_) => "loopback_advertised",
+            ProblemCause::RaftPortOnLoopback(_) => "raft_port_on_loopback",
         }
     }
 
@@ -334,6 +339,7 @@ impl ProblemCause {
             | ProblemCause::ConductorFrozen(_)
             | ProblemCause::ConductorOfOtherUser
             | ProblemCause::RaftAddressChanged { .. }
+            | ProblemCause::RaftPortOnLoopback(_)
             | ProblemCause::ServerDown
             | ProblemCause::ServerUnreachable
             | ProblemCause::RpcAddressUnknown
@@ -429,6 +435,7 @@ impl ProblemCause {
             | ProblemCause::WrongRaftAddress
             | ProblemCause::RaftAddressConflict(_)
             | ProblemCause::RaftAddressChanged { .. }
+            | ProblemCause::RaftPortOnLoopback(_)
             | ProblemCause::VolumeUnresponsive
             | ProblemCause::DiskFull
             | ProblemCause::CorruptState { .. }
@@ -533,6 +540,7 @@ impl ProblemCause {
             | ProblemCause::ConductorFrozen(_)
             | ProblemCause::ConductorOfOtherUser
             | ProblemCause::RaftAddressChanged { .. }
+            | ProblemCause::RaftPortOnLoopback(_)
             | ProblemCause::ServerDown
             | ProblemCause::ServerUnreachable
             | ProblemCause::RpcAddressUnknown

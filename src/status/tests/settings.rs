@@ -166,3 +166,22 @@ fn loopback_address_degrades_the_cluster_but_does_not_explain_a_halt() {
         choose_next_step(&halted.0, &halted.status())
     );
 }
+
+#[test]
+fn raft_port_on_loopback_explains_a_halt_without_a_leader() {
+    let on_loopback = Cluster::healthy().server("a", |server| {
+        server.loopback_listener = Some([127, 0, 1, 1].into());
+    });
+    // The name may have changed since op-conductor started.
+    on_loopback.assert_state(State::Healthy, &[]);
+
+    let halted = on_loopback
+        .on_host("a")
+        .halted()
+        .leader(None)
+        .down("b")
+        .down("c");
+    let status = halted.status();
+    assert_eq!(status.main_problem().unwrap().id(), "raft_port_on_loopback");
+    halted.assert_confirmed_step(Action::FollowRunbook(Runbook::LoopbackListener));
+}

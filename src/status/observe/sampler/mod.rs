@@ -255,6 +255,7 @@ impl<'a> Sampler<'a> {
         self.check_raft_address(contact, &mut server);
         server.address_conflict = self.find_address_conflict(contact);
         server.loopback_address = self.find_loopback_address(contact, &server);
+        server.loopback_listener = self.find_loopback_listener(contact);
         server.is_absent_here = self.is_absent_here(contact, &server);
 
         let mut sample = ServerSample {

@@ -371,6 +371,11 @@ pub(super) fn follow_runbook(runbook: Runbook) -> RenderedStep {
              server, and restart its op-conductor. Run `status` on the other hosts too, and see \
              `explain NODE-041`"
         ),
+        Runbook::LoopbackListener => {
+            "Map the name in --consensus.addr to the address that the other servers connect to, \
+             usually in this host's /etc/hosts, and restart op-conductor. Run `status` on the other \
+             hosts too, and see `explain raft_port_on_loopback`"
+        }
         Runbook::RecoverAddresses => {
             "Give the servers their old Raft addresses back if you can, because no leader can be \
              elected without them. Otherwise follow `explain runbooks/disaster-recovery`, and give \
