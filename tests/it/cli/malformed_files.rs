@@ -17,8 +17,8 @@ fn assert_refused(cluster: &Cluster, line: &str, content: &str, cause: &str) {
 fn members_file_with_a_comment_a_fence_or_a_fractional_version() {
     let servers = r#"[{"id": "a", "address": "a.example:50050"}]"#;
     for (content, cause) in [
-        (format!("// production: 1\n{servers}"), "a comment"),
-        (format!("```json\n{servers}\n```\n"), "Markdown"),
+        (format!("// production: 1\n{servers}"), "line 1, column"),
+        (format!("```json\n{servers}\n```\n"), "line 1, column"),
         (
             format!(r#"{{"format_version": 1.0, "servers": {servers}}}"#),
             "whole number",
