@@ -514,7 +514,7 @@ fn bootstrap_flag_is_only_a_warning_of_status() {
 fn long_unsafe_interval_is_only_a_note_of_status() {
     let host = Host::new(|_| {});
     let [short, long] = ["10", "300"].map(|seconds| {
-        let mut status = host.local_status("--format=json");
+        let mut status = host.local_status("--format=json --verbose");
         read_cluster(status.env("OP_CONDUCTOR_HEALTHCHECK_UNSAFE_INTERVAL", seconds))
     });
     assert_eq!(short["warnings"], json!([]));

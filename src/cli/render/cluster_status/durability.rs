@@ -61,7 +61,10 @@ pub(super) fn durability_lines(
     if let Some(warning) = bootstrap_warning(&durability.bootstrap_servers) {
         text += &wrap("Warning: ", 2, &warning.message);
     }
-    if let Some(note) = long_interval_note(&durability.long_interval_servers) {
+    // In an incident, this advice would push the next step off the screen.
+    if (status.problems.is_empty() || matches!(verbosity, Verbosity::Verbose))
+        && let Some(note) = long_interval_note(&durability.long_interval_servers)
+    {
         text += &wrap("Note: ", 2, &note.message);
     }
     text
