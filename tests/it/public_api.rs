@@ -25,7 +25,7 @@ fn listing_matches_the_library() {
     let target_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("checks");
     let output = cargo
         .env("CARGO_TARGET_DIR", &target_dir)
-        .args(["doc", "--quiet", "--no-deps", "--features", "gate"])
+        .args(["doc", "--quiet", "--no-deps", "--all-features"])
         .args(["--package", "op-conductor-init", "--lib", "--examples"])
         .env(
             "RUSTDOC",
