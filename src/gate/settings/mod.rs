@@ -85,8 +85,6 @@ pub(crate) struct Settings {
     /// The number of servers that the file describes.
     server_count: usize,
     other_lines: Vec<usize>,
-    /// The first line that names a setting which is not in `from_file`.
-    unread_line: Option<usize>,
     verbatim: Vec<VerbatimFlag>,
 }
 
@@ -221,6 +219,9 @@ impl Settings {
                 name: setting.name.clone(),
             });
         }
+        if let Some(line) = file.unread_line {
+            return Err(SettingsError::UnreadSetting { line });
+        }
         let server_count = count_servers(&file);
         Ok(Settings {
             rollup,
@@ -230,7 +231,6 @@ impl Settings {
             server_count,
             from_file: file.settings,
             other_lines: file.other_lines,
-            unread_line: file.unread_line,
             verbatim,
         })
     }
@@ -268,13 +268,6 @@ impl Settings {
         if self.has_file && self.from_file.is_empty() {
             let warning = "the settings file contains no flag and no variable of op-conductor";
             selection.warnings.push(warning.to_owned());
-        }
-        if let Some(line) = self.unread_line {
-            selection.warnings.push(format!(
-                "line {line} of the settings names a setting of op-conductor that gate did not \
-                 read, and so does not test; pass a file with only op-conductor's flags and \
-                 variables, one per line"
-            ));
         }
         let needs_url = |release: &ReleaseSettings| release.is_enabled("rollup-boost.next-enabled");
         if selection.releases.iter().any(needs_url)

@@ -34,21 +34,19 @@ fn parse_settings(text: &str) -> Settings {
     Settings::new(None, text, Vec::new()).unwrap()
 }
 
+#[test]
+fn setting_that_would_not_be_tested_is_refused() {
+    let text = "kind: Application\nvalues: |\n  extraArgs: [--raft.trailing-logs=5]";
+    let error = Settings::new(None, text, Vec::new()).unwrap_err();
+    assert_eq!(error, SettingsError::UnreadSetting { line: 3 });
+}
+
 fn ignored(selection: &Selection) -> Vec<(&str, IgnoreReason)> {
     selection
         .ignored
         .iter()
         .map(|setting| (setting.name.as_str(), setting.reason))
         .collect()
-}
-
-#[test]
-fn setting_that_is_not_read_is_a_warning() {
-    let settings = parse_settings("Environment=OP_CONDUCTOR_PAUSED=true\nExec=--raft.bootstrap");
-    let release = Help::new(&["paused", "raft.bootstrap"]);
-    let warnings = settings.select(&[release.interface()]).warnings;
-    assert_eq!(warnings.len(), 1, "{warnings:?}");
-    assert!(warnings[0].starts_with("line 2 "), "{warnings:?}");
 }
 
 #[test]

@@ -82,6 +82,8 @@ struct Reader {
     setting_count: usize,
     /// The value of [`ParsedFile::skipped_lines`].
     skipped_lines: BTreeMap<usize, usize>,
+    /// The value of [`ParsedFile::other_settings`].
+    other_settings: Vec<Setting>,
 }
 
 /// Returns the settings and the servers in the YAML documents of `text`.
@@ -106,6 +108,7 @@ pub(super) fn read_manifests(text: &str) -> Result<ParsedFile, SettingsError> {
         .any(|scope| scope.program == Program::Conductor);
     let mut file = ParsedFile {
         skipped_lines: reader.skipped_lines,
+        other_settings: reader.other_settings,
         ..ParsedFile::default()
     };
     for scope in reader.scopes {
@@ -226,7 +229,10 @@ impl Reader {
         let has_include = INCLUDE_KEYS.iter().any(|key| map.get(key).is_some());
         let has_source = map.get("image").is_some() || map.get("build").is_some();
         let is_incomplete = has_include || !has_source;
-        if program != Program::Other && (program != Program::Unknown || is_incomplete) {
+        if program == Program::Other {
+            let settings = collect_settings(commands, Program::Conductor);
+            self.other_settings.extend(settings.unwrap_or_default());
+        } else if program != Program::Unknown || is_incomplete {
             self.scopes.push(Scope {
                 program,
                 is_shared: false,

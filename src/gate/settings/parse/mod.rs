@@ -3,6 +3,9 @@
 //! The file is a systemd unit, YAML, or text in the syntax of a shell. Each of them is reduced to
 //! [`Command`]s, and the program that a command runs decides whether its settings count.
 //! docs/reference/gate.md states the rules.
+//!
+//! Two contrived forms are not read, and are not noticed either: a Compose service named `test` or
+//! `build`, and a flag that other programs have too, such as `--metrics.enabled`, after `set --`.
 
 mod command;
 mod manifest;
@@ -77,6 +80,8 @@ pub(super) struct ParsedFile {
     pub unread_line: Option<usize>,
     /// The first and the last line of each YAML value that cannot configure a server.
     skipped_lines: BTreeMap<usize, usize>,
+    /// The settings in the containers of other programs, which may share op-conductor's variables.
+    other_settings: Vec<Setting>,
 }
 
 /// A settings file cannot be used. Messages omit the file's text, which may contain a secret.
@@ -103,6 +108,8 @@ pub(crate) enum SettingsError {
          write --{name}=true or --{name}=false"
     )]
     SeparateSwitchValue { line: usize, name: String },
+    #[error("line {line}: a setting of op-conductor is in a form that gate cannot read")]
+    UnreadSetting { line: usize },
 }
 
 impl SettingsError {
@@ -117,7 +124,10 @@ impl SettingsError {
                 "close the quote, or pass a file with only op-conductor's flags and variables, one \
                  per line",
             ),
-            Self::YamlLimit { .. } | Self::TooLong { .. } | Self::Syntax { .. } => {
+            Self::YamlLimit { .. }
+            | Self::TooLong { .. }
+            | Self::Syntax { .. }
+            | Self::UnreadSetting { .. } => {
                 Some("pass a file with only op-conductor's flags and variables, one per line")
             }
             Self::InvalidValue { .. } | Self::SeparateSwitchValue { .. } => None,

@@ -150,6 +150,7 @@ fn setting_that_is_named_but_not_read_is_noticed() {
         "# --raft.bootstrap\nop-conductor --paused # not --raft.bootstrap",
         "docker run ${OP_CONDUCTOR_IMAGE} --paused $OP_CONDUCTOR_FLAGS",
         "OP_CONDUCTOR_INIT_NODES=a op-conductor-init verify",
+        "a: {image: op-conductor}\nb: {image: op-node, environment: {OP_CONDUCTOR_RPC_PORT: 1}}",
         "annotations:\n  a: b\n  note: |\n    Never add\n    --raft.bootstrap\nargs: [--paused]",
     ] {
         assert_eq!(parse(text).unwrap().unread_line, None, "{text}");

@@ -8,11 +8,12 @@ use super::{ParsedFile, is_blank_or_comment};
 use crate::gate::settings::canonical_name;
 
 /// Returns the number of the first line that names an option which is certainly op-conductor's, and which
-/// none of the settings of `file` sets.
+/// `file` sets neither for op-conductor nor for another program.
 pub(super) fn find_unread_line(text: &str, file: &ParsedFile) -> Option<usize> {
     let read_names: BTreeSet<String> = file
         .settings
         .iter()
+        .chain(&file.other_settings)
         .map(|setting| canonical_name(&setting.name))
         .collect();
     for (number, line) in (1..).zip(text.lines()) {
