@@ -14,7 +14,7 @@ use crate::clients::{
 use crate::cluster::{ClusterSpec, Election};
 use crate::head::{self, BlockId, Endpoint, Source, UnsafeHead, fetch_head};
 use crate::payload::{Ancestry, BlockRef, Head};
-use crate::report::SharedMessage;
+use crate::report::{SharedMessage, group_by_key};
 
 /// Options for [`fetch_unsafe_head`].
 #[derive(Debug, Clone, Copy)]
@@ -142,7 +142,7 @@ fn load_from_named_clients<'a>(
         }
         match (&client.latest, &address.endpoint) {
             (Ok(latest), Ok(endpoint)) => sources.push((client, latest.number, endpoint)),
-            (Err(reason), _) | (_, Err(reason)) => failures.push(format!("{client}: {reason}")),
+            (Err(reason), _) | (_, Err(reason)) => failures.push((client, reason.clone())),
         }
     }
     sources.sort_by_key(|(client, ..)| !belongs_to(client, &spec.leader().id));
@@ -165,12 +165,36 @@ fn load_from_named_clients<'a>(
     Err(match first_error {
         Some(error) => HeadError::Load(error),
         None => HeadError::NoClientResponded {
-            failures,
-            has_tls_failure: clients
-                .iter()
-                .any(|client| client.kind == ClientKind::ExecutionClient && client.has_tls_failure),
+            has_tls_failure: failures.iter().any(|(client, _)| client.has_tls_failure),
+            failures: describe_clients(failures, ":", ":"),
         },
     })
+}
+
+/// Returns one line for each statement, which begins with the clients for which it holds. The
+/// text `singular` follows one client, and `plural` follows several.
+fn describe_clients(
+    statements: Vec<(&ObservedClient, String)>,
+    singular: &str,
+    plural: &str,
+) -> Vec<String> {
+    let keyed = statements.into_iter().map(|(client, statement)| {
+        let key = (client.kind, client.server.is_some(), statement);
+        (key, client)
+    });
+    let mut lines = Vec::new();
+    for ((kind, _, statement), clients) in group_by_key(keyed) {
+        let ids: Vec<&str> = clients
+            .iter()
+            .filter_map(|client| client.server.as_deref())
+            .collect();
+        lines.push(match ids.as_slice() {
+            [] => format!("the {kind}{singular} {statement}"),
+            [id] => format!("the {kind} of {id}{singular} {statement}"),
+            _ => format!("the {kind}s of {}{plural} {statement}", ids.join(", ")),
+        });
+    }
+    lines
 }
 
 /// Asks each client for its blocks at the heights of `head` and of the other clients. That relates
@@ -250,11 +274,7 @@ impl<'a> Comparison<'a> {
             });
         }
 
-        let discarded: Vec<String> = self
-            .discarded_blocks()
-            .iter()
-            .map(|(client, blocks)| format!("{client} has {blocks}"))
-            .collect();
+        let discarded = describe_clients(self.discarded_blocks(), " has", " have");
         if !discarded.is_empty() {
             return Err(HeadError::DiscardsBlocks {
                 head: *self.head,

@@ -117,6 +117,18 @@ fn generate_warns_once_about_clients_that_are_ahead() {
 }
 
 #[test]
+fn generate_names_the_blocks_that_it_refuses_to_discard_once() {
+    let mut urls = IDS.map(|_| start_client(main_branch(105)));
+    urls[0] = start_client(main_branch(103));
+    let (leader, clients) = (urls[0].clone(), clients_flag(&urls));
+    let line = format!("{GENERATE} {clients} --execution-rpc {leader}");
+    assert_once(
+        &run_line(temp_dir().path(), &line).expect_exit(1),
+        &["clients of s2, s3, s4, s5 have", "blocks 104 to 105"],
+    );
+}
+
+#[test]
 fn verify_names_every_server_that_has_a_finding() {
     let dir = five_servers();
     for id in IDS {

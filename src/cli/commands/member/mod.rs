@@ -18,7 +18,7 @@ use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::{Format, parse_pair, parse_timeout};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::cluster_status::describe_voting_mismatch;
+use crate::cli::render::cluster_status::describe_voting_mismatches;
 use crate::cli::render::json::member::ChangeOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::prompt::{confirm, report_cancellation};
@@ -343,11 +343,8 @@ impl ChangeOptions {
         }
 
         refuse_unknown_placeholder(report.obstacle.as_ref())?;
-        if let Some(server) = &report.voting_mismatch {
-            notice(format_args!(
-                "warning: {}",
-                describe_voting_mismatch(server)
-            ));
+        for mismatch in describe_voting_mismatches(report.voting_mismatch.as_slice()) {
+            notice(format_args!("warning: {mismatch}"));
         }
         let summary = text::summary(&task, &report);
         format.print(

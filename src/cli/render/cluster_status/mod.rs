@@ -22,7 +22,7 @@ pub(crate) use json::to_json;
 pub(crate) use progress::{Situation, describe_awaited, describe_failed_check};
 pub(crate) use prometheus::render_gauges;
 pub(crate) use text::{render_one_line, render_text, render_text_without_steps};
-pub(crate) use voting::describe_voting_mismatch;
+pub(crate) use voting::describe_voting_mismatches;
 
 use super::actions::RenderedStep;
 use super::text::shell_quote_path;

@@ -2,10 +2,12 @@
 
 use super::ClusterReport;
 use crate::cli::render::actions::{ActionId, Instruction, RenderedStep};
+use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::shell::member_command;
 use crate::cli::render::text::wrap;
 use crate::member::{ListedVoting, Request, is_accepted};
 use crate::raft::{Server, Suffrage};
+use crate::report::group_by_key;
 use crate::text::one_line;
 
 impl ClusterReport {
@@ -51,18 +53,50 @@ impl ClusterReport {
     }
 }
 
-/// Renders a note for each member whose suffrage differs from the members file.
+/// Renders the notes about the members whose suffrage differs from the members file.
 pub(super) fn voting_lines(mismatches: &[Server]) -> String {
-    let notes = mismatches.iter().map(describe_voting_mismatch);
-    notes.map(|note| wrap("Note: ", 2, &note)).collect()
+    let notes = describe_voting_mismatches(mismatches);
+    notes.iter().map(|note| wrap("Note: ", 2, note)).collect()
 }
 
-/// Describes a `member` for which the members file has the opposite suffrage.
-pub(crate) fn describe_voting_mismatch(member: &Server) -> String {
-    let id = one_line(&member.id);
-    if member.suffrage == Suffrage::Voter {
-        format!("the members file has voting = false for the voter {id}")
-    } else {
-        format!("the members file has voting = true for the nonvoter {id}")
+/// Describes the `members` for which the members file has the opposite suffrage: one clause for the
+/// voters, and one for the nonvoters.
+pub(crate) fn describe_voting_mismatches(members: &[Server]) -> Vec<String> {
+    let keyed = members
+        .iter()
+        .map(|member| (member.suffrage == Suffrage::Voter, &member.id));
+    let mut clauses = Vec::new();
+    for (is_voter, ids) in group_by_key(keyed) {
+        let noun = if is_voter { "voter" } else { "nonvoter" };
+        let plural = if ids.len() == 1 { "" } else { "s" };
+        clauses.push(format!(
+            "the members file has voting = {} for the {noun}{plural} {}",
+            !is_voter,
+            join_with_and(&ids)
+        ));
+    }
+    clauses
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_with_the_same_mismatch_share_a_note() {
+        let members = [
+            ("a", Suffrage::Voter),
+            ("b", Suffrage::Nonvoter),
+            ("c", Suffrage::Voter),
+        ]
+        .map(|(id, suffrage)| Server {
+            suffrage,
+            id: id.to_owned(),
+            address: format!("{id}:1"),
+        });
+        insta::assert_snapshot!(voting_lines(&members), @r"
+        Note: the members file has voting = false for the voters a and c
+        Note: the members file has voting = true for the nonvoter b
+        ");
     }
 }
