@@ -23,8 +23,8 @@ pub(crate) enum Commitment {
     Possible,
 }
 
-/// What the servers have stored in the place of some blocks. It is gathered in one pass over all
-/// inputs, because a plan can have hundreds of backups, each with a block to judge.
+/// An index of the blocks that the servers have stored in the place of the inputs' tips. The index is
+/// built in one pass over all inputs, because a plan can have hundreds of backups, each with a tip.
 pub(crate) struct BlockVotes<'a> {
     classification: &'a Classification<'a>,
     quorum: Quorum,
@@ -85,15 +85,18 @@ impl<'a> BlockVotes<'a> {
         }
     }
 
-    /// Returns whether the inputs show that a quorum lacks `block`, which `holder` has stored. The
-    /// pair must be one of the tips that [`BlockVotes::new`] has received.
+    /// Returns whether the inputs show that a quorum lacks `block`, which `holder` has stored. They
+    /// never show that for a block that [`BlockVotes::new`] has not received.
     ///
     /// An unproven quorum may be a rebuilt cluster, which says nothing about an input outside it. A
     /// stale source may have won its elections in a trial of a backup.
     pub(crate) fn is_outvoted(&self, holder: &Input, block: LoggedBlock) -> bool {
         let holder_ids: BTreeSet<&str> = self.copies_of(block).map(|copy| copy.server_id).collect();
-        debug_assert!(holder_ids.contains(holder.facts.id.as_str()));
-        if self.is_source_stale || holder_ids.len() >= self.classification.required_votes() {
+        let is_indexed = holder_ids.contains(holder.facts.id.as_str());
+        if !is_indexed
+            || self.is_source_stale
+            || holder_ids.len() >= self.classification.required_votes()
+        {
             return false;
         }
         match self.quorum {

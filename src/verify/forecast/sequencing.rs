@@ -15,7 +15,7 @@ use crate::state::entries::Entries;
 use crate::verify::log_reread::relation_in_log;
 use crate::verify::node_queries::{highest_head, most_up_to_date, unsafe_head};
 
-/// What a leader does if its execution client is at neither the unsafe head nor its parent.
+/// The clause that describes a leader whose execution client is at neither the unsafe head nor its parent.
 const MISMATCH_CONSEQUENCE: &str =
     "will report \"unsafe head mismatch\" and will not produce blocks";
 
