@@ -1,4 +1,4 @@
-//! Decides whether a server advertises a loopback address to members on other hosts.
+//! Decides whether a server advertises a loopback address to members on other hosts, or listens on one.
 //!
 //! op-conductor resolves its advertised address once, at its start and on its own host, where Debian
 //! maps the host's name to 127.0.1.1. (op-conductor/consensus/raft.go NewRaftConsensus) The cluster
@@ -11,11 +11,17 @@ use std::net::IpAddr;
 
 use super::address::split_host_port;
 use crate::raft::Server;
+use crate::rpc::is_loopback;
 
 /// The fix for a [`LoopbackAddress`], which takes effect at the next start of op-conductor.
 pub(crate) const LOOPBACK_ADDRESS_HINT: &str = "on the server's host, map the name in \
     --consensus.advertised to the address that the other servers connect to, usually in /etc/hosts, \
     or replace the name with that IP address in every flag of op-conductor and op-node that has it";
+
+/// The fix for a [`LoopbackListener`], which takes effect at the next start of op-conductor.
+pub(crate) const LOOPBACK_LISTENER_HINT: &str = "on the server's host, map the name in \
+    --consensus.addr to the address that the other servers connect to, usually in /etc/hosts, or \
+    replace the name with that IP address in every flag of op-conductor and op-node that has it";
 
 /// The host names and addresses as one host sees them.
 pub(crate) trait HostNetwork {
@@ -51,43 +57,85 @@ impl LoopbackAddress {
         members: &[&Server],
         network: &impl HostNetwork,
     ) -> Option<LoopbackAddress> {
-        let mut candidates = resolve_address(advertised, network);
-        // Go prefers IPv4, and sorts a loopback address before the others of its family.
-        // (Go net/ipsock.go forResolve, and net/addrselect.go)
-        if candidates.iter().any(IpAddr::is_ipv4) {
-            candidates.retain(IpAddr::is_ipv4);
-        }
-        let loopback = candidates.into_iter().find(IpAddr::is_loopback)?;
-
-        // Seen from elsewhere, a cluster on one host has an address that all members share.
-        let server_ips = match members.iter().find(|member| member.id == id) {
-            Some(server) => resolve_address(&server.address, network),
-            None => Vec::new(),
-        };
-        let has_other_host = members
-            .iter()
-            .filter(|member| member.id != id)
-            .any(|member| {
-                let ips = resolve_address(&member.address, network);
-                let may_share_host = ips.iter().any(|ip| {
-                    ip.is_loopback() || server_ips.contains(ip) || network.is_own_address(*ip)
-                });
-                !ips.is_empty() && !may_share_host
-            });
-        has_other_host.then_some(LoopbackAddress(loopback))
+        let loopback = chosen_loopback(resolve_address(advertised, network))?;
+        has_other_host(id, members, network).then_some(LoopbackAddress(loopback))
     }
+}
+
+/// A loopback address on which a server listens for Raft although its cluster has other hosts.
+///
+/// It is displayed as the rest of a clause whose subject is the server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LoopbackListener(pub IpAddr);
+
+impl fmt::Display for LoopbackListener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "resolves its --consensus.addr to {}, which no other host can reach",
+            self.0
+        )
+    }
+}
+
+impl LoopbackListener {
+    /// Returns the loopback address to which the `host` of `--consensus.addr` resolves, if one of the
+    /// `members` is known to be on another host than the server `id`.
+    ///
+    /// A flag that names loopback outright is accepted, because a proxy may forward the Raft port.
+    pub(crate) fn find(
+        id: &str,
+        host: &str,
+        members: &[&Server],
+        network: &impl HostNetwork,
+    ) -> Option<LoopbackListener> {
+        if is_loopback(host) {
+            return None;
+        }
+        let loopback = chosen_loopback(resolve_host(host, network))?;
+        has_other_host(id, members, network).then_some(LoopbackListener(loopback))
+    }
+}
+
+/// Returns the address that Go chooses from `candidates`, if it is a loopback address.
+///
+/// Go prefers IPv4, and sorts a loopback address before the others of its family.
+/// (Go net/ipsock.go forResolve, and net/addrselect.go)
+fn chosen_loopback(mut candidates: Vec<IpAddr>) -> Option<IpAddr> {
+    if candidates.iter().any(IpAddr::is_ipv4) {
+        candidates.retain(IpAddr::is_ipv4);
+    }
+    candidates.into_iter().find(IpAddr::is_loopback)
+}
+
+/// Returns whether one of the `members` is known to be on another host than the server `id`.
+fn has_other_host(id: &str, members: &[&Server], network: &impl HostNetwork) -> bool {
+    // Seen from elsewhere, a cluster on one host has an address that all members share.
+    let server_ips = match members.iter().find(|member| member.id == id) {
+        Some(server) => resolve_address(&server.address, network),
+        None => Vec::new(),
+    };
+    let mut others = members.iter().filter(|member| member.id != id);
+    others.any(|member| {
+        let ips = resolve_address(&member.address, network);
+        let may_share_host = ips
+            .iter()
+            .any(|ip| ip.is_loopback() || server_ips.contains(ip) || network.is_own_address(*ip));
+        !ips.is_empty() && !may_share_host
+    })
 }
 
 /// Returns the IP addresses of the host in `address`, or none if they are unknown.
 fn resolve_address(address: &str, network: &impl HostNetwork) -> Vec<IpAddr> {
     match split_host_port(address) {
-        Ok((host, _)) if !host.is_empty() => network
-            .resolve(host)
-            .iter()
-            .map(IpAddr::to_canonical)
-            .collect(),
+        Ok((host, _)) if !host.is_empty() => resolve_host(host, network),
         _ => Vec::new(),
     }
+}
+
+fn resolve_host(host: &str, network: &impl HostNetwork) -> Vec<IpAddr> {
+    let ips = network.resolve(host);
+    ips.iter().map(IpAddr::to_canonical).collect()
 }
 
 #[cfg(test)]
@@ -132,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_advertised_address_is_judged() {
+    fn advertised_address_is_resolved_as_go_does() {
         for (advertised, expected) in [
             ("debian:1", true),
             ("127.0.0.1:1", true),

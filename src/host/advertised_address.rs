@@ -1,5 +1,6 @@
-//! Looks up the address that an op-conductor of this host advertises, for [`LoopbackAddress::find`].
+//! Looks up the Raft addresses that an op-conductor of this host advertises and listens on.
 
+use std::fmt;
 use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -10,7 +11,9 @@ use super::discovery::flags_from_own_environment;
 use super::own_address::is_own_address;
 use super::processes::Processes;
 use super::resolver::NameResolver;
-use crate::cluster::{HostNetwork, LoopbackAddress};
+use crate::cluster::{
+    HostNetwork, LOOPBACK_ADDRESS_HINT, LOOPBACK_LISTENER_HINT, LoopbackAddress, LoopbackListener,
+};
 use crate::raft::Configuration;
 
 /// Timeout for the first query to a name server.
@@ -26,47 +29,79 @@ impl HostNetwork for NameResolver {
     }
 }
 
+/// A loopback address that an op-conductor would use for Raft if it started now.
+///
+/// It is displayed as the rest of a clause whose subject is the server.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum LoopbackFault {
+    Advertised(LoopbackAddress),
+    Listener(LoopbackListener),
+}
+
+impl LoopbackFault {
+    pub(crate) fn hint(self) -> &'static str {
+        match self {
+            LoopbackFault::Advertised(_) => LOOPBACK_ADDRESS_HINT,
+            LoopbackFault::Listener(_) => LOOPBACK_LISTENER_HINT,
+        }
+    }
+}
+
+impl fmt::Display for LoopbackFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            LoopbackFault::Advertised(address) => address.fmt(f),
+            LoopbackFault::Listener(listener) => listener.fmt(f),
+        }
+    }
+}
+
 impl ConductorProcess {
-    /// Returns the loopback address that this op-conductor would advertise to `members` on other
-    /// hosts if it started now.
-    pub(crate) fn find_loopback_address(&self, members: &Configuration) -> Option<LoopbackAddress> {
-        find_loopback_address(&self.id, &self.flags, &self.root, members)
+    /// Returns the loopback address that this op-conductor would use with `members` on other hosts
+    /// if it started now.
+    pub(crate) fn find_loopback_fault(&self, members: &Configuration) -> Option<LoopbackFault> {
+        find_loopback_fault(&self.id, &self.flags, &self.root, members)
     }
 }
 
 impl Processes {
-    /// Returns the loopback address that the server `id` in `storage_dir` would advertise to `members`
+    /// Returns the loopback address that the server `id` in `storage_dir` would use with `members`
     /// on other hosts.
     ///
     /// A systemd service has the complete flags. Without one, the environment of this process is
     /// taken for that of op-conductor, unless it names another server.
-    pub(crate) fn find_loopback_address_before_start(
+    pub(crate) fn find_loopback_fault_before_start(
         &self,
         id: &str,
         storage_dir: &Path,
         members: &Configuration,
-    ) -> Option<LoopbackAddress> {
+    ) -> Option<LoopbackFault> {
         let conductors = self.conductors_using(&[storage_dir]);
         if let Some(conductor) = conductors.iter().find(|conductor| conductor.id == id) {
-            return conductor.find_loopback_address(members);
+            return conductor.find_loopback_fault(members);
         }
         let flags = flags_from_own_environment();
         if flags.get("raft.server.id").is_some_and(|other| other != id) {
             return None;
         }
-        find_loopback_address(id, &flags, Path::new("/"), members)
+        find_loopback_fault(id, &flags, Path::new("/"), members)
     }
 }
 
-/// Judges the `flags` of an op-conductor whose file system starts at `root`.
-fn find_loopback_address(
+/// Checks the `flags` of an op-conductor whose file system starts at `root`.
+fn find_loopback_fault(
     id: &str,
     flags: &ConductorFlags,
     root: &Path,
     members: &Configuration,
-) -> Option<LoopbackAddress> {
-    let advertised = flags.advertised_address()?;
+) -> Option<LoopbackFault> {
     let members = Vec::from_iter(members.servers.iter().map(AsRef::as_ref));
     let resolver = NameResolver::from_root(root, QUERY_TIMEOUT);
-    LoopbackAddress::find(id, &advertised, &members, &resolver)
+    if let Some(advertised) = flags.advertised_address()
+        && let Some(address) = LoopbackAddress::find(id, &advertised, &members, &resolver)
+    {
+        return Some(LoopbackFault::Advertised(address));
+    }
+    let host = flags.get("consensus.addr")?;
+    LoopbackListener::find(id, host, &members, &resolver).map(LoopbackFault::Listener)
 }

@@ -1,5 +1,5 @@
-//! Tests how `generate --if-absent`, `verify --preflight` and `status` treat a server that advertises
-//! a loopback address. No test connects to the other members.
+//! Tests how `generate --if-absent`, `verify --preflight` and `status` treat a server that uses a
+//! loopback address for Raft. No test connects to the other members.
 
 use std::path::Path;
 
@@ -100,6 +100,35 @@ ExecStart={ argv[]=op-conductor --raft.server.id=a --raft.storage.dir=$PWD/state
         &[
             "127.0.1.1: status 1, status 1, [loopback_advertised]",
             "192.0.2.1: status 0, status 0, []",
+        ],
+    );
+}
+
+#[test]
+#[ignore = "extended: needs root, unshare and ip"]
+fn name_of_the_listener_is_checked_although_the_advertised_address_is_right() {
+    let output = run_on_new_host(
+        r#"
+        ip link set lo up && ip address add 192.0.2.1/32 dev lo
+        touch hosts && mount --bind hosts /etc/hosts
+        printf '127.0.1.1 host\n192.0.2.1 a\n192.0.2.2 b\n192.0.2.3 c\n' >hosts
+        for listener in host a 127.0.0.1; do
+            program systemctl "echo 'Id=op-conductor.service
+LoadState=loaded
+ExecStart={ argv[]=op-conductor --raft.server.id=a --raft.storage.dir=$PWD/state --consensus.advertised=a:1 --consensus.addr=$listener ; }'"
+            start=$(run generate $CLUSTER --output-dir state --only a --if-absent | tail -1)
+            run generate $CLUSTER --output-dir state --only a >/dev/null
+            preflight=$(run verify state/a --preflight --ignore NODE-016 | tail -1)
+            echo "$listener: $start, $preflight"
+        done
+        "#,
+    );
+    assert_contains(
+        &output,
+        &[
+            "host: status 1, status 1",
+            "a: status 0, status 0",
+            "127.0.0.1: status 0, status 0",
         ],
     );
 }

@@ -194,7 +194,7 @@ finding_ids! {
     BackupInService = "NODE-038", ServerDirectory, Other;
     BootstrapFlagSet = "NODE-039", ServerDirectory, Other;
     UnsafeIntervalTooLong = "NODE-040", Host, Other;
-    LoopbackAdvertised = "NODE-041", Host, Other;
+    LoopbackRaftAddress = "NODE-041", Host, Other;
 
     LogsDiverge = "CLUSTER-001", Cluster, Other;
     ConfigurationsDiffer = "CLUSTER-002", Cluster, Other;

@@ -25,11 +25,11 @@ pub(super) fn find(
         }
         // op-conductor resolves the name only at its start, so a server that knows a leader may still
         // listen on an earlier address.
-        if let Some(address) = server.loopback_listener
+        if let Some(listener) = server.loopback_listener
             && let Some(response) = server.response()
             && response.leader_id.is_none()
         {
-            problems.add(ProblemCause::RaftPortOnLoopback(address), server);
+            problems.add(ProblemCause::RaftPortOnLoopback(listener.0), server);
         }
         if let Some(shared) = &server.shared_op_node {
             problems.add(ProblemCause::SharedOpNode(shared.clone()), server);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::chain::BlockRef;
 use super::key::ServerKey;
 use super::local::LocalServer;
-use crate::cluster::LoopbackAddress;
+use crate::cluster::{LoopbackAddress, LoopbackListener};
 use crate::raft::{Server, Suffrage};
 use crate::rpc::{NodeProgram, RpcAddress, SERVICE_UNAVAILABLE, TOO_MANY_REQUESTS};
 
@@ -34,7 +34,7 @@ pub(crate) struct ServerObservation {
     pub loopback_address: Option<LoopbackAddress>,
     /// The loopback address to which the host name in `--consensus.addr` resolves, although a member
     /// is on another host. It is visible only for a local server.
-    pub loopback_listener: Option<IpAddr>,
+    pub loopback_listener: Option<LoopbackListener>,
     /// The address at which op-conductor was queried.
     pub rpc: RpcEndpoint,
     /// From a host that is not a member's, the Raft port is probed only if op-conductor does not

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::builder::{Cluster, check, ids};
+use crate::cluster::LoopbackListener;
 use crate::status::cluster_status::State;
 use crate::status::cluster_view::ClusterView;
 use crate::status::durability::is_unsafe_interval_too_long;
@@ -170,7 +171,7 @@ fn loopback_address_degrades_the_cluster_but_does_not_explain_a_halt() {
 #[test]
 fn raft_port_on_loopback_explains_a_halt_without_a_leader() {
     let on_loopback = Cluster::healthy().server("a", |server| {
-        server.loopback_listener = Some([127, 0, 1, 1].into());
+        server.loopback_listener = Some(LoopbackListener([127, 0, 1, 1].into()));
     });
     // The name may have changed since op-conductor started.
     on_loopback.assert_state(State::Healthy, &[]);

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use super::checks::permissions::{self, User};
 use super::forecast::VolumeFault;
 use super::node_queries::members_of;
-use crate::cluster::LOOPBACK_ADDRESS_HINT;
 use crate::durable::{IoError, Volume};
 use crate::host::{ConductorProcess, DatabaseLock};
 use crate::raft::Configuration;
@@ -60,7 +59,7 @@ impl HostProblem {
 pub(crate) fn is_hazard(finding: &Finding) -> bool {
     finding.severity == Severity::Error
         && (finding.is(FindingId::UnsuitableFileSystem)
-            || finding.is(FindingId::LoopbackAdvertised))
+            || finding.is(FindingId::LoopbackRaftAddress))
 }
 
 /// The facts about the host that the servers will start on.
@@ -308,13 +307,14 @@ fn check_flags(conductor: &ConductorProcess, members: &Configuration) -> Vec<Fin
         let hint = "remove that flag or OP_CONDUCTOR_RAFT_BOOTSTRAP before the next start";
         findings.push(Finding::warning(FindingId::BootstrapFlagSet, message).hint(hint));
     }
-    if let Some(address) = conductor.find_loopback_address(members) {
-        let message = format!("op-conductor {address}");
+    if let Some(fault) = conductor.find_loopback_fault(members) {
+        let message = format!("op-conductor {fault}");
         let hint = format!(
-            "{LOOPBACK_ADDRESS_HINT}. If the server is running, then run `member drain` for it, \
-             and restart its op-conductor"
+            "{}. If the server is running, then run `member drain` for it, and restart its \
+             op-conductor",
+            fault.hint()
         );
-        findings.push(Finding::error(FindingId::LoopbackAdvertised, message).hint(hint));
+        findings.push(Finding::error(FindingId::LoopbackRaftAddress, message).hint(hint));
     }
     findings
 }

@@ -1,15 +1,12 @@
 //! Finds the members that advertise a loopback address to other hosts, or listen on one.
 
-use std::net::IpAddr;
-
 use super::Sampler;
-use crate::cluster::LoopbackAddress;
-use crate::rpc::is_loopback;
+use crate::cluster::{LoopbackAddress, LoopbackListener};
 use crate::status::observation::ServerObservation;
 use crate::status::observe::roster::Contact;
 
 impl Sampler<'_> {
-    /// Judges the address that `server` reports as the leader, or else its flags if it is local.
+    /// Checks the address that `server` reports as the leader, or else its flags if it is local.
     /// The report counts first, because op-conductor keeps the address that it resolved at its start.
     pub(super) fn find_loopback_address(
         &self,
@@ -32,20 +29,17 @@ impl Sampler<'_> {
     }
 
     /// Returns the loopback address to which the name in a local server's `--consensus.addr` resolves.
-    /// A flag that names loopback outright is not judged, because a proxy may forward the Raft port.
-    pub(super) fn find_loopback_listener(&self, contact: &Contact) -> Option<IpAddr> {
+    pub(super) fn find_loopback_listener(&self, contact: &Contact) -> Option<LoopbackListener> {
         let id = &contact.member.as_ref()?.id;
-        let flags = &contact.local.as_ref()?.process.flags;
-        let host = flags.get("consensus.addr")?;
-        if is_loopback(host) {
-            return None;
-        }
-        let port = flags.get("consensus.port")?;
-        let address = format!("{host}:{port}");
+        let host = contact
+            .local
+            .as_ref()?
+            .process
+            .flags
+            .get("consensus.addr")?;
         let members = Vec::from_iter(self.roster.members());
-        let loopback = self.with_network(contact, |network| {
-            LoopbackAddress::find(id, &address, &members, network)
-        })?;
-        loopback.map(|LoopbackAddress(ip)| ip)
+        self.with_network(contact, |network| {
+            LoopbackListener::find(id, host, &members, network)
+        })?
     }
 }
