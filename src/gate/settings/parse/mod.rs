@@ -78,7 +78,7 @@ pub(super) struct ParsedFile {
     pub other_lines: Vec<usize>,
     /// The first line that names a setting of op-conductor which was not read.
     pub unread_line: Option<usize>,
-    /// The first and the last line of each YAML value that cannot configure a server.
+    /// The first and the last line of each YAML value or entry of a unit that cannot configure a server.
     skipped_lines: BTreeMap<usize, usize>,
     /// The settings in the containers of other programs, which may share op-conductor's variables.
     other_settings: Vec<Setting>,
@@ -146,7 +146,7 @@ pub(super) fn parse(text: &str) -> Result<ParsedFile, SettingsError> {
         return Err(SettingsError::TooLong { line });
     }
     let mut file = if is_unit(&text) {
-        ParsedFile::from_commands(unit::read_unit(&text)?)?
+        unit::read_unit(&text)?
     } else if is_yaml(&text) {
         manifest::read_manifests(&text)?
     } else {

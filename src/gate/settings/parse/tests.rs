@@ -5,8 +5,10 @@ use super::*;
 
 /// Returns the settings in `text` as `name=value`, with `$` for an external value.
 fn settings(text: &str) -> Vec<String> {
+    let file = parse(text).unwrap();
+    assert_eq!(file.unread_line, None, "{text}");
     let mut found = Vec::new();
-    for setting in parse(text).unwrap().settings {
+    for setting in file.settings {
         match setting.value {
             Value::Literal(value) => found.push(format!("{}={value}", setting.name)),
             Value::External => found.push(format!("{}=$", setting.name)),
@@ -150,6 +152,9 @@ fn setting_that_is_named_but_not_read_is_noticed() {
         "# --raft.bootstrap\nop-conductor --paused # not --raft.bootstrap",
         "docker run ${OP_CONDUCTOR_IMAGE} --paused $OP_CONDUCTOR_FLAGS",
         "OP_CONDUCTOR_INIT_NODES=a op-conductor-init verify",
+        "[Unit]\nDescription=No --raft.bootstrap\nExecStartPre=check \\\n --raft.server.id=a",
+        "ExecStart=ha \\\n --raft.bootstrap\nExecStart=\nExecStart=ha --paused",
+        "Environment=OP_CONDUCTOR_RAFT_BOOTSTRAP=true\nEnvironment=",
         "a: {image: op-conductor}\nb: {image: op-node, environment: {OP_CONDUCTOR_RPC_PORT: 1}}",
         "annotations:\n  a: b\n  note: |\n    Never add\n    --raft.bootstrap\nargs: [--paused]",
     ] {

@@ -4,28 +4,50 @@
 //! The units of one file are not told apart, so they share their variables. `UnsetEnvironment=` is
 //! not applied.
 
+use std::collections::BTreeMap;
+
 use super::command::{Command, read_commands};
 use super::words::{MAX_WORD_COUNT, has_setting_line, is_variable, split_words};
-use super::{SettingsError, is_blank_or_comment};
+use super::{ParsedFile, SettingsError, is_blank_or_comment};
 
-/// Returns the variables and the main commands of a unit.
-pub(super) fn read_unit(text: &str) -> Result<Vec<Command>, SettingsError> {
-    let mut environment = Vec::new();
+/// The keys whose values may name a setting, but cannot configure op-conductor.
+const INERT_KEYS: [&str; 7] = [
+    "Description",
+    "ExecCondition",
+    "ExecStartPre",
+    "ExecStartPost",
+    "ExecReload",
+    "ExecStop",
+    "ExecStopPost",
+];
+
+/// The commands of one entry, with the entry's first and last line.
+type Entry = ((usize, usize), Vec<Command>);
+
+/// Returns the settings in the variables and the main commands of a unit.
+pub(super) fn read_unit(text: &str) -> Result<ParsedFile, SettingsError> {
+    let mut skipped_lines = BTreeMap::new();
+    let mut environment: Vec<Entry> = Vec::new();
     let mut appended = Vec::new();
-    let mut main_commands = Vec::new();
+    let mut main_commands: Vec<Entry> = Vec::new();
     let mut word_count = 0;
     let mut lines = (1..).zip(text.lines());
     while let Some((line, entry)) = next_entry(&mut lines) {
+        let span = (line, line + entry.matches('\n').count());
         let (key, value) = entry.split_once('=').unwrap_or((&entry, ""));
         let is_empty = value.trim().is_empty();
         let (commands, content) = match key.trim() {
             // With an empty value, a drop-in file resets the key.
             "Environment" if is_empty => {
-                environment.clear();
+                skipped_lines.extend(environment.drain(..).map(|(span, _)| span));
                 continue;
             }
             "ExecStart" if is_empty => {
-                main_commands.pop();
+                skipped_lines.extend(main_commands.pop().map(|(span, _)| span));
+                continue;
+            }
+            key if INERT_KEYS.contains(&key) => {
+                skipped_lines.extend([span]);
                 continue;
             }
             "Environment" => (&mut environment, value),
@@ -53,11 +75,15 @@ pub(super) fn read_unit(text: &str) -> Result<Vec<Command>, SettingsError> {
         if word_count > MAX_WORD_COUNT {
             return Err(SettingsError::TooLong { line });
         }
-        commands.push(found);
+        commands.push((span, found));
     }
     // An environment file overrides `Environment=`.
     let entries = environment.into_iter().chain(appended).chain(main_commands);
-    Ok(entries.flatten().collect())
+    let commands = entries.flat_map(|(_, commands)| commands).collect();
+    Ok(ParsedFile {
+        skipped_lines,
+        ..ParsedFile::from_commands(commands)?
+    })
 }
 
 /// Returns the number of the next line with content, and that line with those that continue it.
