@@ -1,6 +1,6 @@
 //! Parses and validates Raft addresses of the form `host:port`.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::NameError;
 use crate::text::find_placeholder;
@@ -72,6 +72,15 @@ pub(crate) fn canonical_address(address: &str) -> String {
 /// Returns a host name in lower case, without a trailing dot.
 pub(super) fn canonical_host_name(host: &str) -> String {
     host.strip_suffix('.').unwrap_or(host).to_lowercase()
+}
+
+/// Returns whether `host` is `localhost` or a loopback address, with or without brackets.
+pub(crate) fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost")
+        || host
+            .trim_matches(['[', ']'])
+            .parse::<IpAddr>()
+            .is_ok_and(|address| address.is_loopback())
 }
 
 /// Splits an address into its host, without brackets, and its port. (Go net/ipsock.go
@@ -195,5 +204,22 @@ mod tests {
                 found: "/24".to_owned()
             })
         );
+    }
+
+    #[test]
+    fn loopback_hosts_are_recognized() {
+        for host in [
+            "localhost",
+            "LOCALHOST",
+            "127.0.0.1",
+            "127.9.9.9",
+            "[::1]",
+            "::1",
+        ] {
+            assert!(is_loopback(host), "{host}");
+        }
+        for host in ["example.org", "10.0.0.1", "[::2]", "127.0.0.1.example.org"] {
+            assert!(!is_loopback(host), "{host}");
+        }
     }
 }

@@ -9,9 +9,8 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use super::address::split_host_port;
+use super::address::{is_loopback, split_host_port};
 use crate::raft::Server;
-use crate::rpc::is_loopback;
 
 /// The fix for a [`LoopbackAddress`], which takes effect at the next start of op-conductor.
 pub(crate) const LOOPBACK_ADDRESS_HINT: &str = "on the server's host, map the name in \

@@ -68,4 +68,3 @@ pub(crate) use replay_client::{ReplayCallError, ReplayClient};
 pub(crate) use status_client::{BatchError, BatchResponse, Query, StatusClient};
 pub(crate) use system_resolver::resolve_with_system;
 pub(crate) use tls::CERTIFICATE_HINT;
-pub(crate) use url::is_loopback;

@@ -19,7 +19,8 @@ use ipnet::IpNet;
 use ureq::Proxy;
 use ureq::http::Uri;
 
-use super::url::{is_loopback, port_or_default};
+use super::url::port_or_default;
+use crate::cluster::is_loopback;
 
 /// The proxy settings of an environment.
 #[derive(Clone, Default, PartialEq, Eq)]

@@ -1,7 +1,6 @@
 //! Validates the URL of a JSON-RPC server, and displays it without its secrets.
 
 use std::fmt;
-use std::net::IpAddr;
 
 use ureq::http::Uri;
 
@@ -144,35 +143,4 @@ pub(super) fn redact_uri(uri: &Uri) -> String {
 fn path_has_at_sign(uri: &Uri) -> bool {
     uri.path_and_query()
         .is_some_and(|path| path.as_str().contains('@'))
-}
-
-/// Returns whether `host` is `localhost` or a loopback address, with or without brackets.
-pub(crate) fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost")
-        || host
-            .trim_matches(['[', ']'])
-            .parse::<IpAddr>()
-            .is_ok_and(|address| address.is_loopback())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn loopback_hosts_are_recognized() {
-        for host in [
-            "localhost",
-            "LOCALHOST",
-            "127.0.0.1",
-            "127.9.9.9",
-            "[::1]",
-            "::1",
-        ] {
-            assert!(is_loopback(host), "{host}");
-        }
-        for host in ["example.org", "10.0.0.1", "[::2]", "127.0.0.1.example.org"] {
-            assert!(!is_loopback(host), "{host}");
-        }
-    }
 }

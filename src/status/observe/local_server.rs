@@ -12,13 +12,14 @@ use super::raft_log::LogExtent;
 use super::state_probe::{ProbeError, ProbeRequest, ProbeResponse};
 use super::target::{LocalAccess, RpcTarget};
 use super::{NotObserved, StatusTimeouts};
+use crate::cluster::is_loopback;
 use crate::durable::{Presence, TempDir, presence, temp_dir};
 use crate::host::threads::join;
 use crate::host::{
     ConductorProcess, FileError, StartupStage, Supervisor, UnitActivity, free_space_with_timeout,
 };
 use crate::raft::{SNAPSHOTS_DIR, Server};
-use crate::rpc::{RpcAddress, is_loopback};
+use crate::rpc::RpcAddress;
 use crate::status::observation::{
     BlockRef, ConductorObservation, DeletedDatabase, DeletedDatabases, DeletedState,
     HealthCheckSettings, LocalServer, StateCondition, TransferKind,
