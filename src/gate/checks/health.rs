@@ -6,11 +6,14 @@ use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
 use super::block::BlockSize;
-use super::{CheckContext, CheckResult, SETTLE_TIME, ensure_running, fail, skip};
+use super::{CheckContext, CheckResult, SETTLE_TIME, ensure_running, fail, poll_until, skip};
 
 /// The age of a head that is one block ahead of the clock, as it is while a sequencer seals the
 /// block early. (optimism #10325)
 const FUTURE_HEAD_AGE_SECS: i64 = -2;
+
+/// Time in which a server must become healthy again for the future head to count as the cause.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Time between two blocks of the soak test.
 const SOAK_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,10 +33,13 @@ impl CheckContext<'_> {
         let result = self.wait_until_healthy().await;
         self.cluster.set_head_age(0).await?;
         if let Err(error) = result {
-            sleep(SETTLE_TIME).await;
             let id = self.state.nodes.first().map_or("", String::as_str);
-            let has_recovered = self.cluster.is_healthy(id).await.unwrap_or(false);
-            return Err(if has_recovered {
+            let recovery: CheckResult<_> = poll_until(RECOVERY_TIMEOUT, || async {
+                let is_healthy = self.cluster.is_healthy(id).await.unwrap_or(false);
+                Ok(is_healthy.then_some(()))
+            })
+            .await;
+            return Err(if matches!(recovery, Ok(Some(()))) {
                 error.after("the unsafe head was one block ahead of the clock")
             } else {
                 error
