@@ -1,6 +1,7 @@
 //! The age of the backup that `gate` tests. It shows when a job keeps testing old state.
 
 use std::fmt;
+use std::path::Path;
 
 use jiff::Timestamp;
 
@@ -17,15 +18,23 @@ pub(super) struct BackupAge {
     pub(super) seconds: i64,
 }
 
+/// Returns the path from which `copy` was built, if that path can be a backup.
+pub(super) fn backup_path<'a>(
+    tested_state: &'a TestedState,
+    copy: &'a StateCopy,
+) -> Option<&'a Path> {
+    match (&copy.backup_use, tested_state) {
+        (Some(backup_use), _) => Some(&backup_use.backup),
+        // A backup that is a directory is copied like any other state directory.
+        (None, TestedState::Backup(path) | TestedState::Directory(path)) => Some(path),
+        (None, _) => None,
+    }
+}
+
 impl BackupAge {
     /// Returns the age of the backup from which `copy` was built, or `None` if it is from no backup.
     pub(super) fn read(tested_state: &TestedState, copy: &StateCopy) -> Option<BackupAge> {
-        let path = match (&copy.backup_use, tested_state) {
-            (Some(backup_use), _) => &backup_use.backup,
-            // A backup that is a directory is copied like any other state directory.
-            (None, TestedState::Backup(path) | TestedState::Directory(path)) => path,
-            (None, _) => return None,
-        };
+        let path = backup_path(tested_state, copy)?;
         let created = Backup::open(path).ok()?.creation_time();
         Some(BackupAge {
             created,

@@ -49,6 +49,7 @@ fn outcome<'a>(copy: &'a StateCopy, reports: &'a [TargetReport]) -> GateOutcome<
         tested_state: &TestedState::Sample,
         copy,
         backup_age: None,
+        html_path: None,
         reports,
         suggested_commands: &[],
         interrupt: None,

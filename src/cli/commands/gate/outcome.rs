@@ -26,6 +26,8 @@ pub(super) struct GateOutcome<'a> {
     pub(super) reports: &'a [TargetReport],
     /// Commands that test releases which this run did not test.
     pub(super) suggested_commands: &'a [String],
+    /// The value of `--html`.
+    pub(super) html_path: Option<&'a Path>,
     /// The signal that ended the run early.
     pub(super) interrupt: Option<Interrupt>,
 }

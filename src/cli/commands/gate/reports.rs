@@ -35,6 +35,7 @@ impl Options {
             backup_age: run.backup_age,
             reports: &reports,
             suggested_commands: &suggested_commands,
+            html_path: self.html.as_deref(),
             interrupt,
         };
         let printed = self.print_outcome(&outcome);

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use super::backup_age::backup_path;
 use super::outcome::GateOutcome;
 use crate::cli::render::text::{pluralize, table, wrap};
 use crate::cli::render::verbosity::Verbosity;
@@ -17,8 +18,11 @@ pub(super) fn render(outcome: &GateOutcome<'_>, verbosity: Verbosity) -> String 
     let headline = one_line(&outcome.headline());
     let version = env!("CARGO_PKG_VERSION");
     let mut text = format!("{headline}\n\nTested with: op-conductor-init {version}\n");
-    if let Some(age) = outcome.backup_age {
-        _ = writeln!(text, "Backup: {age}");
+    if let Some(age) = outcome.backup_age
+        && let Some(path) = backup_path(outcome.tested_state, outcome.copy)
+    {
+        let path = one_line(&path.to_string_lossy());
+        _ = writeln!(text, "Backup: {path}, {age}");
     }
     text += &describe_state(outcome.copy, verbosity);
     for report in outcome.reports {
@@ -179,7 +183,11 @@ fn follow_up_text(outcome: &GateOutcome<'_>) -> String {
     if let Some(command) = outcome.help_command() {
         _ = writeln!(text, "\nFor help, run: {command}");
         if outcome.reports.iter().any(|report| report.logs.is_some()) {
-            text += "The full logs are in the HTML report, which --html writes.\n";
+            let place = match outcome.html_path {
+                Some(path) => one_line(&path.to_string_lossy()),
+                None => "the HTML report, which --html writes".to_owned(),
+            };
+            _ = writeln!(text, "The full logs are in {place}.");
         }
     }
     if !outcome.suggested_commands.is_empty() {
