@@ -79,6 +79,15 @@ fn clients_that_are_behind_share_a_finding_with_their_blocks() {
 }
 
 #[test]
+fn plan_suggests_no_override_for_clients_that_are_behind() {
+    let dir = five_servers();
+    let line = format!("recover plan state {}", start_clients([105; 5]));
+    let text = run_line(dir.path(), &line).expect_exit(1).single_line();
+    assert!(text.contains("#recover-from-a-lost-site"), "{text}");
+    assert!(!text.contains("--allow RECOVER-007"), "{text}");
+}
+
+#[test]
 fn unchecked_clients_share_a_warning_with_their_urls() {
     let dir = five_servers();
     let mut urls = IDS.map(|_| start_dead_client());

@@ -26,6 +26,12 @@ impl<'a> ClientComparison<'a> {
         client.fit(self.ancestry, self.head)
     }
 
+    /// Returns whether the client of a named server is too far behind the head to start sequencing.
+    pub(super) fn has_server_behind(&self) -> bool {
+        let mut clients = self.clients.iter();
+        clients.any(|client| client.server.is_some() && self.fit(client) == ClientFit::Behind)
+    }
+
     /// Returns the number of the highest block above the head to which a client has advanced.
     pub(crate) fn highest_advance_past_head(&self) -> Option<u64> {
         self.clients

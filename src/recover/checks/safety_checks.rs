@@ -537,6 +537,9 @@ pub(crate) enum PlanRemedy {
     CheckRunningChain,
     /// Replay the blocks from this log index to the execution clients.
     ReplayBlocks { from: Index },
+    /// Bring the clients that are behind to the planned head. No override is suggested, because the
+    /// recovered cluster could not start sequencing.
+    CatchUpClients,
     /// Stop every op-conductor and sequencer. No override is suggested.
     StopServers,
     /// Fix the errors, or accept the risks by overriding these safety checks.
@@ -566,6 +569,11 @@ pub(crate) fn choose_plan_remedy(
         && refused_by.contains(&FindingId::RecoveryChangesHead.code())
     {
         return Some(PlanRemedy::ReplayBlocks { from });
+    }
+    if refused_by.contains(&FindingId::RecoveryExecutionClientMismatch.code())
+        && clients.has_server_behind()
+    {
+        return Some(PlanRemedy::CatchUpClients);
     }
     let checks = suggested_overrides(refused_by);
     if checks.is_empty() {

@@ -312,6 +312,11 @@ fn remedy_hint(remedy: &PlanRemedy) -> Message {
             "send the blocks from index {from} on to the execution clients with `replay`, and run this \
              command again"
         ),
+        PlanRemedy::CatchUpClients => {
+            "bring the execution clients to the planned head first. If they come from older \
+             snapshots, see `explain runbooks/disaster-recovery#recover-from-a-lost-site`"
+                .to_owned()
+        }
         PlanRemedy::StopServers => {
             "stop every op-conductor and sequencer, and run this command again".to_owned()
         }
