@@ -81,7 +81,11 @@ pub(super) fn question(report: &Report) -> String {
 
 fn doubt_line(report: &Report) -> String {
     match &report.doubt {
-        Some(doubt) => wrap("Note: ", 6, &format!("{doubt}.")),
+        Some(doubt) => wrap(
+            "Note: ",
+            6,
+            &format!("another sequencer cannot be ruled out, because {doubt}."),
+        ),
         None => String::new(),
     }
 }

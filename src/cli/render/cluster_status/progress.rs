@@ -13,7 +13,7 @@ use crate::status::timeline::{Awaited, HealthyPeriod, PeriodSource};
 pub(crate) fn describe_awaited(awaited: &Awaited) -> Option<String> {
     Some(match awaited {
         Awaited::Evidence => return None,
-        Awaited::Confirmation(problem) => format!("waiting, because {problem}"),
+        Awaited::Confirmation(problem) => format!("waiting to see whether this lasts: {problem}"),
         Awaited::Recovery => {
             "the cluster has recovered, waiting to see whether that lasts".to_owned()
         }

@@ -123,7 +123,7 @@ pub(crate) fn apply_notes(owner: Option<Owner>, mode: RunMode) -> Vec<String> {
         notes.push(format!("Pass --owner {uid}:{gid} to `recover apply`."));
     }
     if mode == RunMode::DryRun {
-        notes.push("For a preview, run `recover apply` with --dry-run.".to_owned());
+        notes.push("Creating the plan changes no state. To preview its effect, run `recover apply` with --dry-run.".to_owned());
     }
     notes
 }
