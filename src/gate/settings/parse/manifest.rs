@@ -230,8 +230,11 @@ impl Reader {
         let has_source = map.get("image").is_some() || map.get("build").is_some();
         let is_incomplete = has_include || !has_source;
         if program == Program::Other {
-            let settings = collect_settings(commands, Program::Conductor);
-            self.other_settings.extend(settings.unwrap_or_default());
+            // In op-conductor's image, a script such as wait-for-op-node.sh may still start it.
+            if program_of_key(map, "image") != Program::Conductor {
+                let settings = collect_settings(commands, Program::Conductor);
+                self.other_settings.extend(settings.unwrap_or_default());
+            }
         } else if program != Program::Unknown || is_incomplete {
             self.scopes.push(Scope {
                 program,

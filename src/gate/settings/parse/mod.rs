@@ -4,8 +4,9 @@
 //! [`Command`]s, and the program that a command runs decides whether its settings count.
 //! docs/reference/gate.md states the rules.
 //!
-//! Two contrived forms are not read, and are not noticed either: a Compose service named `test` or
-//! `build`, and a flag that other programs have too, such as `--metrics.enabled`, after `set --`.
+//! Some rare forms are not read, and are not noticed either: a Compose service named `test` or `build`,
+//! and a flag that other programs have too, such as `--metrics.enabled`, after `set --` or in YAML
+//! within a text.
 
 mod command;
 mod manifest;

@@ -145,6 +145,9 @@ fn setting_that_is_named_but_not_read_is_noticed() {
         "labels: {a: b}\nvalues: |\n  extraArgs: [--raft.trailing-logs=5]",
         "image: op-conductor\ncommand: [/start.sh]\nargs: [op-conductor --raft.bootstrap]",
         "image: acme/ha\ncommand: >\n  echo it's; OP_CONDUCTOR_PAUSED=true ha",
+        "a: {image: op-conductor,\n command: [/conductor-init.sh],\n env: [{name: OP_CONDUCTOR_X, value: 1}]}",
+        "[Unit]\n[Service]\nExecStartPre=docker create op-conductor --raft.trailing-logs=5",
+        "kind: Application\nvalues: |\n  env: {\"OP_CONDUCTOR_PAUSED\": true}",
     ] {
         assert_eq!(parse(text).unwrap().unread_line, Some(3), "{text}");
     }
@@ -155,7 +158,11 @@ fn setting_that_is_named_but_not_read_is_noticed() {
         "[Unit]\nDescription=No --raft.bootstrap\nExecStartPre=check \\\n --raft.server.id=a",
         "ExecStart=ha \\\n --raft.bootstrap\nExecStart=\nExecStart=ha --paused",
         "Environment=OP_CONDUCTOR_RAFT_BOOTSTRAP=true\nEnvironment=",
-        "a: {image: op-conductor}\nb: {image: op-node, environment: {OP_CONDUCTOR_RPC_PORT: 1}}",
+        "a: {image: op-conductor}\nb: {image: op-node, environment: {OP_CONDUCTOR_PAUSED: true}}",
+        "data:\n- secretKey: OP_CONDUCTOR_BUILDER_URL\n- prefix: OP_CONDUCTOR_",
+        "image: op-conductor:${OP_CONDUCTOR_VERSION:?set OP_CONDUCTOR_VERSION in .env}",
+        "echo 'error: set OP_CONDUCTOR_NETWORK'\nop-conductor --paused\t# not --raft.bootstrap",
+        "image: busybox\ncommand: [sh, -c, 'echo \"export OP_CONDUCTOR_RAFT_SERVER_ID=$HOST\" >env']",
         "annotations:\n  a: b\n  note: |\n    Never add\n    --raft.bootstrap\nargs: [--paused]",
     ] {
         assert_eq!(parse(text).unwrap().unread_line, None, "{text}");

@@ -10,17 +10,6 @@ use super::command::{Command, read_commands};
 use super::words::{MAX_WORD_COUNT, has_setting_line, is_variable, split_words};
 use super::{ParsedFile, SettingsError, is_blank_or_comment};
 
-/// The keys whose values may name a setting, but cannot configure op-conductor.
-const INERT_KEYS: [&str; 7] = [
-    "Description",
-    "ExecCondition",
-    "ExecStartPre",
-    "ExecStartPost",
-    "ExecReload",
-    "ExecStop",
-    "ExecStopPost",
-];
-
 /// The commands of one entry, with the entry's first and last line.
 type Entry = ((usize, usize), Vec<Command>);
 
@@ -46,7 +35,7 @@ pub(super) fn read_unit(text: &str) -> Result<ParsedFile, SettingsError> {
                 skipped_lines.extend(main_commands.pop().map(|(span, _)| span));
                 continue;
             }
-            key if INERT_KEYS.contains(&key) => {
+            "Description" => {
                 skipped_lines.extend([span]);
                 continue;
             }
