@@ -26,10 +26,10 @@ impl<'a> ClientComparison<'a> {
         client.fit(self.ancestry, self.head)
     }
 
-    /// Returns whether the client of a named server is too far behind the head to start sequencing.
-    pub(super) fn has_server_behind(&self) -> bool {
+    /// Returns whether a client is too far behind the head to start sequencing.
+    pub(super) fn is_any_behind(&self) -> bool {
         let mut clients = self.clients.iter();
-        clients.any(|client| client.server.is_some() && self.fit(client) == ClientFit::Behind)
+        clients.any(|client| self.fit(client) == ClientFit::Behind)
     }
 
     /// Returns the number of the highest block above the head to which a client has advanced.

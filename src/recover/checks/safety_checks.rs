@@ -571,7 +571,7 @@ pub(crate) fn choose_plan_remedy(
         return Some(PlanRemedy::ReplayBlocks { from });
     }
     if refused_by.contains(&FindingId::RecoveryExecutionClientMismatch.code())
-        && clients.has_server_behind()
+        && clients.is_any_behind()
     {
         return Some(PlanRemedy::CatchUpClients);
     }

@@ -313,8 +313,8 @@ fn remedy_hint(remedy: &PlanRemedy) -> Message {
              command again"
         ),
         PlanRemedy::CatchUpClients => {
-            "bring the execution clients to the planned head first. If they come from older \
-             snapshots, see `explain runbooks/disaster-recovery#recover-from-a-lost-site`"
+            "first bring the execution clients that are behind to the planned head. If they come \
+             from older snapshots, see `explain runbooks/disaster-recovery#recover-from-a-lost-site`"
                 .to_owned()
         }
         PlanRemedy::StopServers => {
