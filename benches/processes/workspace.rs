@@ -110,7 +110,7 @@ impl Workspace {
         self.run(
             r#"set -e
             $blocks write -n 50 -txs 1 short/a
-            "$program" backup short short.tar.zst
+            "$program" backup short - >short.tar.zst
             mkdir archives-of-short
             for number in $(seq -w 0 999); do
                 ln short.tar.zst "archives-of-short/$number.tar.zst"
