@@ -211,6 +211,8 @@ release-fixture VERSION:
     set -euo pipefail
     cargo build --features gate
     program="$(realpath "${CARGO_TARGET_DIR:-target}/debug/op-conductor-init")"
+    rm -rf tests/vectors/released-schemas
+    cp -R docs/schema tests/vectors/released-schemas
     cd tests/vectors/releases
     test -e {{VERSION}}.commands || cp "$(ls -v [0-9]*.commands | tail -1)" {{VERSION}}.commands
     ../../released/make.py "$program" {{VERSION}}

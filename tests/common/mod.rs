@@ -30,7 +30,7 @@ mod random;
 pub(crate) mod regression_seeds;
 pub(crate) mod reports;
 pub(crate) mod salvage;
-mod schema;
+pub(crate) mod schema;
 pub(crate) mod simulated_cluster;
 pub(crate) mod state;
 pub(crate) mod strace;
@@ -45,7 +45,7 @@ pub(crate) use go_oracle::{oracle_path, query_oracle};
 use op_conductor_init::report::Progress;
 pub(crate) use poll::poll_until;
 pub(crate) use random::SplitMix;
-pub(crate) use schema::strict_schema;
+pub(crate) use schema::assert_matches_schema;
 
 /// A [`Progress`] that calls a function with the byte count of each step of an operation.
 pub(crate) struct ProgressCallback<F>(pub(crate) F);

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use crate::common::assert_matches_schema;
 use crate::common::command::{command, run};
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::empty_dir;
 use crate::common::temp_dir;
-use crate::schemas::assert_matches_schema;
 
 const LOGS: &str = "tests/vectors/logs";
 

@@ -7,10 +7,10 @@ use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
 
+use crate::common::assert_matches_schema;
 use crate::common::command::{command, run_in};
 use crate::common::output::RunOutput;
 use crate::common::simulated_cluster::{Call, Interference, Layout, Process};
-use crate::common::strict_schema;
 use crate::fixtures::site::Site;
 
 impl Site {
@@ -26,7 +26,7 @@ impl Site {
         } else {
             "member"
         };
-        jsonschema::validate(&strict_schema(schema), &report).unwrap();
+        assert_matches_schema(schema, &report);
         report
     }
 
@@ -46,7 +46,7 @@ impl Site {
     fn status(&self, flags: &str) -> Value {
         let line = format!("status --members config.toml --timeout 10s --format json {flags}");
         let mut report = self.run(line.trim_end(), 0).json();
-        jsonschema::validate(&strict_schema("verify"), &report).unwrap();
+        assert_matches_schema("verify", &report);
         report["live"][0].take()
     }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::common::assert_matches_schema;
 use crate::common::simulated_cluster::{Failure, Interference, Layout, Process};
-use crate::common::strict_schema;
 use crate::fixtures::command_line::run_line;
 use crate::fixtures::site::Site;
 
@@ -16,7 +16,7 @@ fn run_member(site: &Site, line: &str, exit_status: i32) -> Value {
     let report = run_line(site.dir.path(), &line)
         .expect_exit(exit_status)
         .json();
-    jsonschema::validate(&strict_schema("member"), &report).unwrap();
+    assert_matches_schema("member", &report);
     report
 }
 

@@ -14,7 +14,7 @@ use crate::common::simulated_cluster::{
     Block, Failure, Interference, Layout, Process, SimulatedCluster, World,
 };
 use crate::common::state::read_file_tree;
-use crate::common::{strict_schema, temp_dir};
+use crate::common::{assert_matches_schema, temp_dir};
 use crate::fixtures::cluster::identical_servers;
 use crate::fixtures::hard_fork::{with_longer_layout, with_other_encoding};
 use crate::fixtures::watcher::Watcher;
@@ -88,7 +88,7 @@ impl Outage {
         )
         .expect_exit(exit_status)
         .json();
-        jsonschema::validate(&strict_schema("replay"), &report).unwrap();
+        assert_matches_schema("replay", &report);
         report
     }
 

@@ -9,25 +9,16 @@ use std::process::Stdio;
 
 use insta::assert_snapshot;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use serde_json::{Deserializer, Value};
+use serde_json::{Deserializer, Value, json};
 use tempfile::TempDir;
 
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::program;
+use crate::common::schema::{released_validator, schema_errors};
 use crate::common::state::{add_snapshot, create_test_cluster};
-use crate::common::{strict_schema, temp_dir};
+use crate::common::{assert_matches_schema, temp_dir};
 use crate::fixtures::command_line::split_args;
 use crate::recover::kept_blocks::{main_branch, start_client, start_dead_client};
-
-/// Asserts that `output` matches the schema of this name, and has no key that the schema lacks.
-pub(crate) fn assert_matches_schema(schema: &str, output: &Value) {
-    let validator = jsonschema::validator_for(&strict_schema(schema)).unwrap();
-    let errors: Vec<String> = validator
-        .iter_errors(output)
-        .map(|error| error.to_string())
-        .collect();
-    assert_eq!(errors, [""; 0], "{schema}: {output:#}");
-}
 
 /// Runs commands on sample state, and validates their JSON output.
 ///
@@ -360,6 +351,31 @@ fn schemas_allow_additional_keys() {
     for (name, text) in read_schemas() {
         assert!(!text.contains("\"additionalProperties\": false"), "{name}");
     }
+}
+
+/// Every test that validates output thereby also checks that the previous release's users can read it.
+#[test]
+fn output_is_validated_against_the_current_and_the_released_schema() {
+    let errors = schema_errors("verify", &json!({"verdict": "fine"}));
+    let (released, current): (Vec<_>, Vec<_>) = errors
+        .iter()
+        .partition(|error| error.contains("previous release"));
+    assert!(!released.is_empty() && !current.is_empty(), "{errors:?}");
+}
+
+#[test]
+fn released_schema_accepts_only_the_additions_that_it_leaves_open() {
+    let validator = released_validator(json!({
+        "properties": {
+            "names": { "additionalProperties": { "type": "array" } },
+            "closed": { "enum": ["a"] },
+            "open": { "description": "Later releases may add values.", "oneOf": [{ "const": "a" }] }
+        }
+    }));
+    assert!(validator.is_valid(&json!({"new": 1, "open": "b", "names": {"new": []}})));
+    assert!(!validator.is_valid(&json!({"names": {"new": {}}})));
+    assert!(!validator.is_valid(&json!({"closed": "b"})));
+    assert!(!validator.is_valid(&json!({"open": 1})));
 }
 
 /// Adds the dotted path of each key that `schema` describes to `key_paths`.

@@ -14,7 +14,7 @@ use crate::common::command::command;
 use crate::common::output::{Capture, RunOutput};
 use crate::common::promtool::assert_metrics_serve_alert_group;
 use crate::common::simulated_cluster::{Failure, Layout, Process, SimulatedCluster, World};
-use crate::common::{strict_schema, temp_dir};
+use crate::common::{assert_matches_schema, temp_dir};
 use crate::fixtures::cluster::{block, identical_servers, patched};
 use crate::fixtures::watcher::Watcher;
 
@@ -86,7 +86,7 @@ impl Host {
             let output = self.command(line).capture();
             let report = output.json();
             if report[key] == expected {
-                jsonschema::validate(&strict_schema("replay-check-watcher"), &report).unwrap();
+                assert_matches_schema("replay-check-watcher", &report);
                 return output;
             }
             assert!(Instant::now() < deadline, "{output}");
@@ -157,7 +157,7 @@ impl Host {
 
 fn read_cluster(status: &mut Command) -> Value {
     let mut report = status.capture().json();
-    jsonschema::validate(&strict_schema("verify"), &report).unwrap();
+    assert_matches_schema("verify", &report);
     report["live"][0].take()
 }
 

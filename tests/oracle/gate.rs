@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{program, program_with_docker};
-use crate::common::{assert_no_docker_leftovers, docker, oracle_image_name, strict_schema};
+use crate::common::{assert_matches_schema, assert_no_docker_leftovers, docker, oracle_image_name};
 use crate::gate_defects::BrokenRelease;
 
 /// An environment in which Docker is unreachable.
@@ -80,12 +80,7 @@ pub(crate) fn run_gate_without_docker(args: &[&str]) -> RunOutput {
 /// Parses the JSON output of `gate`, and asserts that it matches the schema.
 pub(crate) fn parse_report(output: &RunOutput) -> Value {
     let report = output.json();
-    let validator = jsonschema::validator_for(&strict_schema("gate")).unwrap();
-    let errors: Vec<String> = validator
-        .iter_errors(&report)
-        .map(|error| error.to_string())
-        .collect();
-    assert_eq!(errors, [""; 0], "{report:#}");
+    assert_matches_schema("gate", &report);
     report
 }
 

@@ -14,7 +14,7 @@ use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{program, program_with_docker};
 use crate::common::reports::assert_reports_agree;
 use crate::common::state::append_log_entry;
-use crate::common::{strict_schema, temp_dir};
+use crate::common::{assert_matches_schema, temp_dir};
 use crate::gate_defects::BrokenRelease;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
@@ -88,12 +88,7 @@ impl Workspace {
             report["outcome"],
             ["passed", "failed", "unknown"][usize::try_from(exit_code).unwrap()]
         );
-        let validator = jsonschema::validator_for(&strict_schema("gate")).unwrap();
-        let errors: Vec<String> = validator
-            .iter_errors(&report)
-            .map(|error| error.to_string())
-            .collect();
-        assert_eq!(errors, [""; 0], "{report:#}");
+        assert_matches_schema("gate", &report);
         report
     }
 }

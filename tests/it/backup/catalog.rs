@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 
 use super::UNREADABLE_ARCHIVE;
 use super::selection::{Backups, cluster_at, file_name};
+use crate::common::assert_matches_schema;
 use crate::fixtures::cluster::{
     ABC, Cluster, Entry, block, block_chain, encode_members, identical_servers, noops, patched,
 };
-use crate::schemas::assert_matches_schema;
 
 const SERVER_A: &str = r#"server="a""#;
 const PLAN: &str = "recover plan backups --output plan.json";

@@ -6,8 +6,8 @@ use op_conductor_init::raft::LogType;
 use serde_json::{Value, json};
 
 use super::selection::{Backups, cluster_at};
+use crate::common::assert_matches_schema;
 use crate::fixtures::cluster::{ABC, Cluster, block_chain, members};
-use crate::schemas::assert_matches_schema;
 
 /// Returns the ids of the servers without a backup from the last 26 hours.
 fn overdue_servers(backups: &Backups) -> Value {

@@ -8,9 +8,9 @@ use op_conductor_init::raft::LogType;
 use serde_json::{Value, json};
 
 use super::selection::{Backups, cluster_at, file_name, with_corrupt_block};
+use crate::common::assert_matches_schema;
 use crate::common::state::V3_PAYLOAD;
 use crate::fixtures::cluster::{BLOCK_NUMBER_OFFSET, Cluster, identical_servers, patched};
-use crate::schemas::assert_matches_schema;
 
 const DAY_HOURS: i64 = 24;
 

@@ -10,12 +10,12 @@ use tempfile::TempDir;
 
 use super::finding_ids::{BLOCK_HASH_MISMATCH, CHECKSUM_MISMATCH};
 use super::update_checksums;
+use crate::common::assert_matches_schema;
 use crate::common::log_corruption::corrupt_block;
 use crate::common::output::RunOutput;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block_chain, encode_members, identical_servers};
 use crate::fixtures::command_line::run_line;
-use crate::schemas::assert_matches_schema;
 
 /// Returns a cluster whose unsafe head is `head`, which is at least 100.
 pub(super) fn cluster_at(head: usize) -> Cluster {

@@ -12,13 +12,13 @@ use tempfile::TempDir;
 
 use super::selection::{cluster_at, with_corrupt_block};
 use super::{EIGHT_TIB, Verification, cluster_with_snapshots, set_file_len, verify_backup};
+use crate::common::assert_matches_schema;
 use crate::common::command::{command, run_in};
 use crate::common::output::Capture;
 use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::read_file_tree;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::file_names;
-use crate::schemas::assert_matches_schema;
 
 /// An empty working directory and an empty `TMPDIR`.
 struct Host {

@@ -5,7 +5,7 @@ use std::fs;
 use super::UNREADABLE_ARCHIVE;
 use super::finding_ids::CHECKSUM_MISMATCH;
 use super::selection::{Backups, cluster_at, file_name};
-use crate::schemas::assert_matches_schema;
+use crate::common::assert_matches_schema;
 
 #[test]
 fn every_backup_gets_one_result_and_the_worst_decides_the_exit_status() {

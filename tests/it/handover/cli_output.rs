@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 
 use super::network::{FROM_ARG, Role, TO_ARG};
 use super::{Network, run_program, run_until_timeout};
+use crate::common::assert_matches_schema;
 use crate::common::command::command;
 use crate::common::output::RunOutput;
 use crate::common::program::empty_dir;
 use crate::common::simulated_cluster::Layout;
-use crate::schemas::assert_matches_schema;
 
 /// Replaces each run of whitespace with one space.
 fn collapse_whitespace(text: &str) -> String {

@@ -17,11 +17,11 @@ use super::{
     assert_hint_starts_old_sequencer, assert_left_active_without_evidence, commands_in,
     run_program, run_until_timeout, third_node,
 };
+use crate::common::assert_matches_schema;
 use crate::common::command::command;
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::{empty_dir, launcher};
 use crate::common::simulated_cluster::{Block, Failure};
-use crate::schemas::assert_matches_schema;
 
 /// Returns the op-node of `role` under a URL that does not reveal it.
 fn alias(network: &Network, role: Role) -> [OpNode; 1] {

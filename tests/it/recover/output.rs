@@ -5,9 +5,9 @@ use std::fs;
 use serde_json::json;
 
 use super::{StoppedCluster, run_json};
+use crate::common::assert_matches_schema;
 use crate::common::command::run;
 use crate::common::state::read_file_tree;
-use crate::schemas::assert_matches_schema;
 
 #[test]
 fn help_explains_the_recovery_from_a_lost_quorum() {

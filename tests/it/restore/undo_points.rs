@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use super::finding_ids::{LOG_ROLLBACK, TERM_ROLLBACK};
 use super::{ABC, Fixture, GENERATED_TERM, LATER_TERM, read_state};
+use crate::common::assert_matches_schema;
 use crate::common::state::{V3_PAYLOAD, add_snapshot, append_log_entry, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
-use crate::schemas::assert_matches_schema;
 
 const GENERATE: &str =
     "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force";

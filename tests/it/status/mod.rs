@@ -16,9 +16,9 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use crate::common::assert_matches_schema;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
-use crate::schemas::assert_matches_schema;
 
 /// Runs a command line in `dir` with `--format json`, checks the output against its schema and the
 /// exit status, and returns the output.

@@ -150,7 +150,7 @@ fn every_format_of_gate_has_the_version_and_the_age_of_the_backup() {
 
     for path in ["whole", whole["backup"].as_str().unwrap(), "hosts"] {
         let json = run_with_reports(dir, &format!("gate {path} --json")).json();
-        crate::schemas::assert_matches_schema("gate", &json);
+        crate::common::assert_matches_schema("gate", &json);
         assert_eq!(json["program_version"], env!("CARGO_PKG_VERSION"));
         assert!(json["backup_age_seconds"].is_i64(), "{json:#}");
         let created = json["backup_created"].as_str().unwrap();

@@ -7,7 +7,7 @@ use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
 
-use crate::common::strict_schema;
+use crate::common::assert_matches_schema;
 use crate::fixtures::cluster::{Cluster, block, encode_members, identical_servers, noop};
 use crate::fixtures::verify_report::verify_json;
 
@@ -20,9 +20,7 @@ fn healthy_cluster() -> Cluster {
 /// returns the steps.
 fn verify_steps(cluster: &Cluster, state_dir: &str) -> Vec<Value> {
     let report = verify_json(cluster.0.path(), state_dir, &[]).json();
-    if let Err(error) = jsonschema::validate(&strict_schema("verify"), &report) {
-        panic!("{error}: {report:#}");
-    }
+    assert_matches_schema("verify", &report);
     report["what_to_do"]["steps"].as_array().unwrap().clone()
 }
 

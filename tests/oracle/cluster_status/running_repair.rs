@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use super::cluster::{LocalCluster, wait_for_blocks};
 use super::{Followers, Scenario};
+use crate::common::assert_matches_schema;
 use crate::common::output::Capture;
 use crate::common::program::program_path;
-use crate::common::strict_schema;
 use crate::devnet::wait_for;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
@@ -84,7 +84,7 @@ fn verify_in_state(cluster: &LocalCluster, host: &str, state: &str) -> Value {
             .args(["verify", "--format", "json"])
             .capture();
         let report = output.json();
-        jsonschema::validate(&strict_schema("verify"), &report).unwrap();
+        assert_matches_schema("verify", &report);
         assert_eq!(
             output.exit_code() == 1,
             report["verdict"] == "bad",

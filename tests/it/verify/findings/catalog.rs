@@ -19,7 +19,7 @@ use op_conductor_init::testing::SALVAGE_FILE;
 use serde_json::Value;
 
 use crate::common::state::V3_PAYLOAD;
-use crate::common::{create_unreadable_file, strict_schema, temp_dir};
+use crate::common::{assert_matches_schema, create_unreadable_file, temp_dir};
 use crate::fixtures::cluster::{BLOCK_HASH_OFFSET, BLOCK_NUMBER_OFFSET, encode_members, patched};
 use crate::fixtures::hard_fork::with_longer_layout;
 use crate::verify::findings::fixture::{
@@ -715,19 +715,13 @@ fn summarize_findings(report: &Value, cluster: &GeneratedCluster) -> String {
 /// Each report must also match the JSON schema, and `--ignore` must suppress the finding.
 #[test]
 fn each_case_triggers_its_finding() {
-    let validator = jsonschema::validator_for(&strict_schema("verify")).unwrap();
-    assert!(!validator.is_valid(&serde_json::json!({"verdict": "fine"})));
     let mut text = String::new();
     for (id, flags, change) in CASES {
         let cluster = GeneratedCluster::new();
         change(&cluster);
         let report = verify_generated(&cluster, flags);
         assert!(finding_ids(&report).contains(id), "{id}: {report:#}");
-        let errors: Vec<String> = validator
-            .iter_errors(&report)
-            .map(|error| error.to_string())
-            .collect();
-        assert_eq!(errors, [""; 0], "{id}: {report:#}");
+        assert_matches_schema("verify", &report);
         // The message of NODE-007 names the owner of the files, who depends on the user that runs
         // the test.
         if *id != "NODE-007" {
