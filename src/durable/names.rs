@@ -76,7 +76,7 @@ pub(super) fn new_replaced_dir_name() -> String {
 /// Parses the UTC time at the start of `name`, as in `20260131-235959`.
 pub(crate) fn parse_time_prefix(name: &str) -> Option<Timestamp> {
     let civil = DateTime::strptime(TIME_FORMAT, name.get(..TIME_LEN)?).ok()?;
-    let zoned = civil.to_zoned(TimeZone::UTC).ok()?;
+    let zoned = civil.to_zoned_datetime(TimeZone::UTC).ok()?;
     Some(zoned.timestamp())
 }
 

@@ -59,7 +59,7 @@ impl World {
         let metadata = path.join("backup-metadata.txt");
         fs::write(&metadata, "Source directory: /data/raft\n").unwrap();
         let metadata = File::open(metadata).unwrap();
-        metadata.set_modified(date.into()).unwrap();
+        metadata.set_modified(date.try_into().unwrap()).unwrap();
     }
 }
 

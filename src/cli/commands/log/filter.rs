@@ -131,7 +131,7 @@ fn parse_since(text: &str) -> Result<Timestamp, String> {
 /// Parses a time without an offset as UTC, which is how the table of `log` shows times.
 fn parse_utc_time(text: &str) -> Option<Timestamp> {
     let time: DateTime = text.strip_suffix(" UTC").unwrap_or(text).parse().ok()?;
-    Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp())
+    Some(time.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp())
 }
 
 /// Parses a Unix time in seconds, such as the timestamp of a block. Shorter numbers are rejected,
