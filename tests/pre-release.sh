@@ -20,6 +20,7 @@ Runs the suites that .ci/run leaves out, or only some of them:
 ${SUITES[*]}
 
 Most need root. Set OP_RETH and ROLLUP_BOOST to those programs to run their profiles.
+OP_CONDUCTOR, OP_NODE and OP_BATCHER replace those programs with other builds.
 
 Exit status: 0 if everything passed, 1 if a suite failed, and otherwise 2 if one could not run.
 END

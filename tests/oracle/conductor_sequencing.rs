@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
-use op_conductor_init::gate::{Image, Target, check_docker};
+use op_conductor_init::gate::{Image, check_docker};
 use op_conductor_init::payload::{Envelope, Head};
 use op_conductor_init::raft::Index;
 use op_conductor_init::report::Severity;
@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 use crate::common::output::Capture;
 use crate::common::program::program;
 use crate::common::{CLUSTER_SLOTS, SplitMix, assert_no_docker_leftovers};
+use crate::supplied_programs::conductor_image;
 
 const TIMEOUT: Duration = Duration::from_secs(40);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -116,9 +117,7 @@ impl TestCluster {
             .unwrap_or_else(|reason| panic!("{reason}"));
         let site = Network::create().await.unwrap();
         let network_name = site.name().to_owned();
-        let target: Target = format!("op-conductor:{}", config.release).parse().unwrap();
-        let image = Image::for_target(&target, &|_| ()).await.unwrap();
-        let image = ConductorImage::from_image(image, &site).await.unwrap();
+        let image = conductor_image(config.release, &site).await;
         let stub = Image::stub(&|_| ()).await.unwrap();
         let mut conductors = ConductorCluster::new(site);
 

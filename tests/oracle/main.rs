@@ -59,5 +59,6 @@ mod shared_directory;
 mod state_simulation;
 mod store_writer;
 mod store_writer_detection;
+mod supplied_programs;
 mod unsafe_head_mismatch;
 mod upstream_claims;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use op_conductor_init::cluster::{ClusterSpec, SpecText};
-use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
+use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, Network};
 use op_conductor_init::gate::{Image, check_docker};
 use op_conductor_init::payload::{Envelope, Head};
 use op_conductor_init::plan::{Plan, Role};
@@ -27,6 +27,7 @@ use crate::common::state::{V3_PAYLOAD, V3_PAYLOAD_PATH};
 use crate::common::{CLUSTER_SLOTS, assert_no_docker_leftovers, hex, query_oracle, temp_dir};
 use crate::conductor_sequencing::wait_for_stored_state;
 use crate::history_oracle::{HistoryOracle, write_chain_file};
+use crate::supplied_programs::conductor_image;
 
 /// The release of this tool that generated a server's state.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -368,10 +369,7 @@ async fn op_conductor_bootstrapped_on_an_empty_disk_rejoins_the_cluster() {
         .unwrap_or_else(|reason| panic!("{reason}"));
     let site = Network::create().await.unwrap();
     let network_name = site.name().to_owned();
-    let image = Image::for_target(&"op-conductor:v0.9.4".parse().unwrap(), &|_| ())
-        .await
-        .unwrap();
-    let image = ConductorImage::from_image(image, &site).await.unwrap();
+    let image = conductor_image("v0.9.4", &site).await;
     let stub = Image::stub(&|_| ()).await.unwrap();
     let mut conductors = ConductorCluster::new(site);
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
+use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, Network};
 use op_conductor_init::gate::{Image, check_docker};
 use op_conductor_init::payload::{Envelope, Head};
 use op_conductor_init::testing::SAMPLE_HEAD;
@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::common::command::run;
 use crate::common::{SplitMix, assert_no_docker_leftovers};
+use crate::supplied_programs::conductor_image;
 
 pub(super) const SERVER_IDS: [&str; 3] = ["s1", "s2", "s3"];
 pub(super) const RELEASE: &str = "v0.9.4";
@@ -66,9 +67,7 @@ impl SoakCluster {
             .unwrap_or_else(|reason| panic!("{reason}"));
         let site = Network::create().await.unwrap();
         let site_name = site.name().to_owned();
-        let target = format!("op-conductor:{RELEASE}").parse().unwrap();
-        let image = Image::for_target(&target, &|_| ()).await.unwrap();
-        let image = ConductorImage::from_image(image, &site).await.unwrap();
+        let image = conductor_image(RELEASE, &site).await;
         let stub_image = Image::stub(&|_| ()).await.unwrap();
 
         let mut conductors = ConductorCluster::new(site);

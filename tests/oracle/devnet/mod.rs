@@ -30,6 +30,7 @@ use self::disk::Disk;
 use self::hosts::HostNamespaces;
 use self::profile::{Profile, SyncMode};
 use crate::common::poll_until;
+use crate::supplied_programs::supplied_program_path;
 
 /// The time within which a program starts, even on a busy host.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
@@ -486,20 +487,18 @@ pub(crate) fn set_flag(flags: &mut Vec<String>, name: &str, value: &str) {
     flags.push(format!("{name}={value}"));
 }
 
-/// Returns the path of a program. Panics if it is missing.
+/// Returns the path of a program that the tester has supplied, or else of the one that
+/// oracle/build.sh builds. Panics if it is missing.
 pub(crate) fn program_path(program: &str) -> PathBuf {
+    if let Some(path) = supplied_program_path(program) {
+        return path;
+    }
     match program {
-        "op-reth" => supplied_program_path("OP_RETH"),
-        "rollup-boost" => supplied_program_path("ROLLUP_BOOST"),
+        "op-reth" => panic!("set OP_RETH to the path of op-reth"),
+        "rollup-boost" => panic!("set ROLLUP_BOOST to the path of rollup-boost"),
         "op-conductor" => built_program_path("op-conductor-v0.9.4"),
         _ => built_program_path(program),
     }
-}
-
-/// Returns the path of a program that the tester supplies in an environment variable.
-fn supplied_program_path(variable: &str) -> PathBuf {
-    let path = std::env::var_os(variable).unwrap_or_default();
-    fs::canonicalize(path).unwrap_or_else(|_| panic!("set {variable} to the path of the program"))
 }
 
 /// Returns the path of a program that oracle/build.sh builds.

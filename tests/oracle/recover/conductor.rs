@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
-use op_conductor_init::gate::{Image, Target, check_docker};
+use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, Network};
+use op_conductor_init::gate::{Image, check_docker};
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::{Configuration, Server, Suffrage};
 use op_conductor_init::recover::{
@@ -22,6 +22,7 @@ use crate::common::assert_no_docker_leftovers;
 use crate::common::output::Capture;
 use crate::common::program::program;
 use crate::conductor_sequencing::wait_for_stored_state;
+use crate::supplied_programs::conductor_image;
 
 /// Limits the number of recovered clusters that run at the same time.
 static RECOVERY_SLOTS: Semaphore = Semaphore::const_new(2);
@@ -49,9 +50,7 @@ impl BootedCluster {
             .unwrap_or_else(|reason| panic!("{reason}"));
         let site = Network::create().await.unwrap();
         let network_name = site.name().to_owned();
-        let target: Target = format!("op-conductor:{release}").parse().unwrap();
-        let image = Image::for_target(&target, &|_| ()).await.unwrap();
-        let image = ConductorImage::from_image(image, &site).await.unwrap();
+        let image = conductor_image(release, &site).await;
         let stub = Image::stub(&|_| ()).await.unwrap();
 
         let mut conductors = ConductorCluster::new(site);
