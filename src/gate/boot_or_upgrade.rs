@@ -75,17 +75,12 @@ impl FromStr for Upgrade {
     }
 }
 
-/// Parses one side of an upgrade. Text that is not a buildable release is an image name if it has a
+/// Parses one side of an upgrade. Text that is not a release is an image name if it has a
 /// registry, a path or a tag.
 fn parse_target_or_image(text: &str) -> Result<Target, ParseTargetError> {
     let could_be_image = !text.starts_with("raft:") && text.contains([':', '/']);
     match text.parse() {
         Err(ParseTargetError::Release(_)) if could_be_image => Ok(Target::Image(text.to_owned())),
-        // For a name such as op-conductor:v0.10.0, testing that image says more than testing a
-        // similar known release.
-        Ok(Target::Conductor(release)) if text.contains(':') && !release.is_buildable() => {
-            Ok(Target::Image(text.to_owned()))
-        }
         result => result,
     }
 }
@@ -124,32 +119,6 @@ impl Job {
     pub(super) fn lacks_votes_for(&self, candidate: &Target) -> bool {
         self.known_limit().is_some() && uses_pre_vote(candidate) == Some(true)
     }
-
-    /// Returns the flag and value that run this job with upstream's images for the releases that
-    /// cannot be built from source. Returns `None` if the job has no such release.
-    pub(crate) fn upstream_image_flag(&self) -> Option<String> {
-        let targets = self.targets();
-        if targets
-            .iter()
-            .all(|target| target.required_upstream_image().is_none())
-        {
-            return None;
-        }
-
-        let flag = match self {
-            Job::Boot(_) => "--target",
-            Job::Upgrade(_) => "--upgrade",
-        };
-        let names: Vec<String> = targets
-            .iter()
-            .map(|target| {
-                target
-                    .required_upstream_image()
-                    .unwrap_or_else(|| target.to_string())
-            })
-            .collect();
-        Some(format!("{flag} {}", names.join("..")))
-    }
 }
 
 /// Returns whether a target requests pre-votes before an election, or `None` for an image, whose
@@ -174,10 +143,6 @@ impl fmt::Display for Job {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn boot_job(text: &str) -> Job {
-        Job::Boot(text.parse().unwrap())
-    }
 
     fn upgrade_job(text: &str) -> Job {
         Job::Upgrade(text.parse().unwrap())
@@ -227,30 +192,6 @@ mod tests {
              op-conductor:v0.9.4"
         );
         assert!(parse_error("v0.7.3..v2").starts_with("expected a release of op-conductor"));
-    }
-
-    #[test]
-    fn unbuildable_release_is_replaced_by_its_upstream_image() {
-        let repository = "us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor";
-        assert_eq!(
-            boot_job("v0.9.6").upstream_image_flag(),
-            Some(format!("--target {repository}:v0.9.6"))
-        );
-        assert!(boot_job("v0.9.5").upstream_image_flag().is_some());
-        assert!(boot_job("v0.7.1").upstream_image_flag().is_some());
-        assert_eq!(boot_job("v0.9.4").upstream_image_flag(), None);
-
-        let flag = upgrade_job("v0.9.3..v0.9.6").upstream_image_flag().unwrap();
-        assert_eq!(
-            flag,
-            format!("--upgrade op-conductor:v0.9.3..{repository}:v0.9.6")
-        );
-        let suggested_job = upgrade_job(flag.rsplit(' ').next().unwrap());
-        assert_eq!(
-            suggested_job.upstream_image_flag(),
-            None,
-            "the suggested job can be booted"
-        );
     }
 
     #[test]

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use bollard::errors::Error as DockerError;
 
 use crate::durable::IoError;
-use crate::payload::Release;
 use crate::raft::Configuration;
 use crate::state::{self, dir};
 
@@ -285,16 +284,29 @@ pub enum Cause {
          upstream publishes some releases only under images/nexus/"
     )]
     Pull(DockerError),
-    /// The `release` cannot be built from source. `image` is upstream's image of it, and `nearest`
-    /// is the closest release that can be built.
+    /// The `release` cannot be built from source, and upstream's `image` of it cannot be pulled from
+    /// any repository. `nearest` is the closest release that can be built.
     #[error(
-        "{release} cannot be built from source; use its image {image}, or the closest buildable \
-         release, {nearest}"
+        "gate cannot build {release}, and could not pull an official image of it ({pull_errors}); \
+         upstream does not publish an image of every release, so pass your own image of it, as \
+         `explain guides/test-a-fork` shows, or test the closest buildable release, {nearest}"
     )]
     NotBuildable {
         release: &'static str,
         nearest: &'static str,
         image: String,
+        pull_errors: String,
+    },
+    /// The registry now has the image `digest` under the tag `name`, and the daemon has an earlier one.
+    #[error(
+        "the tag has moved to {digest} in the registry, and the local image is an earlier one; run \
+         `docker pull {name}` to test the current image, or pass {local_id} instead of the name to \
+         test the local one"
+    )]
+    TagMoved {
+        name: String,
+        digest: String,
+        local_id: String,
     },
     /// Go, or the shell that calls it, could not be started.
     #[error("go build could not be started")]
@@ -332,15 +344,4 @@ pub enum Cause {
     /// The image's program failed when it was run with `--help`.
     #[error("the image is not op-conductor, or cannot be executed on this host: {last_line}")]
     HelpFailed { last_line: String },
-}
-
-impl Cause {
-    /// Returns [`Cause::NotBuildable`], for a release that is available only as an image.
-    pub(super) fn not_buildable(release: Release, upstream_image: String) -> Cause {
-        Cause::NotBuildable {
-            release: release.name,
-            nearest: release.test_status.stand_in().unwrap_or_default(),
-            image: upstream_image,
-        }
-    }
 }

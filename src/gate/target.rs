@@ -17,7 +17,8 @@ pub(crate) const BUILD_IMAGE_HINT: &str =
 pub enum Target {
     /// A Raft-only node: the oracle with this version of hashicorp/raft, without op-conductor.
     Raft(&'static str),
-    /// An unmodified release of op-conductor, built from source.
+    /// An unmodified release of op-conductor. It is built from source if that is possible, and
+    /// otherwise its official image is used.
     Conductor(Release),
     /// The op-conductor image with this name.
     Image(String),
@@ -48,7 +49,7 @@ impl FromStr for Target {
             return Ok(Target::Image(text.to_owned()));
         }
         if text == "latest" {
-            return Ok(Target::Conductor(Release::newest()));
+            return Ok(Target::Conductor(Release::newest_known()));
         }
         if let Some(version) = text.strip_prefix("raft:") {
             return parse_raft_version(version).map(Target::Raft);
@@ -103,19 +104,8 @@ impl Target {
     pub(crate) fn is_release(&self, release: &Release) -> bool {
         match self {
             Target::Conductor(own) => own.name == release.name,
-            Target::Image(image) => *image == release.image(),
+            Target::Image(image) => release.images().contains(image),
             Target::Raft(_) => false,
-        }
-    }
-
-    /// Returns the upstream image that must be tested instead, if the target is a release that
-    /// cannot be built from source.
-    pub(crate) fn required_upstream_image(&self) -> Option<String> {
-        let release = self.release()?;
-        if release.is_buildable() {
-            None
-        } else {
-            Some(release.image())
         }
     }
 
@@ -165,7 +155,10 @@ mod tests {
         ] {
             assert_eq!(canonical_name(text), "op-conductor:v0.9.4");
         }
-        assert_eq!(canonical_name("latest"), "op-conductor:v0.9.4");
+        assert_eq!(
+            "latest".parse(),
+            Ok(Target::Conductor(Release::newest_known()))
+        );
         assert_eq!(canonical_name("raft:1.7.3"), "raft:1.7.3");
         assert_eq!(canonical_name("raft:v1.7.3"), "raft:1.7.3");
     }

@@ -453,7 +453,7 @@ fn suggested_command_includes_environment_flags_and_non_utf8_paths() {
     fs::rename(generated, &state).unwrap();
 
     let output = program_with_docker()
-        .args(["gate", "--target", "v0.9.6"])
+        .arg("gate")
         .env("OP_CONDUCTOR_INIT_STATE_DIR", &state)
         .envs(NO_DOCKER)
         .env("OP_CONDUCTOR_INIT_GATE_STACK", "real")
@@ -462,7 +462,7 @@ fn suggested_command_includes_environment_flags_and_non_utf8_paths() {
     assert!(
         output
             .stdout
-            .contains("st\\377ate' --stack real --target us-docker"),
+            .contains("st\\377ate' --stack real --target v0.9.9"),
         "{output}"
     );
 }
@@ -692,27 +692,13 @@ fn missing_docker_is_reported_in_every_format_with_status_2() {
 }
 
 #[test]
-fn unusable_release_image_or_state_is_reported_with_status_2() {
+fn unusable_image_or_state_is_reported_with_status_2() {
     let image = oracle_image_name();
-    let output =
-        run_gate(&["--image", &image, "--target", "v0.9.0", "--format", "json"]).expect_exit(2);
+    let output = run_gate(&["--image", &image, "--format", "json"]).expect_exit(2);
     let report = parse_report(&output);
 
-    // The release cannot be built, so `gate` suggests the published image.
-    let reason = report["targets"][0]["reason"].as_str().unwrap();
-    assert!(
-        reason.contains("v0.9.0 cannot be built") && reason.contains("release, v0.9.3"),
-        "{reason}"
-    );
-    let suggestion = report["next"][0].as_str().unwrap();
-    assert!(
-        suggestion.starts_with("op-conductor-init gate --target us-docker")
-            && suggestion.ends_with(":v0.9.0"),
-        "{suggestion}"
-    );
-
     // The image contains another program.
-    let reason = report["targets"][1]["reason"].as_str().unwrap();
+    let reason = report["targets"][0]["reason"].as_str().unwrap();
     assert!(reason.contains("is not op-conductor"), "{reason}");
 
     // The state directory does not exist.

@@ -57,7 +57,7 @@ impl Verdict {
     }
 }
 
-/// A release that decodes Isthmus blocks, one that does not, and one that `gate` cannot build.
+/// A release that decodes Isthmus blocks, one that does not, and one that cannot be started.
 const RELEASES: [&str; 3] = ["v0.9.4", "v0.1.0-rc.1", "v0.9.6"];
 
 /// A kind of state, and the results that `gate` must report for it.
@@ -271,7 +271,12 @@ impl GateCase {
         let files = ["xml", "html", "output", "summary"]
             .map(|extension| format!("{}.{extension}", self.name()));
         let [junit_file, html_file, output_file, summary_file] = &files;
-        let output = program_with_docker()
+        let mut command = program_with_docker();
+        if self.release == RELEASES[2] {
+            // Without a daemon, no registry is asked for the release's image.
+            command.env("DOCKER_HOST", "unix:///nonexistent");
+        }
+        let output = command
             .current_dir(work_dir)
             .args(["gate", "--state-dir", &self.state])
             .args(["--stack", self.stack])

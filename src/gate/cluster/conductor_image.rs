@@ -142,8 +142,7 @@ impl ConductorImage {
 
     /// Returns whether the release table says that this release never had `feature`.
     pub(crate) fn lacks(&self, feature: Feature) -> bool {
-        self.release
-            .is_some_and(|release| release.newest_feature < feature)
+        self.release.is_some_and(|release| !release.has(feature))
     }
 
     /// Returns whether the release table says that this release has `feature`.

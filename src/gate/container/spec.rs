@@ -184,6 +184,7 @@ mod tests {
             name: "a:1".to_owned(),
             id: "sha256:1".to_owned(),
             digests: Vec::new(),
+            registry_error: None,
             has_entrypoint: true,
             command_prefix: Vec::new(),
             user: Default::default(),

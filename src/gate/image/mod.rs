@@ -1,23 +1,22 @@
 //! The Docker images that the gate boots. They are built from the oracle's sources on first use, or
-//! pulled if the user names one.
+//! pulled if the user names an image, or a release that cannot be built.
 
 mod builder;
 mod proxies;
 mod recipe;
+mod registry;
 mod user;
 
 use std::path::Path;
 
 use bollard::Docker;
-use bollard::query_parameters::CreateImageOptionsBuilder;
-use futures_util::TryStreamExt;
 
 use self::builder::{ImageBuilder, acquire_build_lock};
 use self::recipe::Recipe;
 pub(super) use self::user::User;
 use super::docker::{check_docker, connect, is_not_found};
 use super::target::Target;
-use super::{Cause, Error, OnProgress, RPC_PORT};
+use super::{Error, OnProgress, RPC_PORT};
 
 /// An image that is present on the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +27,8 @@ pub struct Image {
     pub(super) id: String,
     /// The image's digests, as `REPOSITORY@DIGEST`. Some engines also list one for a local build.
     pub(super) digests: Vec<String>,
+    /// The reason why a copy from a registry could not be compared with what its tag names there.
+    pub(super) registry_error: Option<String>,
     pub(super) has_entrypoint: bool,
     /// The arguments between the entry point and the gate's own. Initially, this is the image's
     /// `CMD`.
@@ -109,11 +110,11 @@ impl Image {
     pub async fn for_target(target: &Target, progress: OnProgress<'_>) -> Result<Image, Error> {
         match target {
             Target::Raft(version) => build_if_missing(&Recipe::raft(version), progress).await,
-            Target::Conductor(release) => {
-                ensure_buildable(target)?;
+            Target::Conductor(release) if release.is_buildable() => {
                 build_if_missing(&Recipe::conductor(release.name), progress).await
             }
-            Target::Image(name) => pull_if_missing(name, progress).await,
+            Target::Conductor(release) => registry::get_official(*release, progress).await,
+            Target::Image(name) => registry::get_named(name, progress).await,
         }
     }
 
@@ -136,53 +137,6 @@ impl Image {
         }
         self.is_read_only = deployment.is_read_only;
     }
-}
-
-/// Fails if the target is a release that cannot be built from source, because no other release may
-/// be tested in its place.
-pub(super) fn ensure_buildable(target: &Target) -> Result<(), Error> {
-    let Some(release) = target.release() else {
-        return Ok(());
-    };
-    let Some(upstream_image) = target.required_upstream_image() else {
-        return Ok(());
-    };
-    Err(Error::NoImage {
-        image: target.to_string(),
-        reason: Cause::not_buildable(release, upstream_image),
-    })
-}
-
-/// Returns an image that the user named, and pulls it if the daemon does not have it.
-async fn pull_if_missing(name: &str, progress: OnProgress<'_>) -> Result<Image, Error> {
-    let docker = connect().await?;
-    if docker.inspect_image(name).await.is_err() {
-        progress(&format!("pulling {name}"));
-        pull(&docker, name).await.map_err(|reason| Error::NoImage {
-            image: name.to_owned(),
-            reason,
-        })?;
-    }
-    inspect(&docker, name).await
-}
-
-/// Pulls an image from its registry, and waits until the pull has finished.
-async fn pull(docker: &Docker, name: &str) -> Result<(), Cause> {
-    let mut options = CreateImageOptionsBuilder::new().from_image(name);
-    if !has_tag_or_digest(name) {
-        // Without a tag, the daemon would pull all tags of the repository.
-        options = options.tag("latest");
-    }
-    let mut updates = docker.create_image(Some(options.build()), None, None);
-    while updates.try_next().await.map_err(Cause::Pull)?.is_some() {}
-    Ok(())
-}
-
-/// Returns whether an image name has a tag or a digest. A colon before the last slash belongs to
-/// the registry's port.
-fn has_tag_or_digest(name: &str) -> bool {
-    let last_segment = name.rsplit('/').next().unwrap_or(name);
-    name.contains('@') || last_segment.contains(':')
 }
 
 /// Returns the image of a recipe, and builds it if the daemon does not have it. The tag ends in the
@@ -220,6 +174,7 @@ async fn inspect(docker: &Docker, name: &str) -> Result<Image, Error> {
         name: name.to_owned(),
         id: details.id.unwrap_or_default(),
         digests: details.repo_digests.unwrap_or_default(),
+        registry_error: None,
         has_entrypoint: !config.entrypoint.unwrap_or_default().is_empty(),
         command_prefix: config.cmd.unwrap_or_default(),
         user: User(config.user.unwrap_or_default()),

@@ -4,15 +4,7 @@ use serde::Serialize;
 
 use super::accepted::AcceptedNames;
 use super::name::{ChangeKind, ChangeName};
-
-/// The flags that upstream has removed. They are listed by name and not by version, because a fork
-/// can report any version.
-const UPSTREAM_REMOVALS: [&str; 2] = [
-    // v0.9.4
-    "supervisor.rpc",
-    // v1.19.6
-    "override.interop",
-];
+use crate::payload::Removal;
 
 /// Whether a change fails the release or is a warning, or why it is only a note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -79,7 +71,12 @@ impl Change {
                 format!("{description}. If that is intended, pass {flag}")
             }
             ChangeStatus::Accepted => format!("{description} (accepted)"),
-            ChangeStatus::Upstream => format!("{description} (a change of upstream)"),
+            ChangeStatus::Upstream => match find_upstream_removal(name) {
+                Some(Removal { releases, .. }) => {
+                    format!("{description} (upstream has it only in releases {releases})")
+                }
+                None => format!("{description} (a change of upstream)"),
+            },
             ChangeStatus::Unaffected => format!("{description} (your settings are not affected)"),
             ChangeStatus::Unconfirmed | ChangeStatus::Added => description.clone(),
         }
@@ -88,10 +85,22 @@ impl Change {
 
 /// Returns whether upstream has removed `flag`, which is given without its dashes.
 pub(in crate::gate) fn is_removed_upstream(flag: &str) -> bool {
-    UPSTREAM_REMOVALS.contains(&flag)
+    Removal::FLAGS.iter().any(|removal| removal.name == flag)
 }
 
-/// Turns the changes that the user has `accepted`, and upstream's removals of flags, into notes.
+/// Returns upstream's removal of the flag or the metric `name`. It is matched by its name and not
+/// by the tested version, because a fork can report any version.
+fn find_upstream_removal(name: &ChangeName) -> Option<&'static Removal> {
+    let lists = [
+        (ChangeKind::Flag, Removal::FLAGS),
+        (ChangeKind::Metric, Removal::METRICS),
+    ];
+    lists
+        .into_iter()
+        .find_map(|(kind, removals)| removals.iter().find(|removal| name.is(kind, removal.name)))
+}
+
+/// Turns the changes that the user has `accepted`, and upstream's removals, into notes.
 pub(in crate::gate) fn review(mut changes: Vec<Change>, accepted: &AcceptedNames) -> Vec<Change> {
     for change in &mut changes {
         if ![ChangeStatus::Breaking, ChangeStatus::Warning].contains(&change.status) {
@@ -100,10 +109,7 @@ pub(in crate::gate) fn review(mut changes: Vec<Change>, accepted: &AcceptedNames
         let name = &change.name;
         if accepted.contains(name) {
             change.status = ChangeStatus::Accepted;
-        } else if UPSTREAM_REMOVALS
-            .iter()
-            .any(|flag| name.is(ChangeKind::Flag, flag))
-        {
+        } else if find_upstream_removal(name).is_some() {
             change.status = ChangeStatus::Upstream;
         }
     }
@@ -165,6 +171,16 @@ mod tests {
         ] {
             assert!(text.parse::<ChangeName>().is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn metric_that_upstream_has_removed_is_a_note() {
+        let changes = ["op_conductor_rpc_server_requests_total", "op_conductor_up"]
+            .map(|name| Change::new(ChangeKind::Metric, name, String::new()));
+        insta::assert_snapshot!(summarize(&review(changes.to_vec(), &AcceptedNames::default())), @r"
+        metric:op_conductor_rpc_server_requests_total Upstream
+        metric:op_conductor_up Breaking
+        ");
     }
 
     #[test]

@@ -123,6 +123,9 @@ pub struct BootedImage {
     pub id: String,
     /// The image's digests, as `REPOSITORY@DIGEST`. Some engines also list one for a local build.
     pub digests: Vec<String>,
+    /// The reason why a copy from a registry could not be compared with what its tag names there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub registry_error: Option<String>,
     /// The user that the containers ran as, in Docker's notation. `None` is root.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
@@ -141,6 +144,7 @@ impl BootedImage {
             version,
             id: image.id.clone(),
             digests: image.digests.clone(),
+            registry_error: image.registry_error.clone(),
             user: Some(image.user.0.clone()).filter(|user| !user.is_empty()),
             read_only: image.is_read_only,
             command: without_flag_values(&image.command_prefix),

@@ -31,6 +31,15 @@ impl TargetReport {
             );
         }
         notes.extend(self.built_with.clone());
+        for image in &self.images {
+            if let Some(error) = &image.registry_error {
+                notes.push(format!(
+                    "the local copy of {} was tested, and its tag may have moved, because the \
+                     registry could not be asked ({error})",
+                    image.name
+                ));
+            }
+        }
         notes.extend(self.known_limit.map(str::to_owned));
         notes.extend(self.explain_changes(&[
             ChangeStatus::Accepted,

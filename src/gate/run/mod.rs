@@ -22,7 +22,7 @@ use super::docker::check_docker;
 use super::docker::daemon_monitor::DaemonMonitor;
 use super::docker::labels::Retention;
 use super::docker::network::Network;
-use super::image::{Image, ensure_buildable};
+use super::image::Image;
 use super::interface::conductor_help::FlagChanges;
 use super::interface::{
     AcceptedNames, Change, ChangeKind, ChangeName, ChangeStatus, Observations, compare_flags,
@@ -232,9 +232,6 @@ impl Runner<'_> {
             return Ok(());
         }
 
-        for target in self.job.targets() {
-            ensure_buildable(target)?;
-        }
         let monitor = DaemonMonitor::start().await?;
         monitor
             .cancel_on_hang(self.options.timeout, self.run_in_containers(&monitor))

@@ -4,6 +4,7 @@
 mod docker_proxy;
 mod host_faults;
 mod images;
+mod registries;
 
 use std::fs;
 use std::path::Path;

@@ -40,7 +40,7 @@ pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
     }
 
     if !outcome.suggested_commands.is_empty() {
-        text += "\nTo test a release that cannot be built from source, use its image:\n\n";
+        text += "\nNewer releases of op-conductor exist. To test the newest that this program knows:\n\n";
         for command in outcome.suggested_commands {
             _ = writeln!(text, "    {command}");
         }

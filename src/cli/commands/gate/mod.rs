@@ -77,7 +77,8 @@ Exit status:
 
 /// The notes that only the man page and the reference have.
 const DETAILS: &str = "\
-Known releases are built on first use, with Go or Docker. --clean removes them.
+Some releases are built on first use, with Go or Docker. --clean removes them.
+For the others, gate pulls the official image.
 Each target gets a copy of the state, its own network, and a stub in place of
 op-node and the execution client. `explain gate CHECK` describes each check:";
 
@@ -118,8 +119,8 @@ pub(crate) struct Options {
     #[arg(long, conflicts_with_all = ["state_dir", "nodes"])]
     sample: bool,
 
-    /// Release to test: a version such as v0.9.4, latest, an image name, or raft:<version>.
-    /// Repeatable [default: v0.9.4, which latest also means]
+    /// Release to test: a version such as v0.9.9, latest for the newest known one, an image name,
+    /// or raft:<version>. Repeatable [default: v0.9.4]
     #[arg(long, value_name = "TARGET", value_delimiter = ',')]
     target: Vec<Spelled<Target>>,
 
@@ -487,9 +488,15 @@ impl Options {
         for (job, target) in jobs.iter_mut().zip(&self.target) {
             *job = Job::Boot(target_names::resolve(&target.text, &target.value).await?);
         }
-        // The parser has already made an image of each side that is not a buildable release.
-        for (name, target) in self.upgrade.iter().flat_map(Spelled::sides) {
-            target_names::resolve(name, target).await?;
+        let upgrades = jobs.iter_mut().filter_map(|job| match job {
+            Job::Upgrade(upgrade) => Some(upgrade),
+            Job::Boot(_) => None,
+        });
+        for (upgrade, spelled) in upgrades.zip(&self.upgrade) {
+            let sides = [&mut upgrade.from, &mut upgrade.to];
+            for (side, (name, target)) in sides.into_iter().zip(spelled.sides()) {
+                *side = target_names::resolve(name, target).await?;
+            }
         }
         Ok(jobs)
     }
@@ -589,6 +596,6 @@ mod tests {
             .unwrap()
             .to_string();
         let newest = crate::payload::Release::newest().name;
-        assert!(help.contains(&format!("[default: {newest}, ")), "{help}");
+        assert!(help.contains(&format!("[default: {newest}]")), "{help}");
     }
 }

@@ -3,7 +3,7 @@
 use super::outcome::GateOutcome;
 use super::signals::Interrupt;
 use super::state_source::TestedState;
-use super::target_names::{self, Spelled};
+use super::target_names::Spelled;
 use super::{Format, Options, TestRun, github, html, junit, markdown, text};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::{add_output, add_summary};
@@ -11,7 +11,7 @@ use crate::cli::render::output::{error_if_quiet, print, print_json, print_workfl
 use crate::cli::render::output_file::{try_write_report, warn_not_written};
 use crate::cli::render::text::shell_quote_path;
 use crate::cli::render::verbosity::Verbosity;
-use crate::gate::{Job, Stack, Status, Target, TargetReport, record_unmatched_names};
+use crate::gate::{Job, Stack, Target, record_unmatched_names};
 use crate::payload::Release;
 
 impl Options {
@@ -28,7 +28,7 @@ impl Options {
             }
         }
         record_unmatched_names(&mut reports);
-        let suggested_commands = self.suggest_commands(&run.tested_state, &reports);
+        let suggested_commands = self.suggest_commands(&run.tested_state);
         let outcome = GateOutcome {
             tested_state: &run.tested_state,
             copy: run.tested_copy(),
@@ -66,29 +66,13 @@ impl Options {
         names
     }
 
-    /// Returns whether the user has named no release or `latest`, and may take that for the newest.
-    fn expects_newest_release(&self) -> bool {
-        let targets = self.target.iter().map(|target| target.text.as_str());
-        let sides = self
-            .upgrade
-            .iter()
-            .flat_map(Spelled::sides)
-            .map(|(name, _)| name);
-        self.uses_default_target()
-            || targets
-                .chain(sides)
-                .any(|name| name == target_names::LATEST)
-    }
-
-    /// Returns commands that test the images of releases which cannot be built from source.
-    ///
-    /// These are the requested releases, and after a successful run of the default release or of
-    /// `latest` also the newer ones.
-    fn suggest_commands(
-        &self,
-        tested_state: &TestedState,
-        reports: &[TargetReport],
-    ) -> Vec<String> {
+    /// Returns the command that tests the newest known release, if the run has tested an older one by
+    /// default.
+    fn suggest_commands(&self, tested_state: &TestedState) -> Vec<String> {
+        let newest = Release::newest_known();
+        if !self.uses_default_target() || newest == Release::newest() {
+            return Vec::new();
+        }
         let state_argument = match tested_state {
             TestedState::Directory(path)
             | TestedState::Backup(path)
@@ -97,35 +81,17 @@ impl Options {
             }
             TestedState::Sample => String::new(),
             // The flags that describe the state may contain secrets.
-            TestedState::Generated => return Vec::new(),
+            TestedState::Generated => " --sample".to_owned(),
         };
         let stack_flag = if self.stack == Stack::Real {
             " --stack real"
         } else {
             ""
         };
-        let mut jobs = Vec::new();
-        for (job, report) in self.jobs().into_iter().zip(reports) {
-            // A release's name may have turned out to mean a local image, which was then tested.
-            if report.images.is_empty() {
-                jobs.push(job);
-            }
-        }
-        let all_passed = reports
-            .iter()
-            .all(|report| report.outcome == Status::Passed);
-        if self.expects_newest_release() && all_passed {
-            let newer = Release::all()
-                .iter()
-                .copied()
-                .rev()
-                .take_while(|release| *release != Release::newest());
-            jobs.extend(newer.map(|release| Job::Boot(Target::Conductor(release))));
-        }
-        jobs.iter()
-            .filter_map(Job::upstream_image_flag)
-            .map(|flag| format!("op-conductor-init gate{state_argument}{stack_flag} {flag}"))
-            .collect()
+        vec![format!(
+            "op-conductor-init gate{state_argument}{stack_flag} --target {}",
+            newest.name
+        )]
     }
 
     /// Prints the outcome in the format that `--format` selects.
@@ -171,14 +137,14 @@ mod tests {
     fn newer_release_is_suggested_unless_the_user_has_chosen_a_version() {
         for (line, is_suggested) in [
             ("gate", true),
-            ("gate --target latest", true),
-            ("gate --upgrade v0.9.3..latest", true),
+            ("gate --target latest", false),
+            ("gate --upgrade v0.9.3..latest", false),
             ("gate --target v0.9.4", false),
         ] {
             let command = Options::augment_args(clap::Command::new("gate"));
             let options =
                 Options::from_arg_matches(&command.get_matches_from(line.split(' '))).unwrap();
-            let commands = options.suggest_commands(&TestedState::Sample, &[]);
+            let commands = options.suggest_commands(&TestedState::Sample);
             assert_eq!(!commands.is_empty(), is_suggested, "{line}");
         }
     }

@@ -9,8 +9,8 @@ use crate::cli::failure::Failure;
 use crate::gate::{self, BUILD_IMAGE_HINT, Target, TargetMeaning, Upgrade};
 use crate::payload::Release;
 
-/// The name of the default release, which is not the newest one that upstream has published.
-pub(super) const LATEST: &str = "latest";
+/// The name of the newest release that the program knows.
+const LATEST: &str = "latest";
 
 /// A parsed value of a flag, together with the text that the user wrote.
 #[derive(Debug, Clone)]
@@ -41,29 +41,29 @@ impl Spelled<Upgrade> {
     /// Fails if `latest` leaves no upgrade to test. An explicit `A..A` is accepted, because a
     /// pipeline may compare two images that turn out to be the same.
     pub(super) fn refuse_empty(&self) -> Result<(), Failure> {
-        let default = Release::newest();
+        let latest = Release::newest_known();
+        let Upgrade { from, to, .. } = &self.value;
         let is_empty = match self.text.split_once("..") {
-            Some((_, LATEST)) => Release::all()
-                .iter()
-                .skip_while(|release| **release != default)
-                .any(|release| self.value.from.is_release(release)),
-            Some((LATEST, _)) => self.value.to.is_release(&default),
+            Some((_, LATEST)) => {
+                from.is_release(&latest)
+                    || from.release().is_some_and(|old| old.is_later_than_known())
+            }
+            Some((LATEST, _)) => to.is_release(&latest),
             _ => false,
         };
         if !is_empty {
             return Ok(());
         }
         let error = anyhow!(
-            "--upgrade {} tests no upgrade, because {LATEST} always means {}",
+            "--upgrade {} tests no upgrade, because {LATEST} means {}, the newest release that this \
+             program knows",
             self.text,
-            default.name
+            latest.name
         );
-        let newest = Release::all().last().unwrap_or(&default);
-        Err(Failure::new(error).hint(format!(
-            "name the new release or its image, as in --upgrade {}..{}. To find and test the newest \
-             release in a scheduled job, see `explain guides/ci`",
-            default.name, newest.image()
-        )))
+        Err(Failure::new(error).hint(
+            "name both releases or their images. To find and test upstream's newest release in a \
+             scheduled job, see `explain guides/ci`",
+        ))
     }
 }
 

@@ -191,7 +191,8 @@ fn follow_up_text(outcome: &GateOutcome<'_>) -> String {
         }
     }
     if !outcome.suggested_commands.is_empty() {
-        text += "\nTo test a release that cannot be built from source, use its image:\n";
+        text +=
+            "\nNewer releases of op-conductor exist. To test the newest that this program knows:\n";
         for command in outcome.suggested_commands {
             _ = writeln!(text, "  {command}");
         }
