@@ -1,6 +1,7 @@
 # Runs the suites of `just pre-release`, which take too long for every pull request. It omits `profiles`, which needs op-reth and
 # rollup-boost.
-# The cluster simulation also draws new seeds, so the failure of that job need not be caused by the latest change.
+# It also looks for new releases of op-conductor and for new advisories, and the cluster simulation draws new seeds. The failure of those
+# jobs need not be caused by the latest change.
 name: nightly
 on:
   schedule:
@@ -52,3 +53,27 @@ jobs:
         with:
           name: kubernetes-logs
           path: target/kubernetes/state/logs
+  upstream:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache-dependency-path: oracle/**/go.sum
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo build --locked --features gate
+      - run: PATH="$PWD/target/debug:$PATH" .ci/check-upstream.sh
+      - if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: upstream-reports
+          path: reports
+  advisories:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+      - uses: EmbarkStudios/cargo-deny-action@v2
+        with:
+          command: check advisories

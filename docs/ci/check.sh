@@ -1,9 +1,21 @@
 #!/bin/sh
 # Runs verify and gate on a state, and writes their reports. action.yml and gitlab-ci.yml call this script.
-# Usage: check.sh [verify|gate]. Without an argument, the script runs both commands.
+# Usage: check.sh [verify|gate]. Without an argument, the script runs both commands. `check.sh releases` only lists upstream's releases.
 # docs/reference/ci.md lists the environment variables that configure the script: `op-conductor-init explain reference/ci`.
 # The exit status is that of verify if it is not 0, and otherwise that of gate.
 set -u
+
+# Prints upstream's releases of op-conductor, oldest first, without the release candidates. Fails if it finds none.
+list_releases() {
+    git ls-remote --refs --tags https://github.com/ethereum-optimism/optimism 'op-conductor/v*' | sed 's#.*/##' | sort -V | grep -v rc && return
+    echo "git ls-remote listed no release of op-conductor: check the access to github.com" >&2
+    return 2
+}
+if [ "${1:-}" = releases ]; then
+    list_releases
+    exit
+fi
+
 state=${STATE_DIR:-}
 reports=${REPORTS:-reports}
 step=${1:-both}
@@ -62,12 +74,8 @@ fi
 
 if [ "${NEWEST:-}" = true ] && [ "$step" != verify ]; then
     images=us-docker.pkg.dev/oplabs-tools-artifacts/images
-    newest=$(git ls-remote --refs --tags https://github.com/ethereum-optimism/optimism 'op-conductor/v*' |
-        sed 's#.*/##' | grep -v rc | sort -V | tail -1)
-    if [ -z "$newest" ]; then
-        echo "NEWEST is true, but git ls-remote listed no release of op-conductor: check the access to github.com" >&2
-        exit $((verified ? verified : 2))
-    fi
+    newest=$(list_releases | tail -1)
+    [ -n "$newest" ] || exit $((verified ? verified : 2))
     # Some releases are only in the second place.
     for image in "$images/op-conductor:$newest" "$images/nexus/op-conductor:$newest"; do
         ! docker manifest inspect "$image" >/dev/null 2>&1 || break

@@ -154,6 +154,34 @@ fn newest_release_is_booted_from_the_registry_that_has_it() {
 }
 
 #[test]
+fn nightly_job_fails_for_an_unknown_release_and_still_tests_the_upgrade() {
+    let known = "echo 0 refs/tags/op-conductor/v0.9.9; echo 0 refs/tags/op-conductor/v0.9.99-rc.1";
+    let unknown = format!("{known}; echo 0 refs/tags/op-conductor/v0.9.99");
+    for (tags, gate_status, newest, expected_status) in [
+        (known, 0, "v0.9.9", 0),
+        (known, 1, "v0.9.9", 1),
+        (&unknown, 0, "v0.9.99", 1),
+    ] {
+        let job = job_dir();
+        let program = format!("echo \"$@\"; exit {gate_status}");
+        let stubs = [
+            ("git", tags),
+            ("docker", "true"),
+            ("op-conductor-init", &program),
+        ];
+        let output = shell_with_stubs(job.path(), &stubs)
+            .env("REPORTS", job.path().join("reports"))
+            .arg(format!("{ROOT}/.ci/check-upstream.sh"))
+            .capture()
+            .expect_exit(expected_status);
+        let image =
+            format!("us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor:{newest}");
+        assert!(output.stdout.contains(&format!("..{image} ")), "{output}");
+        assert_eq!(output.stderr.contains("v0.9.99."), newest == "v0.9.99");
+    }
+}
+
+#[test]
 fn job_is_inconclusive_if_the_newest_release_cannot_be_listed() {
     let job = job_dir();
     let stubs = [
@@ -497,16 +525,15 @@ fn backup_is_verified_like_the_state_that_it_contains() {
 #[cfg(feature = "gate")]
 fn upgrade_that_latest_makes_empty_is_refused() {
     let dir = temp_dir();
-    let image = op_conductor_init::payload::Release::newest().image();
+    let newest = op_conductor_init::payload::Release::newest_known();
     for (upgrade, is_planned) in [
-        ("v0.9.4..latest", false),
-        ("v1.19.2..latest", false),
-        ("v1.19.6..latest", false),
-        (&format!("{image}..latest"), false),
+        (format!("{}..latest", newest.name).as_str(), false),
+        (&format!("{}..latest", newest.image()), false),
+        ("v0.99.0..latest", false),
         ("latest..latest", false),
-        ("latest..v0.9.4", false),
-        ("v0.9.3..latest", true),
-        ("latest..v1.19.6", true),
+        (&format!("latest..{}", newest.name), false),
+        ("v0.9.4..latest", true),
+        ("latest..v0.9.4", true),
         ("v0.9.4..v0.9.4", true),
     ] {
         let output = command(
