@@ -91,7 +91,7 @@ impl<'a> Block<'a> {
 
     /// Checks that the fields of an envelope can be located, also in an unknown, longer layout.
     /// Unlike [`Block::decode`], this never computes a hash.
-    pub(super) fn check_offsets(bytes: &[u8]) -> Result<(), EnvelopeError> {
+    pub(crate) fn check_offsets(bytes: &[u8]) -> Result<(), EnvelopeError> {
         if has_longer_layout(bytes) {
             read_transactions(bytes)?;
         } else {

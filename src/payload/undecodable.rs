@@ -115,16 +115,25 @@ fn make_error(finding: &mut Finding, hint: &str) {
 /// Returns the warning that a log ends in these `entries` of an unknown format. Unlike the warnings
 /// about single entries, it is about the server, and names no file.
 pub(crate) fn unknown_head_warning(entries: &RangeInclusive<u64>) -> Finding {
-    let message = "the log ends in entries of an unknown format, so the unsafe head is unknown";
-    let hint = "if a hard fork or a fork of op-conductor has changed the format, repair nothing, \
-                and upgrade op-conductor-init. The checks that need the unsafe head were skipped";
-    let mut finding = Finding::warning(FindingId::CommandNotAPayload, message).hint(hint);
+    let mut finding = unknown_format_warning("the log ends in entries of an unknown format");
     finding.place.first_index = Some(*entries.start());
     finding.place.last_index = Some(*entries.end());
     finding
 }
 
-/// Returns whether `finding` is an [`unknown_head_warning`].
+/// Returns the warning that the latest snapshot is intact, but has an unknown format.
+pub(crate) fn unknown_snapshot_warning() -> Finding {
+    unknown_format_warning("the latest snapshot has an unknown format")
+}
+
+fn unknown_format_warning(cause: &str) -> Finding {
+    let message = format!("{cause}, so the unsafe head is unknown");
+    let hint = "if a hard fork or a fork of op-conductor has changed the format, repair nothing, \
+                and upgrade op-conductor-init. The checks that need the unsafe head were skipped";
+    Finding::warning(FindingId::CommandNotAPayload, message).hint(hint)
+}
+
+/// Returns whether `finding` is an [`unknown_head_warning`] or an [`unknown_snapshot_warning`].
 pub(crate) fn reports_unknown_head(finding: &Finding) -> bool {
     finding.is(FindingId::CommandNotAPayload) && finding.place.file.is_none()
 }

@@ -95,11 +95,8 @@ pub enum Error {
          highest"
     )]
     AmbiguousHead { highest: u64, last: u64 },
-    /// The source server's log ends in entries of an unknown format, and no head was given.
-    #[error(
-        "the unsafe head is unknown, because the log of {id} ends in entries of an unknown format \
-         (PAY-003)"
-    )]
+    /// The source server has blocks in an unknown format, and no head was given.
+    #[error("the unsafe head is unknown, because {id} has blocks in an unknown format (PAY-003)")]
     UnknownHead { id: String },
     /// The unsafe head is not a valid execution payload envelope. `from` describes its origin.
     #[error("cannot use the unsafe head from {from}")]

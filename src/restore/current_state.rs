@@ -192,7 +192,7 @@ impl CurrentCluster {
     /// Returns a note for each restored server whose current unsafe head is unknown. The notes name
     /// the log file, which distinguishes them from the warnings about the restored state.
     pub(super) fn unknown_head_notes(&self) -> impl Iterator<Item = Finding> {
-        let message = "the current log ends in entries of an unknown format, so the unsafe head \
+        let message = "the current state has blocks in an unknown format, so the unsafe head \
                        that the restore replaces is unknown";
         let servers = self
             .servers

@@ -238,7 +238,7 @@ impl LostBranch<'_> {
             );
         }
         let later = if self.is_tip_lower_bound {
-            " and any later blocks in entries of an unknown format"
+            " and any later blocks in an unknown format"
         } else {
             ""
         };

@@ -151,11 +151,16 @@ impl NewestSnapshot {
     }
 }
 
-/// Returns the data of the last command in `log` that has the size and the checksum in `meta`.
+/// Returns the state that has the size and the checksum in `meta`, which is empty or the data of a
+/// command in `log`.
 fn find_state_in_log(
     meta: &SnapshotMeta,
     log: &Reader<File>,
 ) -> Result<Option<Vec<u8>>, bolt::Error> {
+    // No entry holds the state of a snapshot that was taken before the first block.
+    if meta.size == 0 && meta.crc == checksum(&[]) {
+        return Ok(Some(Vec::new()));
+    }
     let mut state = None;
     visit_entries(log, &mut |entry| {
         if entry.kind == LogType::Command

@@ -83,7 +83,7 @@ fn build_report(
     findings.extend(check_electable(nodes, &forecast.election));
     findings.extend(cluster_findings);
     findings.extend(heads::check_payloads(nodes, release));
-    findings.extend(sequencing::check_snapshot_crash(nodes));
+    findings.extend(sequencing::check_snapshot_crash(nodes, release));
     findings.extend(forecast.sequencing.reorg_finding());
     for node in nodes {
         findings.extend(database_files::check(node));
@@ -108,6 +108,9 @@ fn build_report(
     let mut all_findings = scan.permission_findings.clone();
     all_findings.extend(nodes.iter().flat_map(|node| node.findings.iter().cloned()));
     all_findings.extend(findings);
+    if let Some(release) = release {
+        all_findings.retain(|finding| !heads::is_settled_by(finding, release));
+    }
     deduplicate(&mut all_findings);
 
     let histories = term_histories(scan.logs(), &cluster_nodes);

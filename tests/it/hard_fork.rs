@@ -271,8 +271,7 @@ fn assert_corrupt(blocks: &[Vec<u8>], snapshot_position: Option<usize>, expected
         .expect_exit(1)
         .json();
     assert_eq!(problem_ids(&report), expected_ids);
-    let is_snapshot_corrupt = expected_ids.contains(&"SNAP-010");
-    run_line(dir.path(), START).expect_exit(i32::from(is_snapshot_corrupt));
+    run_line(dir.path(), START).expect_exit(0);
 }
 
 #[test]
@@ -284,7 +283,9 @@ fn blocks_that_a_valid_block_follows_are_corrupt() {
     }
     let mut blocks = valid_blocks();
     blocks[5] = with_longer_layout(&blocks[5]);
-    assert_corrupt(&blocks, Some(5), &["PAY-001", "SNAP-010"]);
+    assert_corrupt(&blocks, None, &["PAY-001"]);
+    // The checksum proves that op-conductor wrote the snapshot in that layout.
+    assert_corrupt(&blocks, Some(5), &["PAY-001", NEWER_FORMAT]);
 }
 
 #[test]
@@ -312,20 +313,20 @@ fn flipped_bit_that_lengthens_the_last_block_is_corruption() {
         let mut blocks = valid_blocks();
         let last = blocks.len() - 1;
         blocks[last][FIXED_LEN_OFFSET] ^= 1 << bit;
-        assert_corrupt(&blocks, Some(last), &["PAY-001", "SNAP-010"]);
+        assert_corrupt(&blocks, None, &["PAY-001"]);
     }
 }
 
 #[test]
-fn longer_layout_with_inconsistent_positions_is_not_newer() {
+fn longer_layout_with_inconsistent_positions_is_an_unknown_format() {
     let longer = with_longer_layout(&valid_blocks()[0]);
     let truncated = longer[..600].to_vec();
     for block in [truncated, patched(&longer, TRANSACTIONS_OFFSET, &[0; 4])] {
         let dir = workspace(&[block], Some(0));
         let report = run_line(dir.path(), "snapshot check state/a --json")
-            .expect_exit(1)
+            .expect_exit(0)
             .json();
-        assert_eq!(problem_ids(&report), ["SNAP-010"]);
+        assert_eq!(problem_ids(&report), ["PAY-003"]);
     }
 }
 
@@ -334,11 +335,7 @@ fn flipped_length_among_newer_blocks_is_corruption() {
     for fork in FORKS {
         let mut blocks = forked_blocks(fork);
         blocks[OLD_COUNT + 1][FIXED_LEN_OFFSET] ^= 1;
-        assert_corrupt(
-            &blocks,
-            Some(OLD_COUNT + 1),
-            &["PAY-001", NEWER_FORMAT, "SNAP-010"],
-        );
+        assert_corrupt(&blocks, Some(OLD_COUNT + 1), &["PAY-001", NEWER_FORMAT]);
     }
 }
 

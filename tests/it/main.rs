@@ -91,6 +91,7 @@ mod script_compatibility;
 mod service_user;
 mod slow_volume;
 mod snapshot_command;
+mod snapshot_formats;
 mod stable_library;
 mod stale_reports;
 mod state_simulation;

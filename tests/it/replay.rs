@@ -15,7 +15,7 @@ use crate::common::simulated_cluster::{
 };
 use crate::common::state::read_file_tree;
 use crate::common::{assert_matches_schema, temp_dir};
-use crate::fixtures::cluster::identical_servers;
+use crate::fixtures::cluster::{ABC, identical_servers, noop};
 use crate::fixtures::hard_fork::{with_longer_layout, with_other_encoding};
 use crate::fixtures::watcher::Watcher;
 
@@ -851,6 +851,29 @@ fn log_that_ends_in_an_unknown_format_is_not_replayed() {
     let report = outage.replay_from(&state.path().join("b"), &["--yes"], 1);
     assert_eq!(report["reason"], "newer_format");
     outage.assert_nothing_posted();
+}
+
+#[test]
+fn empty_snapshot_hides_no_block_but_one_in_an_unknown_format_does() {
+    let outage = Outage::after_power_failure();
+    let head = outage.head.number;
+    let mut entries = vec![(2, noop())];
+    for number in head - LOST_COUNT..=head {
+        let world = &outage.cluster.state().world;
+        let bytes = world.encode_envelope(world.blocks.ancestor(outage.head, number).unwrap());
+        entries.push((2, (LogType::Command, bytes)));
+    }
+    let state = identical_servers(&entries);
+    let source = state.path().join("b");
+
+    state.snapshot_of(b"unknown", "b", 2, 2, 1, ABC);
+    let report = outage.replay_from(&source, &["--yes"], 1);
+    assert_eq!(report["reason"], "newer_format");
+    outage.assert_nothing_posted();
+
+    state.snapshot_of(b"", "b", 2, 2, 1, ABC);
+    outage.replay_from(&source, &["--yes"], 0);
+    assert!(outage.client_number() >= head);
 }
 
 #[test]

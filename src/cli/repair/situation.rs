@@ -145,7 +145,7 @@ pub(super) fn unsupported_store(servers: &[String]) -> Situation {
 }
 
 pub(super) fn unsupported_payload() -> Situation {
-    let text = "The state is intact, but this op-conductor release cannot read its unsafe head.";
+    let text = "The state is intact, but this op-conductor release cannot read it.";
     Situation(text.to_owned())
 }
 
@@ -350,9 +350,11 @@ fn describe_kept_cluster(kept: &KeptCluster) -> String {
         KeptCluster::WithoutBlocks { servers } => {
             format!("No server has a block, so keep {}", join_with_and(servers))
         }
-        KeptCluster::Unknown => "It is unknown which cluster has the latest block, because a log \
-                                 ends in entries of an unknown format"
-            .to_owned(),
+        KeptCluster::Unknown => {
+            "It is unknown which cluster has the latest block, because a server \
+                                 has blocks in an unknown format"
+                .to_owned()
+        }
     }
 }
 

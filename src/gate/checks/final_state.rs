@@ -8,6 +8,7 @@ use super::{CheckContext, CheckResult, fail};
 use crate::durable::{TempDir, temp_dir};
 use crate::gate::Error;
 use crate::gate::state_copy::describe_finding;
+use crate::payload::reports_unknown_head;
 use crate::report::{FindingId, Severity, with_sources};
 use crate::verify::{self, Report};
 
@@ -54,7 +55,9 @@ impl CheckContext<'_> {
     fn evaluate_report(&self, report: &Report) -> CheckResult {
         // The gate commits only blocks that it can check, so the release has altered any others.
         if let Some(error) = report.findings.iter().find(|finding| {
-            finding.severity == Severity::Error || finding.is(FindingId::NewerPayloadFormat)
+            finding.severity == Severity::Error
+                || finding.is(FindingId::NewerPayloadFormat)
+                || reports_unknown_head(finding)
         }) {
             return fail(format!("verify reports {}", describe_finding(error)));
         }

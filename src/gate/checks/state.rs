@@ -3,11 +3,11 @@
 use super::{CheckError, CheckResult, fail};
 use crate::gate::state_copy::describe_finding;
 use crate::gate::{Error, Job, StateCopy};
-use crate::payload::detect_layout;
+use crate::payload::{Fault, detect_layout};
 use crate::report::FindingId;
 
 /// Checks that `verify` finds no error, and that this program and the job's releases can decode the
-/// unsafe head.
+/// unsafe head and the snapshots.
 pub(in crate::gate) fn check_state(state: &StateCopy, job: &Job) -> CheckResult {
     if let [first, others @ ..] = state.errors.as_slice() {
         let more = if others.is_empty() {
@@ -23,16 +23,22 @@ pub(in crate::gate) fn check_state(state: &StateCopy, job: &Job) -> CheckResult 
         }
         .into());
     }
-    if let Some((_, envelope)) = &state.head
-        && let Ok(layout) = detect_layout(envelope)
-    {
-        for release in job.targets().iter().filter_map(|target| target.release()) {
-            if !release.can_decode(layout) {
-                return fail(format!(
-                    "{} cannot decode {layout} blocks",
-                    release.qualified_name()
-                ));
-            }
+    for release in job.targets().iter().filter_map(|target| target.release()) {
+        let name = release.qualified_name();
+        if let Some((_, envelope)) = &state.head
+            && let Ok(layout) = detect_layout(envelope)
+            && !release.can_decode(layout)
+        {
+            return fail(format!("{name} cannot decode {layout} blocks"));
+        }
+        let mut warnings = state.warnings.iter();
+        if release.is_known_to_have_fault(Fault::SnapshotNeedsBlock)
+            && let Some(warning) = warnings.find(|warning| warning.is(FindingId::EmptySnapshot))
+        {
+            return fail(format!(
+                "{name} cannot start from the empty snapshot in {}",
+                warning.place
+            ));
         }
     }
     Ok(match state.warnings.as_slice() {

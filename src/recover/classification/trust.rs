@@ -46,7 +46,7 @@ pub(crate) enum Exclusion {
     Corrupt,
     #[error("the state is corrupt, and was generated again")]
     CorruptAndGenerated,
-    #[error("the log ends in entries of an unknown format")]
+    #[error("the state has blocks in an unknown format")]
     UnknownHead,
     #[error("the state is empty")]
     Empty,

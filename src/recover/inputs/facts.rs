@@ -149,15 +149,20 @@ impl ServerFacts {
         self.corruption.iter().any(|found| found.id == id.code())
     }
 
-    /// Returns whether the log ends in entries of an unknown format, so that [`ServerFacts::head`]
+    /// Returns whether the state has blocks in an unknown format, so that [`ServerFacts::head`]
     /// is only a lower bound.
     pub(crate) fn has_unknown_head(&self) -> bool {
         self.has_corruption(FindingId::CommandNotAPayload)
     }
 
-    /// Returns whether the log ends in entries of an unknown format, and nothing is corrupt.
+    /// Returns whether the state has blocks in an unknown format, and nothing is corrupt.
     pub(crate) fn has_only_unknown_head(&self) -> bool {
-        self.corruption.len() == 1 && self.has_unknown_head()
+        let code = FindingId::CommandNotAPayload.code();
+        self.has_unknown_head()
+            && self
+                .corruption
+                .iter()
+                .all(|corruption| corruption.id == code)
     }
 
     /// Records `evidence` that the server once had newer state, unless there is some already.

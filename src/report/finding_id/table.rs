@@ -126,6 +126,7 @@ finding_ids! {
     SnapshotHeadDiffersFromLog = "SNAP-013", Snapshot, Other;
     ManySnapshots = "SNAP-014", Snapshot, Other;
     SnapshotsOfEarlierCluster = "SNAP-015", Snapshot, Other;
+    EmptySnapshot = "SNAP-016", Snapshot, Other;
 
     BlockHashMismatch = "PAY-001", BlockHash, Other;
     NoUnsafeHead = "PAY-002", Chain, Other;

@@ -4,7 +4,7 @@
 use super::Node;
 use crate::durable::read_file;
 use crate::payload::{
-    Block, Layout, POSSIBLE_HARD_FORK_HINT, Release, StoredHead, Version, detect_layout,
+    Block, Fault, Layout, POSSIBLE_HARD_FORK_HINT, Release, StoredHead, Version, detect_layout,
     newer_format_warning, reports_unknown_head,
 };
 use crate::raft::{Index, STATE_FILE};
@@ -14,11 +14,11 @@ use crate::state::corruption::REJOIN_HINT;
 use crate::state::database::log_store::read_log_store;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
 use crate::state::entries::Entries;
-use crate::state::snapshots::{BlockDefect, MAX_STATE_LEN, find_block_defect};
+use crate::state::snapshots::{BlockDefect, MAX_STATE_LEN, find_block_defect, has_unknown_format};
 
 impl Node {
-    /// Returns whether the log ends in entries of an unknown format, so that [`Node::head`] is only
-    /// a lower bound.
+    /// Returns whether the newest snapshot or the last entries of the log have an unknown format, so
+    /// that [`Node::head`] is only a lower bound.
     pub(crate) fn has_unknown_head(&self) -> bool {
         self.findings.iter().any(reports_unknown_head)
     }
@@ -49,8 +49,25 @@ impl Node {
         (self.has_newer_format() || self.has_unknown_head()) && !release.is_later_than_known()
     }
 
+    /// Returns whether the newest snapshot was taken before the first block.
+    pub(crate) fn has_empty_snapshot(&self) -> bool {
+        self.findings
+            .iter()
+            .any(|finding| finding.is(FindingId::EmptySnapshot))
+    }
+
+    /// Returns whether the newest snapshot is empty, and `release` is known not to start from it.
+    pub(crate) fn has_empty_snapshot_for(&self, release: Release) -> bool {
+        self.has_empty_snapshot() && release.is_known_to_have_fault(Fault::SnapshotNeedsBlock)
+    }
+
+    /// Reads the newest snapshot, and returns whether it has a newer layout or an unknown format.
+    pub(crate) fn has_newer_snapshot(&self) -> bool {
+        self.has_newer_snapshot_layout() || has_unknown_format(&self.path)
+    }
+
     /// Reads the newest snapshot, and returns whether its block has a newer layout.
-    pub(crate) fn has_newer_snapshot_layout(&self) -> bool {
+    fn has_newer_snapshot_layout(&self) -> bool {
         matches!(self.snapshot_block_defect(), Some(BlockDefect::NewerLayout))
     }
 

@@ -12,7 +12,7 @@ use crate::report::{Finding, FindingId};
 use crate::state::database::log_store::read_log_store;
 use crate::state::database::stable_store::read_stable_store;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::snapshots::{self, Snapshots, newest_snapshot_head};
+use crate::state::snapshots::{self, Snapshots, newest_snapshot_head, read_content};
 use crate::state::{CheckLevel, Error, ForeignStore, StateDir};
 
 /// Returns whether `error` reports that a path is not a regular file. Unlike `EINVAL`, which has
@@ -155,7 +155,9 @@ fn read_snapshots(
     let result = snapshots::read_consistently(&directory, |snapshots| SnapshotContent {
         head: newest_snapshot_head(dir.path(), snapshots),
         findings: if level == CheckLevel::Content {
-            Vec::new()
+            let newest = snapshots.listed.first();
+            let warning = newest.and_then(|meta| read_content(dir.path(), meta)?.warning(meta));
+            Vec::from_iter(warning)
         } else {
             snapshots::check_all(&directory, &snapshots.listed)
         },

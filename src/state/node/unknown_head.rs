@@ -5,15 +5,18 @@ use std::path::Path;
 use crate::payload::UndecodableTail;
 use crate::raft::{Index, LogType};
 use crate::state::entries::Entries;
-use crate::state::snapshots::heads_of_snapshots;
+use crate::state::snapshots::{has_unknown_format, heads_of_snapshots};
 
 /// The numbers of last entries that are examined in turn. The first suffices for a readable log. If
 /// none of those entries is a command, the head is taken to be known.
 const SEARCH_LENS: [u64; 2] = [32, 1_000];
 
-/// Returns whether the log in the server directory `dir` ends in entries of an unknown format that
-/// hide its unsafe head. The result is false if the log cannot be read.
+/// Returns whether the newest snapshot in the server directory `dir`, or the last entries of its log,
+/// have an unknown format that hides the unsafe head. What cannot be read hides nothing.
 pub(crate) fn log_hides_head(dir: &Path) -> bool {
+    if has_unknown_format(dir) {
+        return true;
+    }
     for search_len in SEARCH_LENS {
         let tail = read_tail(dir, search_len);
         if tail.is_none_or(|tail| !hides_head(dir, &tail)) {

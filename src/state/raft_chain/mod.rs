@@ -36,7 +36,7 @@ pub(crate) enum Error {
     File(#[from] ReadError),
     #[error("block {0} left the Raft log while it was being read; run the command again")]
     Vanished(u64),
-    #[error("the Raft log ends in entries of an unknown format, so its unsafe head is unknown")]
+    #[error("the Raft state has blocks in an unknown format, so its unsafe head is unknown")]
     UnknownHead,
 }
 
@@ -84,7 +84,7 @@ struct SegmentBlocks {
 impl RaftChain {
     /// Finds the head in the server directory `dir`, from the entry `start` on. Returns `None` if
     /// neither those entries nor the snapshot have a block, and [`Error::UnknownHead`] if the head may
-    /// be in an entry of an unknown format.
+    /// be in an entry or a snapshot of an unknown format.
     pub(crate) fn read(dir: &Path, start: Index) -> Result<Option<RaftChain>, Error> {
         let mut entries = Entries::open(dir, start)?;
         let mut segments = LogSegments::<SegmentBlocks>::default();
@@ -111,7 +111,8 @@ impl RaftChain {
         // The snapshot is read last, because it replaces entries that are compacted in the meantime.
         let (snapshot_index, snapshot_block) = read_snapshot(dir)?;
         let readable_index = snapshot_block.as_ref().map(|_| snapshot_index.0);
-        if tail.entries_hiding_head(readable_index).is_some() {
+        if tail.entries_hiding_head(readable_index).is_some() || snapshots::has_unknown_format(dir)
+        {
             return Err(Error::UnknownHead);
         }
         let last = segments

@@ -3,13 +3,13 @@
 //! The checksum of the snapshot says nothing about the block, because op-conductor computes it over
 //! whatever block it holds.
 
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
-use super::{MAX_STATE_LEN, PEEK_LEN};
-use crate::durable::{open_file, parent};
+use super::content::read_block;
+use crate::durable::parent;
 use crate::payload::{Block, EnvelopeError, Head, InvalidBlock, has_longer_layout};
-use crate::raft::{Index, STATE_FILE, SnapshotMeta};
+use crate::raft::{Index, SnapshotMeta};
 use crate::state::entries::{Entries, block_head};
 
 /// The most blocks of the log that a snapshot's block is compared with. One intact block decides.
@@ -19,8 +19,6 @@ const MAX_COMPARED_BLOCKS: usize = 64;
 #[derive(Debug)]
 pub(in crate::state) enum BlockDefect {
     NewerLayout,
-    /// The layout is longer than the known ones, but is not that of a hard fork.
-    CorruptLayout(EnvelopeError),
     /// The hash is wrong, although valid blocks follow.
     CorruptContent(EnvelopeError),
     /// The hash is wrong, and the log does not rule out a hard fork.
@@ -33,51 +31,38 @@ pub(in crate::state) fn find_block_defect(
     directory: &Path,
     meta: &SnapshotMeta,
 ) -> io::Result<Option<BlockDefect>> {
-    let bytes = read_block(directory, meta)?;
+    let bytes = read_block(&directory.join(&meta.directory))?;
     Ok(check_block(&bytes, directory, meta))
 }
 
-/// Checks the block of a snapshot like [`find_block_defect`], but only if its layout is longer than
-/// the known ones. A block in a known layout is not hashed.
-pub(super) fn find_layout_defect(
-    directory: &Path,
-    meta: &SnapshotMeta,
-) -> io::Result<Option<BlockDefect>> {
-    let bytes = read_block(directory, meta)?;
-    if !has_longer_layout(&bytes) {
-        return Ok(None);
-    }
-    Ok(check_block(&bytes, directory, meta))
+/// Returns whether the snapshot in the directory `snapshot` has a block in a longer layout than the
+/// known ones. The block is not hashed.
+pub(super) fn has_newer_layout(snapshot: &Path) -> io::Result<bool> {
+    Ok(is_newer_layout(&read_block(snapshot)?))
 }
 
-/// Reads the state.bin of a snapshot, or only its start if the file does not hold a block.
-fn read_block(directory: &Path, meta: &SnapshotMeta) -> io::Result<Vec<u8>> {
-    let file = open_file(&directory.join(&meta.directory).join(STATE_FILE))?;
-    let mut bytes = Vec::new();
-    (&file).take(PEEK_LEN).read_to_end(&mut bytes)?;
-    if Head::peek(&bytes).is_ok() {
-        file.take(MAX_STATE_LEN).read_to_end(&mut bytes)?;
-    }
-    Ok(bytes)
+/// No known release writes a longer layout into a snapshot, whatever its log holds, because
+/// op-conductor encodes the block again. (consensus/raft_fsm.go Persist)
+fn is_newer_layout(bytes: &[u8]) -> bool {
+    has_longer_layout(bytes) && Block::check_offsets(bytes).is_ok()
 }
 
 fn check_block(bytes: &[u8], directory: &Path, meta: &SnapshotMeta) -> Option<BlockDefect> {
-    let head = Head::peek(bytes).ok()?;
-    let error = Block::decode(bytes).and_then(Block::check_hash).err()?;
+    if is_newer_layout(bytes) {
+        return Some(BlockDefect::NewerLayout);
+    }
     let block = InvalidBlock {
         id: meta.index,
-        head,
-        error,
+        head: Head::peek(bytes).ok()?,
+        error: Block::decode(bytes).ok()?.check_hash().err()?,
     };
-    let may_be_newer = !is_disproved_by_log(&block, parent(directory));
-    Some(match block.error {
-        EnvelopeError::NewerLayout { .. } if may_be_newer => BlockDefect::NewerLayout,
-        EnvelopeError::Hash { .. } if may_be_newer => BlockDefect::OtherHash(block.error),
-        EnvelopeError::Hash { .. } => BlockDefect::CorruptContent(block.error),
-        _ if has_longer_layout(bytes) => BlockDefect::CorruptLayout(block.into_corrupt().error),
-        // op-conductor encodes the block again for a snapshot, so only later damage makes a known
-        // layout undecodable, and the checksum shows that. (consensus/raft_fsm.go Persist)
-        _ => return None,
+    if !matches!(block.error, EnvelopeError::Hash { .. }) {
+        return None;
+    }
+    Some(if is_disproved_by_log(&block, parent(directory)) {
+        BlockDefect::CorruptContent(block.error)
+    } else {
+        BlockDefect::OtherHash(block.error)
     })
 }
 

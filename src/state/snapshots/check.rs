@@ -1,11 +1,11 @@
 //! Checks whether Raft and op-conductor can load a snapshot.
 
-use std::fmt::Display;
 use std::io::{self, Read};
 use std::path::Path;
 
 use super::PEEK_LEN;
-use super::block::{BlockDefect, find_layout_defect};
+use super::block::has_newer_layout;
+use super::content::Content;
 use crate::durable::{Presence, open_file, presence};
 use crate::payload::{Head, NotAPayload, newer_format_warning};
 use crate::raft::codec::decode_peers;
@@ -79,6 +79,7 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
     };
     let mut checker = SnapshotChecker {
         meta,
+        is_newest,
         load_severity,
         findings: Vec::new(),
     };
@@ -92,6 +93,7 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
 /// Collects the findings about one snapshot.
 struct SnapshotChecker<'a> {
     meta: &'a SnapshotMeta,
+    is_newest: bool,
     /// The severity of a defect that prevents loading this snapshot.
     load_severity: Severity,
     findings: Vec<Finding>,
@@ -174,13 +176,16 @@ impl SnapshotChecker<'_> {
         );
     }
 
-    /// Checks that state.bin has the checksum and size in meta.json, and holds a payload.
+    /// Checks that state.bin has the checksum and size in meta.json, and reports its content.
     fn check_state_file(&mut self, directory: &Path) {
         let meta = self.meta;
-        let content = StateFile::read(&directory.join(&meta.directory))
-            .and_then(|state| Ok((state, find_layout_defect(directory, meta)?)));
-        let (state, defect) = match content {
-            Ok(content) => content,
+        let snapshot = directory.join(&meta.directory);
+        let files = StateFile::read(&snapshot).and_then(|state| {
+            let content = Content::read(&snapshot, meta)?;
+            Ok((state, content, has_newer_layout(&snapshot)?))
+        });
+        let (state, content, has_newer_layout) = match files {
+            Ok(files) => files,
             Err(error) => {
                 let message = format!(
                     "Raft cannot load the snapshot, because {STATE_FILE} cannot be read: {error}"
@@ -194,7 +199,8 @@ impl SnapshotChecker<'_> {
             }
         };
 
-        if meta.crc != state.crc.to_be_bytes() {
+        let has_checksum = meta.crc == state.crc.to_be_bytes();
+        if !has_checksum {
             let stored = const_hex::encode(&meta.crc);
             let message = format!(
                 "the checksum of {STATE_FILE} ({:016x}) differs from the one in {META_FILE} ({}), \
@@ -216,21 +222,20 @@ impl SnapshotChecker<'_> {
             );
             self.report(FindingId::SnapshotSizeMismatch, Severity::Warning, message);
         }
-        match (state.head, defect) {
-            (Err(error), _) => self.report_invalid_payload(&error),
-            (Ok(_), Some(BlockDefect::CorruptLayout(error))) => self.report_invalid_payload(&error),
-            (Ok(_), Some(BlockDefect::NewerLayout)) => self.findings.push(newer_format_warning()),
-            // The content is reported together with that of the blocks in the log.
-            (Ok(_), None | Some(BlockDefect::CorruptContent(_) | BlockDefect::OtherHash(_))) => {}
+        if let Content::Corrupt(error) = content {
+            let message = format!(
+                "op-conductor cannot restore the snapshot and does not start, because {STATE_FILE} \
+                 is invalid: {error}"
+            );
+            self.report(FindingId::SnapshotNotAPayload, self.load_severity, message);
         }
-    }
-
-    fn report_invalid_payload(&mut self, error: &dyn Display) {
-        let message = format!(
-            "op-conductor cannot restore the snapshot and does not start, because {STATE_FILE} is \
-             invalid: {error}"
-        );
-        self.report(FindingId::SnapshotNotAPayload, self.load_severity, message);
+        // A wrong block hash is reported together with those in the log.
+        if has_newer_layout && has_checksum {
+            self.findings.push(newer_format_warning());
+        }
+        if self.is_newest {
+            self.findings.extend(content.warning(meta));
+        }
     }
 
     /// Adds a finding that is located in this snapshot. Errors get the advice to re-add the server.

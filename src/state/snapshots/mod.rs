@@ -3,11 +3,12 @@
 
 mod block;
 mod check;
+mod content;
 mod rotation;
 mod usability;
 
 use std::fs;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -15,11 +16,12 @@ pub(super) use block::{BlockDefect, find_block_defect};
 pub(super) use check::MAX_CHECKED_SNAPSHOTS;
 pub(crate) use check::check_all;
 pub use check::{StateFile, check};
+pub(crate) use content::Content;
 pub(crate) use rotation::{lacks_state_file, read_consistently};
 
-use crate::durable::{IoError, ReadError, open_file, read_file};
-use crate::payload::{Head, StoredHead};
-use crate::raft::{self, META_FILE, STATE_FILE, SnapshotMeta, decode_meta};
+use crate::durable::{IoError, ReadError, read_file};
+use crate::payload::StoredHead;
+use crate::raft::{self, META_FILE, SnapshotMeta, decode_meta};
 use crate::report::{Finding, FindingId};
 use crate::state::Error;
 use crate::state::dir::SNAPSHOTS_DIR;
@@ -134,15 +136,25 @@ pub(super) fn newest_snapshot_head(path: &Path, snapshots: &Snapshots) -> Option
     read_snapshot_head(path, snapshots.listed.first()?)
 }
 
+/// Returns whether the newest snapshot in the server directory `path` has an unknown format. The result
+/// is false if that snapshot cannot be read.
+pub(crate) fn has_unknown_format(path: &Path) -> bool {
+    let result = read_consistently(&path.join(SNAPSHOTS_DIR), |snapshots| {
+        read_content(path, snapshots.listed.first()?)
+    });
+    matches!(result, Ok((_, Some(Content::UnknownFormat))))
+}
+
+/// Reads the content of a snapshot in the server directory `path`. Raft finds the files by the id.
+pub(super) fn read_content(path: &Path, meta: &SnapshotMeta) -> Option<Content> {
+    Content::read(&path.join(SNAPSHOTS_DIR).join(&meta.id), meta).ok()
+}
+
 /// Reads the unsafe head from a snapshot's state.bin, which holds a payload envelope like a log
 /// entry. (op-conductor raft_fsm.go Persist)
 fn read_snapshot_head(path: &Path, meta: &SnapshotMeta) -> Option<StoredHead> {
-    let file = open_file(&path.join(SNAPSHOTS_DIR).join(&meta.id).join(STATE_FILE)).ok()?;
-    let mut bytes = Vec::new();
-    file.take(PEEK_LEN).read_to_end(&mut bytes).ok()?;
-    let head = Head::peek(&bytes).ok()?;
     Some(StoredHead {
-        head,
+        head: read_content(path, meta)?.head()?,
         index: meta.index.0,
         term: meta.term.0,
         in_snapshot: true,

@@ -41,7 +41,7 @@ impl fmt::Display for Note<'_> {
             Note::ClockSkew(skew) => write!(f, "{skew}, unless a gateway has set the time"),
             Note::UnknownHead { ids } => write!(
                 f,
-                "the Raft log of {} ends in entries of an unknown format (PAY-003), so it was not \
+                "the Raft state of {} has blocks in an unknown format (PAY-003), so it was not \
                  compared with the chain",
                 ids.join(", ")
             ),

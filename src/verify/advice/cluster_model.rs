@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::finding_queries::{HeadProblem, faulty_servers, head_problem};
-use crate::payload::Release;
+use crate::payload::{Fault, Release};
 use crate::raft::{Configuration, Server, Suffrage, Term};
 use crate::state::Node;
 use crate::verify::Report;
@@ -119,6 +119,12 @@ impl ClusterModel<'_> {
         let nodes = &self.report.nodes;
         if nodes.iter().any(|node| node.has_newer_format_than(release)) {
             return Some("releases that support the format of the latest blocks".to_owned());
+        }
+        if nodes
+            .iter()
+            .any(|node| node.has_empty_snapshot_for(release))
+        {
+            return Some(Release::describe_without(Fault::SnapshotNeedsBlock));
         }
         let layouts = nodes.iter().filter_map(Node::head_layout);
         layouts

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::reference_server::reference_position;
-use crate::payload::{Hash, Layout, Release};
+use crate::payload::{Fault, Hash, Layout, Release};
 use crate::raft::{Index, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
@@ -22,10 +22,10 @@ pub(crate) fn check_payloads(nodes: &[Node], release: Option<Release>) -> Vec<Fi
     let all_are_headless = !headless.is_empty() && headless.len() == nodes.len();
     if all_are_headless {
         // One warning for the cluster replaces the warnings for each server.
-        findings.push(no_unsafe_head_warning(&headless, nodes));
+        findings.push(no_unsafe_head_warning(&headless, nodes, release));
     } else {
         for node in headless {
-            findings.push(no_unsafe_head_warning(&[node], nodes).in_node(&node.id));
+            findings.push(no_unsafe_head_warning(&[node], nodes, release).in_node(&node.id));
         }
     }
 
@@ -35,6 +35,9 @@ pub(crate) fn check_payloads(nodes: &[Node], release: Option<Release>) -> Vec<Fi
                 findings.push(newer_format_error(node, release));
             } else {
                 findings.extend(check_layouts(node, release));
+            }
+            if node.has_empty_snapshot_for(release) {
+                findings.push(empty_snapshot_error(node, release));
             }
         }
     }
@@ -50,11 +53,34 @@ fn newer_format_error(node: &Node, release: Release) -> Finding {
     let finding = Finding::error(FindingId::PayloadUnreadableByRelease, message)
         .in_node(&node.id)
         .hint("use the op-conductor release that wrote these blocks, or a later one");
-    if node.has_newer_snapshot_layout() {
+    if node.has_newer_snapshot() {
         finding.in_file(SNAPSHOTS_DIR)
     } else {
         finding
     }
+}
+
+fn empty_snapshot_error(node: &Node, release: Release) -> Finding {
+    let message = format!(
+        "op-conductor {} cannot restore the latest snapshot, which is empty, so it will not start",
+        release.qualified_name()
+    );
+    let hint = format!(
+        "use {}",
+        Release::describe_without(Fault::SnapshotNeedsBlock)
+    );
+    Finding::error(FindingId::PayloadUnreadableByRelease, message)
+        .in_node(&node.id)
+        .in_file(SNAPSHOTS_DIR)
+        .hint(hint)
+}
+
+/// Returns whether `finding` is a warning about some releases that says nothing new about `release`,
+/// because that release has the fix or has got an error.
+pub(crate) fn is_settled_by(finding: &Finding, release: Release) -> bool {
+    let fault = Fault::SnapshotNeedsBlock;
+    finding.is(FindingId::EmptySnapshot)
+        && (!release.has_fault(fault) || release.is_known_to_have_fault(fault))
 }
 
 /// Reports the layouts in the log and in the newest snapshot that `release` cannot decode.
@@ -101,16 +127,22 @@ fn unsupported_layout_error(node: &Node, layout: Layout, message: String) -> Fin
 
 /// Returns the warning that the `headless` servers, which are some or all of `nodes`, have no
 /// unsafe head.
-fn no_unsafe_head_warning(headless: &[&Node], nodes: &[Node]) -> Finding {
+fn no_unsafe_head_warning(headless: &[&Node], nodes: &[Node], release: Option<Release>) -> Finding {
     let evidence = if headless.iter().any(|node| newest_snapshot(node).is_some()) {
         "neither the log nor the latest snapshot contains a readable block"
     } else {
         "the state contains no block and no snapshot"
     };
-    let message = format!(
-        "{evidence}, so op-conductor will report \"no unsafe head\" and will not produce blocks. \
-         All known releases of op-conductor also crash at their first snapshot without a block"
+    let mut message = format!(
+        "{evidence}, so op-conductor will report \"no unsafe head\" and will not produce blocks"
     );
+    let crash = Fault::SnapshotNeedsBlock;
+    if release.is_none_or(|release| release.has_fault(crash)) {
+        message += &format!(
+            ". Releases {} also crash at their first snapshot without a block",
+            crash.releases()
+        );
+    }
     let if_halted = if nodes.iter().any(Node::has_been_used) {
         "run `explain 'no unsafe head'` for the RPC calls that start sequencing. Do not generate \
          this state again, because it has been used"

@@ -125,7 +125,10 @@ fn check_members(log: ServerLog<'_>, snapshot: &SnapshotMeta) -> Option<Finding>
 ///
 /// One matching log is enough, because the fault is then in the other logs.
 fn check_block(owner: &Node, snapshot: &SnapshotMeta, logs: &[ServerLog<'_>]) -> Option<Finding> {
-    let stored = owner.head_of_snapshot()?.head;
+    let stored = owner.head_of_snapshot().map(|stored| stored.head);
+    if stored.is_none() && !owner.has_empty_snapshot() {
+        return None;
+    }
     let (first_index, mut sources) = longest_logs_with_entry(snapshot, logs)?;
     // The owner's log is tried first.
     sources.sort_by_key(|source| source.id != owner.id);
@@ -136,11 +139,13 @@ fn check_block(owner: &Node, snapshot: &SnapshotMeta, logs: &[ServerLog<'_>]) ->
         else {
             continue;
         };
-        // A higher block may precede the replayed entries.
-        let may_be_compacted = first_index > Index(1) && stored.number > highest.number;
-        // Releases differ in which block they keep when the block numbers decrease.
-        if may_be_compacted || stored.hash == highest.hash || stored.hash == last.hash {
-            return None;
+        if let Some(stored) = stored {
+            // A higher block may precede the replayed entries.
+            let may_be_compacted = first_index > Index(1) && stored.number > highest.number;
+            // Releases differ in which block they keep when the block numbers decrease.
+            if may_be_compacted || stored.hash == highest.hash || stored.hash == last.hash {
+                return None;
+            }
         }
         mismatch.get_or_insert((source, highest));
     }
@@ -151,10 +156,14 @@ fn check_block(owner: &Node, snapshot: &SnapshotMeta, logs: &[ServerLog<'_>]) ->
     } else {
         format!("the log of {}", source.id)
     };
+    let content = match stored {
+        Some(stored) => format!("block {} ({})", stored.number, stored.hash),
+        None => "no block".to_owned(),
+    };
     let message = format!(
-        "the snapshot contains block {} ({}), but replaying {log_name} up to index {} gives block \
-         {} ({})",
-        stored.number, stored.hash, snapshot.index, replayed.number, replayed.hash
+        "the snapshot contains {content}, but replaying {log_name} up to index {} gives block {} \
+         ({})",
+        snapshot.index, replayed.number, replayed.hash
     );
     Some(Finding::error(
         FindingId::SnapshotHeadDiffersFromLog,

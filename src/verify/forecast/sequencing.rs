@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 use std::fs;
 
-use crate::payload::{BlockRef, Head, Relation, Release};
+use crate::payload::{BlockRef, Fault, Head, Relation, Release};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity, SharedMessage};
 use crate::state::Node;
@@ -71,7 +71,7 @@ pub struct ClientHead {
 impl Sequencing {
     /// Returns the forecast for the possible `leaders` when they run `release`.
     pub(super) fn forecast(leaders: &[&Node], release: Option<Release>) -> Sequencing {
-        let sequencing = Sequencing::from_state(leaders);
+        let sequencing = Sequencing::from_state(leaders, release);
         // This also hides a reorg, because such a release never compares the head with a client.
         if let Some(head) = sequencing.head()
             && let Some(release) = release
@@ -82,7 +82,7 @@ impl Sequencing {
         sequencing
     }
 
-    fn from_state(leaders: &[&Node]) -> Sequencing {
+    fn from_state(leaders: &[&Node], release: Option<Release>) -> Sequencing {
         if leaders.iter().any(|node| node.has_unknown_head()) {
             return Sequencing::UnknownHead;
         }
@@ -98,7 +98,7 @@ impl Sequencing {
         }
         let has_crashed = leaders
             .iter()
-            .any(|node| crashed_snapshot_name(node).is_some());
+            .any(|node| crashed_snapshot_name(node, release).is_some());
         if has_crashed {
             Sequencing::CrashesAtSnapshot
         } else {
@@ -342,21 +342,28 @@ fn detect_reorg(node: &Node) -> Option<Sequencing> {
 
 /// Reports servers that crashed during their first snapshot, if no server has an unsafe head.
 ///
-/// op-conductor panics when Raft requests a snapshot before it has a block, and leaves the
+/// Some releases panic when Raft requests a snapshot before they have a block, and leave the
 /// incomplete snapshot behind. (optimism #13363)
-pub(crate) fn check_snapshot_crash(nodes: &[Node]) -> Vec<Finding> {
+pub(crate) fn check_snapshot_crash(nodes: &[Node], release: Option<Release>) -> Vec<Finding> {
     if nodes.iter().any(Node::may_have_head) {
         return Vec::new();
     }
     let mut findings = Vec::new();
     for node in nodes {
-        let Some(name) = crashed_snapshot_name(node) else {
+        let Some(name) = crashed_snapshot_name(node, release) else {
             continue;
         };
-        let message = "op-conductor crashed during its first snapshot and left it empty. It will \
-                       crash again, because the log contains no block";
-        let hint = "stop every op-conductor, and add an unsafe head by running `recover plan` \
-                    with --execution-rpc or --unsafe-head";
+        let fault = Fault::SnapshotNeedsBlock;
+        let message = format!(
+            "op-conductor crashed during its first snapshot and left it empty. Releases {} will \
+             crash again, because the log contains no block",
+            fault.releases()
+        );
+        let hint = format!(
+            "stop every op-conductor, and add an unsafe head by running `recover plan` with \
+             --execution-rpc or --unsafe-head. {} do not crash, but need that head too",
+            Release::describe_without(fault)
+        );
         let file = format!("{SNAPSHOTS_DIR}/{name}");
         findings.push(
             Finding::error(FindingId::CrashedAtFirstSnapshot, message)
@@ -369,14 +376,17 @@ pub(crate) fn check_snapshot_crash(nodes: &[Node]) -> Vec<Finding> {
 }
 
 /// Returns the name of a temporary snapshot with an empty state file, if the server has run without
-/// an unsafe head.
+/// an unsafe head, and may crash again with `release`.
 ///
 /// Raft creates `<id>.tmp/state.bin` before op-conductor writes its unsafe head there, so a panic
 /// for lack of a head leaves that file empty. A server without a head that was killed at that
 /// moment leaves the same file, and is reported too. If the file was deleted or cannot be examined,
 /// the crash goes unnoticed.
-fn crashed_snapshot_name(node: &Node) -> Option<&str> {
-    if node.may_have_head() || !node.has_been_used() {
+fn crashed_snapshot_name(node: &Node, release: Option<Release>) -> Option<&str> {
+    // Only a release with the fix writes an empty snapshot.
+    let has_fix = node.has_empty_snapshot()
+        || release.is_some_and(|release| !release.has_fault(Fault::SnapshotNeedsBlock));
+    if has_fix || node.may_have_head() || !node.has_been_used() {
         return None;
     }
     node.snapshots

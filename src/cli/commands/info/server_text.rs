@@ -255,7 +255,7 @@ fn log_text(node: &Node) -> String {
 fn head_lines(node: &Node) -> Vec<String> {
     if node.has_unknown_head() {
         let mut lines =
-            vec!["unknown, because the log ends in entries of an unknown format".to_owned()];
+            vec!["unknown, because the state has blocks in an unknown format".to_owned()];
         if let Some(stored) = node.head {
             lines.push(format!("the last readable block is {}", stored.head.number));
         }

@@ -200,7 +200,7 @@ fn describe_sequencing(forecast: &StartupForecast) -> String {
                 .to_owned()
         }
         Sequencing::UnknownHead => {
-            "unknown, because the log ends in entries of an unknown format".to_owned()
+            "unknown, because the state has blocks in an unknown format".to_owned()
         }
         Sequencing::ClientMismatch { head, clients } => {
             let latest = clients.first().map_or(0, |client| client.latest.number);

@@ -30,7 +30,7 @@ const BOOTSTRAP_FLAG: &str = "--raft.bootstrap=true";
 const WEBSOCKET_PORT_FLAG: &str = "--websocket.server-port";
 pub(super) const FLASHBLOCKS_FLAG: &str = "--rollupboost.ws-url";
 
-/// Overrides the user's interval, because every release crashes at a snapshot without a block.
+/// Overrides the user's interval, because many releases crash at a snapshot without a block.
 const NO_SNAPSHOT_FLAG: &str = "--raft.snapshot-interval=24h";
 
 /// The flags of [`Role::HandingOver`]. With round-robin transfers, upstream takes the lack of another

@@ -194,6 +194,13 @@ pub(crate) const CASES: &[Case] = &[
         cluster.rewrite_store_of_a(LOG_FILE, LOGS_BUCKET, &[]);
         fs::rename(cluster.join("a"), cluster.join("B")).unwrap();
     }),
+    ("SNAP-016", &[], |cluster| {
+        let without_state = |meta: &str| {
+            let (start, _) = meta.split_once("\"Size\"").unwrap();
+            format!(r#"{start}"Size":0,"CRC":"AAAAAAAAAAA="}}"#)
+        };
+        drop(cluster.snapshot(without_state, b""));
+    }),
     ("SNAP-015", &[], |cluster| {
         let name = "1-1-1600000000000";
         let old = cluster.snapshot(|meta| meta.replace("1-1-9", name), V3_PAYLOAD);

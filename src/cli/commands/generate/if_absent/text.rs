@@ -31,7 +31,7 @@ const NEWER_FORMAT: &str = "The latest blocks have a format that is newer than t
                             (PAY-012). This does not affect op-conductor, but you must upgrade \
                             op-conductor-init to check, replay or recover those blocks.";
 
-const UNKNOWN_HEAD: &str = "The log ends in entries of an unknown format (PAY-003). This does not \
+const UNKNOWN_HEAD: &str = "The state has blocks in an unknown format (PAY-003). This does not \
                             affect the op-conductor that wrote them, but this tool cannot check, \
                             replay or recover them.";
 
