@@ -156,7 +156,7 @@ fn read_snapshots(
         head: newest_snapshot_head(dir.path(), snapshots),
         findings: if level == CheckLevel::Content {
             let newest = snapshots.listed.first();
-            let warning = newest.and_then(|meta| read_content(dir.path(), meta)?.warning(meta));
+            let warning = newest.and_then(|meta| read_content(dir.path(), meta)?.warning());
             Vec::from_iter(warning)
         } else {
             snapshots::check_all(&directory, &snapshots.listed)

@@ -234,7 +234,7 @@ impl SnapshotChecker<'_> {
             self.findings.push(newer_format_warning());
         }
         if self.is_newest {
-            self.findings.extend(content.warning(meta));
+            self.findings.extend(content.warning());
         }
     }
 

@@ -55,24 +55,25 @@ impl Content {
         }
     }
 
-    /// Returns the warning for a server whose newest snapshot is `meta`, and has this content.
-    pub(in crate::state) fn warning(self, meta: &SnapshotMeta) -> Option<Finding> {
+    /// Returns the warning for a server whose newest snapshot has this content.
+    pub(in crate::state) fn warning(self) -> Option<Finding> {
         match self {
-            Content::Empty => Some(empty_snapshot_warning(meta)),
+            Content::Empty => Some(empty_snapshot_warning()),
             Content::UnknownFormat => Some(unknown_snapshot_warning()),
             Content::Block(_) | Content::Corrupt(_) => None,
         }
     }
 }
 
-fn empty_snapshot_warning(meta: &SnapshotMeta) -> Finding {
+/// The warning names no snapshot, so that the text output merges the warnings of all servers.
+fn empty_snapshot_warning() -> Finding {
     let message = format!(
         "the latest snapshot is empty, because it was taken before the first block. Releases of \
          op-conductor {} cannot start from it",
         Fault::SnapshotNeedsBlock.releases()
     );
     Finding::warning(FindingId::EmptySnapshot, message)
-        .in_file(&format!("{SNAPSHOTS_DIR}/{}", meta.directory))
+        .in_file(SNAPSHOTS_DIR)
         .hint("do not roll back to such a release until the server has a snapshot with a block")
 }
 
