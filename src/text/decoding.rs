@@ -1,8 +1,10 @@
 //! Decodes text files, which are in UTF-8, or in UTF-16 with a byte order mark.
 
 use std::borrow::Cow;
+use std::io::Read;
 
-use encoding_rs::{Decoder, DecoderResult, UTF_8};
+use encoding_rs::{DecoderResult, UTF_8};
+use encoding_rs_io::{DecodeReaderBytes, DecodeReaderBytesBuilder};
 
 use super::command_output::extract_data;
 
@@ -29,7 +31,7 @@ pub(crate) fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     let text = extract_data(match str::from_utf8(bytes) {
         // A large plan or block is not copied if the decoder would leave it unchanged.
         Ok(text) if !text.starts_with('\u{feff}') && !text.contains('\0') => Cow::Borrowed(text),
-        _ => Cow::Owned(TextDecoder::new().decode(bytes, true)?),
+        _ => Cow::Owned(transcode(bytes)?),
     });
     if text.trim_start().is_empty() {
         return Err(TextError::Empty);
@@ -37,57 +39,34 @@ pub(crate) fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     Ok(text)
 }
 
-/// Decodes the consecutive chunks of one file. Unlike the default of `encoding_rs`, it never replaces
-/// invalid bytes.
-pub(super) struct TextDecoder {
-    decoder: Decoder,
-    /// The line of the next character, counted from 1.
-    line: usize,
-    /// The column of the next character, counted from 1.
-    column: usize,
+/// Returns a reader that yields the text of `source` as UTF-8, for input that is too large to hold in
+/// memory. Invalid UTF-16 becomes U+FFFD, and invalid UTF-8 is passed on, so the caller must reject both.
+pub(crate) fn decode_stream<R: Read>(source: R) -> DecodeReaderBytes<R, Vec<u8>> {
+    DecodeReaderBytesBuilder::new()
+        .utf8_passthru(true)
+        .strip_bom(true)
+        .build(source)
 }
 
-impl TextDecoder {
-    /// Creates a decoder for UTF-8, which changes to UTF-16 if it finds that byte order mark.
-    pub(super) fn new() -> TextDecoder {
-        TextDecoder {
-            decoder: UTF_8.new_decoder(),
-            line: 1,
-            column: 1,
-        }
-    }
+/// Decodes `bytes` as UTF-8, or as UTF-16 if they begin with that byte order mark. Unlike the default of
+/// `encoding_rs`, this never replaces invalid bytes.
+fn transcode(bytes: &[u8]) -> Result<String, TextError> {
+    let mut decoder = UTF_8.new_decoder();
+    let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+    let mut text = String::with_capacity(capacity.unwrap_or_default());
+    let (result, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, true);
 
-    /// Returns the text of `chunk`. The decoder must not be used after the last chunk.
-    pub(super) fn decode(&mut self, chunk: &[u8], is_last: bool) -> Result<String, TextError> {
-        let capacity = self
-            .decoder
-            .max_utf8_buffer_length_without_replacement(chunk.len());
-        let mut text = String::with_capacity(capacity.unwrap_or_default());
-        let (result, _) = self
-            .decoder
-            .decode_to_string_without_replacement(chunk, &mut text, is_last);
-
-        // No text format allows a zero byte. UTF-16 without a byte order mark is full of them, and
-        // would otherwise pass for UTF-8.
-        let valid_len = text.find('\0').unwrap_or(text.len());
-        self.advance(&text[..valid_len]);
-        if result != DecoderResult::InputEmpty || valid_len < text.len() {
-            return Err(TextError::Encoding {
-                line: self.line,
-                column: self.column,
-            });
-        }
-        Ok(text)
+    // No text format allows a zero byte. UTF-16 without a byte order mark is full of them, and would
+    // otherwise pass for UTF-8.
+    let valid = text.split('\0').next().unwrap_or_default();
+    if result == DecoderResult::InputEmpty && valid.len() == text.len() {
+        return Ok(text);
     }
-
-    /// Moves the position to the end of `text`.
-    fn advance(&mut self, text: &str) {
-        self.line += text.matches('\n').count();
-        match text.rsplit_once('\n') {
-            Some((_, last_line)) => self.column = 1 + last_line.chars().count(),
-            None => self.column += text.chars().count(),
-        }
-    }
+    let last_line = valid.rsplit('\n').next().unwrap_or_default();
+    Err(TextError::Encoding {
+        line: 1 + valid.matches('\n').count(),
+        column: 1 + last_line.chars().count(),
+    })
 }
 
 #[cfg(test)]

@@ -12,10 +12,9 @@ mod limits;
 mod redact;
 mod shell_quoting;
 mod user_input;
-mod utf16_reader;
 
 pub use decoding::TextError;
-pub(crate) use decoding::decode_text;
+pub(crate) use decoding::{decode_stream, decode_text};
 pub(crate) use escape::{
     escape_except_newlines, indented_lines, is_invisible, one_line, truncate_with_ellipsis,
 };
@@ -30,4 +29,3 @@ pub(crate) use shell_quoting::{shell_quote, shell_quote_path};
 pub(crate) use user_input::{
     ascii_look_alike, find_placeholder, flag_with_value, percent_decode, split_list, trim_pasted,
 };
-pub(crate) use utf16_reader::utf8_reader;

@@ -14,7 +14,6 @@ use crate::report::Progress;
 
 /// Maximum length of a line. A payload of more than 128 MiB must be stored in a separate file.
 const MAX_LINE_LEN: u64 = 256 << 20;
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// A reader that decodes one entry at a time. An array is never held in memory as a whole.
 pub(super) struct LineReader<'a, R> {
@@ -81,9 +80,6 @@ impl<'a, R: BufRead> LineReader<'a, R> {
 
     /// Reads the next entry into `self.text`, and returns the number of its first line.
     fn read_entry_text(&mut self) -> Result<Option<u64>, Error> {
-        if self.line_number == 1 && self.buffered()?.starts_with(BYTE_ORDER_MARK) {
-            self.input.consume(BYTE_ORDER_MARK.len());
-        }
         self.text.clear();
         if !self.skip_to_entry()? {
             return Ok(None);

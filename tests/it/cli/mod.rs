@@ -2,6 +2,7 @@
 //! output.
 
 mod aliases;
+mod byte_order_marks;
 mod closed_pipe;
 mod cluster_naming;
 mod completions;

@@ -108,14 +108,6 @@ fn existing_plan_is_not_overwritten_by_a_different_one() {
     assert_eq!(fs::read(&plan).unwrap(), before);
 }
 
-/// Returns `text` with a byte order mark in UTF-8, UTF-16LE and UTF-16BE, as editors may save it.
-fn encode_with_byte_order_mark(text: &str) -> [Vec<u8>; 3] {
-    let text = format!("\u{feff}{text}");
-    let little_endian = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let big_endian = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    [text.into_bytes(), little_endian, big_endian]
-}
-
 #[test]
 fn collected_facts_and_backups_are_accepted_as_inputs() {
     let stopped = StoppedCluster::new();
@@ -144,18 +136,6 @@ fn collected_facts_and_backups_are_accepted_as_inputs() {
         .unwrap()
         .unwrap()
         .path();
-
-    // The facts are still accepted after an editor has changed their encoding.
-    let text = fs::read_to_string(&facts).unwrap();
-    for saved in encode_with_byte_order_mark(&text) {
-        let saved_path = stopped.path("saved.json");
-        fs::write(&saved_path, saved).unwrap();
-        assert_eq!(
-            stopped.plan(&[stopped.server("a"), saved_path])["inputs"][1]["origin"],
-            "collected"
-        );
-        fs::remove_file(stopped.path("plan.json")).unwrap();
-    }
 
     // All three kinds of input can be mixed, but a backup does not count toward the quorum.
     let plan = stopped.plan(&[

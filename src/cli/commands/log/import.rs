@@ -18,7 +18,6 @@ use crate::durable::open_input;
 use crate::report::Progress;
 use crate::state::export_import::{Error, Imported, LineError};
 use crate::state::{ImportedServer, ServerImport, ServerImportError, dir};
-use crate::text::utf8_reader;
 
 /// Create a server directory from the output of `log export`. The lines can be in any order
 #[derive(Debug, clap::Args)]
@@ -90,7 +89,6 @@ impl Options {
             notice("note: no file was given, so the entries are read from the terminal");
         }
         let lines = open_input(&self.file)
-            .and_then(utf8_reader)
             .with_context(|| self.input_name())
             .map_err(Failure::new)?;
         let ImportedServer {
