@@ -176,6 +176,10 @@ gate-defects DEFECTS="":
 pages *ARGS:
     ./tests/pages.sh {{ARGS}}
 
+# Regenerate the README's screenshot of a failed `gate` from a real run (needs Go, Docker and Chromium).
+screenshot:
+    docs/images/gate-report.sh
+
 # The only breaking changes between these releases are flags that upstream has removed, which need no --accept.
 # The first run also builds each release, which takes about two minutes. docs/development/measurements.md has the results.
 # Test every buildable op-conductor release, and the upgrades and rollbacks between them (about 15 minutes).
