@@ -135,6 +135,21 @@ fn release_workflow_installs_its_toolchain_before_it_adds_targets() {
 }
 
 #[test]
+fn notes_of_a_release_are_only_its_own_section() {
+    let notes = |version: &str| {
+        let dir = temp_dir();
+        shell_with_stubs(dir.path(), &[])
+            .args([&format!("{ROOT}/release/notes.sh"), version, "BASE"])
+            .capture()
+    };
+    let text = notes("0.14.0").expect_exit(0).stdout;
+    assert!(text.trim_start().starts_with("### Before you upgrade"));
+    assert!(!text.contains("\n## ") && !text.contains("### Upgrade notes"));
+    assert!(text.contains("](BASE/docs/") && !text.contains("](docs/"));
+    notes("0.14").expect_exit(1);
+}
+
+#[test]
 fn newest_release_is_booted_from_the_registry_that_has_it() {
     let job = job_dir();
     let tags = "echo 0 refs/tags/op-conductor/v0.9.10; echo 0 refs/tags/op-conductor/v0.9.9; echo \
