@@ -30,8 +30,11 @@ func main() {
 	chainID := big.NewInt(901)
 	for nonce := range must(strconv.ParseUint(os.Args[1], 10, 64)) {
 		fields := types.DynamicFeeTx{
-			ChainID: chainID, Nonce: nonce, To: &to, Gas: 21_000, GasTipCap: big.NewInt(1_000_000),
+			ChainID: chainID, Nonce: nonce, To: &to, Gas: 23_400, GasTipCap: big.NewInt(1_000_000),
 			GasFeeCap: big.NewInt(2_000_000_000),
+			// The list costs 2,400 gas. op-reth refunds nothing to a transaction that uses only the
+			// minimum, so blocks would have no post-execution transaction.
+			AccessList: types.AccessList{{Address: to}},
 		}
 		transaction := must(types.SignNewTx(key, types.LatestSignerForChainID(chainID), &fields))
 		fmt.Println(hexutil.Encode(must(transaction.MarshalBinary())))

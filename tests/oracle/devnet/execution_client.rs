@@ -33,10 +33,7 @@ impl Devnet {
             }
             Client::Reth {
                 persistence_threshold,
-            } => {
-                fs::write(self.home_dir(host).join("reth.toml"), RETH_CONFIG).unwrap();
-                self.reth_flags(host, persistence_threshold)
-            }
+            } => return self.start_reth(host, self.server_index(host), persistence_threshold),
         };
         self.start_program(host, self.profile.client_program(), &flags);
     }
@@ -54,15 +51,21 @@ impl Devnet {
         flags
     }
 
-    fn reth_flags(&self, host: &str, persistence_threshold: u64) -> Vec<String> {
-        let server = self.server_index(host);
+    /// Starts the op-reth on `host`, whose `index` selects its key and its port.
+    pub(super) fn start_reth(&mut self, host: &str, index: usize, persistence_threshold: u64) {
+        fs::write(self.home_dir(host).join("reth.toml"), RETH_CONFIG).unwrap();
+        let flags = self.reth_flags(host, index, persistence_threshold);
+        self.start_program(host, "op-reth", &flags);
+    }
+
+    fn reth_flags(&self, host: &str, index: usize, persistence_threshold: u64) -> Vec<String> {
         let mut peers = Vec::new();
-        for peer in SERVERS.into_iter().filter(|&peer| peer != server) {
+        for peer in SERVERS.into_iter().filter(|&peer| peer != index) {
             let address = format!("{}:{}", self.host(peer), execution_peer_port(peer));
             peers.push(format!("enode://{}@{address}", RETH_PEER_IDS[peer]));
         }
         // One account sends all payments. By default, op-reth refuses its 17th pooled transaction.
-        split_flags(&format!(
+        let mut flags = split_flags(&format!(
             "node {storage} --config=reth.toml --ipcdisable \
              --http --http.addr={host} --http.api=eth,net,web3,admin,debug \
              --authrpc.addr={host} --authrpc.jwtsecret={jwt} \
@@ -73,10 +76,16 @@ impl Devnet {
              --engine.persistence-threshold={persistence_threshold}",
             storage = self.reth_storage_flags(host),
             jwt = self.path_string("jwt"),
-            port = execution_peer_port(server),
-            key = server + 1,
+            port = execution_peer_port(index),
+            key = index + 1,
             peers = peers.join(","),
-        ))
+        ));
+        if self.profile.lagoon_block.is_some() {
+            // This policy refunds gas to every payment, in a post-execution transaction.
+            flags.push("--rollup.operator-sdm-opt-in=true".to_owned());
+            flags.push("--testing.sdm-fixed-policy".to_owned());
+        }
+        flags
     }
 
     /// Returns the flags with which a subcommand of op-reth opens the database on `host`.

@@ -8,6 +8,7 @@ mod batcher;
 pub(crate) mod block_monitor;
 mod disk;
 pub(crate) mod execution_client;
+mod follow_source;
 pub(crate) mod guide_runner;
 pub(crate) mod hosts;
 pub(crate) mod namespace;
@@ -44,6 +45,11 @@ const SUBNET: &str = "127.1.1";
 const RAFT_SUBNET: &str = "127.1.2";
 /// The first three octets of all addresses, if the profile has separate hosts.
 const BRIDGE_SUBNET: &str = "10.1.1";
+
+/// The chains that exchange messages from Lagoon on. The second one does not exist, but with it the
+/// upgrade block also activates the interop contracts, as on OP Mainnet.
+/// (op-node/rollup/derive/attributes.go `PreparePayloadAttributes`)
+const DEPENDENCY_SET: &str = r#"{"dependencies": {"901": {}, "902": {}}}"#;
 
 /// An upper bound on how long before its timestamp a block is published.
 const PUBLICATION_MARGIN: Duration = Duration::from_secs(1);
@@ -117,7 +123,8 @@ impl Devnet {
             batcher::fund_account(&genesis.l1),
         )
         .unwrap();
-        let karst_time = devnet.write_l2_genesis(&genesis);
+        devnet.write_l2_genesis(&genesis);
+        fs::write(devnet.path().join("dependencies.json"), DEPENDENCY_SET).unwrap();
         fs::write(devnet.path().join("jwt"), b"11".repeat(32)).unwrap();
 
         devnet.start_l1();
@@ -128,7 +135,10 @@ impl Devnet {
             devnet.start_rollup_boost(&host);
         }
         devnet.connect_execution_clients();
-        devnet.write_rollup_config(&genesis, karst_time);
+        devnet.write_rollup_config(&genesis);
+        if profile.has_follow_source {
+            devnet.start_follow_source();
+        }
         devnet.start_transactions(0);
         devnet
     }
@@ -161,26 +171,28 @@ impl Devnet {
         self.start_program(&host, "op-geth", &flags);
     }
 
-    /// Writes `l2.json`, and returns the time of the Karst upgrade, if the profile has it.
-    fn write_l2_genesis(&self, genesis: &Genesis) -> Option<u64> {
+    /// Writes `l2.json`, with the upgrades of the profile.
+    fn write_l2_genesis(&self, genesis: &Genesis) {
         let mut l2: Value = serde_json::from_slice(&genesis.l2).unwrap();
-        if let Some(number) = self.profile.karst_block {
-            let genesis_time = rpc::parse_quantity(&l2["timestamp"]).unwrap();
-            l2["config"]["karstTime"] = json!(genesis_time + number * self.profile.block_time_secs);
+        let genesis_time = rpc::parse_quantity(&l2["timestamp"]).unwrap();
+        for (name, number) in self.profile.upgrades() {
+            let time = genesis_time + number * self.profile.block_time_secs;
+            l2["config"][format!("{name}Time")] = time.into();
         }
         fs::write(self.path().join("l2.json"), l2.to_string()).unwrap();
-        l2["config"]["karstTime"].as_u64()
     }
 
     /// Writes `rollup.json` to the shared directory and to each server's home directory.
-    fn write_rollup_config(&self, genesis: &Genesis, karst_time: Option<u64>) {
+    fn write_rollup_config(&self, genesis: &Genesis) {
         let l1_hash = genesis_hash(&self.l1_host());
         let l2_hash = genesis_hash(&self.host(0));
         let mut config: Value =
             serde_json::from_slice(&genesis.rollup(&l1_hash, &l2_hash)).unwrap();
         config["block_time"] = self.profile.block_time_secs.into();
-        if let Some(time) = karst_time {
-            config["karst_time"] = time.into();
+        let genesis_time = config["genesis"]["l2_time"].as_u64().unwrap();
+        for (name, number) in self.profile.upgrades() {
+            let time = genesis_time + number * self.profile.block_time_secs;
+            config[format!("{name}_time")] = time.into();
         }
 
         let config = config.to_string();
@@ -329,6 +341,16 @@ impl Devnet {
     /// Returns the flags for an op-node on `host` that sequences without op-conductor.
     pub(crate) fn standalone_node_flags(&self, host: &str) -> Vec<String> {
         let peers = SERVERS.map(|peer| format!("/ip4/{}", self.host(peer)));
+        let mut flags = self.node_flags(host, self.server_index(host), &peers);
+        if self.profile.has_follow_source {
+            let source_url = rpc::node_url(&self.follow_source_host());
+            set_flag(&mut flags, "--l2.follow.source", &source_url);
+        }
+        flags
+    }
+
+    /// Returns the flags for the op-node on `host`, whose `index` selects its key.
+    fn node_flags(&self, host: &str, index: usize, peers: &[String]) -> Vec<String> {
         let shared_dir = self.path_string(".");
         let l1_url = rpc::execution_url(&self.l1_host());
 
@@ -338,7 +360,7 @@ impl Devnet {
             data: "",
             peer_port: 0,
         }
-        .op_node_arguments(self.server_index(host), &peers, &l1_url, host);
+        .op_node_arguments(index, peers, &l1_url, host);
         flags.push("--rpc.port=9545".to_owned());
 
         let poll_interval = format!("{}s", self.profile.l1_poll_interval_secs);
@@ -350,6 +372,10 @@ impl Devnet {
         }
         if self.profile.has_rollup_boost {
             set_flag(&mut flags, "--l2", &rpc::rollup_boost_url(host));
+        }
+        if self.profile.lagoon_block.is_some() {
+            let path = self.path_string("dependencies.json");
+            set_flag(&mut flags, "--interop.dependency-set", &path);
         }
         flags
     }

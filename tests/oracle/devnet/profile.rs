@@ -27,6 +27,8 @@ pub(crate) struct Profile {
     pub(crate) has_rollup_boost: bool,
     /// Whether op-batcher runs, so that the safe head moves.
     pub(crate) has_batcher: bool,
+    /// Whether every op-node runs with `--l2.follow.source`. The source needs op-reth and op-batcher.
+    pub(crate) has_follow_source: bool,
     /// Whether Raft listens on another IP address than RPC, as with two Kubernetes Services.
     pub(crate) has_separate_raft_address: bool,
     /// Whether each server has its own network namespace, firewall and host name. This cannot be
@@ -40,6 +42,8 @@ pub(crate) struct Profile {
     pub(crate) loses_page_cache: bool,
     /// The first block of the Karst upgrade, which op-geth does not support.
     pub(crate) karst_block: Option<u64>,
+    /// The first block of the Lagoon upgrade, which must follow Karst.
+    pub(crate) lagoon_block: Option<u64>,
     pub(crate) block_time_secs: u64,
     pub(crate) l1_block_time_secs: u64,
     /// The value of op-node's `--sequencer.l1-confs`.
@@ -56,18 +60,28 @@ impl Profile {
         sync_mode: SyncMode::ConsensusLayer,
         has_rollup_boost: false,
         has_batcher: false,
+        has_follow_source: false,
         has_separate_raft_address: false,
         has_separate_hosts: false,
         starts_paused: false,
         stops_node_with_client: false,
         loses_page_cache: false,
         karst_block: None,
+        lagoon_block: None,
         block_time_secs: 1,
         l1_block_time_secs: 2,
         l1_confirmations: 0,
         l1_poll_interval_secs: 1,
         unsafe_interval_secs: 30,
     };
+
+    /// Returns the name and the first block of each upgrade that follows the genesis.
+    pub(super) fn upgrades(&self) -> Vec<(&'static str, u64)> {
+        let mut upgrades = Vec::new();
+        upgrades.extend(self.karst_block.map(|number| ("karst", number)));
+        upgrades.extend(self.lagoon_block.map(|number| ("lagoon", number)));
+        upgrades
+    }
 
     /// Returns the name of the execution client's program.
     pub(crate) fn client_program(&self) -> &'static str {

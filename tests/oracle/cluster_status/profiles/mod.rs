@@ -9,6 +9,7 @@ mod repeated_status;
 mod reth_settings;
 mod scenarios;
 mod syncing_follower;
+mod upgrades;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

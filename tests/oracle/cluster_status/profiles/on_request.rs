@@ -3,9 +3,10 @@
 //! That script expects a test to need `OP_RETH` if its name contains `op_reth`, and `ROLLUP_BOOST`
 //! if it contains `rollup_boost`.
 
-use super::{check_profile, repeated_status, reth_settings, run_alone, scenarios};
+use super::{check_profile, repeated_status, reth_settings, run_alone, scenarios, upgrades};
 use crate::cluster_status::conformance::standbys::{compare_op_reth, compare_standbys};
 use crate::devnet::profile::{Client, Profile, SyncMode};
+use crate::supplied_programs::supplied_program_path;
 
 /// The usual block times, op-node's defaults for the L1, and the unsafe interval of deploy/.
 const PRODUCTION: Profile = Profile {
@@ -17,27 +18,38 @@ const PRODUCTION: Profile = Profile {
     ..Profile::DEFAULT
 };
 
-/// The set-up of docs/guides/checklist.md, with the recommended settings. It needs op-reth v2.
-const OP_RETH: Profile = Profile {
-    client: Client::Reth {
-        persistence_threshold: 0,
-    },
-    has_batcher: true,
-    stops_node_with_client: true,
-    loses_page_cache: true,
-    karst_block: Some(25),
-    ..PRODUCTION
-};
-
 const EXECUTION_LAYER_SYNC: Profile = Profile {
     sync_mode: SyncMode::ExecutionLayer,
     ..PRODUCTION
 };
 
+/// Returns the set-up of docs/guides/checklist.md, with the recommended settings. It needs op-reth v2.
+///
+/// The op-node and op-batcher of oracle/build.sh are older than Lagoon, so the chain crosses that
+/// upgrade only with supplied ones. Their versions cannot decide, because many builds report none.
+fn op_reth_profile() -> Profile {
+    let supports_lagoon =
+        supplied_program_path("op-node").is_some() && supplied_program_path("op-batcher").is_some();
+    Profile {
+        client: Client::Reth {
+            persistence_threshold: 0,
+        },
+        has_batcher: true,
+        stops_node_with_client: true,
+        loses_page_cache: true,
+        karst_block: Some(25),
+        lagoon_block: supports_lagoon.then_some(30),
+        ..PRODUCTION
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "on request: needs OP_RETH"]
 async fn op_reth() {
-    run("op_reth", || check_profile(OP_RETH, scenarios::ALL)).await;
+    run("op_reth", || {
+        check_profile(op_reth_profile(), scenarios::ALL);
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -54,9 +66,43 @@ async fn op_reth_with_50_blocks_in_memory() {
             client: Client::Reth {
                 persistence_threshold: 50,
             },
-            ..OP_RETH
+            ..op_reth_profile()
         };
         check_profile(profile, scenarios::ALL);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: needs OP_RETH"]
+async fn op_reth_with_follow_source() {
+    run("op_reth_with_follow_source", || {
+        let profile = Profile {
+            // With the recommended threshold, a power cut rarely leaves blocks to replay.
+            client: Client::Reth {
+                persistence_threshold: 50,
+            },
+            has_follow_source: true,
+            ..op_reth_profile()
+        };
+        check_profile(profile, scenarios::ALL);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "on request: needs OP_RETH"]
+async fn op_reth_loses_the_upgrade_blocks() {
+    run("op_reth_loses_the_upgrade_blocks", || {
+        let profile = Profile {
+            client: Client::Reth {
+                persistence_threshold: 500,
+            },
+            // op-node would derive the lost blocks from the L1.
+            has_batcher: false,
+            ..op_reth_profile()
+        };
+        check_profile(profile, &[upgrades::LOST_UPGRADE_BLOCKS]);
     })
     .await;
 }
@@ -126,7 +172,7 @@ async fn separate_raft_addresses() {
 #[ignore = "on request: needs OP_RETH"]
 async fn repeated_status_with_op_reth() {
     run("repeated_status_with_op_reth", || {
-        check_profile(OP_RETH, &[repeated_status::SCENARIO]);
+        check_profile(op_reth_profile(), &[repeated_status::SCENARIO]);
     })
     .await;
 }
@@ -143,7 +189,10 @@ async fn repeated_status_with_execution_layer_sync() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "on request: needs OP_RETH"]
 async fn op_reth_settings() {
-    run("op_reth_settings", || reth_settings::check_all(OP_RETH)).await;
+    run("op_reth_settings", || {
+        reth_settings::check_all(op_reth_profile());
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,10 +6,10 @@ use std::slice::from_ref;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
-use serde_json::json;
 
 use super::Scenario;
 use super::deployment::Deployment;
+use super::upgrades::cross_upgrades;
 use crate::cluster_status::cluster::{client_head_number, unsafe_head_number, wait_for_blocks};
 use crate::cluster_status::report::Viewpoint;
 use crate::devnet::profile::{Client, SyncMode};
@@ -49,9 +49,7 @@ fn first_start(deployment: &mut Deployment) {
         deployment.cluster.devnet.start_batcher();
         wait_for_safe_head(deployment, 1);
     }
-    if let Some(number) = deployment.profile().karst_block {
-        wait_for_upgrade_block(deployment, number);
-    }
+    cross_upgrades(deployment);
 }
 
 fn wait_for_safe_head(deployment: &mut Deployment, number: u64) {
@@ -62,22 +60,6 @@ fn wait_for_safe_head(deployment: &mut Deployment, number: u64) {
         );
         status.is_some_and(|status| status["safe_l2"]["number"].as_u64() >= Some(number))
     });
-}
-
-/// Waits for the first block of an upgrade, and asserts that it has upgrade transactions.
-fn wait_for_upgrade_block(deployment: &mut Deployment, number: u64) {
-    const DEPOSIT_TYPE: &str = "0x7e";
-
-    deployment.wait_until("the upgrade", |deployment| {
-        deployment.ledger.is_on_all_clients(number)
-    });
-    // In other blocks of the devnet, only the first transaction is a deposit.
-    let second_transaction = rpc::call_with(
-        &deployment.cluster.devnet.execution_url(0),
-        "eth_getTransactionByBlockNumberAndIndex",
-        &json!([format!("{number:#x}"), "0x1"]),
-    );
-    assert_eq!(second_transaction.unwrap()["type"], DEPOSIT_TYPE);
 }
 
 /// Gives every server time to get new blocks, and then follows the steps that are still printed.
@@ -285,6 +267,7 @@ pub(super) fn kill_leader_client(deployment: &mut Deployment) -> String {
     } = profile.client
     {
         // From its start at the genesis, op-reth writes at every multiple of the threshold plus 1.
+        // Newer releases write earlier, but then keep their last five blocks in memory.
         deployment.wait_until("blocks in memory", |deployment| {
             let in_memory = deployment.ledger.highest_number() % (persistence_threshold + 1);
             in_memory >= persistence_threshold.min(10)
@@ -305,8 +288,13 @@ pub(super) fn restart_client(deployment: &mut Deployment, host: &str) {
     deployment.cluster.devnet.connect_execution_clients();
 }
 
-/// Cuts the power of all servers. If `status` has promised protection, no operator helps.
 fn power_cut(deployment: &mut Deployment) {
+    cut_power_and_heal(deployment);
+}
+
+/// Cuts the power of all servers, and returns the highest block that a client has kept. If `status`
+/// has promised protection, no operator helps.
+pub(super) fn cut_power_and_heal(deployment: &mut Deployment) -> u64 {
     let hosts = deployment.cluster.hosts();
     let is_protected = check_protection(deployment);
     deployment.wait_for_blocks(2);
@@ -330,6 +318,7 @@ fn power_cut(deployment: &mut Deployment) {
     deployment.note(format!(
         "new blocks after {resumed} s, on every server within {caught_up} s"
     ));
+    kept
 }
 
 /// Waits until `status` on each host says about the watcher what the profile calls for. Returns
