@@ -21,6 +21,7 @@ ${SUITES[*]}
 
 Most need root. Set OP_RETH and ROLLUP_BOOST to those programs to run their profiles.
 OP_CONDUCTOR, OP_NODE and OP_BATCHER replace those programs with other builds.
+With the last two, the op-reth profiles cross Lagoon.
 
 Exit status: 0 if everything passed, 1 if a suite failed, and otherwise 2 if one could not run.
 END
