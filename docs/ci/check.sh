@@ -22,13 +22,15 @@ step=${1:-both}
 config=${CONFIG:-}
 [ -n "$config" ] || [ ! -f gate.toml ] || config=gate.toml
 
-# Ends the job because of a request that the script cannot use. The reports of an earlier run must not stand for this one.
+# The reports of an earlier run must not stand for this one, however it ends.
+[ "$step" = gate ] || rm -f "$reports/verify.xml" "$reports/verify.html"
+[ "$step" = verify ] || rm -f "$reports/gate.xml" "$reports/gate.html"
+
+# Ends the job because of a request that the script cannot use.
 refuse() {
     prefix='error: '
     [ "${FORMAT:-}" != github ] || prefix=::error::
     echo "$prefix$1" >&2
-    [ "$step" = gate ] || rm -f "$reports/verify.xml" "$reports/verify.html"
-    [ "$step" = verify ] || rm -f "$reports/gate.xml" "$reports/gate.html"
     exit 2
 }
 case $step in verify | gate | both) ;; *) refuse "the argument must be verify or gate" ;; esac

@@ -204,12 +204,16 @@ fn job_is_inconclusive_if_the_newest_release_cannot_be_listed() {
         ("docker", "exit 1"),
         ("op-conductor-init", "echo started"),
     ];
+    let earlier_report = job.path().join("reports/gate.xml");
+    fs::create_dir(job.path().join("reports")).unwrap();
+    fs::write(&earlier_report, "passed").unwrap();
     let output = shell_with_stubs(job.path(), &stubs)
         .env("NEWEST", "true")
         .args([&format!("{ROOT}/docs/ci/check.sh"), "gate"])
         .capture()
         .expect_exit(2);
     assert_eq!(output.stdout, "", "gate must not run");
+    assert!(!earlier_report.exists());
 }
 
 /// Runs `check.sh` with these environment variables, and a program that only prints its arguments.
