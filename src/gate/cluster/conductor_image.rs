@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::exit::find_reason;
 use super::node_spec::{NodeSpec, STORAGE_DIR};
 use super::sequencer_containers::SequencerUrls;
-use crate::gate::container::{Container, ContainerSpec};
+use crate::gate::container::{Container, ContainerSpec, redact_log_line};
 use crate::gate::docker::network::Network;
 use crate::gate::image::Image;
 use crate::gate::interface::conductor_help::{
@@ -90,7 +90,9 @@ impl ConductorImage {
                 });
             }
             reason = match find_reason(&lines) {
-                Some(last_line) if has_failed => Cause::HelpFailed { last_line },
+                Some(line) if has_failed => Cause::HelpFailed {
+                    last_line: redact_log_line(&line),
+                },
                 _ => Cause::NotOpConductor,
             };
         }
@@ -282,7 +284,9 @@ pub(crate) async fn run_help(
     };
     let container = Container::start(network, &network.next_name("help"), spec).await?;
     let exit_code = poll_until(START_TIMEOUT, || container.exit_code()).await?;
-    let lines = container.lines_since_start().await?;
+    let output = container.unredacted_lines().await?;
+    let mut lines = Vec::from_iter(output.into_iter().map(|line| line.text));
+    lines.retain(|line| !line.trim().is_empty());
     container.remove().await?;
     Ok(HelpRun {
         lines,

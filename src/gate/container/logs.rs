@@ -1,6 +1,7 @@
 //! Parses and formats the output of containers.
 
 use crate::gate::Error;
+use crate::text::{REDACTED, redact_urls};
 
 /// A line that a container printed.
 #[derive(Debug, Clone, Default)]
@@ -47,6 +48,19 @@ pub(super) fn parse_log_lines(output: &[u8], stream: OutputStream) -> Vec<LogLin
     lines
 }
 
+/// Returns a line of a log without the secrets that op-conductor prints: its URLs, and the value of
+/// each variable that it does not know. (op-service/util.go `ValidateEnvVars`)
+pub(in crate::gate) fn redact_log_line(line: &str) -> String {
+    if line.contains("Unknown env var")
+        && let Some(start) = line.find("env_var")
+        && let Some(variable_start) = line[start..].find("OP_CONDUCTOR")
+        && let Some((_, value)) = line[start + variable_start..].split_once('=')
+    {
+        return format!("{}{REDACTED}", &line[..line.len() - value.len()]);
+    }
+    redact_urls(line)
+}
+
 /// Formats a container's log under a heading. If the log could not be read, the error takes its
 /// place.
 pub(in crate::gate) fn format_log_section(
@@ -63,6 +77,23 @@ pub(in crate::gate) fn format_log_section(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn urls_and_unknown_variables_lose_their_secrets() {
+        for line in [
+            r#"lvl=warn msg="failed to connect" url=ws://ops:hunter2@relay:9/ws err="refused""#,
+            r#"lvl=crit msg="Post \"https://node/v2/hunter2\": no such host""#,
+            r#"lvl=warn msg="Unknown env var" prefix=OP_CONDUCTOR env_var="OP_CONDUCTOR_KEY=a hunter2""#,
+            r#"{"msg":"Unknown env var","prefix":"OP_CONDUCTOR","env_var":"OP_CONDUCTOR_KEY=hunter2"}"#,
+        ] {
+            let redacted = redact_log_line(line);
+            assert!(!redacted.contains("hunter2"), "{redacted}");
+            assert_eq!(redacted.contains("_KEY="), line.contains("_KEY="));
+        }
+        let raft =
+            r#"[INFO]  raft: entering follower state: follower="Node at a:50050 [Follower]""#;
+        assert_eq!(redact_log_line(raft), raft);
+    }
 
     #[test]
     fn parts_of_a_line_are_joined_without_their_timestamps() {

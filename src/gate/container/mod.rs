@@ -17,7 +17,7 @@ use bollard::query_parameters::{
 };
 use futures_util::TryStreamExt;
 
-pub(super) use self::logs::{LogLine, OutputStream, format_log_section};
+pub(super) use self::logs::{LogLine, OutputStream, format_log_section, redact_log_line};
 use self::logs::{append_frame, parse_log_lines};
 use self::spec::port_key;
 pub(super) use self::spec::{ContainerSpec, DataDir, Storage};
@@ -212,8 +212,18 @@ impl Container {
         *lock(&self.published_address) = None;
     }
 
-    /// Returns all lines that the container has printed, oldest first.
+    /// Returns all lines that the container has printed, oldest first, without their secrets.
     pub(super) async fn log_lines(&self) -> Result<Vec<LogLine>, Error> {
+        let mut lines = self.unredacted_lines().await?;
+        for line in &mut lines {
+            line.text = redact_log_line(&line.text);
+        }
+        Ok(lines)
+    }
+
+    /// Returns all lines as they were printed. Only the help is read in this way, because its defaults
+    /// may be URLs that must be compared.
+    pub(super) async fn unredacted_lines(&self) -> Result<Vec<LogLine>, Error> {
         let options = LogsOptionsBuilder::new()
             .stdout(true)
             .stderr(true)
