@@ -350,18 +350,17 @@ fn state_without_a_quorum_is_refused_before_docker_is_used() {
 }
 
 #[test]
-fn unwritable_report_is_only_a_warning() {
+fn report_that_fills_the_disk_is_only_a_warning() {
     let output = run_gate(&[
         "--target",
         "raft:1.7.3",
         "--checks=none",
         "--html",
-        "/nonexistent/gate.html",
+        "/dev/full",
     ])
     .expect_exit(0);
     assert!(
-        output.stderr.contains("warning: --html")
-            && output.stderr.contains("/nonexistent/gate.html"),
+        output.stderr.contains("warning: --html") && output.stderr.contains("/dev/full"),
         "{output}"
     );
     assert!(

@@ -72,6 +72,21 @@ pub(crate) fn warn_not_written(error: &anyhow::Error) {
     )));
 }
 
+/// Refuses a path to which the report that `flag` requests could not be written, so that a long run
+/// does not end without its report. A full disk may have room again by then.
+#[cfg(feature = "gate")]
+pub(crate) fn check_report_path(flag: &'static str, path: &Path) -> Result<(), Failure> {
+    if is_stream(path) {
+        return Ok(());
+    }
+    match create_replacement(path) {
+        Err(error) if !is_out_of_space(&error) => Err(Failure::new(error)
+            .context(path.display().to_string())
+            .context(flag)),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
 /// Refuses to write both reports to the same file, because the second would replace the first.
 pub(crate) fn check_distinct_reports(
     junit: Option<&Path>,
@@ -135,9 +150,9 @@ fn write_to_stream(path: &Path, content: &[u8]) -> io::Result<()> {
     }
 }
 
-/// Writes a temporary file and renames it to `path`. Refuses to replace Raft state, or anything
+/// Creates the temporary file that is to replace `path`. Refuses to replace Raft state, or anything
 /// other than a regular file or a symbolic link.
-fn replace_atomically(path: &Path, content: &[u8]) -> anyhow::Result<()> {
+fn create_replacement(path: &Path) -> anyhow::Result<NamedTempFile> {
     let name = path
         .file_name()
         .context("the path does not end in a file name")?;
@@ -150,8 +165,12 @@ fn replace_atomically(path: &Path, content: &[u8]) -> anyhow::Result<()> {
     {
         bail!("the path exists and is not a regular file");
     }
+    Ok(NamedTempFile::new_in(parent(path))?)
+}
 
-    let mut file = NamedTempFile::new_in(parent(path))?;
+/// Writes a temporary file and renames it to `path`.
+fn replace_atomically(path: &Path, content: &[u8]) -> anyhow::Result<()> {
+    let mut file = create_replacement(path)?;
     file.write_all(content)?;
     // Only its owner can read a temporary file, but other users need to read a report.
     // Whoever can write to the directory could replace the file's name with a link.

@@ -41,7 +41,7 @@ use self::target_names::Spelled;
 use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::args::values::{self, FailOn};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::output_file::check_distinct_reports;
+use crate::cli::render::output_file::{check_distinct_reports, check_report_path};
 use crate::cli::render::text::pluralize;
 use crate::gate::{
     self, ChangeName, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer,
@@ -174,11 +174,11 @@ pub(crate) struct Options {
     checks: CheckSelection,
 
     /// Also write a JUnit report to this file
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = values::report_path_in_existing_dir())]
     junit: Option<PathBuf>,
 
     /// Also write an HTML report to this file
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = values::report_path_in_existing_dir())]
     html: Option<PathBuf>,
 
     /// Output format
@@ -301,6 +301,11 @@ impl Options {
             return Ok(Verdict::Passed);
         }
         check_distinct_reports(self.junit.as_deref(), self.html.as_deref())?;
+        for (flag, path) in [("--junit", &self.junit), ("--html", &self.html)] {
+            if let Some(path) = path {
+                check_report_path(flag, path)?;
+            }
+        }
         for upgrade in &self.upgrade {
             upgrade.refuse_empty()?;
         }
