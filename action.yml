@@ -32,7 +32,7 @@ inputs:
     description: Set to real to run op-conductor with a real op-node and op-geth, or to stub to simulate them.
     default: ""
   conductor-settings:
-    description: File with the flags or environment variables of your op-conductor.
+    description: The settings of your op-conductor, as an environment file or another list of flags and variables, as rendered Kubernetes objects, or as a Compose file.
     default: ""
   rollup-config:
     description: The rollup configuration of your chain.

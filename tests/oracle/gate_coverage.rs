@@ -235,8 +235,9 @@ fn a_change_is_only_a_note_if_it_is_accepted_or_the_settings_avoid_it() {
 #[test]
 fn advice_for_servers_that_differ_keeps_the_accepted_names_of_the_configuration() {
     let workspace = Workspace::new(&["a"]);
-    let script = "op-conductor --raft.lease-timeout=2s &\nop-conductor --raft.lease-timeout=400ms";
-    fs::write(workspace.path("settings"), script).unwrap();
+    let compose = "services:\n  a: {command: op-conductor --raft.lease-timeout=400ms}\n  \
+                   b: {command: op-conductor --raft.lease-timeout=2s}";
+    fs::write(workspace.path("settings"), compose).unwrap();
     fs::write(
         workspace.path("gate.toml"),
         "[gate]\naccept = ['flag:stale']",
@@ -247,9 +248,8 @@ fn advice_for_servers_that_differ_keeps_the_accepted_names_of_the_configuration(
         "--checks=none",
         "--fail-on=warning",
     ];
-    let report = workspace.run_gate_json(&args, 1);
-    let warning = report["targets"][0]["warnings"][0].as_str().unwrap();
-    args.extend(warning.split(' ').next_back());
+    let refusal = workspace.run_gate(&args).expect_exit(2).stderr;
+    args.extend(refusal.split_whitespace().next_back());
 
     let target = &workspace.run_gate_json(&args, 0)["targets"][0];
     assert_eq!(target["changes"][0]["name"], "setting:raft.lease-timeout");
@@ -450,7 +450,7 @@ fn a_mandatory_flag_can_be_passed_verbatim() {
 
 /// Raft rejects a lease timeout that is longer than the heartbeat timeout, which is 1 s by default.
 #[test]
-fn settings_in_yaml_reach_the_release_and_every_line_is_accounted_for() {
+fn settings_in_yaml_reach_the_release_or_are_listed_as_ignored() {
     let workspace = Workspace::new(&["a"]);
     let yaml =
         "environment:\n  OP_CONDUCTOR_RAFT_LEASE_TIMEOUT: '1.5s'\n  OP_CONDUCTOR_RPC_PORT: '1'\n";
@@ -470,7 +470,6 @@ fn settings_in_yaml_reach_the_release_and_every_line_is_accounted_for() {
         target["ignored_settings"],
         json!([{"name": "OP_CONDUCTOR_RPC_PORT", "reason": "set-by-gate"}])
     );
-    assert_eq!(target["ignored_lines"], json!([1]));
 
     fs::write(
         workspace.path("settings"),
@@ -558,7 +557,7 @@ fn renamed_variable_of_the_settings_fails_the_release_until_it_is_accepted() {
     let target = format!("--target={}", release.image);
     let upgrade = format!("--upgrade=v0.9.4..{}", release.image);
     let flags = ["--conductor-settings=settings", "--checks=none"];
-    let accept = "--accept=env:OP_CONDUCTOR_PAUSED";
+    let accept = "--accept=unread:OP_CONDUCTOR_PAUSED";
 
     let summary = workspace
         .run_gate(&[&flags[..], &[&target, "--format=markdown"]].concat())
@@ -575,14 +574,52 @@ fn renamed_variable_of_the_settings_fails_the_release_until_it_is_accepted() {
     let positions = parts.map(|part| summary.find(part).expect(&summary));
     assert!(positions.is_sorted(), "{summary}");
 
-    // The comparison of the releases finds the same change, which is listed once.
-    let args = [&flags[..], &[&upgrade, "--no-rollback", accept]].concat();
-    let report = workspace.run_gate_json(&args, 0);
-    let changes = report["targets"][0]["changes"].as_array().unwrap();
-    let accepted = changes
-        .iter()
-        .filter(|change| change["status"] == "accepted");
-    assert_eq!(accepted.count(), 1, "{report:#}");
+    // Another deployment may have adapted its settings, and have accepted the change of the release.
+    let args = [
+        &flags[..],
+        &[
+            &upgrade,
+            "--no-rollback",
+            "--accept=env:OP_CONDUCTOR_PAUSED",
+        ],
+    ]
+    .concat();
+    let output = workspace.run_gate(&args).expect_exit(1);
+    let (early_output, _) = output.stderr.split_once("starting the servers").unwrap();
+    assert!(early_output.contains("breaking change: line 1"), "{output}");
+    workspace.run_gate_json(&[&args[..], &[accept]].concat(), 0);
+}
+
+#[test]
+fn flag_that_upstream_has_removed_fails_the_release_that_lacks_it() {
+    let workspace = Workspace::new(&["a"]);
+    let settings = "op-conductor --healthcheck.interval=1 --supervisor.rpc=http://localhost:9546";
+    fs::write(workspace.path("settings"), settings).unwrap();
+    let report = workspace.run_gate_json(&["--conductor-settings=settings"], 1);
+    assert_eq!(checks_with_outcome(&report, "failed"), ["boot"]);
+    assert!(verdict(&report).contains("--supervisor.rpc"), "{report:#}");
+}
+
+#[test]
+fn state_without_a_head_passes_with_the_settings_of_a_migration() {
+    let workspace = Workspace::generate(&["a"], &[]);
+    fs::write(workspace.path("settings"), "OP_CONDUCTOR_PAUSED=true").unwrap();
+    workspace.run_gate_json(&["--conductor-settings=settings", "--checks=none"], 0);
+}
+
+#[test]
+fn password_that_the_release_logs_is_in_no_report() {
+    let workspace = Workspace::new(&["a"]);
+    let flag = "--conductor-flag=--rollupboost.ws-url=ws://ops:hunter2@127.0.0.1:9";
+    let report = workspace.run_gate_json(&[flag, "--checks=none", "--timeout=15s"], 1);
+    assert!(!report.to_string().contains("hunter2"), "{report:#}");
+    for name in ["gate.xml", "gate.html"] {
+        let text = fs::read_to_string(workspace.path(name)).unwrap();
+        assert!(
+            text.contains("@127.0.0.1:9") && !text.contains("hunter2"),
+            "{text}"
+        );
+    }
 }
 
 #[test]
@@ -641,6 +678,8 @@ fn without_an_unsafe_head_no_check_is_skipped_and_the_warning_is_shown() {
         [""; 0],
         "{report:#}"
     );
+    assert_eq!(report["targets"][0]["first_block"], "supplied-by-gate");
+    assert!(verdict(&report).contains("gate supplied"), "{report:#}");
     assert!(
         report["warnings"]
             .as_array()

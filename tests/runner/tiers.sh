@@ -57,6 +57,7 @@ LONG_RANDOM_TESTS=(
 # The ignored tests that no tier runs. tests/README.md gives the reason and the command for each.
 MANUAL_TESTS=(
     fuzz_corpus::long_log
+    gate::settings::parse::tests::compose_config::random_files_are_read_as_compose_reads_them
     gate_defects::every_defect_fails_its_check
     recover::conductor::v1_19_6_sequences_after_a_recovery
 )

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use self::Requirement::{Always, ListedSince, UnlessListedBefore};
 use super::proxied_requests::THROTTLE_METHOD;
 use super::refusal::{is_unknown_method, refusal_message};
-use super::{CheckContext, CheckResult, fail};
+use super::{CheckContext, CheckResult, add_failure, fail};
 use crate::gate::interface::{Change, ChangeKind, ChangeName};
 use crate::gate::lock;
 use crate::payload::Feature;
@@ -215,11 +215,11 @@ impl CheckContext<'_> {
             .contains(capability.name)
     }
 
-    /// Describes the required capabilities that the tested release lacks, with the flag that accepts them.
-    pub(super) fn describe_missing_capabilities(&self) -> Option<String> {
+    /// Fails a check with this `result` if the tested release lacks a required capability.
+    pub(super) fn fail_on_missing_capabilities(&self, result: CheckResult) -> CheckResult {
         let missing = lock(&self.missing_capabilities);
         if missing.is_empty() {
-            return None;
+            return result;
         }
         let mut descriptions = Vec::new();
         let mut names = Vec::new();
@@ -227,11 +227,8 @@ impl CheckContext<'_> {
             descriptions.push(self.describe_absence(absence));
             names.push(absence.capability.change_name());
         }
-        Some(format!(
-            "{}. If that is intended, pass {}",
-            descriptions.join("; "),
-            self.accepted.flag_with(&names)
-        ))
+        let flag = self.accepted.flag_with(&names);
+        Err(add_failure(result, &descriptions.join("; "), &flag))
     }
 
     fn describe_absence(&self, absence: &Absence) -> String {

@@ -143,12 +143,13 @@ fn repeat<T>(reason: String) -> CheckResult<T> {
     Err(CheckError::Disturbed(reason))
 }
 
-/// Returns the failure of a check that has `result`, and has also failed for `reason`.
-fn add_failure(result: CheckResult, reason: String) -> CheckError {
-    match result {
-        Err(CheckError::Failed(first)) => CheckError::Failed(format!("{first}. Also, {reason}")),
-        Ok(_) | Err(_) => CheckError::Failed(reason),
-    }
+/// Returns the failure of a check that has `result`, and has also failed for `reason`. The flag that
+/// accepts that reason is named only if the check has not failed otherwise.
+fn add_failure(result: CheckResult, reason: &str, accept_flag: &str) -> CheckError {
+    CheckError::Failed(match result {
+        Err(CheckError::Failed(first)) => format!("{first}. Also, {reason}"),
+        Ok(_) | Err(_) => format!("{reason}. If that is intended, pass {accept_flag}"),
+    })
 }
 
 /// One of the two releases of an upgrade. In any other job, both sides are the target.
@@ -278,10 +279,7 @@ impl<'a> CheckContext<'a> {
             }
             result => result,
         };
-        match self.describe_missing_capabilities() {
-            Some(missing) => Err(add_failure(result, missing)),
-            None => result,
-        }
+        self.fail_on_missing_capabilities(result)
     }
 
     /// Returns whether a failure of this check may only mean that a release of unknown age cannot
@@ -524,12 +522,13 @@ mod tests {
 
     #[test]
     fn missing_capability_does_not_hide_another_failure() {
+        const WITH_FLAG: &str = "a part is missing. If that is intended, pass --accept=a";
         for (result, expected) in [
             (fail("a exited"), "a exited. Also, a part is missing"),
-            (skip("no follower"), "a part is missing"),
-            (Ok("passed".to_owned()), "a part is missing"),
+            (skip("no follower"), WITH_FLAG),
+            (Ok("passed".to_owned()), WITH_FLAG),
         ] {
-            let error = add_failure(result, "a part is missing".to_owned());
+            let error = add_failure(result, "a part is missing", "--accept=a");
             assert!(
                 matches!(&error, CheckError::Failed(reason) if reason == expected),
                 "{error:?}"

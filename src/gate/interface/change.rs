@@ -39,8 +39,8 @@ impl Change {
     /// Creates a change that the user has not accepted.
     pub(in crate::gate) fn new(kind: ChangeKind, subject: &str, description: String) -> Change {
         let status = match kind {
-            // A slow shutdown only delays a restart, and the servers' settings are the user's own.
-            ChangeKind::Shutdown | ChangeKind::Setting => ChangeStatus::Warning,
+            // A slow shutdown only delays a restart.
+            ChangeKind::Shutdown => ChangeStatus::Warning,
             _ => ChangeStatus::Breaking,
         };
         Change {
@@ -58,6 +58,11 @@ impl Change {
 
     pub(in crate::gate) fn with_status(self, status: ChangeStatus) -> Change {
         Change { status, ..self }
+    }
+
+    /// Returns the progress message for a breaking change of `job`, whose checks have yet to run.
+    pub(crate) fn announce(&self, job: &impl std::fmt::Display) -> String {
+        format!("{job}: breaking change: {}", self.description)
     }
 
     /// Describes the change, together with the flag that accepts it or the reason why it is a note.
@@ -146,9 +151,9 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_change_is_breaking_except_settings_and_the_shutdown() {
+    fn every_kind_of_change_is_breaking_except_the_shutdown() {
         for kind in ChangeKind::ALL {
-            let is_warning = ["setting", "shutdown"].contains(&kind.prefix());
+            let is_warning = kind == ChangeKind::Shutdown;
             let status = Change::new(kind, "a", String::new()).status;
             assert_eq!(status == ChangeStatus::Warning, is_warning, "{kind:?}");
             assert_eq!(status == ChangeStatus::Breaking, !is_warning, "{kind:?}");

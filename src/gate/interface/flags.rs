@@ -7,8 +7,7 @@ use crate::gate::interface::conductor_help::{ChangedDefault, FlagChanges, FlagVa
 /// Returns the changes that can break a deployment. `old` and `new` are the variables of the two
 /// releases. `is_set_for_every_server` gets a flag and its variables.
 ///
-/// A settings file can include other files, so the deployment may use a flag or a variable that the
-/// file does not mention.
+/// Other deployments may share the release, so a removal is a change even if the settings do not use it.
 pub(in crate::gate) fn compare_flags(
     help: &FlagChanges,
     old: &FlagVariables,
@@ -25,7 +24,10 @@ pub(in crate::gate) fn compare_flags(
         let description = match new.get(name) {
             // The removal of a flag includes its variable.
             None if help.removed.contains(&format!("--{old_flag}")) => continue,
-            None => format!("the new release does not read {name}"),
+            None => match variables_of(&format!("--{old_flag}"), new).next() {
+                Some(other) => format!("the new release reads {other} instead of {name}"),
+                None => format!("the new release does not read {name}"),
+            },
             // Unless the old flag still has an entry of its own, it has only been renamed.
             Some(flag) if flag == old_flag || !new.values().any(|other| other == old_flag) => {
                 continue;
@@ -72,39 +74,46 @@ mod tests {
     use super::*;
     use crate::gate::interface::change::summarize;
     use crate::gate::interface::conductor_help::{parse_flag_defaults, parse_flag_variables};
-    use crate::gate::settings::Settings;
+    use crate::gate::settings::{Settings, SettingsInput};
 
     const OLD_HELP: &str = "\
 --raft.gone value  ($OP_CONDUCTOR_GONE)
 --raft.renamed value  ($OP_CONDUCTOR_RENAMED)
 --raft.aliased value  ($OP_CONDUCTOR_ALIASED)
---raft.port value  (default: 1) ($OP_CONDUCTOR_PORT)
+--raft.port value  (default: 1) ($OP_CONDUCTOR_RAFT_PORT)
 --raft.first value  ($OP_CONDUCTOR_FIRST)
 --raft.second value  ($OP_CONDUCTOR_SECOND)";
 
     const NEW_HELP: &str = "\
 --raft.new-name value  ($OP_CONDUCTOR_RENAMED)
 --raft.new-alias value, --raft.aliased value  ($OP_CONDUCTOR_ALIASED)
---raft.port value  (default: 2) ($OP_CONDUCTOR_PORT)
+--raft.port value  (default: 2) ($OP_CONDUCTOR_RAFT_PORT)
 --raft.first value  ($OP_CONDUCTOR_SECOND)
 --raft.second value  ($OP_CONDUCTOR_OTHER)";
 
-    fn compare(settings: &str) -> String {
+    fn compare(file: Option<&str>) -> Vec<Change> {
         let [old, new] =
             [OLD_HELP, NEW_HELP].map(|help| Vec::from_iter(help.lines().map(str::to_owned)));
         let help = FlagChanges::between(&parse_flag_defaults(&old), &parse_flag_defaults(&new));
-        let settings = Settings::new(None, settings, Vec::new()).unwrap();
-        summarize(&compare_flags(
+        let accepted =
+            ["untested:raft.port", "setting:raft.port"].map(|name| name.parse().unwrap());
+        let input = SettingsInput {
+            file,
+            accepted: &accepted,
+            ..SettingsInput::default()
+        };
+        let settings = Settings::new(input).unwrap();
+        compare_flags(
             &help,
             &parse_flag_variables(&old),
             &parse_flag_variables(&new),
             |names| settings.sets_for_every_server(names),
-        ))
+        )
     }
 
     #[test]
     fn without_settings_every_change_is_breaking() {
-        assert_snapshot!(compare(""), @r"
+        assert_snapshot!(summarize(&compare(None)), @r"
         flag:raft.gone Breaking
         flag:raft.renamed Breaking
         env:OP_CONDUCTOR_FIRST Breaking
@@ -114,48 +123,35 @@ mod tests {
     }
 
     #[test]
+    fn renamed_variable_is_described_with_its_new_name() {
+        let description = &compare(None)[2].description;
+        assert!(description.contains("OP_CONDUCTOR_SECOND"), "{description}");
+    }
+
+    #[test]
     fn file_that_does_not_mention_a_change_does_not_excuse_it() {
-        let file = "env_file: [ha.env]\nenvironment:\n  OP_CONDUCTOR_RAFT_SERVER_ID: a";
-        assert_eq!(compare(file), compare(""));
+        assert_eq!(compare(Some("--raft.server.id=a")), compare(None));
     }
 
     #[test]
     fn changed_default_is_excused_only_if_every_server_sets_the_flag() {
         const FLAG: &str = "  a:\n    command: [op-conductor, --raft.port=1]\n";
-        const VARIABLE: &str = "  b:\n    environment:\n      OP_CONDUCTOR_PORT: 2\n";
-        const SILENT: &str = "  c:\n    image: op-conductor\n    env_file: c.env\n";
-        const FORK: &str = "  e:\n    image: acme/ha\n    env_file: e.env\n";
+        const VARIABLE: &str = "  b:\n    image: op-conductor\n    environment: [NAME=1]\n";
+        const SILENT: &str = "  c:\n    command: [op-conductor, --raft.server.id=c]\n";
         const NODE: &str = "  d:\n    image: op-node\n";
-        const SHARED: &str = "x-shared: &shared\n  OP_CONDUCTOR_PORT: 2\n";
         for (file, status) in [
-            ("OP_CONDUCTOR_PORT=1".to_owned(), "Unaffected"),
-            ("OP_CONDUCTOR_PORT=".to_owned(), "Breaking"),
-            ("OP_CONDUCTOR_PORT".to_owned(), "Breaking"),
-            ("OP_CONDUCTOR_PORT=${PORT:-}".to_owned(), "Breaking"),
-            (
-                "OP_CONDUCTOR_PORT=1\nOP_CONDUCTOR_PORT=".to_owned(),
-                "Breaking",
-            ),
-            ("--raft.port=1\nOP_CONDUCTOR_PORT".to_owned(), "Unaffected"),
-            (format!("services:\n{FLAG}{FORK}"), "Breaking"),
+            ("NAME=1".to_owned(), "Unaffected"),
+            ("NAME=".to_owned(), "Breaking"),
+            ("NAME".to_owned(), "Breaking"),
+            ("NAME=${PORT:-}".to_owned(), "Breaking"),
+            ("NAME=1\nNAME=".to_owned(), "Breaking"),
+            ("--raft.port=1\nNAME".to_owned(), "Unaffected"),
             (format!("services:\n{FLAG}{VARIABLE}{NODE}"), "Unaffected"),
             (format!("services:\n{FLAG}{VARIABLE}{SILENT}"), "Breaking"),
-            (format!("{SHARED}services:\n{FLAG}{SILENT}"), "Breaking"),
-            (
-                "op-conductor --raft.port=1 &\nop-conductor --raft.port=2".to_owned(),
-                "Unaffected",
-            ),
-            (
-                "op-conductor --raft.port=1 &\nop-conductor --paused".to_owned(),
-                "Breaking",
-            ),
-            (
-                "--raft.server.id=a --raft.port=1\n--raft.server.id=b".to_owned(),
-                "Breaking",
-            ),
         ] {
+            let changes = compare(Some(&file.replace("NAME", "OP_CONDUCTOR_RAFT_PORT")));
             let expected = format!("default:raft.port {status}\n");
-            assert!(compare(&file).ends_with(&expected), "{file}");
+            assert!(summarize(&changes).ends_with(&expected), "{file}");
         }
     }
 }

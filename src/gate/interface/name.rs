@@ -18,13 +18,17 @@ pub(in crate::gate) enum ChangeKind {
     Feature,
     /// A setting differs between the user's servers.
     Setting,
+    /// The settings file does not contain something that op-conductor may get.
+    Untested,
+    /// The user's settings rely on a variable or a flag that the tested release does not read.
+    Unread,
     Shutdown,
     /// The two images of an upgrade run as different users.
     User,
 }
 
 impl ChangeKind {
-    pub(super) const ALL: [ChangeKind; 10] = [
+    pub(super) const ALL: [ChangeKind; 12] = [
         ChangeKind::Flag,
         ChangeKind::Default,
         ChangeKind::Variable,
@@ -33,6 +37,8 @@ impl ChangeKind {
         ChangeKind::Key,
         ChangeKind::Feature,
         ChangeKind::Setting,
+        ChangeKind::Untested,
+        ChangeKind::Unread,
         ChangeKind::Shutdown,
         ChangeKind::User,
     ];
@@ -48,6 +54,8 @@ impl ChangeKind {
             ChangeKind::Key => "key",
             ChangeKind::Feature => "feature",
             ChangeKind::Setting => "setting",
+            ChangeKind::Untested => "untested",
+            ChangeKind::Unread => "unread",
             ChangeKind::Shutdown => "shutdown",
             ChangeKind::User => "user",
         }
@@ -71,7 +79,8 @@ pub struct ChangeName {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "expected a name that gate has printed: flag:NAME, default:NAME, env:NAME, \
-     metric:NAME, label:METRIC.NAME, key:METHOD.NAME, feature:NAME, setting:NAME, shutdown or user"
+     metric:NAME, label:METRIC.NAME, key:METHOD.NAME, feature:NAME, setting:NAME, \
+     untested:NAME, unread:NAME, shutdown or user"
 )]
 #[non_exhaustive]
 pub struct ParseChangeNameError;

@@ -110,6 +110,16 @@ pub(crate) enum Fault {
     State,
 }
 
+/// The origin of the first block on a state without an unsafe head.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FirstBlock {
+    /// The test servers start paused and get a sample block, as in a migration.
+    SuppliedByGate,
+    /// The user's settings do not pause op-conductor, so the deployment never produces a block.
+    Missing,
+}
+
 /// An image that was booted.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[non_exhaustive]
@@ -277,7 +287,7 @@ pub struct TargetReport {
     /// The entries of `unused_settings`, each with its reason.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ignored_settings: Vec<IgnoredSetting>,
-    /// The numbers of the settings file's lines that contain no op-conductor setting.
+    /// The numbers of the lines that contain no op-conductor setting, if the settings are a list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ignored_lines: Vec<usize>,
     /// The longest time for which a server ran the tested release without a restart.
@@ -292,6 +302,9 @@ pub struct TargetReport {
     /// The version of the unsafe head, and of the blocks that the checks build on it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) block_version: Option<Version>,
+    /// The origin of the first block, if op-conductor is tested on a state without an unsafe head.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) first_block: Option<FirstBlock>,
     /// How the state was built, if the latest backup holds no quorum.
     #[serde(skip)]
     pub(super) backup_use: Option<BackupUse>,
@@ -352,6 +365,7 @@ impl TargetReport {
             timeline_end: None,
             state_warnings: state.warnings.iter().map(describe_finding).collect(),
             block_version: state.block_version(SampleBlock::for_job(job)),
+            first_block: None,
             backup_use: state.backup_use.clone(),
         }
     }

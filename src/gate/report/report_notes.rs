@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Status, TargetReport};
+use super::{FirstBlock, Status, TargetReport};
 use crate::gate::checks::SNAPSHOT_FLAGS;
 use crate::gate::interface::ChangeStatus;
 use crate::gate::interface::conductor_help::FlagChanges;
@@ -23,6 +23,13 @@ impl TargetReport {
     pub(crate) fn important_notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         notes.extend(self.backup_use.iter().map(BackupUse::to_string));
+        if self.first_block == Some(FirstBlock::SuppliedByGate) && self.outcome == Status::Passed {
+            notes.push(
+                "gate started the servers paused, and supplied the first block. Your cluster \
+                 produces no block until it gets one too, as in a migration"
+                    .to_owned(),
+            );
+        }
         if self.has_replaced_state {
             notes.push(
                 "every release opened the state as it is; because of its size, the checks after \

@@ -39,7 +39,7 @@ pub(crate) struct Blocker {
     /// The name of the check or of the change, or else `warning`.
     pub(crate) name: String,
     pub(crate) description: String,
-    /// The value of `--accept` that removes the blocker, if there is one.
+    /// The value of `--accept` that removes the blocker, if there is one and no check has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     accept: Option<ChangeName>,
 }
@@ -80,6 +80,15 @@ impl TargetReport {
             if change.status == ChangeStatus::Breaking {
                 blockers.push(Blocker::from_change(BlockerKind::BreakingChange, change));
                 self.fault.get_or_insert(Fault::Release);
+            }
+        }
+        // No accepted change makes a failed check pass.
+        if self
+            .decisive_check()
+            .is_some_and(|check| check.outcome == Status::Failed)
+        {
+            for blocker in &mut blockers {
+                blocker.accept = None;
             }
         }
         // A fault of the host can cause warnings, so they must not fail an inconclusive run.

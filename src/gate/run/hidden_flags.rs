@@ -31,17 +31,13 @@ pub(super) async fn probe_unlisted_flags(
         .chain([PAUSED_FLAG])
         .filter_map(parse_flag_name)
         .chain([PROXY_FLAG]);
-    let mut candidates: BTreeSet<String> = settings
-        .flag_names()
-        .into_iter()
-        .chain(check_flags)
-        .map(str::to_owned)
-        .collect();
+    let mut candidates: BTreeSet<String> = check_flags.map(str::to_owned).collect();
 
     for program in programs
         .iter_mut()
         .filter(|program| !program.is_raft_only())
     {
+        candidates.extend(settings.flag_names(&program.variables));
         let listed = program.listed_flags();
         let unlisted: Vec<&String> = candidates.difference(&listed).collect();
         probe_flags(program, &unlisted, network).await?;

@@ -3,6 +3,7 @@
 mod cluster_run;
 mod cluster_start;
 mod hidden_flags;
+mod start_obstacle;
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -29,7 +30,7 @@ use super::interface::{
     review,
 };
 use super::options::{GateOptions, Stack};
-use super::report::{BootedImage, Check, Fault, Status, TargetReport};
+use super::report::{BootedImage, Check, Fault, FirstBlock, Status, TargetReport};
 use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
@@ -41,9 +42,15 @@ use cluster_run::{
 };
 use cluster_start::{start_cluster, start_on_stubs};
 use hidden_flags::probe_unlisted_flags;
+use start_obstacle::find_start_obstacle;
 
 /// The reason why an interrupted job is inconclusive.
 const INTERRUPTED: &str = "the run was interrupted";
+
+/// The reason why a deployment fails that neither has an unsafe head nor waits for one.
+const NO_FIRST_BLOCK: &str = "without an unsafe head, no leader can start its sequencer. For a new \
+    cluster, generate the state with --execution-rpc or --unsafe-head. For a migration, start every \
+    op-conductor with --paused, and add that flag to the settings or pass --conductor-flag=--paused";
 
 /// The options of [`run()`], into which [`GateOptions`] converts, directly or with
 /// [`GateOptions::accepting`]. Only the command sets more.
@@ -120,6 +127,7 @@ pub async fn run<'a>(
     let settings = settings.unwrap_or(&default_settings);
     let default_observer = Observer {
         on_check: &|check, count| progress(&describe_check(job, check, count)),
+        on_breaking_change: &|change| progress(&change.announce(job)),
         on_interim_report: &|_| (),
     };
     let observer = observer.unwrap_or(default_observer);
@@ -142,6 +150,10 @@ pub async fn run<'a>(
     };
     runner.report.not_tested = plan.omitted;
     runner.report.accepted = accepted.clone();
+    runner
+        .report
+        .changes
+        .clone_from(&settings.accepted_untested);
     runner.record_settings(&settings.select(&[]));
     if let Err(error) = runner.run().await {
         runner.report.reason = Some(with_sources(&error));
@@ -193,6 +205,8 @@ impl fmt::Display for CheckCount {
 pub(crate) struct Observer<'a> {
     /// Receives each check as soon as it has finished.
     pub on_check: &'a (dyn Fn(&Check, CheckCount) + Sync),
+    /// Receives each breaking change that is known before the checks start.
+    pub on_breaking_change: &'a (dyn Fn(&Change) + Sync),
     /// Receives the report that applies if the job is interrupted before its next result.
     pub on_interim_report: &'a (dyn Fn(TargetReport) + Sync),
 }
@@ -224,10 +238,17 @@ impl Runner<'_> {
     /// Runs the pending checks until one fails. An error means that the job is inconclusive.
     async fn run(&mut self) -> Result<(), Error> {
         // The state is checked first, because building an image can take minutes.
-        self.record(FinishedCheck::new(
-            check_state(self.state, self.job),
-            self.start,
-        ))?;
+        let mut result = check_state(self.state, self.job);
+        let lacks_head = self.job.initial_target().has_conductor() && self.state.head.is_none();
+        if result.is_ok() && lacks_head {
+            if self.settings.starts_unpaused() {
+                self.report.first_block = Some(FirstBlock::Missing);
+                result = Err(CheckError::InvalidState(NO_FIRST_BLOCK.to_owned()));
+            } else {
+                self.report.first_block = Some(FirstBlock::SuppliedByGate);
+            }
+        }
+        self.record(FinishedCheck::new(result, self.start))?;
         if self.has_failed() {
             return Ok(());
         }
@@ -247,13 +268,19 @@ impl Runner<'_> {
         self.state = self.state.for_sample(sample);
         self.report.block_version = self.state.block_version(sample);
         self.record_programs(&programs);
-        if let Some(reason) = self.find_unsupported_flag(&programs) {
+        self.apply_settings(&mut programs);
+        self.publish_interim_report();
+        for change in &self.report.changes {
+            if change.status == ChangeStatus::Breaking {
+                (self.observer.on_breaking_change)(change);
+            }
+        }
+        if let Some(reason) = find_start_obstacle(self.settings, self.job, &programs) {
             return self.record(FinishedCheck::new(
                 Err(CheckError::Failed(reason)),
                 self.start,
             ));
         }
-        self.apply_settings(&mut programs);
 
         let assignments = self.assign_stub_checks();
         let mut networks = vec![network];
@@ -348,7 +375,8 @@ impl Runner<'_> {
         // The help is read without these settings, so that an image which cannot run with them
         // fails a check.
         for program in &mut programs {
-            program.image.apply_deployment(&self.settings.deployment);
+            let deployment = self.settings.deployment(&program.image.user);
+            program.image.apply_deployment(&deployment);
         }
         Ok(programs)
     }
@@ -373,13 +401,12 @@ impl Runner<'_> {
             let mut changes = compare_flags(&help, &old.variables, &new.variables, |names| {
                 self.settings.sets_for_every_server(names)
             });
-            if self.settings.deployment.user.is_none() && old.uid != new.uid {
+            if !self.settings.sets_user() && old.uid != new.uid {
                 changes.push(user_change(self.job, old, new));
             }
-            self.report.changes = review(changes, self.accepted);
+            self.report.changes.extend(review(changes, self.accepted));
             self.report.flag_changes = Some(help);
         }
-        self.publish_interim_report();
     }
 
     /// Adds the results of the checks' observations to the report.
@@ -390,21 +417,6 @@ impl Runner<'_> {
         self.report
             .absent_capabilities
             .clone_from(&observations.absent_capabilities);
-    }
-
-    /// Describes the first flag of the settings file that one of the releases would exit on.
-    fn find_unsupported_flag(&self, programs: &[ConductorImage]) -> Option<String> {
-        let interfaces: Vec<_> = programs.iter().map(interface).collect();
-        programs
-            .iter()
-            .zip(self.job.targets())
-            .filter(|(program, _)| !program.is_raft_only())
-            .find_map(|(program, target)| {
-                let flag = self
-                    .settings
-                    .find_unsupported_flag(interface(program), &interfaces)?;
-                Some(format!("{target} has no flag {flag} and would exit on it"))
-            })
     }
 
     /// Gives each program the user's settings that it supports, and records the selection in the
@@ -420,14 +432,9 @@ impl Runner<'_> {
             });
         }
         self.report.warnings.extend(selection.warnings);
-        let differences = review(selection.differences, self.accepted);
-        self.report.changes.extend(differences);
-        for variable in review(selection.unread_variables, self.accepted) {
-            // The comparison of the releases may have found the same change, without its line.
-            let changes = &mut self.report.changes;
-            changes.retain(|change| !change.name.matches(&variable.name));
-            changes.push(variable);
-        }
+        self.report
+            .changes
+            .extend(review(selection.unread, self.accepted));
 
         let has_bootstrap_flag = selection
             .releases
@@ -465,7 +472,9 @@ impl Runner<'_> {
             .iter()
             .map(|setting| setting.name.clone())
             .collect();
-        self.report.ignored_lines = self.settings.other_lines().to_vec();
+        self.report
+            .ignored_lines
+            .clone_from(&self.settings.other_lines);
     }
 
     /// Returns the checks of each cluster that runs on stubs.

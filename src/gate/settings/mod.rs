@@ -1,731 +1,332 @@
 //! The user's own op-conductor settings, and which of them the gate passes to a release.
+//!
+//! Every setting is tested, replaced on purpose, or accepted by its name. Anything else is refused.
+//!
+//! 1. `parse` reads the servers of the file, and notes what the file does not contain.
+//! 2. `precedence` chooses the one setting of each option that all test servers get.
+//! 3. `untested` lists what is neither tested nor replaced. No container has started so far.
+//! 4. `selection` gives each release its settings, and finds those that it rejects or does not read.
 
+mod names;
 mod parse;
 mod precedence;
 mod release_settings;
+mod selection;
+mod untested;
+mod values;
+mod verbatim;
 
 use std::collections::BTreeSet;
-use std::fmt;
-use std::str::FromStr;
 
-use serde::Serialize;
-
-pub(crate) use self::parse::SettingsError;
-use self::parse::{Setting, Value};
-use self::precedence::{Role, assign_roles, count_servers, find_used};
-use self::release_settings::{BOOTSTRAP, DEFAULTS, parse_number};
+pub(super) use self::names::variable_for_flag;
+use self::names::{
+    RESERVED_FLAGS, is_address, is_in_known_group, is_port, is_reserved, is_switch, option_name,
+    usual_flag, value_type,
+};
+use self::parse::{FileError, Server, Setting, Value};
+use self::precedence::{OptionSettings, boolean, group_by_option};
+use self::release_settings::{DEFAULTS, PAUSED};
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
+pub(crate) use self::selection::{IgnoreReason, IgnoredSetting};
+pub(super) use self::selection::{Interface, Selection};
+pub(crate) use self::untested::Untested;
+use self::untested::find_untested;
+use self::values::{has_type, may_be_address, parse_go_boolean};
+pub(crate) use self::verbatim::VerbatimFlag;
 use super::RPC_PORT;
+use super::image::{Deployment, User};
 use super::interface::conductor_help::FlagVariables;
-use super::interface::{Change, ChangeKind, ChangeStatus, is_removed_upstream};
-use crate::host::SWITCHES;
+use super::interface::{AcceptedNames, Change, ChangeName};
 
-/// The prefix of op-conductor's environment variables.
-const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_";
+/// The maximum number of different names of settings. Each can cost the start of a container.
+const MAX_NAME_COUNT: usize = 1000;
 
-/// Flags that the gate sets itself, because they describe the test network or the log that it reads.
-const RESERVED_FLAGS: [&str; 13] = [
-    "consensus.addr",
-    "consensus.advertised",
-    "consensus.port",
-    "execution.rpc",
-    "log.color",
-    "log.format",
-    "log.level",
-    "node.rpc",
-    SERVER_ID_FLAG,
-    "raft.storage.dir",
-    ROLLUP_CONFIG_FLAG,
-    "rpc.addr",
-    "rpc.port",
-];
-
-const SERVER_ID_FLAG: &str = "raft.server.id";
-
-/// The setting whose value is a word, and yet no name of a host, a file or a chain.
-const ENUMERATED_SETTING: &str = "HEALTHCHECK_EXECUTION_P2P_CHECK_API";
-
-/// The beginnings of flags that no other program of a sequencer has.
-const OWN_FLAG_PREFIXES: [&str; 3] = ["--raft.", "--healthcheck.", "--consensus."];
-
-/// The flags that select the chain. op-node has them too, and op-conductor is dropping them.
-/// (op-conductor/flags/deprecated.go)
-const CHAIN_FLAGS: [&str; 2] = [NETWORK_FLAG, ROLLUP_CONFIG_FLAG];
-const NETWORK_FLAG: &str = "network";
-const ROLLUP_CONFIG_FLAG: &str = "rollup.config";
-
-/// The flags that urfave/cli adds to every program. They have no variables, so a variable such as
-/// `OP_CONDUCTOR_VERSION` is the user's own.
-const BUILT_IN_FLAGS: [&str; 2] = ["help", "version"];
-
-/// Endings of the Raft settings that take a duration or a number. (op-conductor/flags/flags.go)
-const NUMERIC_SUFFIXES: [&str; 4] = ["_TIMEOUT", "_INTERVAL", "_THRESHOLD", "_LOGS"];
-
-/// Endings of the health check's settings that take a whole number.
-const COUNT_SUFFIXES: [&str; 4] = ["_INTERVAL", "_COUNT", "_LIMIT", "_SECONDS"];
-
-/// Numbers that another setting requires. If the file refers to their value, the gate uses 1.
+/// Numbers that another setting requires. If the user accepts that their value is untested, the gate
+/// uses 1.
 const REQUIRED_COUNTS: [&str; 3] = [
     "HEALTHCHECK_EXECUTION_P2P_MIN_PEER_COUNT",
     "HEALTHCHECK_ROLLUP_BOOST_PARTIAL_HEALTHINESS_TOLERANCE_INTERVAL_SECONDS",
     "HEALTHCHECK_ROLLUP_BOOST_PARTIAL_HEALTHINESS_TOLERANCE_LIMIT",
 ];
 
+/// The reasons to refuse a settings file.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum SettingsError {
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// The file sets nothing. The `items` may show where the settings are.
+    #[error("the file has no flag and no variable of op-conductor")]
+    NoSettings { items: Vec<Untested> },
+    /// The user has neither supplied nor accepted the `items`.
+    #[error("gate cannot test all that op-conductor gets")]
+    Untested {
+        items: Vec<Untested>,
+        /// The flag that accepts the items, together with the names that are already accepted.
+        accept_flag: String,
+    },
+}
+
+/// The user's description of a deployment, as the command line gives it.
+#[derive(Debug, Default)]
+pub(crate) struct SettingsInput<'a> {
+    /// The text of the settings file.
+    pub file: Option<&'a str>,
+    /// The content of the rollup configuration file.
+    pub rollup: Option<Vec<u8>>,
+    pub verbatim: Vec<VerbatimFlag>,
+    pub container: ContainerFlags,
+    pub accepted: &'a [ChangeName],
+}
+
+/// The flags that take precedence over a container's user and root file system in the file.
+#[derive(Debug, Default)]
+pub(crate) struct ContainerFlags {
+    /// The user, as `USER[:GROUP]`.
+    pub user: Option<String>,
+    pub read_only: Option<bool>,
+}
+
 /// The user's rollup configuration and op-conductor settings.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
     /// The content of the rollup configuration file.
-    pub rollup: Option<Vec<u8>>,
-    pub deployment: super::Deployment,
-    /// Whether the user gave a settings file.
-    has_file: bool,
-    from_file: Vec<Setting>,
-    /// The role of each setting in `from_file`.
-    roles: Vec<Role>,
-    /// The number of servers that the file describes.
-    server_count: usize,
-    other_lines: Vec<usize>,
+    pub(super) rollup: Option<Vec<u8>>,
+    /// The notes on the parts of the deployment that are not tested, and that the user has accepted.
+    pub(super) accepted_untested: Vec<Change>,
+    /// The numbers of the lines of a list that contain no op-conductor setting.
+    pub(super) other_lines: Vec<usize>,
+    /// The servers of the file. Without a file, there are none.
+    servers: Vec<Server>,
+    options: Vec<OptionSettings>,
     verbatim: Vec<VerbatimFlag>,
-}
-
-/// A flag that is passed to op-conductor unchanged.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct VerbatimFlag {
-    /// The name, without dashes.
-    name: String,
-    argument: String,
-}
-
-/// A text cannot be passed to op-conductor as a flag.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ParseFlagError {
-    #[error("expected --name or --name=value")]
-    Syntax,
-    #[error("gate sets --{0} itself")]
-    Reserved(String),
-}
-
-impl FromStr for VerbatimFlag {
-    type Err = ParseFlagError;
-
-    fn from_str(argument: &str) -> Result<VerbatimFlag, ParseFlagError> {
-        let flag = argument
-            .strip_prefix("--")
-            .or(argument.strip_prefix('-'))
-            .ok_or(ParseFlagError::Syntax)?;
-        let name = flag.split_once('=').map_or(flag, |(name, _)| name);
-        if name.is_empty() || name.contains(char::is_whitespace) {
-            return Err(ParseFlagError::Syntax);
-        }
-        if RESERVED_FLAGS.contains(&name) {
-            return Err(ParseFlagError::Reserved(name.to_owned()));
-        }
-        Ok(VerbatimFlag {
-            name: name.to_owned(),
-            argument: argument.to_owned(),
-        })
-    }
-}
-
-/// The reason why a setting is not passed to a release.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum IgnoreReason {
-    SetByGate,
-    #[serde(rename = "not-raft-tuning")]
-    PossibleAddress,
-    NoValue,
-    Overridden,
-    Unsupported,
-}
-
-impl IgnoreReason {
-    /// Returns whether another value is tested in place of the setting.
-    pub(super) fn is_routine(self) -> bool {
-        matches!(self, IgnoreReason::SetByGate | IgnoreReason::Overridden)
-    }
-}
-
-impl fmt::Display for IgnoreReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            IgnoreReason::SetByGate => "gate uses its own value",
-            IgnoreReason::PossibleAddress => "may be an address, a path or an identity",
-            IgnoreReason::NoValue => "the file does not contain the value",
-            IgnoreReason::Overridden => "another setting takes precedence",
-            IgnoreReason::Unsupported => "a tested release does not read it",
-        })
-    }
-}
-
-/// A setting that at least one release of a job did not receive.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct IgnoredSetting {
-    pub name: String,
-    pub reason: IgnoreReason,
-}
-
-/// The flags and environment variables that a release reads. Raft alone has none.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Interface<'a> {
-    /// The names of the flags, without dashes.
-    pub flags: &'a BTreeSet<String>,
-    /// The part of `flags` that the help does not list.
-    pub hidden_flags: &'a BTreeSet<String>,
-    pub variables: &'a FlagVariables,
-}
-
-impl Interface<'_> {
-    /// Returns the flag that `setting` sets in this release.
-    fn flag_of(&self, setting: &Setting) -> Option<&String> {
-        match setting.name.strip_prefix("--") {
-            Some(flag) => self.flags.get(flag),
-            None => self.variables.get(&setting.name),
-        }
-    }
-}
-
-/// The settings that one job applies and ignores.
-#[derive(Debug, Default)]
-pub(super) struct Selection {
-    /// The settings for each release of the job.
-    pub releases: Vec<ReleaseSettings>,
-    /// The flags that are set for at least one release. Verbatim flags are listed without their
-    /// values, which may be secrets.
-    pub applied: Vec<String>,
-    pub ignored: Vec<IgnoredSetting>,
-    pub warnings: Vec<String>,
-    /// The settings that differ between the servers. The user can accept these warnings.
-    pub differences: Vec<Change>,
-    /// The variables that are meant for the tested release, but that it does not read.
-    pub unread_variables: Vec<Change>,
+    /// The user as `USER[:GROUP]`, or as `:GROUP` if the image's own user stays.
+    user: Option<String>,
+    is_read_only: bool,
 }
 
 impl Settings {
-    /// Parses the text of a settings file.
-    pub(crate) fn new(
-        rollup: Option<Vec<u8>>,
-        text: &str,
-        verbatim: Vec<VerbatimFlag>,
-    ) -> Result<Settings, SettingsError> {
-        let file = parse::parse(text)?;
-        if let Some(setting) = file
-            .settings
-            .iter()
-            .find(|setting| has_invalid_value(setting))
-        {
-            return Err(SettingsError::InvalidValue {
-                line: setting.line,
-                name: setting.name.clone(),
-            });
-        }
-        if let Some(line) = file.unread_line {
-            return Err(SettingsError::UnreadSetting { line });
-        }
-        let server_count = count_servers(&file);
-        Ok(Settings {
-            rollup,
-            deployment: super::Deployment::default(),
-            has_file: !text.is_empty(),
-            roles: assign_roles(&file.settings, server_count),
-            server_count,
-            from_file: file.settings,
+    /// Reads the settings. Fails unless each part of the file can be tested, is replaced on purpose,
+    /// or is accepted.
+    pub(crate) fn new(input: SettingsInput<'_>) -> Result<Settings, SettingsError> {
+        let file = input
+            .file
+            .map(parse::parse)
+            .transpose()?
+            .unwrap_or_default();
+        let mut settings = Settings {
+            rollup: input.rollup,
             other_lines: file.other_lines,
-            verbatim,
-        })
-    }
+            options: group_by_option(&file.servers),
+            servers: file.servers,
+            verbatim: input.verbatim,
+            ..Settings::default()
+        };
+        settings.check_values()?;
+        settings.choose_container_settings(&input.container);
 
-    /// Returns the numbers of the file's lines that contain no op-conductor setting.
-    pub(super) fn other_lines(&self) -> &[usize] {
-        &self.other_lines
-    }
-
-    /// Returns the names of the user's flags and of those that the gate always sets, without dashes.
-    pub(super) fn flag_names(&self) -> Vec<&str> {
-        let mut names = RESERVED_FLAGS.to_vec();
-        names.extend(DEFAULTS.map(|(flag, _)| flag));
-        names.extend(self.verbatim.iter().map(|flag| flag.name.as_str()));
-        for setting in &self.from_file {
-            names.extend(setting.name.strip_prefix("--"));
+        let mut items = find_untested(&settings, &file.omissions, &input.container);
+        // A variable such as `OP_CONDUCTOR_IMAGE` does not make a file one of op-conductor's settings.
+        let sets_something = settings
+            .all_settings()
+            .any(|setting| setting.is_flag() || is_in_known_group(&setting.name));
+        if input.file.is_some() && !sets_something {
+            return Err(SettingsError::NoSettings { items });
         }
-        if self.mentions(NETWORK_FLAG) {
-            names.push(NETWORK_FLAG);
+        let accepted = AcceptedNames::new(input.accepted);
+        let excused = items.extract_if(.., |item| accepted.contains(&item.name));
+        settings.accepted_untested = excused.map(Untested::into_accepted_change).collect();
+        if !items.is_empty() {
+            let names = Vec::from_iter(items.iter().map(|item| item.name.clone()));
+            let accept_flag = accepted.flag_with(&names);
+            return Err(SettingsError::Untested { items, accept_flag });
+        }
+        Ok(settings)
+    }
+
+    /// Fails if op-conductor would exit on a value. It also parses the values that others override.
+    fn check_values(&self) -> Result<(), FileError> {
+        let mut names = BTreeSet::new();
+        for setting in self.all_settings() {
+            let Setting { name, value, line } = setting;
+            names.insert(name);
+            if names.len() > MAX_NAME_COUNT {
+                return Err(FileError::TooLong { line: *line });
+            }
+            if let (Some(value), Some(value_type)) = (value.literal(), value_type(name))
+                && !is_empty_variable(setting)
+                && !has_type(value, value_type)
+            {
+                let name = name.clone();
+                return Err(FileError::InvalidValue { line: *line, name });
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the user and the kind of root file system from the `flags`, or else from the file.
+    fn choose_container_settings(&mut self, flags: &ContainerFlags) {
+        let mut user = None;
+        let mut is_read_only = false;
+        for server in self.configured_servers() {
+            let security = &server.security;
+            user = user.or(security.user.as_ref().and_then(Value::literal));
+            let read_only = security.read_only.as_ref().and_then(Value::literal);
+            is_read_only |= read_only.is_some_and(is_yaml_true);
+        }
+        self.user = flags.user.clone().or(user.map(str::to_owned));
+        self.is_read_only = flags.read_only.unwrap_or(is_read_only);
+    }
+
+    /// Returns how the deployment runs an image whose own user is `image_user`.
+    pub(super) fn deployment(&self, image_user: &User) -> Deployment {
+        let user = match self.user.as_deref() {
+            Some(group) if group.starts_with(':') && image_user.name().is_empty() => {
+                Some(format!("0{group}"))
+            }
+            Some(group) if group.starts_with(':') => Some(format!("{}{group}", image_user.name())),
+            user => user.map(str::to_owned),
+        };
+        Deployment {
+            user,
+            is_read_only: self.is_read_only,
+        }
+    }
+
+    /// Returns whether the deployment replaces the user of its image.
+    pub(super) fn sets_user(&self) -> bool {
+        self.user
+            .as_ref()
+            .is_some_and(|user| !user.starts_with(':'))
+    }
+
+    /// Returns whether the kubelet would refuse to start a container that runs as `user`.
+    /// (pkg/kubelet/kuberuntime/security_context_others.go `verifyRunAsNonRoot`)
+    pub(super) fn forbids_user(&self, user: &User) -> bool {
+        let is_non_root = user.name().parse::<u64>().is_ok_and(|uid| uid != 0);
+        let mut servers = self.configured_servers();
+        !is_non_root && servers.any(|server| server.security.requires_non_root)
+    }
+
+    /// Returns whether the user has given a settings file, by which some server starts unpaused.
+    pub(super) fn starts_unpaused(&self) -> bool {
+        if self.servers.is_empty() {
+            return false;
+        }
+        if let Some(flag) = self.find_verbatim(PAUSED) {
+            return parse_go_boolean(flag.value()) != Some(true);
+        }
+        let effective = self
+            .find_option(PAUSED)
+            .map_or(&[][..], |option| &option.effective);
+        let paused = effective
+            .iter()
+            .filter(|setting| setting.value == Value::External || boolean(setting) == Some(true));
+        paused.count() < self.configured_servers().count()
+    }
+
+    /// Returns the flags, without dashes, that a release must have to get the user's settings and the
+    /// gate's own. `variables` are those that the release is known to read.
+    pub(super) fn flag_names(&self, variables: &FlagVariables) -> BTreeSet<String> {
+        let mut names = BTreeSet::from(RESERVED_FLAGS.map(str::to_owned));
+        names.extend(DEFAULTS.map(|(flag, _)| flag.to_owned()));
+        names.extend(self.verbatim.iter().map(|flag| flag.name.clone()));
+        for setting in self.all_settings() {
+            if !variables.contains_key(&setting.name) {
+                names.insert(usual_flag(&setting.name));
+            }
         }
         names
     }
 
-    /// Decides which settings each of the `releases` receives. They are in the order of the upgrade.
-    pub(super) fn select(&self, releases: &[Interface<'_>]) -> Selection {
-        let mut selection = Selection {
-            releases: vec![ReleaseSettings::default(); releases.len()],
-            ..Selection::default()
-        };
-        self.select_from_file(&mut selection, releases);
-        self.select_verbatim(&mut selection, releases);
-        self.select_chain(&mut selection, releases);
-        selection.differences = self.find_differences(releases);
-        selection.unread_variables = self.find_unread_variables(releases);
-        if self.has_file && self.from_file.is_empty() {
-            let warning = "the settings file contains no flag and no variable of op-conductor";
-            selection.warnings.push(warning.to_owned());
-        }
-        let needs_url = |release: &ReleaseSettings| release.is_enabled("rollup-boost.next-enabled");
-        if selection.releases.iter().any(needs_url)
-            && !self.mentions("--rollup-boost.next-healthcheck-url")
-        {
-            let warning = "--rollup-boost.next-enabled requires --rollup-boost.next-healthcheck-url, \
-                           which only gate has set";
-            selection.warnings.push(warning.to_owned());
-        }
-        for setting in &self.from_file {
-            selection
-                .warnings
-                .extend(self.find_warning(setting, releases));
-        }
-        selection
-    }
-
-    /// Adds each setting of the file to `selection`, as applied or ignored.
-    fn select_from_file(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
-        for (index, setting) in self.from_file.iter().enumerate() {
-            let value = match self.value_to_apply(index) {
-                Ok(value) => value,
-                Err(reason) => {
-                    selection.ignore(&setting.name, reason);
-                    continue;
-                }
-            };
-            let assignment = format!("{}={value}", setting.name);
-            for (release, interface) in releases.iter().enumerate() {
-                let flag = interface.flag_of(setting);
-                // A variable is passed even if the help omits it, as it would be in the deployment.
-                let settings = &mut selection.releases[release];
-                if !is_flag(setting) {
-                    settings.variables.push(assignment.clone());
-                } else if flag.is_some() {
-                    settings.arguments.push(assignment.clone());
-                }
-                match flag {
-                    Some(flag) => {
-                        selection.apply(release, flag, value, format!("--{flag}={value}"));
-                    }
-                    None => selection.ignore(&setting.name, IgnoreReason::Unsupported),
-                }
-            }
-        }
-    }
-
-    /// Adds each verbatim flag to `selection`, as applied or ignored.
-    fn select_verbatim(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
-        for flag in &self.verbatim {
-            let label = format!("--{}", flag.name);
-            let value = flag
-                .argument
-                .split_once('=')
-                .map_or("true", |(_, value)| value);
-            // If no release is known to have the flag, a wrapper script may read it, so the newest
-            // release receives it.
-            let is_unlisted = releases
-                .iter()
-                .all(|release| !release.flags.contains(&flag.name));
-            for (release, Interface { flags, .. }) in releases.iter().enumerate() {
-                let is_newest_conductor = release + 1 == releases.len() && !flags.is_empty();
-                if flags.contains(&flag.name) || (is_unlisted && is_newest_conductor) {
-                    selection.releases[release]
-                        .arguments
-                        .push(flag.argument.clone());
-                    selection.apply(release, &flag.name, value, label.clone());
-                } else {
-                    selection.ignore(&label, IgnoreReason::Unsupported);
-                }
-            }
-        }
-    }
-
-    /// Adds the settings that select the chain to `selection`, for releases that are dropping them.
-    fn select_chain(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
-        let network = self.from_file.iter().enumerate().find(|(index, setting)| {
-            canonical_name(&setting.name) == canonical_name(NETWORK_FLAG)
-                && self.roles[*index] == Role::Chosen
-        });
-        for (index, release) in releases.iter().enumerate() {
-            if self.rollup.is_some() && !release.flags.contains(ROLLUP_CONFIG_FLAG) {
-                selection.ignore("--rollup-config", IgnoreReason::Unsupported);
-            }
-            // A release may define a deprecated flag only to exit on it, which only a start shows.
-            if release.hidden_flags.contains(NETWORK_FLAG)
-                && let Some((_, setting)) = network
-                && let Value::Literal(value) = &setting.value
-            {
-                let assignment = format!("{}={value}", setting.name);
-                let settings = &mut selection.releases[index];
-                if is_flag(setting) {
-                    settings.arguments.push(assignment);
-                } else {
-                    settings.variables.push(assignment);
-                }
-            }
-        }
-    }
-
-    /// Describes each tested setting for which some server has another value.
-    fn find_differences(&self, releases: &[Interface<'_>]) -> Vec<Change> {
-        let mut differences = Vec::new();
-        for (index, setting) in self.from_file.iter().enumerate() {
-            let flag = releases
-                .iter()
-                .rev()
-                .find_map(|release| release.flag_of(setting));
-            let (Some(flag), Ok(tested)) = (flag, self.value_to_apply(index)) else {
-                continue;
-            };
-            if differs_by_nature(flag) {
-                continue;
-            }
-            let mut untested = Vec::new();
-            for (other, role) in self.from_file.iter().zip(&self.roles) {
-                if *role == (Role::Different { chosen: index })
-                    && let Ok(value) = testable_value(other)
-                {
-                    untested.push(format!("{value} (line {})", other.line));
-                }
-            }
-            if !untested.is_empty() {
-                let description = format!(
-                    "the servers in the settings differ in --{flag}, and gate tests {tested} \
-                     (line {}) but not {}",
-                    setting.line,
-                    untested.join(" or ")
-                );
-                differences.push(Change::new(ChangeKind::Setting, flag, description));
-            }
-        }
-        differences
-    }
-
-    /// Returns whether a flag of the file is certainly meant for op-conductor.
-    fn is_conductor_flag(&self, setting: &Setting, releases: &[Interface<'_>]) -> bool {
-        if is_known_flag(setting, releases) {
-            return true;
-        }
-        // If the file has no flag of another program, the chain's flags cannot be op-node's.
-        let mut flags = self.from_file.iter().filter(|other| is_flag(other));
-        is_chain_flag(&setting.name)
-            && flags.all(|flag| is_chain_flag(&flag.name) || is_known_flag(flag, releases))
-    }
-
-    /// Returns the first flag of the file that is certainly op-conductor's, and that `release`, one
-    /// of the job's `releases`, would exit on.
-    pub(super) fn find_unsupported_flag(
-        &self,
-        release: Interface<'_>,
-        releases: &[Interface<'_>],
-    ) -> Option<&str> {
-        let unsupported = self.from_file.iter().find(|setting| {
-            is_flag(setting)
-                && release.flag_of(setting).is_none()
-                && self.is_conductor_flag(setting, releases)
-                && !self.is_verbatim(&setting.name)
-        });
-        unsupported.map(|setting| setting.name.as_str())
-    }
-
-    /// Describes a flag that may belong to another program, or the variable of a flag that the
-    /// newest release hides.
-    fn find_warning(&self, setting: &Setting, releases: &[Interface<'_>]) -> Option<String> {
-        let Setting { name, line, .. } = setting;
-        let newest = releases
-            .last()
-            .filter(|release| !release.flags.is_empty())?;
-        if self.is_verbatim(name) {
-            return None;
-        }
-        if let Some(flag) = newest.flag_of(setting) {
-            // The chain's flags are hidden because op-conductor no longer needs their values.
-            let is_assumed =
-                !is_flag(setting) && newest.hidden_flags.contains(flag) && !is_chain_flag(flag);
-            return is_assumed.then(|| {
-                format!(
-                    "line {line} of the settings: the release hides --{flag}, and may no longer \
-                     read {name}"
-                )
-            });
-        }
-        (is_flag(setting) && !self.is_conductor_flag(setting, releases)).then(|| {
-            format!(
-                "line {line} of the settings: the release has no flag {name}, and would exit on \
-                 it unless it belongs to another program"
-            )
-        })
-    }
-
-    /// Returns one change for each variable of the file that the newest release ignores, although
-    /// the old release reads it, or the newest has its flag. Any other variable may be the user's own.
-    fn find_unread_variables(&self, releases: &[Interface<'_>]) -> Vec<Change> {
-        let Some(newest) = releases.last() else {
-            return Vec::new();
-        };
-        let mut changes = Vec::new();
-        let mut seen_names = BTreeSet::new();
-        for setting in &self.from_file {
-            let Setting { name, line, .. } = setting;
-            let has_effect = newest.flag_of(setting).is_some() || self.is_verbatim(name);
-            if is_flag(setting) || has_effect || !seen_names.insert(name) {
-                continue;
-            }
-            let has_flag = newest
-                .flags
-                .iter()
-                .filter(|flag| !BUILT_IN_FLAGS.contains(&flag.as_str()))
-                .any(|flag| canonical_name(flag) == canonical_name(name));
-            let old_flag = releases.iter().find_map(|release| release.flag_of(setting));
-            let status = match old_flag {
-                _ if has_flag => ChangeStatus::Breaking,
-                Some(flag) if is_removed_upstream(flag) => ChangeStatus::Upstream,
-                Some(_) => ChangeStatus::Breaking,
-                None => continue,
-            };
-            let description = format!(
-                "line {line} of the settings: the release does not read {name}, which was renamed \
-                 or removed, so the setting would have no effect"
-            );
-            changes.push(Change::new(ChangeKind::Variable, name, description).with_status(status));
-        }
-        changes
-    }
-
-    /// Returns the value of the file's setting at `index`, or the reason why no release receives
-    /// the setting.
-    fn value_to_apply(&self, index: usize) -> Result<&str, IgnoreReason> {
-        let setting = &self.from_file[index];
-        if self.conflicts_with_gate(setting) {
-            return Err(IgnoreReason::SetByGate);
-        }
-        if self.is_verbatim(&setting.name) {
-            return Err(IgnoreReason::Overridden);
-        }
-        match self.roles[index] {
-            Role::Chosen => testable_value(setting),
-            Role::Redundant => Err(IgnoreReason::Overridden),
-            Role::Different { .. } => testable_value(setting).and(Err(IgnoreReason::Overridden)),
-        }
-    }
-
-    /// Returns whether the gate sets `setting` itself, or something that it would collide with.
-    fn conflicts_with_gate(&self, setting: &Setting) -> bool {
-        let name = canonical_name(&setting.name);
-        let is_reserved = RESERVED_FLAGS
-            .iter()
-            .any(|flag| canonical_name(flag) == name);
-        let takes_rpc_port =
-            name.ends_with("_PORT") && setting.value == Value::Literal(RPC_PORT.to_string());
-        // A fork's time is invalid without the earlier forks, which only the user's configuration has.
-        let needs_rollup_config = name.starts_with("OVERRIDE_") && self.rollup.is_none();
-        is_reserved || takes_rpc_port || needs_rollup_config
-    }
-
     /// Returns whether the user gives every server one of the `names`, which are a flag with its
-    /// dashes and the flag's variables.
-    ///
-    /// Among several servers, a setting outside of them proves nothing, because some of them may not
-    /// refer to it. Neither does a value from outside the file, because it may be unset.
+    /// dashes and the flag's variables. A value from outside the file may be unset, so it does not count.
     pub(super) fn sets_for_every_server(&self, names: &[&str]) -> bool {
         let is_verbatim = self
             .verbatim
             .iter()
             .any(|flag| names.contains(&format!("--{}", flag.name).as_str()));
-        let indexes = (0..self.from_file.len())
-            .filter(|&index| names.contains(&self.from_file[index].name.as_str()))
-            .collect();
-        let mut servers = BTreeSet::new();
-        for index in find_used(&self.from_file, indexes, self.server_count) {
-            let setting = &self.from_file[index];
-            if matches!(&setting.value, Value::Literal(value) if !value.is_empty()) {
-                servers.insert(setting.server);
+        let is_in_file = self.servers.iter().all(|server| {
+            let mut settings = server.settings.iter();
+            let last = settings.rfind(|setting| names.contains(&setting.name.as_str()));
+            last.is_some_and(|setting| setting.value != Value::External && !is_unset(setting))
+        });
+        is_verbatim || (is_in_file && !self.servers.is_empty())
+    }
+
+    /// Returns the value with which a release gets `setting`, or the reason why none gets it.
+    fn value_to_apply<'a>(&self, setting: &'a Setting) -> Result<&'a str, IgnoreReason> {
+        if let Some(reason) = self.find_replacement(setting) {
+            return Err(reason);
+        }
+        match &setting.value {
+            Value::Literal(value) if may_be_address(value) => Err(IgnoreReason::PossibleAddress),
+            Value::Literal(value) => Ok(value),
+            Value::External if REQUIRED_COUNTS.contains(&option_name(&setting.name).as_str()) => {
+                Ok("1")
             }
+            Value::External => Err(IgnoreReason::NoValue),
         }
-        if self.server_count > 1 {
-            servers.remove(&None);
-        }
-        is_verbatim || servers.len() >= self.server_count.max(1)
     }
 
-    /// Returns whether the user sets the same option as `name` in any way.
-    fn mentions(&self, name: &str) -> bool {
-        let is_same = |setting: &Setting| canonical_name(&setting.name) == canonical_name(name);
-        self.is_verbatim(name) || self.from_file.iter().any(is_same)
+    /// Returns the reason why the gate replaces or ignores a setting on purpose, if it does.
+    fn find_replacement(&self, setting: &Setting) -> Option<IgnoreReason> {
+        let name = &setting.name;
+        let takes_rpc_port = is_port(name) && setting.value == Value::Literal(RPC_PORT.to_string());
+        // A fork's time is invalid without the earlier forks, which only the user's configuration has.
+        let needs_rollup_config =
+            option_name(name).starts_with("OVERRIDE_") && self.rollup.is_none();
+        if is_reserved(name) || takes_rpc_port || needs_rollup_config {
+            Some(IgnoreReason::SetByGate)
+        } else if self.find_verbatim(name).is_some() {
+            Some(IgnoreReason::Overridden)
+        } else if is_address(name) {
+            Some(IgnoreReason::PossibleAddress)
+        } else {
+            None
+        }
     }
 
-    /// Returns whether a verbatim flag sets the same option as `name`.
-    fn is_verbatim(&self, name: &str) -> bool {
-        self.verbatim
+    /// Returns the settings of all servers, including those that others override.
+    fn all_settings(&self) -> impl Iterator<Item = &Setting> {
+        self.servers.iter().flat_map(|server| &server.settings)
+    }
+
+    /// Returns the servers that have a setting. A container without one only borrows op-conductor's
+    /// image for another job, or has an omission that the user must accept.
+    fn configured_servers(&self) -> impl Iterator<Item = &Server> {
+        self.servers
             .iter()
-            .any(|flag| canonical_name(&flag.name) == canonical_name(name))
+            .filter(|server| !server.settings.is_empty())
+    }
+
+    /// Returns the file's settings of the same option as `name`.
+    fn find_option(&self, name: &str) -> Option<&OptionSettings> {
+        let option = option_name(name);
+        let mut options = self.options.iter();
+        options.find(|other| option_name(&other.chosen.name) == option)
+    }
+
+    /// Returns the last verbatim flag that sets the same option as `name`.
+    fn find_verbatim(&self, name: &str) -> Option<&VerbatimFlag> {
+        let option = option_name(name);
+        let mut flags = self.verbatim.iter();
+        flags.rfind(|flag| option_name(&flag.name) == option)
     }
 }
 
-impl Selection {
-    /// Returns whether the settings keep the gate from reading the metrics of a release.
-    pub(super) fn hides_metrics(&self) -> bool {
-        self.releases
-            .iter()
-            .any(|release| release.metrics_port().is_none())
-    }
-
-    /// Records that `flag` has this value in the release at this index, and lists `label` as applied.
-    fn apply(&mut self, release: usize, flag: &str, value: &str, label: String) {
-        self.releases[release]
-            .values
-            .insert(flag.to_owned(), value.to_owned());
-        if !self.applied.contains(&label) {
-            self.applied.push(label);
-        }
-    }
-
-    /// Lists a setting as ignored, with the reason.
-    fn ignore(&mut self, name: &str, reason: IgnoreReason) {
-        let setting = IgnoredSetting {
-            name: name.to_owned(),
-            reason,
-        };
-        if !self.ignored.contains(&setting) {
-            self.ignored.push(setting);
-        }
-    }
-}
-
-fn is_flag(setting: &Setting) -> bool {
-    setting.name.starts_with('-')
-}
-
-/// Returns whether `setting` is a variable without a value, which counts as unset.
 fn is_empty_variable(setting: &Setting) -> bool {
-    !is_flag(setting) && setting.value == Value::Literal(String::new())
+    !setting.is_flag() && setting.value.literal() == Some("")
 }
 
-/// Returns the value with which a release can be given `setting`, or the reason why there is none.
-fn testable_value(setting: &Setting) -> Result<&str, IgnoreReason> {
-    let name = canonical_name(&setting.name);
-    let is_enumerated = name == ENUMERATED_SETTING;
-    match &setting.value {
-        Value::Literal(value) if value.is_empty() => Err(IgnoreReason::NoValue),
-        Value::Literal(value) if is_plain_value(value) || is_enumerated => Ok(value),
-        // Any other value could be the address of a production host.
-        Value::Literal(_) => Err(IgnoreReason::PossibleAddress),
-        Value::External if REQUIRED_COUNTS.contains(&name.as_str()) => Ok("1"),
-        Value::External => Err(IgnoreReason::NoValue),
-    }
+/// Returns whether `setting` is an empty variable that leaves a number or a duration at its default.
+/// An empty variable of a switch means false. (urfave/cli v2 flag_bool.go, flag_uint64.go `Apply`)
+fn is_unset(setting: &Setting) -> bool {
+    is_empty_variable(setting) && !is_switch(&setting.name)
 }
 
-/// Returns whether the servers of a cluster are expected to differ in a flag. Only one of them
-/// bootstraps, and each may have its own id and ports.
-fn differs_by_nature(flag: &str) -> bool {
-    let name = canonical_name(flag);
-    flag == BOOTSTRAP || name.ends_with("_ID") || name.ends_with("_PORT")
-}
-
-/// Returns whether a flag selects the chain, or overrides the time of one of its forks.
-fn is_chain_flag(name: &str) -> bool {
-    let name = name.trim_start_matches('-');
-    CHAIN_FLAGS.contains(&name) || name.starts_with("override.")
-}
-
-/// Returns whether one of the `releases` has a flag, or its name fits only op-conductor.
-fn is_known_flag(setting: &Setting, releases: &[Interface<'_>]) -> bool {
-    OWN_FLAG_PREFIXES
-        .iter()
-        .any(|prefix| setting.name.starts_with(prefix))
-        || releases
-            .iter()
-            .any(|release| release.flag_of(setting).is_some())
-}
-
-/// Returns the environment variable that usually sets `flag`. (op-service `FlagNameToEnvVarName`)
-pub(super) fn variable_for_flag(flag: &str) -> String {
-    format!("{VARIABLE_PREFIX}{}", canonical_name(flag))
-}
-
-/// Returns the name that a flag and its environment variable have in common, such as
-/// `RAFT_TRAILING_LOGS`.
-fn canonical_name(setting: &str) -> String {
-    let name = setting.split_once('=').map_or(setting, |(name, _)| name);
-    let name = name.strip_prefix(VARIABLE_PREFIX).unwrap_or(name);
-    name.trim_start_matches('-')
-        .to_ascii_uppercase()
-        .replace(['.', '-'], "_")
-}
-
-/// Returns whether a setting of a known type has a value that no release can parse.
-fn has_invalid_value(setting: &Setting) -> bool {
-    let name = canonical_name(&setting.name);
-    let has_type = |prefix: &str, suffixes: &[&str]| {
-        name.starts_with(prefix) && suffixes.iter().any(|suffix| name.ends_with(suffix))
-    };
-    let Value::Literal(value) = &setting.value else {
-        return false;
-    };
-    if is_empty_variable(setting) {
-        false
-    } else if has_type("RAFT_", &NUMERIC_SUFFIXES) {
-        !is_plain_value(value)
-    } else if has_type("HEALTHCHECK_", &COUNT_SUFFIXES) {
-        parse_number(value).is_none()
-    } else {
-        is_switch(&setting.name) && !is_go_boolean(value)
-    }
-}
-
-/// Returns whether a flag or a variable with this name is a boolean.
-fn is_switch(name: &str) -> bool {
-    let name = canonical_name(name);
-    SWITCHES.iter().any(|switch| canonical_name(switch) == name)
-}
-
-/// Returns whether `value` is a number, a duration or a boolean in Go's syntax, and so cannot be an
-/// address or a path.
-fn is_plain_value(value: &str) -> bool {
-    is_go_boolean(value) || parse_number(value).is_some() || is_go_duration(value)
-}
-
-fn is_go_boolean(value: &str) -> bool {
-    parse_go_boolean(value).is_some()
-}
-
-/// (Go strconv.ParseBool)
-fn parse_go_boolean(value: &str) -> Option<bool> {
-    match value {
-        "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
-        "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),
-        _ => None,
-    }
-}
-
-/// Returns whether `text` is a sequence of decimal numbers with units, such as `1.5s` or `1m30s`.
-/// Unlike Go, it rejects `0` without a unit. (Go time.ParseDuration)
-fn is_go_duration(text: &str) -> bool {
-    let mut rest = text.strip_prefix(['+', '-']).unwrap_or(text);
-    while let Some(after_unit) = strip_number_and_unit(rest) {
-        if after_unit.is_empty() {
-            return true;
-        }
-        rest = after_unit;
-    }
-    false
-}
-
-/// Removes one component of a duration, such as `1.5s`, from the start of `text`.
-fn strip_number_and_unit(text: &str) -> Option<&str> {
-    // The first match counts, so `ms` must precede `m`. Go accepts two characters for "micro".
-    const UNITS: [&str; 8] = ["ns", "us", "\u{b5}s", "\u{3bc}s", "ms", "s", "m", "h"];
-
-    let unit_start = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-    let (number, after_number) = text.split_at(unit_start);
-    if number.parse::<f64>().is_err() {
-        return None;
-    }
-    UNITS
-        .iter()
-        .find_map(|unit| after_number.strip_prefix(unit))
+/// Returns whether Kubernetes and Compose, which follow YAML 1.1 in this, read `text` as true.
+fn is_yaml_true(text: &str) -> bool {
+    ["true", "yes", "y", "on"].contains(&text.to_ascii_lowercase().as_str())
 }
 
 #[cfg(test)]

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use super::values::parse_number;
+
 pub(super) const BOOTSTRAP: &str = "raft.bootstrap";
+pub(super) const PAUSED: &str = "paused";
 const UNSAFE_INTERVAL: &str = "healthcheck.unsafe-interval";
 const METRICS_ADDRESS: &str = "metrics.addr";
 const ANY_ADDRESS: &str = "0.0.0.0";
@@ -38,7 +41,7 @@ const CHECK_OVERRIDES: [FlagValue; 4] = [
         "healthcheck.rollup-boost-partial-healthiness-tolerance-limit",
         "0",
     ),
-    ("paused", "false"),
+    (PAUSED, "false"),
 ];
 
 /// The values that the test chain requires. It has few peers, no batcher and no rollup-boost, and
@@ -102,7 +105,7 @@ impl ReleaseSettings {
     }
 
     pub(in crate::gate) fn starts_paused(&self) -> bool {
-        self.is_enabled("paused")
+        self.is_enabled(PAUSED)
     }
 
     /// Returns the port of the metrics, unless the user's settings disable them, or may put them out
@@ -162,14 +165,6 @@ impl ReleaseSettings {
         changed
             .map(|(flag, value)| format!("--{flag}={value}"))
             .collect()
-    }
-}
-
-/// Parses a decimal or hexadecimal number, as Go's flags accept it.
-pub(super) fn parse_number(value: &str) -> Option<u64> {
-    match value.strip_prefix("0x") {
-        Some(digits) => u64::from_str_radix(digits, 16).ok(),
-        None => value.replace('_', "").parse().ok(),
     }
 }
 

@@ -1,5 +1,6 @@
+use super::verbatim::ParseFlagError;
 use super::*;
-use crate::gate::interface::AcceptedNames;
+use crate::host::SWITCHES;
 
 /// The `--help` of a release.
 struct Help {
@@ -30,15 +31,42 @@ impl Help {
     }
 }
 
-fn parse_settings(text: &str) -> Settings {
-    Settings::new(None, text, Vec::new()).unwrap()
+/// Reads a settings file, with the `flags` of `--conductor-flag` and the names in `accept`.
+fn read_with(text: &str, flags: &[&str], accept: &str) -> Result<Settings, SettingsError> {
+    let accepted = Vec::from_iter(
+        accept
+            .split_terminator(',')
+            .map(|name| name.parse().unwrap()),
+    );
+    Settings::new(SettingsInput {
+        file: Some(text),
+        verbatim: flags.iter().map(|flag| flag.parse().unwrap()).collect(),
+        accepted: &accepted,
+        ..SettingsInput::default()
+    })
 }
 
-#[test]
-fn setting_that_would_not_be_tested_is_refused() {
-    let text = "kind: Application\nvalues: |\n  extraArgs: [--raft.trailing-logs=5]";
-    let error = Settings::new(None, text, Vec::new()).unwrap_err();
-    assert_eq!(error, SettingsError::UnreadSetting { line: 3 });
+fn read(text: &str) -> Result<Settings, SettingsError> {
+    read_with(text, &[], "")
+}
+
+#[track_caller]
+fn parse_settings(text: &str) -> Settings {
+    read(text).unwrap()
+}
+
+/// Returns the names that the refusal of a file offers, after checking that they excuse it.
+#[track_caller]
+fn untested_names(text: &str) -> String {
+    let accept_flag = match read(text) {
+        Ok(_) => return String::new(),
+        Err(SettingsError::Untested { accept_flag, .. }) => accept_flag,
+        Err(error) => panic!("{error}"),
+    };
+    let names = accept_flag.strip_prefix("--accept=").unwrap();
+    let notes = read_with(text, &[], names).unwrap().accepted_untested;
+    assert_eq!(notes.len(), names.split(',').count());
+    names.to_owned()
 }
 
 fn ignored(selection: &Selection) -> Vec<(&str, IgnoreReason)> {
@@ -54,7 +82,7 @@ fn everything_but_addresses_paths_and_identities_is_applied_in_its_own_form() {
     let settings = parse_settings(
         "# a comment with --raft.trailing-logs=1\n\
          export OP_CONDUCTOR_HEALTHCHECK_INTERVAL=\"30\"\nOP_CONDUCTOR_NODE_RPC=http://10.0.0.1:8545\n\
-         --raft.trailing-logs 7 --raft.bootstrap --raft.server.id=1 --rpc.port=1 --raft.peer=host\n\
+         --raft.trailing-logs 7 --raft.bootstrap --raft.server.id=1 --rpc.port=1 --raft.peer=host:1\n\
          --metrics.port=8545 --override.holocene=1 --healthcheck.execution-p2p-check-api=admin\nOTHER=2",
     );
     let release = Help::new(&[
@@ -69,8 +97,8 @@ fn everything_but_addresses_paths_and_identities_is_applied_in_its_own_form() {
     assert_eq!(
         received.arguments,
         [
-            "--raft.trailing-logs=7",
             "--raft.bootstrap=true",
+            "--raft.trailing-logs=7",
             "--healthcheck.execution-p2p-check-api=admin"
         ]
     );
@@ -79,51 +107,92 @@ fn everything_but_addresses_paths_and_identities_is_applied_in_its_own_form() {
         ignored(&selection),
         [
             ("OP_CONDUCTOR_NODE_RPC", IgnoreReason::SetByGate),
+            ("--raft.peer", IgnoreReason::PossibleAddress),
             ("--raft.server.id", IgnoreReason::SetByGate),
             ("--rpc.port", IgnoreReason::SetByGate),
-            ("--raft.peer", IgnoreReason::PossibleAddress),
             ("--metrics.port", IgnoreReason::SetByGate),
             ("--override.holocene", IgnoreReason::SetByGate),
         ]
     );
-    assert_eq!(settings.other_lines(), [6]);
+    assert_eq!(settings.other_lines, [6]);
 }
 
 #[test]
-fn unknown_flag_is_a_failure_only_if_it_is_certainly_meant_for_op_conductor() {
-    let (old, new) = (Help::new(&["rpc.old", "paused"]), Help::new(&["paused"]));
-    let releases = [old.interface(), new.interface()];
-    for flag in ["--rpc.old", "--raft.next-year"] {
-        let settings = parse_settings(flag);
+fn word_reaches_the_release_but_not_the_report() {
+    let release = Help::new(&["cluster.name", "rpc.http-body-limit-mb"]);
+    let text = "--cluster.name=prod --rpc.http-body-limit-mb=1.5MB\nOP_CONDUCTOR_TOKEN=hunter2";
+    let selection = parse_settings(text).select(&[release.interface()]);
+    assert_eq!(
+        selection.releases[0].arguments,
+        ["--cluster.name=prod", "--rpc.http-body-limit-mb=1.5MB"]
+    );
+    assert_eq!(selection.releases[0].variables, [""; 0]);
+    assert_eq!(
+        selection.applied,
+        ["--cluster.name", "--rpc.http-body-limit-mb"]
+    );
+}
+
+#[test]
+fn no_address_reaches_a_release() {
+    let release = Help::new(&["peer"]);
+    for address in [
+        "10.0.0.1",
+        "::1",
+        "seq.example",
+        "seq:1",
+        "ws://seq",
+        "/data",
+    ] {
+        let selection = parse_settings(&format!("--peer={address}")).select(&[release.interface()]);
         assert_eq!(
-            settings.find_unsupported_flag(new.interface(), &releases),
-            Some(flag)
+            ignored(&selection),
+            [("--peer", IgnoreReason::PossibleAddress)]
         );
     }
+}
 
-    let settings = parse_settings("--paused\n--sequencer.stopped");
-    assert_eq!(
-        settings.find_unsupported_flag(new.interface(), &releases),
-        None
-    );
-    let warnings = settings.select(&releases).warnings;
+#[test]
+fn every_flag_that_a_release_lacks_is_rejected() {
+    let old = Help::new(&["rpc.old", "paused"]);
+    let new = Help::new(&["rpc.new", "paused"]);
+    let releases = [old.interface(), new.interface()];
+    let text = "--paused --rpc.old --rpc.new --supervisor.rpc=$URL --network=a --verbose --verbose";
+    let others = ["--supervisor.rpc", "--network", "--verbose"];
+    let settings = parse_settings(text);
+    for (index, flag) in [(0, "--rpc.new"), (1, "--rpc.old")] {
+        let rejected = settings.find_rejected_flags(index, &releases);
+        assert_eq!(rejected, [&[flag][..], &others].concat());
+    }
+
+    let settings = read_with(text, &["--rpc.old", "--rpc.new"], "").unwrap();
+    assert_eq!(settings.find_rejected_flags(0, &releases), others);
     assert!(
-        matches!(&warnings[..], [warning] if warning.starts_with("line 2")),
-        "{warnings:?}"
+        settings
+            .find_rejected_flags(1, &releases)
+            .contains(&"--rpc.old")
+    );
+    assert_eq!(
+        unread(&settings.select(&releases)),
+        ["unread:rpc.old Breaking"]
     );
 }
 
 #[test]
-fn removed_chain_flag_is_a_failure_unless_the_file_also_configures_another_program() {
-    let release = Help::new(&["paused"]);
-    for (text, expected) in [
-        ("--paused --network=op-mainnet", Some("--network")),
-        ("--sequencer.enabled --network=op-mainnet", None),
+fn flag_of_each_unlisted_variable_is_tried() {
+    let settings = parse_settings(
+        "OP_CONDUCTOR_NETWORK=a\nOP_CONDUCTOR_OVERRIDE_KEEP_KARST_UPGRADE_GAS=true\n\
+         OP_CONDUCTOR_ROLLUP_BOOST_NEXT_ENABLED=false\nOP_CONDUCTOR_PAUSED=true",
+    );
+    let names = settings.flag_names(&Help::new(&["paused"]).variables);
+    for flag in [
+        "network",
+        "override.keep-karst-upgrade-gas",
+        "rollup-boost.next-enabled",
     ] {
-        let settings = parse_settings(text);
-        let flag = settings.find_unsupported_flag(release.interface(), &[release.interface()]);
-        assert_eq!(flag, expected, "{text}");
+        assert!(names.contains(flag), "{flag}");
     }
+    assert!(!names.contains("paused"));
 }
 
 #[test]
@@ -151,43 +220,211 @@ fn variable_of_a_hidden_flag_is_passed_but_not_known_to_be_read() {
     }
 }
 
-#[test]
-fn renamed_variable_is_breaking_and_does_not_set_its_flag() {
-    let mut renamed = Help::new(&["paused"]);
-    renamed.variables = [("OP_CONDUCTOR_START_PAUSED".to_owned(), "paused".to_owned())].into();
-    let selection = parse_settings("OP_CONDUCTOR_PAUSED=true\nOP_CONDUCTOR_SERVICE_PORT=1")
-        .select(&[renamed.interface()]);
-    assert_eq!(selection.releases[0].boolean("paused"), None);
-    assert_eq!(
-        unread_variables(&selection),
-        ["env:OP_CONDUCTOR_PAUSED Breaking"]
-    );
-    assert_eq!(selection.warnings, [""; 0]);
-}
-
-fn unread_variables(selection: &Selection) -> Vec<String> {
-    let changes = selection.unread_variables.iter();
+fn unread(selection: &Selection) -> Vec<String> {
+    let changes = selection.unread.iter();
     changes
         .map(|change| format!("{} {:?}", change.name, change.status))
         .collect()
 }
 
 #[test]
-fn variable_that_only_the_old_release_reads_is_breaking_unless_upstream_has_removed_it() {
+fn renamed_variable_is_breaking_and_its_new_name_is_given() {
+    let mut renamed = Help::new(&["paused"]);
+    renamed.variables = [("OP_CONDUCTOR_START_PAUSED".to_owned(), "paused".to_owned())].into();
+    let selection = parse_settings("OP_CONDUCTOR_PAUSED=true").select(&[renamed.interface()]);
+    assert_eq!(selection.releases[0].boolean("paused"), None);
+    assert_eq!(unread(&selection), ["unread:OP_CONDUCTOR_PAUSED Breaking"]);
+    assert!(
+        selection.unread[0]
+            .description
+            .ends_with("OP_CONDUCTOR_START_PAUSED")
+    );
+
+    // A value on the command line does not change the variable of the deployment.
+    let settings = read_with("OP_CONDUCTOR_PAUSED=$PAUSED", &["--paused"], "").unwrap();
+    assert_eq!(settings.select(&[renamed.interface()]).unread.len(), 1);
+}
+
+#[test]
+fn every_unread_variable_is_breaking_unless_it_is_exempt() {
     let old = Help::new(&["paused", "gone", "supervisor.rpc"]);
     let new = Help::new(&["paused"]);
     let settings = parse_settings(
         "OP_CONDUCTOR_PAUSED=true\nOP_CONDUCTOR_GONE=1\nOP_CONDUCTOR_GONE=2\n\
-         OP_CONDUCTOR_SUPERVISOR_RPC=http://supervisor:8545",
+         OP_CONDUCTOR_SUPERVISOR_RPC=http://supervisor:8545\nOP_CONDUCTOR_paused=false\n\
+         OP_CONDUCTOR_INIT_ONLY=a\nOP_CONDUCTOR_SERVICE_PORT=1\nOP_NODE_A=1",
     );
-    assert_eq!(
-        unread_variables(&settings.select(&[old.interface(), new.interface()])),
-        [
-            "env:OP_CONDUCTOR_GONE Breaking",
-            "env:OP_CONDUCTOR_SUPERVISOR_RPC Upstream"
-        ]
-    );
-    assert_eq!(settings.select(&[new.interface()]).unread_variables, []);
+    for releases in [&[old.interface(), new.interface()][..], &[new.interface()]] {
+        let selection = settings.select(releases);
+        assert_eq!(
+            unread(&selection),
+            [
+                "unread:OP_CONDUCTOR_GONE Breaking",
+                "unread:OP_CONDUCTOR_SUPERVISOR_RPC Upstream",
+                "unread:OP_CONDUCTOR_paused Breaking",
+            ]
+        );
+        assert!(selection.releases.last().unwrap().starts_paused());
+    }
+    assert_eq!(settings.select(&[Help::new(&[]).interface()]).unread, []);
+}
+
+#[test]
+fn empty_variable_turns_a_switch_off_and_leaves_a_number_unset() {
+    let release = Help::new(&["rpc.enable-proxy", "healthcheck.interval"]);
+    let variables = [
+        "OP_CONDUCTOR_RPC_ENABLE_PROXY=",
+        "OP_CONDUCTOR_HEALTHCHECK_INTERVAL=",
+    ];
+    let selection = parse_settings(&variables.join("\n")).select(&[release.interface()]);
+    let received = &selection.releases[0];
+    assert_eq!(received.variables, variables);
+    assert_eq!(received.boolean("rpc.enable-proxy"), Some(false));
+    // The release must exit for lack of this flag, as it does in the deployment.
+    let arguments = received.gate_arguments(Phase::Boot).join(" ");
+    assert!(!arguments.contains("--healthcheck.interval"), "{arguments}");
+}
+
+#[test]
+fn all_untested_items_are_refused_at_once() {
+    let text = "\
+services:
+  a:
+    image: op-conductor
+    user: $OWNER
+    read_only: $READ_ONLY
+    env_file: a.env
+    environment: [OP_CONDUCTOR_RAFT_LEASE_TIMEOUT]
+    command: sh -c 'cd /; op-conductor --paused=$$PAUSED $$MORE'";
+    insta::assert_snapshot!(untested_names(text), @"untested:user,untested:read-only,untested:env_file,untested:raft.lease-timeout,untested:script,untested:MORE,untested:paused");
+    let Err(SettingsError::Untested { items, accept_flag }) =
+        read_with(text, &[], "untested:script")
+    else {
+        panic!();
+    };
+    assert_eq!(items.len(), 6);
+    assert!(accept_flag.starts_with("--accept=untested:script,"));
+}
+
+#[test]
+fn external_value_is_no_item_if_gate_would_not_use_it() {
+    for text in [
+        "--raft.server.id=$A --node.rpc $B --log.level=$C --rpc.port=$D",
+        "--network=$A --rollupboost.ws-url=$B --metrics.addr=$C --metrics.port=$D",
+        "--override.holocene=$A",
+        "OP_CONDUCTOR_PAUSED=$A\n--paused",
+        "--paused\nGOMAXPROCS=$A",
+    ] {
+        assert_eq!(untested_names(text), "", "{text}");
+    }
+    assert!(read_with("OP_CONDUCTOR_PAUSED=$A", &["--paused"], "").is_ok());
+}
+
+#[test]
+fn file_that_sets_nothing_is_refused_whatever_is_accepted() {
+    for text in [
+        "# OP_CONDUCTOR_PAUSED=true",
+        "OP_CONDUCTOR_IMAGE=registry.example/op-conductor:v1",
+        "OP_CONDUCTOR_INIT_ONLY=a",
+        "op-node --rpc.port=1",
+        "services:\n  a: {image: op-conductor, env_file: a.env}",
+    ] {
+        let error = read_with(text, &[], "untested:script,untested:env_file").unwrap_err();
+        assert!(matches!(error, SettingsError::NoSettings { .. }), "{text}");
+    }
+}
+
+#[test]
+fn supplied_deployments_need_no_acceptance() {
+    let release = Help::new(&["healthcheck.unsafe-interval"]);
+    for (text, user, is_read_only) in [
+        (
+            include_str!("../../../deploy/systemd/op-conductor.env"),
+            None,
+            false,
+        ),
+        (
+            include_str!("../../../deploy/kubernetes/statefulset.yaml"),
+            Some("1000:1000"),
+            true,
+        ),
+        (
+            include_str!("../../../tests/vectors/settings/kustomize.yaml"),
+            Some("1000:1000"),
+            true,
+        ),
+        (
+            include_str!("../../../tests/vectors/settings/compose-config.yaml"),
+            Some("1000:1000"),
+            false,
+        ),
+    ] {
+        let settings = parse_settings(text);
+        assert_eq!(settings.options.len(), 14);
+        let applied = settings.select(&[release.interface()]).applied;
+        assert_eq!(applied, ["--healthcheck.unsafe-interval=10"]);
+        let deployment = settings.deployment(&User::default());
+        assert_eq!(deployment.user.as_deref(), user);
+        assert_eq!(deployment.is_read_only, is_read_only);
+    }
+}
+
+/// Returns a pod whose only container has this security context.
+fn pod_with(context: &str) -> String {
+    format!(
+        "kind: Pod\nspec: {{containers: [{{args: [--paused], securityContext: {{{context}}}}}]}}"
+    )
+}
+
+#[test]
+fn flags_take_precedence_over_the_security_context() {
+    let input = SettingsInput {
+        file: Some(&pod_with("runAsUser: 1, readOnlyRootFilesystem: true")),
+        container: ContainerFlags {
+            user: Some("2".to_owned()),
+            read_only: Some(false),
+        },
+        ..SettingsInput::default()
+    };
+    let deployment = Settings::new(input).unwrap().deployment(&User::default());
+    assert_eq!(deployment.user.unwrap(), "2");
+    assert!(!deployment.is_read_only);
+}
+
+#[test]
+fn group_alone_keeps_the_user_of_the_image() {
+    let settings = parse_settings(&pod_with("runAsGroup: 7, runAsNonRoot: true"));
+    assert!(!settings.sets_user());
+    for (image_user, expected, is_forbidden) in [
+        ("", "0:7", true),
+        ("nonroot", "nonroot:7", true),
+        ("5:6", "5:7", false),
+    ] {
+        let user = settings
+            .deployment(&User(image_user.to_owned()))
+            .user
+            .unwrap();
+        assert_eq!(user, expected);
+        assert_eq!(settings.forbids_user(&User(user)), is_forbidden);
+    }
+}
+
+#[test]
+fn deployment_starts_unpaused_unless_every_server_is_paused() {
+    assert!(!Settings::default().starts_unpaused());
+    for (text, flags, is_unpaused) in [
+        ("--raft.bootstrap=false", &[][..], true),
+        ("OP_CONDUCTOR_PAUSED=", &[], true),
+        ("OP_CONDUCTOR_PAUSED=true\n--paused=false", &[], true),
+        ("--paused", &["--paused=false"], true),
+        (&compose_file(&["--paused", "--raft.bootstrap"]), &[], true),
+        (&compose_file(&["--paused", "--paused=1"]), &[], false),
+        ("OP_CONDUCTOR_PAUSED=true", &[], false),
+        ("--raft.bootstrap=false", &["--paused"], false),
+    ] {
+        let settings = read_with(text, flags, "setting:paused").unwrap();
+        assert_eq!(settings.starts_unpaused(), is_unpaused, "{text}");
+    }
 }
 
 #[test]
@@ -209,10 +446,13 @@ fn every_go_duration_is_applied_and_an_invalid_one_is_an_error() {
             [flag]
         );
     }
-    for value in ["host", "1e9", "5sec", "1..5s", "s", "10,240", ""] {
-        let result = Settings::new(None, &format!("--raft.lease-timeout={value}"), Vec::new());
+    for value in ["host", "5", "1e9", "5sec", "1..5s", "s", "10,240", ""] {
+        let result = read(&format!("--raft.lease-timeout={value}"));
         assert!(
-            matches!(result, Err(SettingsError::InvalidValue { line: 1, .. })),
+            matches!(
+                result,
+                Err(SettingsError::File(FileError::InvalidValue { line: 1, .. }))
+            ),
             "{value}"
         );
     }
@@ -220,10 +460,9 @@ fn every_go_duration_is_applied_and_an_invalid_one_is_an_error() {
 
 #[test]
 fn a_setting_that_has_no_effect_is_listed_as_ignored() {
-    let settings = parse_settings(
-        "--raft.trailing-logs=1\nOP_CONDUCTOR_RAFT_TRAILING_LOGS=2\nOP_CONDUCTOR_RAFT_LEASE_TIMEOUT=1s\n\
-         OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT=$TIMEOUT",
-    );
+    let text = "--raft.trailing-logs=1\nOP_CONDUCTOR_RAFT_TRAILING_LOGS=2\n\
+                OP_CONDUCTOR_RAFT_LEASE_TIMEOUT=1s\nOP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT=$TIMEOUT";
+    let settings = read_with(text, &[], "untested:raft.heartbeat-timeout").unwrap();
     let selection = settings.select(&[Help::new(&["raft.trailing-logs"]).interface()]);
     assert_eq!(selection.applied, ["--raft.trailing-logs=1"]);
     assert_eq!(
@@ -238,11 +477,12 @@ fn a_setting_that_has_no_effect_is_listed_as_ignored() {
 
 #[test]
 fn a_new_verbatim_flag_goes_only_to_the_new_release() {
-    let verbatim = vec![
-        "--cluster.name=prod".parse().unwrap(),
-        "--hidden".parse().unwrap(),
-    ];
-    let settings = Settings::new(None, "--cluster.name=prod", verbatim).unwrap();
+    let settings = read_with(
+        "--cluster.name=prod",
+        &["--cluster.name=prod", "--hidden"],
+        "",
+    )
+    .unwrap();
     let (old, new) = (Help::new(&["raft.server.id"]), Help::new(&["cluster.name"]));
     let releases = [old.interface(), new.interface()];
     let selection = settings.select(&releases);
@@ -252,10 +492,7 @@ fn a_new_verbatim_flag_goes_only_to_the_new_release() {
         ["--cluster.name=prod", "--hidden"]
     );
     assert_eq!(selection.applied, ["--cluster.name", "--hidden"]);
-    assert_eq!(
-        settings.find_unsupported_flag(old.interface(), &releases),
-        None
-    );
+    assert_eq!(settings.find_rejected_flags(0, &releases), [""; 0]);
 }
 
 #[test]
@@ -276,10 +513,18 @@ fn a_verbatim_flag_cannot_replace_one_of_the_gate() {
 
 #[test]
 fn value_on_which_every_release_exits_is_an_error() {
-    for setting in ["HEALTHCHECK_SAFE_ENABLED=yes", "HEALTHCHECK_INTERVAL=5s"] {
-        let result = Settings::new(None, &format!("{VARIABLE_PREFIX}{setting}"), Vec::new());
+    for setting in [
+        "HEALTHCHECK_SAFE_ENABLED=yes",
+        "HEALTHCHECK_INTERVAL=5s",
+        "RPC_PORT=tcp://10.0.0.1:8547",
+        "RAFT_LEASE_TIMEOUT=5\n--raft.lease-timeout=5s",
+    ] {
+        let result = read(&format!("OP_CONDUCTOR_{setting}"));
         assert!(
-            matches!(result, Err(SettingsError::InvalidValue { .. })),
+            matches!(
+                result,
+                Err(SettingsError::File(FileError::InvalidValue { .. }))
+            ),
             "{setting}"
         );
     }
@@ -292,7 +537,8 @@ fn required_setting_is_supplied_and_its_absence_is_a_warning() {
         "rollup-boost.next-enabled",
     ]);
     let text = "--healthcheck.execution-p2p-min-peer-count=$PEERS --rollup-boost.next-enabled";
-    let selection = parse_settings(text).select(&[release.interface()]);
+    let settings = read_with(text, &[], &untested_names(text)).unwrap();
+    let selection = settings.select(&[release.interface()]);
     assert_eq!(
         selection.applied[0],
         "--healthcheck.execution-p2p-min-peer-count=1"
@@ -306,23 +552,16 @@ fn every_switch_is_read_as_op_conductor_reads_it() {
         for text in [
             format!("{}=yes", variable_for_flag(switch)),
             format!("--{switch} true --raft.trailing-logs=1"),
-            format!("args:\n  - --{switch}\n  - \"false\""),
+            format!("--{switch} false"),
+            format!("--{switch}="),
         ] {
-            assert!(Settings::new(None, &text, Vec::new()).is_err(), "{text}");
+            assert!(read(&text).is_err(), "{text}");
         }
         let settings = parse_settings(&format!("--{switch} --raft.trailing-logs 1"));
-        assert_eq!(settings.from_file.len(), 2, "{switch}");
+        assert_eq!(settings.all_settings().count(), 2, "{switch}");
         let settings = parse_settings(&format!("--raft.trailing-logs 1 --{switch} true"));
-        assert_eq!(settings.from_file.len(), 2, "{switch}");
+        assert_eq!(settings.all_settings().count(), 2, "{switch}");
     }
-}
-
-#[test]
-fn variable_for_the_tag_of_the_image_is_not_a_renamed_one() {
-    let mut release = Help::new(&["paused"]);
-    release.flags.insert("version".to_owned());
-    let selection = parse_settings("OP_CONDUCTOR_VERSION=v0.9.4").select(&[release.interface()]);
-    assert_eq!(selection.unread_variables, []);
 }
 
 /// Returns a Compose file with one service for each of the `commands`, in lines 3, 5 and so on.
@@ -334,79 +573,29 @@ fn compose_file(commands: &[&str]) -> String {
     file
 }
 
-fn select_for_cluster(text: &str) -> Selection {
-    let release = Help::new(&[
-        "metrics.port",
-        "paused",
-        "raft.bootstrap",
-        "raft.lease-timeout",
-        "raft.server.id",
-        "rollupboost.ws-url",
-    ]);
-    parse_settings(text).select(&[release.interface()])
-}
-
 #[test]
-fn value_of_another_server_is_a_warning_with_both_lines() {
-    let selection = select_for_cluster(&compose_file(&[
-        "--raft.lease-timeout=2s",
-        "--raft.lease-timeout=500ms",
-        "--raft.lease-timeout=$TIMEOUT",
-    ]));
-    assert_eq!(selection.applied, ["--raft.lease-timeout=500ms"]);
-    assert_eq!(
-        ignored(&selection),
-        [
-            ("--raft.lease-timeout", IgnoreReason::Overridden),
-            ("--raft.lease-timeout", IgnoreReason::NoValue)
-        ]
-    );
-    let [difference] = &selection.differences[..] else {
-        panic!("{selection:?}");
-    };
-    insta::assert_snapshot!(difference.explain(&AcceptedNames::default()), @"the servers in the settings differ in --raft.lease-timeout, and gate tests 500ms (line 5) but not 2s (line 3). If that is intended, pass --accept=setting:raft.lease-timeout");
-}
-
-#[test]
-fn servers_that_differ_are_found_in_every_form() {
-    for form in [
-        "op-conductor --raft.lease-timeout=2s &\nop-conductor --raft.lease-timeout=1s",
-        "OP_CONDUCTOR_RAFT_SERVER_ID=a\nNAME=2s\nOP_CONDUCTOR_RAFT_SERVER_ID=b\nNAME=1s",
-        "a:\n  environment: [NAME=2s]\nb:\n  command: [--raft.lease-timeout=1s]",
-        "x-all: &all\n  NAME: 2s\na:\n  environment: *all\nb:\n  environment:\n    NAME: 1s",
-        "data:\n  NAME: 2s\n---\ndata:\n  NAME: 1s\n---\n- image: op-conductor\n- image: op-conductor",
+fn servers_that_differ_are_refused_until_one_value_is_chosen_or_accepted() {
+    for commands in [
+        ["--raft.lease-timeout=2s", "--raft.lease-timeout=1s"],
+        ["--raft.lease-timeout=1s", "--raft.bootstrap"],
     ] {
-        let selection =
-            select_for_cluster(&form.replace("NAME", "OP_CONDUCTOR_RAFT_LEASE_TIMEOUT"));
-        assert_eq!(selection.applied, ["--raft.lease-timeout=1s"], "{form}");
-        assert_eq!(selection.differences.len(), 1, "{form}");
+        let text = compose_file(&commands);
+        assert_eq!(untested_names(&text), "setting:raft.lease-timeout");
+        assert!(read_with(&text, &["--raft.lease-timeout=2s"], "").is_ok());
     }
+    let text = compose_file(&["--raft.lease-timeout=2s", "--raft.lease-timeout=$A"]);
+    assert_eq!(untested_names(&text), "untested:raft.lease-timeout");
+    let text = compose_file(&["--paused", "--paused\n    user: nobody"]);
+    assert_eq!(untested_names(&text), "untested:user");
 }
 
 #[test]
-fn value_that_no_server_uses_is_no_difference() {
-    let repeated = "--raft.lease-timeout=2s --raft.lease-timeout=1s";
-    for form in [
-        repeated,
-        &compose_file(&[repeated, "--raft.lease-timeout=1s"]),
-        "a:\n  environment: [NAME=1s]\nb:\n  environment: [NAME=1s]\nx-all:\n  NAME: 2s",
-        "- image: op-conductor\n  env: [{name: NAME, value: 1s}]\n---\ndata:\n  NAME: 2s",
-    ] {
-        let selection =
-            select_for_cluster(&form.replace("NAME", "OP_CONDUCTOR_RAFT_LEASE_TIMEOUT"));
-        assert_eq!(selection.applied, ["--raft.lease-timeout=1s"], "{form}");
-        assert_eq!(selection.differences, [], "{form}");
-    }
-}
-
-#[test]
-fn usual_differences_cause_no_warning_and_the_bootstrap_is_tested() {
-    let selection = select_for_cluster(&compose_file(&[
+fn usual_differences_are_no_items_and_the_bootstrap_is_tested() {
+    let settings = parse_settings(&compose_file(&[
         "--raft.bootstrap --raft.server.id=1 --metrics.port=1 --rollupboost.ws-url=ws://a --paused",
-        "--raft.bootstrap=false --raft.server.id=2 --metrics.port=2 --rollupboost.ws-url=ws://b \
-         --paused=1",
+        "--raft.bootstrap=false --raft.server.id=2 --metrics.port=2 --paused=false --paused=1",
     ]));
-    assert_eq!(selection.differences, []);
+    let selection = settings.select(&[Help::new(&["raft.bootstrap"]).interface()]);
     assert!(selection.releases[0].bootstraps());
 }
 

@@ -153,6 +153,38 @@ fn user_and_read_only_root_of_a_deployment_are_applied() {
 }
 
 #[test]
+fn security_context_of_the_settings_is_applied() {
+    let manifest = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/deploy/kubernetes/statefulset.yaml"
+    );
+    let args = ["--conductor-settings", manifest];
+    assert_eq!(user_and_read_only(&args), "1000:1000 true");
+
+    // The kubelet would not start this image, which runs as root.
+    let image = TestImage::build(&[r#"CMD ["--help"]"#]);
+    let dir = temp_dir();
+    let pod = dir.path().join("pod.yaml");
+    let container = "{args: [--paused=false], securityContext: {runAsNonRoot: true}}";
+    fs::write(
+        &pod,
+        format!("kind: Pod\nspec: {{containers: [{container}]}}"),
+    )
+    .unwrap();
+    let args = [
+        "--target",
+        &image.name,
+        "--conductor-settings",
+        pod.to_str().unwrap(),
+    ];
+    let target = run_target(&args, 1);
+    assert!(
+        target["blockers"].to_string().contains("runAsNonRoot"),
+        "{target:#}"
+    );
+}
+
+#[test]
 fn image_that_cannot_be_run_is_inconclusive_and_identified() {
     let image = TestImage::build(&["ENTRYPOINT []"]);
     for (args, reason) in [

@@ -155,6 +155,18 @@ fn headline_says_what_failed() {
 }
 
 #[test]
+fn no_flag_is_offered_if_a_check_has_failed_too() {
+    let copy = sample_state();
+    let results = [RemovedMetric, IgnoredVariable, FailedCheck];
+    let reports = [TargetReport::example(&upgrade(), &copy, &results, false)];
+    let text = text::render(&outcome(&copy, &reports), Verbosity::Normal);
+    assert!(
+        text.contains("the metric up is gone") && !text.contains("--accept"),
+        "{text}"
+    );
+}
+
+#[test]
 fn each_breaking_change_has_its_own_flag_and_the_reason_has_one_for_all() {
     let copy = sample_state();
     let results = [RemovedMetric, IgnoredVariable];

@@ -44,8 +44,9 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output_file::{check_distinct_reports, check_report_path};
 use crate::cli::render::text::pluralize;
 use crate::gate::{
-    self, ChangeName, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer,
-    SampleBlock, Settings, Stack, StateCopy, Target, TargetReport, Upgrade, VerbatimFlag,
+    self, ChangeName, CheckSelection, ContainerFlags, GateOptions, Job, MAX_SERVERS, Observer,
+    SampleBlock, Settings, SettingsInput, Stack, StateCopy, Target, TargetReport, Upgrade,
+    VerbatimFlag,
 };
 use crate::payload::Release;
 
@@ -71,7 +72,7 @@ Exit status:
   0    every target passed; the result names any check that was skipped
   1    a failed check, a breaking change, invalid state, or --fail-on warning
   2    not tested: no Docker, no image, a fault of the host, a locked state, an
-       undecodable unsafe head, invalid usage, or an I/O error
+       undecodable unsafe head, refused settings, invalid usage, or an I/O error
   130  interrupted by Ctrl-C; a second signal skips the clean-up
   143  interrupted by SIGTERM; a second signal skips the clean-up";
 
@@ -144,10 +145,11 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE")]
     rollup_config: Option<PathBuf>,
 
-    /// File with your op-conductor's flags or environment: a command line, an env file, a systemd
-    /// unit or YAML
+    /// Your op-conductor's flags and variables: a list such as an environment file, rendered
+    /// Kubernetes objects, or a Compose file
     ///
-    /// Every setting without an address, a path or an identity is applied.
+    /// Every setting except addresses, paths and identities is tested. If the file does not contain a
+    /// setting's value, the run is refused until you supply or accept it.
     #[arg(long, value_name = "FILE")]
     conductor_settings: Option<PathBuf>,
 
@@ -155,13 +157,17 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
     conductor_flag: Vec<VerbatimFlag>,
 
-    /// Run the release as this user, if your deployment sets one [default: the image's user]
+    /// Run the release as this user [default: the user in the settings, or else the image's]
     #[arg(long, value_name = "USER[:GROUP]", value_parser = NonEmptyStringValueParser::new())]
     user: Option<String>,
 
-    /// Run the release with a read-only root file system
+    /// Run the release with a read-only root file system [default: as in the settings]
     #[arg(long)]
     read_only: bool,
+
+    /// Run the release with a writable root file system, whatever the settings say
+    #[arg(long, conflicts_with = "read_only")]
+    no_read_only: bool,
 
     /// Keep the tested release running and committing blocks for this long, to catch late crashes
     #[arg(long, value_name = "DURATION", value_parser = values::parse_duration)]
@@ -196,8 +202,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "SEVERITY", value_enum, default_value = "error")]
     fail_on: FailOn,
 
-    /// Accept an intended change, by the name that gate prints, as in --accept=flag:rpc.port.
-    /// Repeatable
+    /// Accept an intended change or an untested setting, by the name that gate prints, as in
+    /// --accept=flag:rpc.port. Repeatable
     ///
     /// A change that can break a deployment fails the run unless it is accepted. The flag replaces
     /// the list of the configuration file.
@@ -419,22 +425,22 @@ impl Options {
             .as_deref()
             .map(settings_files::read_rollup_config)
             .transpose()?;
-        let mut settings = Settings::new(
-            rollup,
-            &text.unwrap_or_default(),
-            self.conductor_flag.clone(),
-        )
-        .map_err(|error| {
-            let hint = error.hint();
-            Failure::new(error)
-                .context("--conductor-settings")
-                .optional_hint(hint)
-        })?;
-        settings.deployment = Deployment {
-            user: self.user.clone(),
-            is_read_only: self.read_only,
+        let read_only = if self.no_read_only {
+            Some(false)
+        } else {
+            self.read_only.then_some(true)
         };
-        Ok(settings)
+        let input = SettingsInput {
+            file: text.as_deref(),
+            rollup,
+            verbatim: self.conductor_flag.clone(),
+            container: ContainerFlags {
+                user: self.user.clone(),
+                read_only,
+            },
+            accepted: &self.accept,
+        };
+        Settings::new(input).map_err(|error| settings_files::describe_refusal(&error))
     }
 
     /// Checks that the real stack, if requested, supports the jobs and the number of servers.
@@ -530,6 +536,7 @@ impl Options {
                 let target = job.to_string();
                 let observer = Observer {
                     on_check: &|check, count| progress.report_check(&target, check, count),
+                    on_breaking_change: &|change| progress.report_breaking_change(&target, change),
                     on_interim_report: &|report| run.set_report(index, report),
                 };
                 let options = gate::RunOptions {

@@ -9,8 +9,8 @@ use crate::cli::failure::Verdict;
 use crate::cli::render::json::gate::GateOutput;
 use crate::cli::render::text::ResultWord;
 use crate::gate::{
-    Blocker, BlockerKind, CheckKind, Fault, StateCopy, Status, Target, TargetReport, Upgrade,
-    overall_status,
+    Blocker, BlockerKind, CheckKind, Fault, FirstBlock, StateCopy, Status, Target, TargetReport,
+    Upgrade, overall_status,
 };
 
 /// The number of breaking changes that a headline names.
@@ -190,7 +190,12 @@ impl GateOutcome<'_> {
                 format!("{state} is inconsistent, so the test of {subject} was not completed");
             return (clause, format!(" (check {})", check.name));
         }
-        let clause = if has_invalid_state(report) {
+        let clause = if report.first_block == Some(FirstBlock::Missing) {
+            format!(
+                "{state} has no unsafe head and the settings lack --paused, so the cluster would \
+                 never produce a block"
+            )
+        } else if has_invalid_state(report) {
             format!("{state} has errors, so no release was tested")
         } else if ended_at_state_check(report) && report.upgrade.is_some() {
             format!("{subject} has a release that cannot read the blocks of {state}")
@@ -296,6 +301,7 @@ fn have_same_result(first: &TargetReport, second: &TargetReport) -> bool {
     first.upgrade.is_none()
         && second.upgrade.is_none()
         && first.blockers == second.blockers
+        && first.first_block == second.first_block
         && first
             .untested_checks()
             .map(|check| check.kind)
@@ -317,6 +323,9 @@ fn ended_at_state_check(report: &TargetReport) -> bool {
 /// Describes what a passed target was tested on, and which checks did not run.
 fn describe_coverage(report: &TargetReport) -> String {
     let mut text = String::new();
+    if report.first_block == Some(FirstBlock::SuppliedByGate) {
+        text += ", with a first block that gate supplied";
+    }
     if report.chain.is_some() {
         text += ", with blocks produced on a test chain";
     }

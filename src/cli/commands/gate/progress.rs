@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::Format;
 use crate::cli::render::output::notice;
-use crate::gate::{Check, CheckCount};
+use crate::gate::{Change, Check, CheckCount};
 use crate::text::one_line;
 
 /// Prints the progress of a run.
@@ -53,6 +53,15 @@ impl ProgressPrinter {
             check.outcome.as_str(),
             check.seconds
         ));
+    }
+
+    /// Reports a breaking change in a line that stays on the terminal.
+    pub(super) fn report_breaking_change(&self, target: &str, change: &Change) {
+        let line = change.announce(&target);
+        match &self.spinner {
+            Some(spinner) => spinner.suspend(|| notice(format_args!("{line}"))),
+            None => self.report_step(&line),
+        }
     }
 
     /// Removes the spinner from the terminal.

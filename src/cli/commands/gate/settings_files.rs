@@ -6,8 +6,9 @@ use std::path::Path;
 use anyhow::anyhow;
 use serde_json::Value;
 
-use crate::cli::failure::Failure;
+use crate::cli::failure::{Failure, Message};
 use crate::durable::read_input;
+use crate::gate::{SettingsError, Untested};
 use crate::text::{check_json_size, decode_text};
 
 /// The maximum size of either file.
@@ -33,6 +34,32 @@ const ROLLUP_CONFIG_HINT: &str =
 /// Returns the text of a settings file.
 pub(super) fn read_settings(path: &Path) -> Result<String, Failure> {
     read_text(path).map_err(|error| Failure::new(error).context("--conductor-settings"))
+}
+
+/// Returns the failure for a settings file that cannot be tested, with the ways forward.
+pub(super) fn describe_refusal(error: &SettingsError) -> Failure {
+    let mut hint = Message::with_command(
+        "to get the list of a running op-conductor, see",
+        "op-conductor-init explain guides/upgrade-testing#settings-of-a-running-op-conductor",
+    );
+    let items: &[Untested] = match error {
+        SettingsError::NoSettings { items } => items,
+        SettingsError::Untested { items, accept_flag } => {
+            hint = hint.followed_by(Message::with_command(
+                "hint: to run the test without these items, pass",
+                accept_flag,
+            ));
+            items
+        }
+        SettingsError::File(_) => &[],
+    };
+    let mut message = Message::from(error.to_string());
+    for item in items {
+        message = message.followed_by(format!("  {item}").into());
+    }
+    Failure::new(message)
+        .context("--conductor-settings")
+        .hint(hint)
 }
 
 /// Returns the content of a rollup configuration, in the encoding that op-conductor reads.

@@ -1,29 +1,25 @@
-//! Finds op-conductor's flags and environment variables in a settings file.
+//! Reads the settings of each op-conductor that a settings file describes.
 //!
-//! The file is a systemd unit, YAML, or text in the syntax of a shell. Each of them is reduced to
-//! [`Command`]s, and the program that a command runs decides whether its settings count.
-//! docs/reference/gate.md states the rules.
-//!
-//! Some rare forms are not read, and are not noticed either: a Compose service named `test` or `build`,
-//! and a flag that other programs have too, such as `--metrics.enabled`, after `set --` or in YAML
-//! within a text.
+//! A file is a list for one op-conductor (`list`), rendered Kubernetes objects (`kubernetes`) or a
+//! Compose file (`compose`). Data is read by its owner's published rules. A program or a template is
+//! never interpreted, because no reader can know what it will pass. A value that the file does not
+//! contain becomes [`Value::External`], and any other missing part becomes an [`Omission`].
 
-mod command;
-mod manifest;
-mod program;
-mod unit;
-mod unread;
-mod words;
+mod arguments;
+mod compose;
+mod container;
+mod error;
+mod kubernetes;
+mod list;
+mod placeholder;
+mod shell;
 mod yaml;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use self::command::{Command, collect_settings, read_commands};
-use self::program::Program;
-use self::words::split_words;
-
-/// The maximum number of lines in a file. It bounds the list of the lines without a setting.
-const MAX_LINE_COUNT: usize = 250_000;
+pub(crate) use self::error::FileError;
+use self::yaml::{Content, Node};
+use super::names::{OWN_VARIABLE_PREFIX, VARIABLE_PREFIX, is_service_variable};
 
 /// A flag or an environment variable of op-conductor.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,183 +27,297 @@ pub(super) struct Setting {
     /// The name, such as `--raft.trailing-logs` or `OP_CONDUCTOR_RAFT_TRAILING_LOGS`.
     pub name: String,
     pub value: Value,
-    /// The number of the line that contains the name, counted from 1.
+    /// The number of the line, counted from 1. Within a YAML value, it is the value's first line.
     pub line: usize,
-    value_line: usize,
-    /// Identifies the container or the command that has the setting. A setting outside of them, as
-    /// in a ConfigMap, may apply to any server.
-    pub server: Option<usize>,
 }
 
 impl Setting {
-    fn new(name: &str, value: Value, line: usize, value_line: usize) -> Setting {
-        Setting {
-            name: name.to_owned(),
-            value,
-            line,
-            value_line,
-            server: None,
-        }
+    pub(super) fn is_flag(&self) -> bool {
+        self.name.starts_with('-')
     }
 }
 
-/// The value of a [`Setting`].
+/// A value in a settings file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Value {
     Literal(String),
-    /// The value comes from elsewhere: `$NAME`, a template or `valueFrom`.
+    /// At least a part of the value comes from elsewhere, such as `$NAME` or a missing ConfigMap.
     External,
 }
 
 impl Value {
     fn from_text(text: &str) -> Value {
-        if text.contains(['$', '`']) || text.contains("{{") {
+        // No setting has these characters, so a template engine or `envsubst` has yet to run.
+        let is_template = text.contains("{{") || text.contains("${");
+        if is_template || placeholder::is_in(text) {
             Value::External
         } else {
             Value::Literal(text.to_owned())
         }
     }
+
+    pub(super) fn literal(&self) -> Option<&str> {
+        match self {
+            Value::Literal(text) => Some(text),
+            Value::External => None,
+        }
+    }
+}
+
+/// A part of a deployment that can configure op-conductor, and that the file does not contain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Omission {
+    pub kind: OmissionKind,
+    pub line: usize,
+}
+
+/// The kind of an [`Omission`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum OmissionKind {
+    /// The commands of a script, apart from assignments and the start of op-conductor.
+    Script,
+    /// Whole arguments come from elsewhere. The field names their variable, if there is one.
+    Arguments(Option<String>),
+    /// This variable holds flags of op-conductor, and the file has no command that could pass them.
+    FlagsInVariable(String),
+    /// A container starts another program than op-conductor or `sh -c`.
+    EntryPoint,
+    /// `envFrom` refers to a missing object, such as `configmap/tuning`.
+    Object(String),
+    /// This key of a Compose file refers to other files or to the caller's environment.
+    ComposeKey(&'static str),
+    /// The container with this name may run op-conductor, although the file does not say so.
+    Container(String),
+}
+
+/// The user and the root file system that a file gives to a container.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Security {
+    /// The user as `USER[:GROUP]`, or as `:GROUP` if the file only replaces the group.
+    pub user: Option<Value>,
+    pub read_only: Option<Value>,
+    /// Whether Kubernetes refuses to start the container as root.
+    pub requires_non_root: bool,
+}
+
+/// One op-conductor, or one template for several.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Server {
+    pub line: usize,
+    /// The variables, followed by the flags in the order of the command. Of the settings of one
+    /// option, the last one therefore takes effect. (urfave/cli v2)
+    pub settings: Vec<Setting>,
+    pub security: Security,
 }
 
 /// The content of a settings file.
 #[derive(Debug, Default)]
 pub(super) struct ParsedFile {
-    pub settings: Vec<Setting>,
-    /// The number of containers and commands that may run op-conductor.
-    pub server_count: usize,
-    /// Numbers of the lines that are not blank, not comments and not part of a setting.
+    pub servers: Vec<Server>,
+    pub omissions: Vec<Omission>,
+    /// The numbers of the lines of a list that have a command, but no setting of op-conductor.
     pub other_lines: Vec<usize>,
-    /// The first line that names a setting of op-conductor which was not read.
-    pub unread_line: Option<usize>,
-    /// The first and the last line of each YAML value or entry of a unit that cannot configure a server.
-    skipped_lines: BTreeMap<usize, usize>,
-    /// The settings in the containers of other programs, which may share op-conductor's variables.
-    other_settings: Vec<Setting>,
 }
 
-/// A settings file cannot be used. Messages omit the file's text, which may contain a secret.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SettingsError {
-    #[error("line {line}, column {column}: invalid YAML")]
-    Yaml { line: u64, column: u64 },
-    #[error("line {line}, column {column}: the YAML has too many values, aliases or levels")]
-    YamlLimit { line: u64, column: u64 },
-    #[error("line {line}, column {column}: the quotes from here on are not balanced")]
-    UnclosedQuote { line: usize, column: usize },
-    #[error("line {line}: a quote within the value is not closed")]
-    UnclosedInnerQuote { line: usize },
-    #[error("line {line}: the file has too many lines, words or settings")]
-    TooLong { line: usize },
-    #[error("line {line}: expected --flag=value, NAME=value or NAME: value")]
-    Syntax { line: usize },
-    #[error(
-        "line {line}: op-conductor cannot parse the value of {name}; its --help shows the type"
-    )]
-    InvalidValue { line: usize, name: String },
-    #[error(
-        "line {line}: op-conductor ignores the separate value of --{name}, and all flags after it; \
-         write --{name}=true or --{name}=false"
-    )]
-    SeparateSwitchValue { line: usize, name: String },
-    #[error("line {line}: a setting of op-conductor is in a form that gate cannot read")]
-    UnreadSetting { line: usize },
+/// An argument or a value, with a [`placeholder`] for each part that the file does not contain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Word {
+    text: String,
+    line: usize,
 }
 
-impl SettingsError {
-    /// Returns the way forward, unless the message contains it.
-    pub(crate) fn hint(&self) -> Option<&'static str> {
-        match self {
-            Self::Yaml { .. } => Some(
-                "correct the file. If it is a template, pass the rendered result, such as the \
-                 output of `helm template`",
-            ),
-            Self::UnclosedQuote { .. } | Self::UnclosedInnerQuote { .. } => Some(
-                "close the quote, or pass a file with only op-conductor's flags and variables, one \
-                 per line",
-            ),
-            Self::YamlLimit { .. }
-            | Self::TooLong { .. }
-            | Self::Syntax { .. }
-            | Self::UnreadSetting { .. } => {
-                Some("pass a file with only op-conductor's flags and variables, one per line")
-            }
-            Self::InvalidValue { .. } | Self::SeparateSwitchValue { .. } => None,
-        }
+impl Word {
+    fn new(text: impl Into<String>, line: usize) -> Word {
+        let text = text.into();
+        Word { text, line }
+    }
+
+    /// Returns a value that the file does not contain.
+    fn external(line: usize) -> Word {
+        Word::new(placeholder::new(""), line)
     }
 }
 
+/// The value of each environment variable, including those of other programs.
+type Environment = BTreeMap<String, Word>;
+
+/// The environment and the arguments with which a file starts op-conductor.
+#[derive(Debug, Default)]
+struct Invocation {
+    environment: Environment,
+    arguments: Vec<Word>,
+    omissions: Vec<Omission>,
+}
+
+impl Invocation {
+    fn omit(&mut self, kind: OmissionKind, line: usize) {
+        self.omissions.push(Omission { kind, line });
+    }
+}
+
+impl ParsedFile {
+    /// Adds the op-conductor that the file describes from `line` on.
+    fn add_server(
+        &mut self,
+        line: usize,
+        mut invocation: Invocation,
+        security: Security,
+    ) -> Result<(), FileError> {
+        let mut settings = read_variables(&invocation.environment);
+        settings.extend(arguments::read_flags(
+            &invocation.arguments,
+            &mut invocation.omissions,
+        )?);
+        self.omissions.append(&mut invocation.omissions);
+        self.servers.push(Server {
+            line,
+            settings,
+            security,
+        });
+        Ok(())
+    }
+
+    /// Returns the content of a list, which describes one op-conductor and no container.
+    fn from_list(invocation: Invocation) -> Result<ParsedFile, FileError> {
+        let mut file = ParsedFile::default();
+        file.add_server(1, invocation, Security::default())?;
+        Ok(file)
+    }
+}
+
+/// Returns the variables that are meant for op-conductor, in the order of their lines.
+fn read_variables(environment: &Environment) -> Vec<Setting> {
+    let mut settings = Vec::new();
+    for (name, value) in environment {
+        if is_conductor_variable(name)
+            && !is_service_variable(name, |other| environment.contains_key(other))
+        {
+            settings.push(Setting {
+                name: name.clone(),
+                value: Value::from_text(&value.text),
+                line: value.line,
+            });
+        }
+    }
+    settings.sort_by_key(|setting| setting.line);
+    settings
+}
+
+fn is_conductor_variable(name: &str) -> bool {
+    name.starts_with(VARIABLE_PREFIX) && !name.starts_with(OWN_VARIABLE_PREFIX)
+}
+
+/// Returns whether the last element of a program's path is exactly op-conductor's name.
+fn is_conductor_program(path: &str) -> bool {
+    last_path_element(path) == "op-conductor"
+}
+
+fn last_path_element(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+fn is_identifier(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(is_identifier_char)
+}
+
+fn is_identifier_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || c == '_'
+}
+
 /// Parses a settings file.
-pub(super) fn parse(text: &str) -> Result<ParsedFile, SettingsError> {
+pub(super) fn parse(text: &str) -> Result<ParsedFile, FileError> {
     let text = text
         .trim_start_matches('\u{feff}')
         .replace("\r\n", "\n")
         .replace('\r', "\n");
-    if text.lines().count() > MAX_LINE_COUNT {
-        let line = MAX_LINE_COUNT + 1;
-        return Err(SettingsError::TooLong { line });
-    }
-    let mut file = if is_unit(&text) {
-        unit::read_unit(&text)?
+    if is_unit(&text) {
+        Err(FileError::Unit)
+    } else if placeholder::is_in(&text) {
+        Err(FileError::UnknownForm)
     } else if is_yaml(&text) {
-        manifest::read_manifests(&text)?
+        parse_yaml(&text)
     } else {
-        ParsedFile::from_commands(read_commands(split_words(&text, 1)?)?)?
+        list::read_file(&text)
+    }
+}
+
+fn parse_yaml(text: &str) -> Result<ParsedFile, FileError> {
+    let mut documents = yaml::parse_documents(text)?;
+    documents.retain(|document| !matches!(document.content, Content::Null));
+    if documents.iter().all(kubernetes::is_object) {
+        return kubernetes::read_objects(&documents);
+    }
+    match &documents[..] {
+        [document] if compose::is_project(document) => compose::read_project(document),
+        [document] => ParsedFile::from_list(Invocation {
+            environment: read_yaml_list(document)?,
+            ..Invocation::default()
+        }),
+        _ => Err(FileError::UnknownForm),
+    }
+}
+
+/// Reads a map of variables or an `env` list, which may be the value of the document's only key.
+///
+/// Any other key shows that the document is something else, such as the values of a Helm chart.
+fn read_yaml_list(document: &Node<'_>) -> Result<Environment, FileError> {
+    let list = match &document.content {
+        Content::Map(entries) if entries.len() == 1 => document
+            .get("env")
+            .or(document.get("environment"))
+            .unwrap_or(document),
+        _ => document,
+    };
+    let entries = match &list.content {
+        Content::List(items) if items.iter().all(kubernetes::is_variable) => {
+            return kubernetes::read_env_list(items);
+        }
+        Content::Map(entries) => entries,
+        _ => return Err(FileError::UnknownForm),
     };
 
-    let used_lines: BTreeSet<usize> = file
-        .settings
-        .iter()
-        .flat_map(|setting| [setting.line, setting.value_line])
-        .collect();
-    for (number, line) in (1..).zip(text.lines()) {
-        if !is_blank_or_comment(line) && !used_lines.contains(&number) {
-            file.other_lines.push(number);
+    let mut environment = Environment::new();
+    for (key, value) in entries {
+        let name = key.text().unwrap_or_default();
+        if !is_identifier(name) || name.contains(char::is_lowercase) {
+            return Err(FileError::UnknownForm);
         }
-    }
-    file.unread_line = unread::find_unread_line(&text, &file);
-    Ok(file)
-}
-
-impl ParsedFile {
-    /// Returns the content of a script or a unit, in which each start of op-conductor is a server.
-    fn from_commands(commands: Vec<Command>) -> Result<ParsedFile, SettingsError> {
-        let owner = if commands.iter().any(Command::has_variables) {
-            Program::Conductor
-        } else {
-            Program::Unnamed
+        let word = match &value.content {
+            Content::Text(text) if !text.contains('$') => Word::new(text.as_ref(), key.line),
+            Content::Text(_) | Content::Null => Word::external(key.line),
+            Content::List(_) | Content::Map(_) => return Err(FileError::UnknownForm),
         };
-        Ok(ParsedFile {
-            server_count: commands
-                .iter()
-                .filter(|command| command.starts_conductor())
-                .count(),
-            settings: collect_settings(commands, owner)?,
-            ..ParsedFile::default()
-        })
+        environment.insert(name.to_owned(), word);
     }
+    Ok(environment)
 }
 
-/// Returns whether a line of `text` begins as only a line of a systemd unit does.
+/// Returns whether a line of `text` begins as only a line of a systemd unit does. To a shell, most
+/// of those lines would be harmless assignments.
 fn is_unit(text: &str) -> bool {
-    const STARTS: [&str; 4] = ["[Unit]", "[Service]", "ExecStart=", "Environment="];
+    const STARTS: [&str; 5] = [
+        "[Unit]",
+        "[Service]",
+        "ExecStart=",
+        "Environment=",
+        "EnvironmentFile=",
+    ];
     text.lines()
         .any(|line| STARTS.iter().any(|start| line.starts_with(start)))
 }
 
 /// Returns whether the first line with content begins a YAML document, list or map.
 fn is_yaml(text: &str) -> bool {
-    let first_line = text.lines().find(|line| !is_blank_or_comment(line));
-    let first_word = first_line.and_then(|line| line.split_whitespace().next());
+    let first_word = text
+        .lines()
+        .filter_map(|line| line.split_whitespace().next())
+        .find(|word| !word.starts_with(['#', ';']));
     let is_marked = first_word.is_some_and(|word| {
         // A lone colon is a command of the shell.
         let is_key = word.ends_with(':') && word != ":" && !word.contains('=');
         is_key || ["---", "-", "%YAML"].contains(&word) || word.starts_with(['{', '['])
     });
     is_marked && !text.starts_with("#!/")
-}
-
-fn is_blank_or_comment(line: &str) -> bool {
-    line.trim().is_empty() || line.trim_start().starts_with(['#', ';'])
 }
 
 #[cfg(test)]

@@ -7,10 +7,10 @@ use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::budget::EnforcingPolicy;
 use serde_saphyr::{DuplicateKeyPolicy, Error, NonFiniteFloatPolicy, Spanned};
 
-use super::SettingsError;
+use super::error::FileError;
 
-/// The maximum number of nodes in a document. Only one document is in memory at a time.
-const MAX_NODE_COUNT: usize = 100_000;
+/// The maximum number of nodes in all documents.
+const MAX_NODE_COUNT: usize = 500_000;
 /// The maximum number of the parser's events that a document's anchors hold, or its aliases repeat.
 const MAX_ALIASED_COUNT: usize = 20_000;
 /// The number of bytes by which aliases may expand a file.
@@ -42,24 +42,66 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// Returns the last value of `key`, if the node is a map.
+    /// Returns the last value of `key`, if the node is a map and that value is not null.
     pub(super) fn get(&self, key: &str) -> Option<&Node<'a>> {
         let Content::Map(entries) = &self.content else {
             return None;
         };
         let (_, value) = entries.iter().rfind(|(name, _)| name.text() == Some(key))?;
-        Some(value)
+        Some(value).filter(|value| !matches!(value.content, Content::Null))
     }
 
-    /// Returns about the last line of the node. Folding and escapes change the lines of a text.
-    pub(super) fn last_line(&self) -> usize {
-        let last_line = match &self.content {
-            Content::Null => None,
-            Content::Text(text) => Some(self.line + text.trim_end().matches('\n').count()),
-            Content::List(items) => items.iter().map(Node::last_line).max(),
-            Content::Map(entries) => entries.iter().map(|(_, value)| value.last_line()).max(),
-        };
-        last_line.unwrap_or(self.line)
+    /// Returns the value at the end of a path of keys.
+    pub(super) fn get_path(&self, keys: &[&str]) -> Option<&Node<'a>> {
+        keys.iter().try_fold(self, |node, key| node.get(key))
+    }
+
+    /// Returns the text of a scalar. A list or a map is an error.
+    pub(super) fn scalar(&self) -> Result<&str, FileError> {
+        match &self.content {
+            Content::Text(text) => Ok(text),
+            Content::Null => Ok(""),
+            Content::List(_) | Content::Map(_) => Err(self.type_error()),
+        }
+    }
+
+    /// Returns the items of the list under `key`. A value of another type is an error.
+    pub(super) fn items_of(&self, key: &str) -> Result<&[Node<'a>], FileError> {
+        match self.get(key) {
+            None => Ok(&[]),
+            Some(Node {
+                content: Content::List(items),
+                ..
+            }) => Ok(items),
+            Some(other) => Err(other.type_error()),
+        }
+    }
+
+    /// Returns the entries of the map under `key`. A value of another type is an error.
+    pub(super) fn entries_of(&self, key: &str) -> Result<&[(Node<'a>, Node<'a>)], FileError> {
+        match self.get(key) {
+            None => Ok(&[]),
+            Some(Node {
+                content: Content::Map(entries),
+                ..
+            }) => Ok(entries),
+            Some(other) => Err(other.type_error()),
+        }
+    }
+
+    pub(super) fn type_error(&self) -> FileError {
+        FileError::WrongType { line: self.line }
+    }
+
+    fn node_count(&self) -> usize {
+        1 + match &self.content {
+            Content::Null | Content::Text(_) => 0,
+            Content::List(items) => items.iter().map(Node::node_count).sum(),
+            Content::Map(entries) => entries
+                .iter()
+                .map(|(key, value)| key.node_count() + value.node_count())
+                .sum(),
+        }
     }
 
     /// Returns about the least number of bytes that the node would take without aliases.
@@ -76,8 +118,8 @@ impl<'a> Node<'a> {
     }
 }
 
-/// Returns the documents of `text`, one at a time. The caller must stop at the first error.
-pub(super) fn parse_documents(text: &str) -> impl Iterator<Item = Result<Node<'_>, SettingsError>> {
+/// Returns the documents of `text`.
+pub(super) fn parse_documents(text: &str) -> Result<Vec<Node<'_>>, FileError> {
     let max_len = text.len() + MAX_EXPANSION_LEN;
     let options = serde_saphyr::options! {
         budget_scope: EnforcingPolicy::PerDocument,
@@ -98,29 +140,33 @@ pub(super) fn parse_documents(text: &str) -> impl Iterator<Item = Result<Node<'_
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
         with_snippet: false,
     };
+    let mut documents = Vec::new();
     let mut total_len = 0;
-    serde_saphyr::iter_from_str_with_options::<Node<'_>>(text, options).map(move |document| {
+    let mut node_count = 0;
+    for document in serde_saphyr::iter_from_str_with_options::<Node<'_>>(text, options) {
         let document = document.map_err(|error| convert_error(&error))?;
-        // The parser's limits apply to each document, so they do not bound the time for all.
+        // The parser's limits apply to each document, so they do not bound all of them together.
         total_len += document.expanded_len();
-        if total_len > max_len {
+        node_count += document.node_count();
+        if total_len > max_len || node_count > MAX_NODE_COUNT {
             let line = document.line as u64;
-            return Err(SettingsError::YamlLimit { line, column: 1 });
+            return Err(FileError::YamlLimit { line, column: 1 });
         }
-        Ok(document)
-    })
+        documents.push(document);
+    }
+    Ok(documents)
 }
 
 /// Returns an error with only the position, because the parser's messages quote the file.
-fn convert_error(error: &Error) -> SettingsError {
+fn convert_error(error: &Error) -> FileError {
     let (line, column) = error
         .location()
         .map_or((1, 1), |location| (location.line(), location.column()));
     match error.original_error() {
         Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } => {
-            SettingsError::YamlLimit { line, column }
+            FileError::YamlLimit { line, column }
         }
-        _ => SettingsError::Yaml { line, column },
+        _ => FileError::Yaml { line, column },
     }
 }
 
@@ -160,12 +206,7 @@ impl<'de> Visitor<'de> for ContentVisitor {
 
     visit_as_text! {
         visit_bool(bool), visit_i64(i64), visit_u64(u64), visit_i128(i128), visit_u128(u128),
-        visit_str(&str)
-    }
-
-    fn visit_f64<E>(self, value: f64) -> Result<Self::Value, E> {
-        // Unlike `Display`, `Debug` does not turn `1.0` into an integer.
-        Ok(Content::Text(format!("{value:?}").into()))
+        visit_f64(f64), visit_str(&str)
     }
 
     fn visit_borrowed_str<E>(self, value: &'de str) -> Result<Self::Value, E> {

@@ -1,0 +1,67 @@
+//! The reasons why a settings file cannot be read.
+
+/// A settings file cannot be read. Messages omit the file's values, which may be secrets.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum FileError {
+    #[error(
+        "the file is a systemd unit, which does not show all that op-conductor gets. If the unit \
+         passes no flags and sets no variables itself, pass its environment file"
+    )]
+    Unit,
+    #[error(
+        "expected a list of flags and variables, rendered Kubernetes objects or a Compose file. For \
+         the values of a Helm chart, pass the output of `helm template`"
+    )]
+    UnknownForm,
+    #[error(
+        "line {line}, column {column}: invalid YAML. If the file is a template, pass the rendered \
+         result, such as the output of `helm template`"
+    )]
+    Yaml { line: u64, column: u64 },
+    #[error("line {line}, column {column}: the YAML has too many values, aliases or levels")]
+    YamlLimit { line: u64, column: u64 },
+    #[error("line {line}: Kubernetes or Compose expects another kind of value here")]
+    WrongType { line: usize },
+    #[error("line {line}: the file has too many words, settings or references")]
+    TooLong { line: usize },
+    #[error("line {line}: a quote or a parenthesis is not closed")]
+    Unclosed { line: usize },
+    #[error("line {line}: expected NAME=value, with quotes around a value that has spaces")]
+    Syntax { line: usize },
+    #[error(
+        "line {line}: systemd and Docker keep a comment after a value as part of that value; move \
+         the comment to a line of its own"
+    )]
+    CommentAfterValue { line: usize },
+    #[error("line {line}: a list describes one op-conductor, and a second one begins here")]
+    SeveralServers { line: usize },
+    #[error(
+        "line {line}: op-conductor does not get this flag, because its command has ended in an \
+         earlier line that lacks a final backslash"
+    )]
+    DetachedFlag { line: usize },
+    #[error(
+        "line {line}: op-conductor ignores all flags after an argument that is neither a flag nor \
+         a value. Look for a space after a backslash, a flag and its value in one item of a list, \
+         or a comment or a backslash in a command of Compose"
+    )]
+    PositionalArgument { line: usize },
+    #[error(
+        "line {line}: op-conductor ignores the separate value of {name}, and all flags after it; \
+         write {name}=true or {name}=false"
+    )]
+    SeparateSwitchValue { line: usize, name: String },
+    #[error("line {line}: {name} has no value")]
+    MissingValue { line: usize, name: String },
+    #[error(
+        "line {line}: op-conductor cannot parse the value of {name}; its --help shows the type"
+    )]
+    InvalidValue { line: usize, name: String },
+    #[error("the file has no container; add the workload or the service that runs op-conductor")]
+    NoContainer,
+    #[error(
+        "none of the file's {count} containers has an image or a program whose name is exactly \
+         op-conductor. For a Compose file with variables, pass the output of `docker compose config`"
+    )]
+    NoConductor { count: usize },
+}

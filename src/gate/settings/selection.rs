@@ -1,0 +1,346 @@
+//! Gives each release of a job its settings, and finds the settings that a release would not honor.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::Serialize;
+
+use super::names::{NETWORK_FLAG, ROLLUP_CONFIG_FLAG, option_name, usual_flag};
+use super::parse::Setting;
+use super::precedence::have_same_value;
+use super::values::is_plain_value;
+use super::{ReleaseSettings, Settings, is_empty_variable, is_unset};
+use crate::gate::interface::conductor_help::FlagVariables;
+use crate::gate::interface::{Change, ChangeKind, ChangeStatus, is_removed_upstream};
+
+/// The flag whose value is a word, and yet no secret.
+const ENUMERATED_FLAG: &str = "healthcheck.execution-p2p-check-api";
+
+/// The reason why a setting is not passed to a release.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum IgnoreReason {
+    SetByGate,
+    #[serde(rename = "not-raft-tuning")]
+    PossibleAddress,
+    NoValue,
+    Overridden,
+    Unsupported,
+}
+
+impl IgnoreReason {
+    /// Returns whether another value is tested in place of the setting.
+    pub(in crate::gate) fn is_routine(self) -> bool {
+        matches!(self, IgnoreReason::SetByGate | IgnoreReason::Overridden)
+    }
+}
+
+impl fmt::Display for IgnoreReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            IgnoreReason::SetByGate => "gate uses its own value",
+            IgnoreReason::PossibleAddress => "may be an address, a path or an identity",
+            IgnoreReason::NoValue => "the file does not contain the value",
+            IgnoreReason::Overridden => "another setting takes precedence",
+            IgnoreReason::Unsupported => "a tested release does not read it",
+        })
+    }
+}
+
+/// A setting that at least one release of a job did not receive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct IgnoredSetting {
+    pub name: String,
+    pub reason: IgnoreReason,
+}
+
+/// The flags and environment variables that a release reads. Raft alone has none.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::gate) struct Interface<'a> {
+    /// The names of the flags, without dashes.
+    pub flags: &'a BTreeSet<String>,
+    /// The part of `flags` that the help does not list.
+    pub hidden_flags: &'a BTreeSet<String>,
+    pub variables: &'a FlagVariables,
+}
+
+impl Interface<'_> {
+    /// Returns the flag that `setting` sets in this release.
+    fn flag_of(&self, setting: &Setting) -> Option<&String> {
+        match setting.name.strip_prefix("--") {
+            Some(flag) => self.flags.get(flag),
+            None => self.variables.get(&setting.name),
+        }
+    }
+}
+
+/// The settings that one job applies and ignores.
+#[derive(Debug, Default)]
+pub(in crate::gate) struct Selection {
+    /// The settings for each release of the job.
+    pub releases: Vec<ReleaseSettings>,
+    /// The flags that are set for at least one release. A value that may be a secret is left out.
+    pub applied: Vec<String>,
+    pub ignored: Vec<IgnoredSetting>,
+    pub warnings: Vec<String>,
+    /// The settings that would have no effect on the tested release.
+    pub unread: Vec<Change>,
+}
+
+impl Settings {
+    /// Decides which settings each of the `releases` receives. They are in the order of the upgrade.
+    pub(in crate::gate) fn select(&self, releases: &[Interface<'_>]) -> Selection {
+        let mut selection = Selection {
+            releases: vec![ReleaseSettings::default(); releases.len()],
+            ..Selection::default()
+        };
+        for option in &self.options {
+            match self.value_to_apply(&option.chosen) {
+                Ok(value) => selection.add_from_file(&option.chosen, value, releases),
+                Err(reason) => selection.ignore(&option.chosen.name, reason),
+            }
+            for other in option.effective.iter().chain(&option.overridden) {
+                if other.name != option.chosen.name || !have_same_value(other, &option.chosen) {
+                    let reason = self.value_to_apply(other).err();
+                    selection.ignore(&other.name, reason.unwrap_or(IgnoreReason::Overridden));
+                }
+            }
+        }
+        self.select_verbatim(&mut selection, releases);
+        self.select_chain(&mut selection, releases);
+
+        if let Some(newest) = releases.last().filter(|release| !release.flags.is_empty()) {
+            self.check_variables(&mut selection, *newest, releases);
+        }
+        self.check_builder_url(&mut selection);
+        selection
+    }
+
+    /// Returns the flags of the file on which the release at `index` of the job's `releases` would exit.
+    pub(in crate::gate) fn find_rejected_flags(
+        &self,
+        index: usize,
+        releases: &[Interface<'_>],
+    ) -> Vec<&str> {
+        let is_newest = index + 1 == releases.len();
+        let mut rejected = Vec::new();
+        for setting in self.all_settings().filter(|setting| setting.is_flag()) {
+            // With a verbatim flag, the user says that the flag is only for the new release, or that a
+            // wrapper script reads it.
+            let is_unlisted = releases
+                .iter()
+                .all(|release| release.flag_of(setting).is_none());
+            let is_excused = (!is_newest || is_unlisted)
+                && self
+                    .verbatim
+                    .iter()
+                    .any(|flag| flag.name == usual_flag(&setting.name));
+            let name = setting.name.as_str();
+            if releases[index].flag_of(setting).is_none()
+                && !is_excused
+                && !rejected.contains(&name)
+            {
+                rejected.push(name);
+            }
+        }
+        rejected
+    }
+
+    /// Adds each verbatim flag to `selection`, as applied or ignored.
+    fn select_verbatim(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
+        for flag in &self.verbatim {
+            let label = format!("--{}", flag.name);
+            // If no release is known to have the flag, a wrapper script may read it, so the newest
+            // release receives it.
+            let is_unlisted = releases
+                .iter()
+                .all(|release| !release.flags.contains(&flag.name));
+            for (release, Interface { flags, .. }) in releases.iter().enumerate() {
+                let is_newest_conductor = release + 1 == releases.len() && !flags.is_empty();
+                if flags.contains(&flag.name) || (is_unlisted && is_newest_conductor) {
+                    let settings = &mut selection.releases[release];
+                    settings.arguments.push(flag.argument.clone());
+                    settings
+                        .values
+                        .insert(flag.name.clone(), flag.value().to_owned());
+                    selection.list_as_applied(label.clone());
+                    continue;
+                }
+                selection.ignore(&label, IgnoreReason::Unsupported);
+                if is_newest_conductor {
+                    let description = format!(
+                        "only the old release got --conductor-flag={label}, because the new \
+                         release would exit on it"
+                    );
+                    let change = Change::new(ChangeKind::Unread, &flag.name, description);
+                    selection.unread.push(change);
+                }
+            }
+        }
+    }
+
+    /// Adds the settings that select the chain to `selection`, for releases that are dropping them.
+    fn select_chain(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
+        let network = self.find_option(NETWORK_FLAG).map(|option| &option.chosen);
+        for (index, release) in releases.iter().enumerate() {
+            if self.rollup.is_some() && !release.flags.contains(ROLLUP_CONFIG_FLAG) {
+                selection.ignore("--rollup-config", IgnoreReason::Unsupported);
+            }
+            // A release may define a deprecated flag only to exit on it, which only a start shows.
+            if release.hidden_flags.contains(NETWORK_FLAG)
+                && let Some(setting) = network
+                && let Some(value) = setting.value.literal()
+            {
+                selection.releases[index].pass(setting, value);
+            }
+        }
+    }
+
+    /// Adds a change for each variable of the file that the `newest` of the `releases` does not read,
+    /// and a warning for each that it may not read.
+    fn check_variables(
+        &self,
+        selection: &mut Selection,
+        newest: Interface<'_>,
+        releases: &[Interface<'_>],
+    ) {
+        let mut seen_names = BTreeSet::new();
+        for setting in self.all_settings() {
+            let Setting { name, line, .. } = setting;
+            if setting.is_flag() || !seen_names.insert(name) {
+                continue;
+            }
+            match newest.flag_of(setting) {
+                None => selection
+                    .unread
+                    .push(describe_unread(setting, newest, releases)),
+                // The chain's flags are hidden because op-conductor no longer needs their values.
+                Some(flag) if newest.hidden_flags.contains(flag) && !is_chain_flag(flag) => {
+                    selection.warnings.push(format!(
+                        "line {line} of the settings: the release hides --{flag}, and may no \
+                         longer read {name}"
+                    ));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
+    /// Warns if op-conductor starts only because the gate has given it the URL of rollup-boost.
+    fn check_builder_url(&self, selection: &mut Selection) {
+        const URL_FLAG: &str = "rollup-boost.next-healthcheck-url";
+        let needs_url = selection
+            .releases
+            .iter()
+            .any(|release| release.is_enabled("rollup-boost.next-enabled"));
+        let is_in_file = self
+            .find_option(URL_FLAG)
+            .is_some_and(|option| option.chosen.value.literal() != Some(""));
+        if needs_url && !is_in_file && self.find_verbatim(URL_FLAG).is_none() {
+            selection.warnings.push(format!(
+                "--rollup-boost.next-enabled requires --{URL_FLAG}, which only gate has set"
+            ));
+        }
+    }
+}
+
+/// Returns the change for a variable that the `newest` of the `releases` does not read.
+fn describe_unread(setting: &Setting, newest: Interface<'_>, releases: &[Interface<'_>]) -> Change {
+    let Setting { name, line, .. } = setting;
+    let old_flag = releases.iter().find_map(|release| release.flag_of(setting));
+    let flag = old_flag.cloned().unwrap_or_else(|| usual_flag(name));
+    let replacement = newest
+        .variables
+        .iter()
+        .find(|(_, other)| option_name(other) == option_name(&flag));
+
+    let mut description = format!(
+        "line {line} of the settings: the release does not read {name}, so the setting would have \
+         no effect"
+    );
+    if let Some((variable, flag)) = replacement {
+        description += &format!(". The variable of --{flag} is {variable}");
+    }
+    let change = Change::new(ChangeKind::Unread, name, description);
+    if replacement.is_none() && is_removed_upstream(&flag) {
+        change.with_status(ChangeStatus::Upstream)
+    } else {
+        change
+    }
+}
+
+/// Returns whether a flag selects the chain, or overrides the time of one of its forks.
+/// (op-conductor/flags/deprecated.go)
+fn is_chain_flag(flag: &str) -> bool {
+    [NETWORK_FLAG, ROLLUP_CONFIG_FLAG].contains(&flag) || flag.starts_with("override.")
+}
+
+impl ReleaseSettings {
+    /// Passes `setting` in its own form, as a flag or as a variable.
+    fn pass(&mut self, setting: &Setting, value: &str) {
+        let assignment = format!("{}={value}", setting.name);
+        if setting.is_flag() {
+            self.arguments.push(assignment);
+        } else {
+            self.variables.push(assignment);
+        }
+    }
+}
+
+impl Selection {
+    /// Returns whether the settings keep the gate from reading the metrics of a release.
+    pub(in crate::gate) fn hides_metrics(&self) -> bool {
+        self.releases
+            .iter()
+            .any(|release| release.metrics_port().is_none())
+    }
+
+    /// Gives a setting of the file, with this `value`, to each of the `releases` that reads it.
+    fn add_from_file(&mut self, setting: &Setting, value: &str, releases: &[Interface<'_>]) {
+        for (index, release) in releases.iter().enumerate() {
+            let settings = &mut self.releases[index];
+            let Some(flag) = release.flag_of(setting) else {
+                // A wrapper script may read the variable. Any other value may be a secret.
+                if !setting.is_flag() && is_plain_value(value) {
+                    settings.pass(setting, value);
+                }
+                self.ignore(&setting.name, IgnoreReason::Unsupported);
+                continue;
+            };
+            settings.pass(setting, value);
+            // The gate must not supply a required flag of the health check that the user has emptied.
+            if is_unset(setting) && !flag.starts_with("healthcheck.") {
+                self.list_as_applied(format!("--{flag}="));
+                continue;
+            }
+            let value = if is_empty_variable(setting) && !is_unset(setting) {
+                "false"
+            } else {
+                value
+            };
+            settings.values.insert(flag.clone(), value.to_owned());
+            if value.is_empty() || is_plain_value(value) || flag == ENUMERATED_FLAG {
+                self.list_as_applied(format!("--{flag}={value}"));
+            } else {
+                self.list_as_applied(format!("--{flag}"));
+            }
+        }
+    }
+
+    fn list_as_applied(&mut self, label: String) {
+        if !self.applied.contains(&label) {
+            self.applied.push(label);
+        }
+    }
+
+    /// Lists a setting as ignored, with the reason.
+    fn ignore(&mut self, name: &str, reason: IgnoreReason) {
+        let setting = IgnoredSetting {
+            name: name.to_owned(),
+            reason,
+        };
+        if !self.ignored.contains(&setting) {
+            self.ignored.push(setting);
+        }
+    }
+}
