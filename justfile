@@ -40,7 +40,7 @@ pre-release *SUITES:
 
 # Run deploy/kubernetes on real Kubernetes, or only some scenarios (as root; see tests/kubernetes/README.md).
 test-kubernetes *SCENARIOS:
-    cargo build --locked
+    cargo build --locked --features gate
     oracle/build.sh op-conductor:v0.9.4 op-node op-geth
     PROGRAM="${PROGRAM:-${CARGO_TARGET_DIR:-target}/debug/op-conductor-init}" tests/kubernetes/run.py {{SCENARIOS}}
 

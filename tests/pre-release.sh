@@ -104,6 +104,7 @@ compile_fuzz_targets() {
 
 test_kubernetes() {
     need_go
+    need_docker
     run_recipe test-kubernetes
 }
 

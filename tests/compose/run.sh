@@ -7,6 +7,7 @@ source tests/runner/steps.sh
 source tests/runner/assertions.sh
 source tests/runner/prerequisites.sh
 source tests/runner/docker.sh
+source tests/runner/printed_settings.sh
 
 # With this name and label, remove_leftovers in tests/runner/docker.sh finds the objects of a test that was killed.
 PROJECT=oci$$-compose
@@ -43,8 +44,8 @@ run_scenarios() {
     done
 }
 
-if [[ $# -gt 1 || ! $PART =~ ^(all|guide|drills)$ ]]; then
-    echo "Usage: tests/compose/run.sh [guide|drills]" >&2
+if [[ $# -gt 1 || ! $PART =~ ^(all|guide|drills|settings)$ ]]; then
+    echo "Usage: tests/compose/run.sh [guide|drills|settings]" >&2
     exit 2
 fi
 
@@ -53,10 +54,11 @@ need_docker
 need_compose
 need curl
 need jq
+need busybox
 
 if [ -z "${PROGRAM:-}" ]; then
     need_rust
-    cargo build --locked
+    cargo build --locked --features gate
     PROGRAM=${CARGO_TARGET_DIR:-target}/debug/op-conductor-init
 fi
 if [ -z "${ORACLE_BIN:-}" ]; then
@@ -75,6 +77,13 @@ trap '"$PRACTICE_CLONE/docker/test.sh" down >/dev/null || true; remove_project |
 trap 'exit 130' INT TERM
 create_project
 
+if [[ $PART =~ ^(all|settings)$ ]]; then
+    need_rust
+    test_step gate_reads_random_files_as_compose_does
+fi
+if [ "$PART" = settings ]; then
+    SCENARIOS=(initial_leader_starts_the_chain gate_applies_the_settings_of_a_running_server)
+fi
 if [ "$PART" != drills ]; then
     extract_guide_blocks "$REPOSITORY/docs/guides/docker-compose.md"
     extract_guide_blocks "$REPOSITORY/docs/guides/failover-rehearsal.md" "$REHEARSAL"
@@ -83,7 +92,7 @@ if [ "$PART" != drills ]; then
     create_chain
     run_scenarios docker "${SCENARIOS[@]}"
 fi
-if [ "$PART" != guide ]; then
+if [[ $PART =~ ^(all|drills)$ ]]; then
     BLOCKS_DIR=$SCRATCH/drill-blocks
     extract_guide_blocks "$REPOSITORY/docs/guides/practice.md"
     cd "$PRACTICE_CLONE"

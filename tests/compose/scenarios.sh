@@ -4,6 +4,7 @@
 # shellcheck disable=SC2034 # run.sh runs the scenarios.
 SCENARIOS=(
     initial_leader_starts_the_chain
+    gate_applies_the_settings_of_a_running_server
     misnamed_client_is_noticed_before_any_change
     status_reports_a_paused_server
     status_script_reads_the_files_of_its_server
@@ -73,6 +74,29 @@ initial_leader_starts_the_chain() {
     # The lines have the form `CONTAINER | TIME MESSAGE`.
     first_election=$(docker compose logs --no-color --timestamps "${SERVERS[@]}" | grep 'election won' | sort -b -k 3 | sed -n 1p)
     expect_contains sequencer-1 "${first_election%%|*}"
+}
+
+gate_applies_the_settings_of_a_running_server() {
+    local command applet
+    add_program "$SCRATCH/images/busybox" bin/busybox "$(command -v busybox)"
+    for applet in awk pidof sed sh tr; do
+        ln -s busybox "$SCRATCH/images/busybox/bin/$applet"
+    done
+    build_image busybox 'CMD ["sh"]'
+    cp "$REPOSITORY/deploy/print-settings.sh" .
+    command=$(print_settings_command "$REPOSITORY" docker)
+    bash -ec "${command/ busybox / $IMAGE_PREFIX-busybox }"
+    expect_status 1 grep -e op-node -e sequencer-1 settings.list
+
+    # The image of this test has another name than the published one.
+    OP_CONDUCTOR_IMAGE=registry.example/op-conductor:v1 docker compose config >rendered.yaml
+    expect_same_settings rendered.yaml settings.list
+}
+
+gate_reads_random_files_as_compose_does() {
+    local output
+    output=$(cargo test --locked --features gate --lib -- --ignored random_files_are_read_as_compose_reads_them)
+    expect_contains " 1 passed" "$output"
 }
 
 misnamed_client_is_noticed_before_any_change() {

@@ -41,6 +41,8 @@ HALT_PAGE = paths.REPOSITORY / "docs/runbooks/chain-halted.md"
 BLOCKS += [block for block in parse_blocks(HALT_PAGE.read_text()) if block.commands.startswith("kubectl")]
 REFERENCE_PAGE = paths.REPOSITORY / "docs/reference/deployments.md"
 BLOCKS += [block for block in parse_blocks(REFERENCE_PAGE.read_text()) if block.commands.startswith("kubectl")]
+GATE_PAGE = paths.REPOSITORY / "docs/guides/upgrade-testing.md"
+BLOCKS += [block for block in parse_blocks(GATE_PAGE.read_text()) if block.commands.startswith("kubectl")]
 executed: set[Block] = set()
 
 

@@ -10,12 +10,15 @@ import sys
 
 sys.dont_write_bytecode = True
 
+import gate_settings  # noqa: E402
 import images  # noqa: E402
 import paths  # noqa: E402
 import sandbox  # noqa: E402
 from scenarios import SCENARIOS  # noqa: E402
 
-HOST_PROGRAMS = ["apt-get", "containerd", "ctr", "curl", "dpkg", "ip", "ldd", "micromamba", "openssl", "runc", "unshare"]
+HOST_PROGRAMS = [
+    "apt-get", "containerd", "ctr", "curl", "docker", "dpkg", "ip", "ldd", "micromamba", "openssl", "runc", "unshare",
+]
 ORACLE_PROGRAMS = ["op-conductor-v0.9.4", "op-node", "op-geth"]
 
 
@@ -71,7 +74,10 @@ def main() -> int:
     if arguments.keep:
         environment["KEEP_CLUSTER"] = "1"
     try:
-        return sandbox.run(command, environment)
+        status = sandbox.run(command, environment)
+        if (gate_settings.SAVED / "layered.list").exists():
+            gate_settings.compare_saved_settings()
+        return status
     except KeyboardInterrupt:
         return 130
 

@@ -10,6 +10,7 @@ from typing import Any
 
 import chain
 import deployment
+import gate_settings
 import guide
 import images
 import monitoring
@@ -548,6 +549,7 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "first-start": first_start,
     "clear-marker": clear_marker,
     "diagnose": diagnose,
+    "settings": gate_settings.save_settings,
     "metrics": monitoring.metrics,
     "missing-gossip": monitoring.missing_gossip,
     "transfer": transfer,

@@ -9,6 +9,7 @@ fi
 
 source tests/runner/steps.sh
 source tests/runner/assertions.sh
+source tests/runner/printed_settings.sh
 source tests/systemd/hosts.sh
 source tests/systemd/chain.sh
 
@@ -99,6 +100,16 @@ initial_leader_wins_although_it_starts_last() {
     done
     wait_until status_reports_only 1 "$STUB_PROBLEMS"
     expect_status 1 follow_guide 1 "Check the cluster"
+}
+
+# run.sh passes the list to gate.
+settings_of_a_running_server_are_printed() {
+    # On Debian, awk is a link into /etc, which the hosts do not share.
+    ln -s "$(realpath "$(command -v awk)")" "$SCRATCH/seq-1/programs/bin/awk"
+    cp deploy/print-settings.sh "$SCRATCH/seq-1$OPERATOR_DIR"
+    on_host 1 sh -ec "$(print_settings_command . sh)"
+    on_host 1 cat settings.list >"$PRINTED_SETTINGS"
+    expect_status 1 grep -e localhost -e seq-1 "$PRINTED_SETTINGS"
 }
 
 ports_listen_only_on_the_address_in_the_cluster() {
@@ -589,6 +600,7 @@ start_hosts
 for scenario in \
     first_start_needs_the_marker \
     initial_leader_wins_although_it_starts_last \
+    settings_of_a_running_server_are_printed \
     ports_listen_only_on_the_address_in_the_cluster \
     drop_ins_need_both_units \
     watcher_is_added_to_a_running_server_with_the_least_privilege \
