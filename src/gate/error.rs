@@ -284,7 +284,7 @@ pub enum Cause {
          upstream publishes some releases only under images/nexus/"
     )]
     Pull(DockerError),
-    /// The `release` cannot be built from source, and upstream's `image` of it cannot be pulled from
+    /// The `release` cannot be built from source, and upstream's image of it cannot be pulled from
     /// any repository. `nearest` is the closest release that can be built.
     #[error(
         "gate cannot build {release}, and could not pull an official image of it ({pull_errors}); \
@@ -294,20 +294,15 @@ pub enum Cause {
     NotBuildable {
         release: &'static str,
         nearest: &'static str,
-        image: String,
         pull_errors: String,
     },
-    /// The registry now has the image `digest` under the tag `name`, and the daemon has an earlier one.
+    /// The registry now has another image under the tag `name` than the daemon.
     #[error(
-        "the tag has moved to {digest} in the registry, and the local image is an earlier one; run \
+        "the tag has moved in the registry, and the local image is an earlier one; run \
          `docker pull {name}` to test the current image, or pass {local_id} instead of the name to \
          test the local one"
     )]
-    TagMoved {
-        name: String,
-        digest: String,
-        local_id: String,
-    },
+    TagMoved { name: String, local_id: String },
     /// Go, or the shell that calls it, could not be started.
     #[error("go build could not be started")]
     NoGo(#[from] io::Error),

@@ -54,7 +54,6 @@ pub(super) async fn get_official(
     let reason = Cause::NotBuildable {
         release: release.name,
         nearest: release.test_status.stand_in().unwrap_or_default(),
-        image: release.image(),
         pull_errors: failures.join("; "),
     };
     Err(no_image(&format!("op-conductor:{}", release.name), reason))
@@ -70,10 +69,9 @@ async fn get_local(docker: &Docker, name: &str) -> Result<Image, Error> {
     }
     match query_digest(docker, name).await {
         Ok(digest) if pulled_digests.contains(&digest.as_str()) => {}
-        Ok(digest) => {
+        Ok(_) => {
             let reason = Cause::TagMoved {
                 name: name.to_owned(),
-                digest,
                 local_id: image.id,
             };
             return Err(no_image(name, reason));
