@@ -29,7 +29,7 @@ pub(super) fn find_local_clients(dirs: &[&Path]) -> Vec<ClientAddress> {
                 server: Some(conductor.id.clone()),
                 kind,
                 is_requested: false,
-                endpoint: Ok(endpoint),
+                endpoint: Ok(endpoint.without_proxy()),
             })
         }));
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::json;
 
-use super::endpoint::{Endpoint, Retry};
+use super::endpoint::Endpoint;
 use super::error::RpcError;
 use super::identify_program::has_namespace;
 use super::jsonrpc::decode_result;
@@ -33,15 +33,12 @@ pub(crate) enum MembershipError {
 #[derive(Debug, Clone)]
 pub(crate) struct ConductorClient {
     endpoint: Endpoint,
-    retry: Retry,
 }
 
 impl ConductorClient {
-    /// Creates a client that makes one attempt for each query.
     pub(crate) fn new(endpoint: Endpoint, timeout: Duration) -> ConductorClient {
         ConductorClient {
             endpoint: endpoint.with_timeout(timeout),
-            retry: Retry::Never,
         }
     }
 
@@ -50,15 +47,15 @@ impl ConductorClient {
     }
 
     pub(crate) fn is_leader(&self) -> Result<bool, RpcError> {
-        self.call("conductor_leader")
+        self.query("conductor_leader")
     }
 
     pub(crate) fn is_paused(&self) -> Result<bool, RpcError> {
-        self.call("conductor_paused")
+        self.query("conductor_paused")
     }
 
     pub(crate) fn is_sequencer_healthy(&self) -> Result<bool, RpcError> {
-        self.call("conductor_sequencerHealthy")
+        self.query("conductor_sequencerHealthy")
     }
 
     /// Returns the id of the server that this op-conductor considers the leader.
@@ -66,7 +63,7 @@ impl ConductorClient {
     /// The id is empty or missing if there is no leader. While leadership is overridden, it is a
     /// placeholder text. (op-conductor conductor/service.go LeaderWithID)
     pub(crate) fn leader_id(&self) -> Result<Option<String>, RpcError> {
-        let leader: Option<LeaderInfo> = self.call("conductor_leaderWithID")?;
+        let leader: Option<LeaderInfo> = self.query("conductor_leaderWithID")?;
         Ok(leader.map(|leader| leader.id))
     }
 
@@ -74,7 +71,7 @@ impl ConductorClient {
     pub(crate) fn members(&self) -> Result<Configuration, MembershipError> {
         let body = self
             .endpoint
-            .call_raw("conductor_clusterMembership", &json!([]), self.retry)
+            .read_raw("conductor_clusterMembership", &json!([]))
             .map_err(MembershipError::Request)?;
         let members = decode_result(&body).map(Membership::into_members);
         if members.is_ok_and(|members| members.is_empty()) {
@@ -90,7 +87,7 @@ impl ConductorClient {
     /// Returns the members of the cluster without validating them, because Raft counts a member
     /// whatever its address is. The list is empty if op-conductor has not joined a cluster.
     pub(crate) fn unvalidated_members(&self) -> Result<Configuration, RpcError> {
-        let membership: Membership = self.call("conductor_clusterMembership")?;
+        let membership: Membership = self.query("conductor_clusterMembership")?;
         let members = membership.into_members();
         Ok(members.into_iter().map(Member::into_server).collect())
     }
@@ -98,20 +95,20 @@ impl ConductorClient {
     /// Returns the chain of op-conductor's op-node. The call fails on a follower, and with
     /// `--rpc.enable-proxy=false`.
     pub(crate) fn proxied_chain(&self) -> Result<Chain, RpcError> {
-        query_chain(&self.endpoint, self.retry)
+        query_chain(&self.endpoint)
     }
 
     /// Returns the unsafe head of op-conductor's op-node. The call fails on a follower, and with
     /// `--rpc.enable-proxy=false`.
     pub(crate) fn proxied_unsafe_head(&self) -> Result<Block, RpcError> {
-        let status: SyncStatus = self.call("optimism_syncStatus")?;
+        let status: SyncStatus = self.query("optimism_syncStatus")?;
         Ok(status.unsafe_l2.into())
     }
 
     /// Returns whether op-conductor's op-node is the active sequencer. The call fails on a
     /// follower, and with `--rpc.enable-proxy=false`.
     pub(crate) fn is_proxied_sequencer_active(&self) -> Result<bool, RpcError> {
-        self.call("admin_sequencerActive")
+        self.query("admin_sequencerActive")
     }
 
     /// Checks that op-conductor can query its execution client, if it proxies calls to that client.
@@ -119,13 +116,13 @@ impl ConductorClient {
     /// This works on followers too, because op-conductor forwards the call before it checks for
     /// leadership. (op-conductor/rpc/execution_proxy.go)
     pub(crate) fn check_execution_client(&self) -> Result<(), RpcError> {
-        if !has_namespace(&self.endpoint, "eth", self.retry) {
+        if !has_namespace(&self.endpoint, "eth") {
             return Ok(());
         }
         let params = json!(["latest", false]);
-        let Err(error) =
-            self.endpoint
-                .call::<IgnoredAny>("eth_getBlockByNumber", &params, self.retry)
+        let Err(error) = self
+            .endpoint
+            .read::<IgnoredAny>("eth_getBlockByNumber", &params)
         else {
             return Ok(());
         };
@@ -136,8 +133,8 @@ impl ConductorClient {
     }
 
     /// Calls a method that has no parameters.
-    fn call<T: DeserializeOwned>(&self, method: &str) -> Result<T, RpcError> {
-        self.endpoint.call(method, &json!([]), self.retry)
+    fn query<T: DeserializeOwned>(&self, method: &str) -> Result<T, RpcError> {
+        self.endpoint.read(method, &json!([]))
     }
 }
 
@@ -152,10 +149,7 @@ pub(crate) struct ConductorControl {
 impl ConductorControl {
     pub(crate) fn new(endpoint: Endpoint, timeout: Duration) -> ConductorControl {
         ConductorControl {
-            client: ConductorClient {
-                endpoint: endpoint.with_timeout(timeout),
-                retry: Retry::WhileOverloaded,
-            },
+            client: ConductorClient::new(endpoint, timeout),
         }
     }
 
@@ -166,17 +160,21 @@ impl ConductorControl {
 
     /// Makes op-conductor stop managing its sequencer. It still takes part in Raft.
     pub(crate) fn pause(&self) -> Result<(), RpcError> {
-        self.client.call("conductor_pause")
+        self.call("conductor_pause")
     }
 
     /// Makes op-conductor start and stop its sequencer again.
     pub(crate) fn resume(&self) -> Result<(), RpcError> {
-        self.client.call("conductor_resume")
+        self.call("conductor_resume")
     }
 
     /// Transfers leadership to any other server.
     pub(crate) fn transfer_leadership(&self) -> Result<(), RpcError> {
-        self.client.call("conductor_transferLeader")
+        self.call("conductor_transferLeader")
+    }
+
+    fn call(&self, method: &str) -> Result<(), RpcError> {
+        self.client.endpoint.call_idempotent(method, &json!([]))
     }
 }
 

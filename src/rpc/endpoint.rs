@@ -4,22 +4,21 @@ use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::PathBuf;
 use std::sync::OnceLock;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::de::{DeserializeOwned, Error as _};
 use serde_json::Value;
-use ureq::http::header::LOCATION;
-use ureq::http::{HeaderName, HeaderValue, Response, Uri};
-use ureq::{Agent, Body, Proxy, ProxyProtocol, Timeout};
+use ureq::http::{HeaderName, HeaderValue, Uri};
+use ureq::{Proxy, ProxyProtocol, Timeout};
 
 use super::error::{JsonError, RpcError, TransportError, proxy_suffix, truncate_message};
 use super::jsonrpc::{decode_result, encode_request, find_error_message};
 use super::proxy_settings::ProxySettings;
 use super::secrets::Secrets;
 use super::tls::TrustStore;
-use super::trace::trace_request;
-use super::transport::{base_config, new_agent};
+use super::transport::{
+    OK, Request, Response, Route, SendRequest, Transport, connect_timeout, repeat_while_overloaded,
+};
 use super::url::{RpcUrl, redact_uri};
 use crate::cluster::is_same_endpoint;
 use crate::text::redact_urls;
@@ -29,10 +28,6 @@ use crate::text::redact_urls;
 pub(crate) const MAX_RESPONSE_LEN: u64 = 256 << 20;
 /// The default timeout for a request, from connecting to the end of the response.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a call is retried while a gateway is overloaded.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause between retries. Gateways limit the number of requests per second.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The URL of a JSON-RPC server, with the headers and the timeout for requests to it.
 ///
@@ -45,35 +40,26 @@ pub struct Endpoint {
     ca_file: Option<PathBuf>,
     pub(super) max_response_len: u64,
     pub(super) proxy_settings: ProxySettings,
-    agent: CachedAgent,
+    transport: CachedTransport,
 }
 
-/// Whether a failed call is repeated.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Retry {
-    Never,
-    /// The call is repeated for up to [`RETRY_TIMEOUT`] while a gateway is overloaded.
-    WhileOverloaded,
-}
-
-/// An HTTP client that is created on first use, and keeps its connection for the next request. It
-/// is ignored when endpoints are compared.
+/// A transport that is created on first use. It is ignored when endpoints are compared.
 #[derive(Clone, Default)]
-struct CachedAgent(OnceLock<Agent>);
+struct CachedTransport(OnceLock<Transport>);
 
-impl PartialEq for CachedAgent {
-    fn eq(&self, _: &CachedAgent) -> bool {
+impl PartialEq for CachedTransport {
+    fn eq(&self, _: &CachedTransport) -> bool {
         true
     }
 }
 
-impl Eq for CachedAgent {}
+impl Eq for CachedTransport {}
 
-// `Agent` lacks these traits only because it holds trait objects. Its mutable state is a pool of
+// ureq's `Agent` lacks these traits only because it holds trait objects. Its mutable state is a pool of
 // idle connections behind a mutex, and a connection that is in use during a panic is dropped
 // instead of being returned to the pool.
-impl UnwindSafe for CachedAgent {}
-impl RefUnwindSafe for CachedAgent {}
+impl UnwindSafe for CachedTransport {}
+impl RefUnwindSafe for CachedTransport {}
 
 impl Endpoint {
     /// Validates an `http` or `https` URL, which may include a user name and a password, and
@@ -91,7 +77,7 @@ impl Endpoint {
             ca_file: None,
             max_response_len: MAX_RESPONSE_LEN,
             proxy_settings: ProxySettings::from_env(),
-            agent: CachedAgent::default(),
+            transport: CachedTransport::default(),
         })
     }
 
@@ -100,7 +86,16 @@ impl Endpoint {
     pub fn with_timeout(self, timeout: Duration) -> Endpoint {
         Endpoint {
             timeout,
-            agent: CachedAgent::default(),
+            transport: CachedTransport::default(),
+            ..self
+        }
+    }
+
+    /// Makes requests ignore the proxy variables. See [`crate::rpc`] for the URLs that need this.
+    pub(crate) fn without_proxy(self) -> Endpoint {
+        Endpoint {
+            proxy_settings: ProxySettings::default(),
+            transport: CachedTransport::default(),
             ..self
         }
     }
@@ -109,7 +104,7 @@ impl Endpoint {
     pub(crate) fn with_ca_file(self, ca_file: Option<PathBuf>) -> Endpoint {
         Endpoint {
             ca_file,
-            agent: CachedAgent::default(),
+            transport: CachedTransport::default(),
             ..self
         }
     }
@@ -142,47 +137,46 @@ impl Endpoint {
         is_same_endpoint(&self.host_and_port(), &other.host_and_port()) && path == other_path
     }
 
-    /// Calls a method, and decodes its result.
-    pub(super) fn call<T: DeserializeOwned>(
+    /// Calls a method that changes nothing, and decodes its result.
+    pub(super) fn read<T: DeserializeOwned>(
         &self,
         method: &str,
         params: &Value,
-        retry: Retry,
     ) -> Result<T, RpcError> {
-        let body = self.call_raw(method, params, retry)?;
-        decode_result(&body).map_err(|error| self.redacted_response_error(error))
+        self.decode(&self.read_raw(method, params)?)
     }
 
-    /// Calls a method, and returns the undecoded body of the response, which may be a JSON-RPC
-    /// error.
-    pub(super) fn call_raw(
+    /// Calls a method that changes nothing, and returns the undecoded body of the response, which
+    /// may be a JSON-RPC error.
+    pub(super) fn read_raw(&self, method: &str, params: &Value) -> Result<Vec<u8>, RpcError> {
+        self.send(method, params, Transport::read)
+    }
+
+    /// Calls a method exactly once, and decodes its result.
+    pub(super) fn call_once<T: DeserializeOwned>(
         &self,
         method: &str,
         params: &Value,
-        retry: Retry,
-    ) -> Result<Vec<u8>, RpcError> {
-        let request_body = encode_request(method, params);
-        let deadline = Instant::now() + RETRY_TIMEOUT;
-        loop {
-            let start = Instant::now();
-            let result = self.post(&request_body);
-            let response = result.as_deref().map_err(describe_without_body);
-            trace_request(self, &request_body, start, response);
-            match result {
-                Err(error)
-                    if retry == Retry::WhileOverloaded
-                        && error.is_retryable()
-                        && Instant::now() < deadline =>
-                {
-                    sleep(RETRY_INTERVAL);
-                }
-                result => return result,
-            }
-        }
+    ) -> Result<T, RpcError> {
+        self.decode(&self.send(method, params, Transport::send_once)?)
     }
 
-    /// Sends one HTTP request, and returns the body of the response if its status is 200.
-    fn post(&self, request_body: &str) -> Result<Vec<u8>, RpcError> {
+    /// Calls a method that changes something, but for which the caller knows that a second call
+    /// does no harm. It is repeated while a gateway is overloaded.
+    pub(super) fn call_idempotent(&self, method: &str, params: &Value) -> Result<(), RpcError> {
+        repeat_while_overloaded(
+            self.timeout,
+            || self.call_once(method, params),
+            |result| result.as_ref().is_err_and(RpcError::is_retryable),
+        )
+    }
+
+    fn decode<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, RpcError> {
+        decode_result(body).map_err(|error| self.redacted_response_error(error))
+    }
+
+    /// Sends one call, and returns the body of the response if its status is 200.
+    fn send(&self, method: &str, params: &Value, send: SendRequest) -> Result<Vec<u8>, RpcError> {
         let proxy = self
             .proxy_settings
             .proxy_for(self.url.as_uri())
@@ -191,69 +185,46 @@ impl Endpoint {
             })?;
         let proxy = proxy.as_ref();
 
-        let mut response = self
-            .send(request_body, proxy)
+        let request = Request {
+            url: &self.url.as_uri().to_string(),
+            target: self,
+            headers: &self.headers,
+            body: &encode_request(method, params),
+            max_response_len: self.max_response_len,
+        };
+        let response = send(self.transport(proxy), &request)
             .map_err(|error| self.transport_error(error, proxy))?;
-        if response.status().is_redirection() {
+        if response.is_redirect() {
             return Err(RpcError::Redirect {
                 url: self.to_string(),
                 to: describe_redirect_target(&response),
             });
         }
-
-        let body = response
-            .body_mut()
-            .with_config()
-            .limit(self.max_response_len)
-            .read_to_vec()
-            .map_err(|error| self.transport_error(error, proxy))?;
-        match response.status().as_u16() {
-            200 => Ok(body),
-            status => Err(self.status_error(status, &body, proxy)),
+        match response.status {
+            OK => Ok(response.body),
+            status => Err(self.status_error(status, &response.body, proxy)),
         }
     }
 
-    /// Sends a request with all headers, and waits for the head of the response.
-    fn send(
-        &self,
-        request_body: &str,
-        proxy: Option<&Proxy>,
-    ) -> Result<Response<Body>, ureq::Error> {
-        let mut request = self.cached_agent(proxy).post(self.url.as_uri());
-        request = request.header("Content-Type", "application/json");
-        for (name, value) in &self.headers {
-            request = request.header(name, value);
-        }
-        request.send(request_body)
-    }
-
-    /// Returns the HTTP client, which sends its requests through `proxy` if there is one.
-    fn cached_agent(&self, proxy: Option<&Proxy>) -> &Agent {
-        self.agent.0.get_or_init(|| {
-            let mut config = base_config(self.timeout)
-                .timeout_connect(Some(self.connect_timeout()))
-                .proxy(proxy.cloned());
+    /// Returns the transport, which sends its requests through `proxy` if there is one.
+    fn transport(&self, proxy: Option<&Proxy>) -> &Transport {
+        self.transport.0.get_or_init(|| {
             let is_https_proxy =
                 proxy.is_some_and(|proxy| proxy.protocol() == ProxyProtocol::Https);
+            let mut tls = None;
             if self.url.is_https() || is_https_proxy {
-                config = config
-                    .tls_config(TrustStore::from_env().load_tls_config(self.ca_file.as_deref()));
+                tls = Some(TrustStore::from_env().load_tls_config(self.ca_file.as_deref()));
             }
-            new_agent(config.build())
+            let route = proxy.cloned().map_or(Route::Direct, Route::Proxy);
+            Transport::new(route, self.timeout, tls)
         })
-    }
-
-    /// Returns the timeout for connecting. It is shorter than that of the entire request, so that
-    /// an unreachable server can be distinguished from one that does not respond.
-    fn connect_timeout(&self) -> Duration {
-        self.timeout * 3 / 4
     }
 
     /// Converts an error of the HTTP client, and adds the limit that was exceeded, if any.
     fn transport_error(&self, error: ureq::Error, proxy: Option<&Proxy>) -> RpcError {
         let cause = match error {
             ureq::Error::Timeout(Timeout::Connect) => TransportError::NoConnection {
-                limit: self.connect_timeout(),
+                limit: connect_timeout(self.timeout),
             },
             ureq::Error::Timeout(_) => TransportError::Timeout {
                 limit: self.timeout,
@@ -343,14 +314,6 @@ impl fmt::Debug for Endpoint {
     }
 }
 
-/// Describes a failed request without the body of its response.
-fn describe_without_body(error: &RpcError) -> String {
-    match error {
-        RpcError::Status { status, .. } => format!("HTTP status {status}"),
-        other => other.to_string(),
-    }
-}
-
 /// Parses headers of the form `Name: value`.
 pub(super) fn parse_headers<'a>(
     headers: impl IntoIterator<Item = &'a str>,
@@ -369,11 +332,8 @@ fn parse_header(text: &str) -> Option<(HeaderName, HeaderValue)> {
 }
 
 /// Describes where a redirect leads, without the parts of the location that may be secret.
-fn describe_redirect_target(response: &Response<Body>) -> String {
-    let location = response
-        .headers()
-        .get(LOCATION)
-        .and_then(|value| value.to_str().ok());
+fn describe_redirect_target(response: &Response) -> String {
+    let location = response.location();
     match location.and_then(|location| location.parse::<Uri>().ok()) {
         Some(uri) if uri.host().is_some() => redact_uri(&uri),
         Some(_) => "another path on the same server".to_owned(),

@@ -4,12 +4,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::block_id::BlockId;
-use super::endpoint::{Endpoint, Retry};
+use super::endpoint::Endpoint;
 use super::error::{JsonError, RpcError};
 use crate::payload::{Hash, Hex};
 
-/// Reads blocks and transactions from an execution client. Failed requests for a block are not
-/// repeated.
+/// Reads blocks and transactions from an execution client.
 #[derive(Debug)]
 pub(crate) struct ExecutionClient<'a> {
     endpoint: &'a Endpoint,
@@ -34,18 +33,14 @@ impl<'a> ExecutionClient<'a> {
         block: BlockId,
     ) -> Result<BlockResponse, RpcError> {
         let (method, selector) = block_selector(block);
-        let json = self
-            .endpoint
-            .call_raw(method, &json!([selector, true]), Retry::Never)?;
+        let json = self.endpoint.read_raw(method, &json!([selector, true]))?;
         Ok(BlockResponse { json })
     }
 
     /// Requests a block without the content of its transactions, and decodes it as `T`.
     pub(crate) fn block_header<T: DeserializeOwned>(&self, block: BlockId) -> Result<T, RpcError> {
         let (method, selector) = block_selector(block);
-        let header: Option<T> =
-            self.endpoint
-                .call(method, &json!([selector, false]), Retry::Never)?;
+        let header: Option<T> = self.endpoint.read(method, &json!([selector, false]))?;
         header.ok_or_else(|| self.endpoint.redacted_response_error(JsonError::NoBlock))
     }
 
@@ -66,11 +61,9 @@ impl<'a> ExecutionClient<'a> {
         )
     }
 
-    /// Calls a method that returns a raw transaction. One block can need hundreds of these calls,
-    /// so they are repeated while a gateway limits the request rate.
+    /// Calls a method that returns a raw transaction.
     fn raw_transaction(&self, method: &str, params: &Value) -> Result<Vec<u8>, RpcError> {
-        let result: Option<Hex<Vec<u8>>> =
-            self.endpoint.call(method, params, Retry::WhileOverloaded)?;
+        let result: Option<Hex<Vec<u8>>> = self.endpoint.read(method, params)?;
         match result {
             // Clients report an unknown transaction as `null` or as `0x`.
             Some(Hex(bytes)) if !bytes.is_empty() => Ok(bytes),

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use super::endpoint::{Endpoint, Retry};
+use super::endpoint::Endpoint;
 use super::error::CallError;
 use super::responses::{Modules, SyncStatus};
 
@@ -28,11 +28,7 @@ impl Program {
         ];
         candidates.into_iter().find(|program| {
             endpoint
-                .call::<IgnoredAny>(
-                    program.characteristic_method(),
-                    &json!([]),
-                    Retry::WhileOverloaded,
-                )
+                .read::<IgnoredAny>(program.characteristic_method(), &json!([]))
                 .is_ok()
         })
     }
@@ -99,8 +95,8 @@ impl NodeProgram {
 }
 
 /// Returns whether the server lists `namespace` in the format of go-ethereum's RPC server.
-pub(super) fn has_namespace(endpoint: &Endpoint, namespace: &str, retry: Retry) -> bool {
-    let modules = endpoint.call::<Modules>("rpc_modules", &json!([]), retry);
+pub(super) fn has_namespace(endpoint: &Endpoint, namespace: &str) -> bool {
+    let modules = endpoint.read::<Modules>("rpc_modules", &json!([]));
     modules.is_ok_and(|modules| modules.contains_key(namespace))
 }
 

@@ -57,6 +57,23 @@ pub(super) fn find_error_message(body: &[u8]) -> Option<String> {
     Some(error.message)
 }
 
+/// Returns whether any call in `body`, which is one response or a batch, has failed with `code`.
+pub(super) fn has_error_code(body: &[u8], code: i64) -> bool {
+    // Nearly all responses lack the digits, and need not be decoded twice.
+    let has_digits = str::from_utf8(body).is_ok_and(|text| text.contains(&code.to_string()));
+    if !has_digits || check_json_size(body).is_err() {
+        return false;
+    }
+    let responses: Vec<RawResponse<'_>> = match decode_object(body) {
+        Ok(response) => vec![response],
+        Err(_) => serde_json::from_slice(body).unwrap_or_default(),
+    };
+    let mut errors = responses.iter().filter_map(|response| response.error);
+    errors.any(|error| {
+        serde_json::from_str(error.get()).is_ok_and(|error: ErrorObject| error.code == code)
+    })
+}
+
 /// Decodes the `error` member of a response. If it is malformed, its JSON text becomes the message.
 ///
 /// The message is complete. The caller must redact it first, and then truncate it.

@@ -7,12 +7,19 @@
 //! |---|---|---|
 //! | [`ExecutionClient`] | reads blocks | no |
 //! | [`ConductorClient`], [`OpNodeClient`] | query one op-conductor or op-node | no |
-//! | [`StatusClient`] | sends queries, alone or in a batch, without a proxy | no |
+//! | [`StatusClient`] | sends queries, alone or in a batch | no |
 //! | [`ConductorControl`], [`OpNodeControl`] | pause op-conductors, stop and start sequencers | yes |
-//! | [`ReplayClient`] | posts blocks to op-node, without a proxy | yes |
+//! | [`ReplayClient`] | posts blocks to op-node | yes |
 //!
 //! The exception is `gate`, which sends arbitrary requests to the containers that it has started.
 //! [`Curl`] sends nothing, but builds the commands that the output suggests to an operator.
+//!
+//! All clients send their requests through `transport`, which has the rule for repeating them.
+//!
+//! The origin of a URL decides about the proxy. An address that the deployment itself uses is reached
+//! directly, as the servers reach each other. Such an address comes from config.toml, from the
+//! settings or the members of an op-conductor, or from an argument of `status`, `member` or `replay`
+//! that takes their place. Any other URL follows the proxy variables, as in curl.
 //!
 //! URLs and headers often hold secrets. They never appear in an error or in `Debug` output, and
 //! redirects are not followed, so that they reach no other server.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 use serde_json::json;
 
-use super::endpoint::{Endpoint, Retry};
+use super::endpoint::Endpoint;
 use super::error::{CallError, JsonError, RpcError};
 use super::identify_program::NodeProgram;
 use super::responses::{
@@ -57,8 +57,8 @@ impl From<BlockInfo> for Block {
 }
 
 /// Returns the chain of the op-node at `endpoint`, or behind the op-conductor at `endpoint`.
-pub(super) fn query_chain(endpoint: &Endpoint, retry: Retry) -> Result<Chain, RpcError> {
-    let config: RollupConfig = endpoint.call("optimism_rollupConfig", &json!([]), retry)?;
+pub(super) fn query_chain(endpoint: &Endpoint) -> Result<Chain, RpcError> {
+    let config: RollupConfig = endpoint.read("optimism_rollupConfig", &json!([]))?;
     let (Some(genesis), Some(block_time)) = (config.genesis_hash(), config.block_time()) else {
         return Err(endpoint.redacted_response_error(JsonError::Part {
             part: "the rollup configuration",
@@ -74,7 +74,7 @@ pub(super) fn query_chain(endpoint: &Endpoint, retry: Retry) -> Result<Chain, Rp
     })
 }
 
-/// A read-only client for op-node. Queries are repeated while a gateway is overloaded.
+/// A read-only client for op-node.
 #[derive(Debug, Clone)]
 pub(crate) struct OpNodeClient {
     endpoint: Endpoint,
@@ -114,9 +114,7 @@ impl OpNodeClient {
     /// execution client no longer has the state of that block.
     pub(crate) fn block_at(&self, number: u64) -> Result<Block, RpcError> {
         let params = json!([format!("{number:#x}")]);
-        let output: OutputAtBlock =
-            self.endpoint
-                .call("optimism_outputAtBlock", &params, Retry::WhileOverloaded)?;
+        let output: OutputAtBlock = self.endpoint.read("optimism_outputAtBlock", &params)?;
         Ok(Block {
             number,
             hash: output.block_ref.hash,
@@ -125,7 +123,7 @@ impl OpNodeClient {
 
     /// Returns the chain in op-node's rollup configuration.
     pub(crate) fn chain(&self) -> Result<Chain, RpcError> {
-        query_chain(&self.endpoint, Retry::WhileOverloaded)
+        query_chain(&self.endpoint)
     }
 
     /// Returns op-node's own p2p identity. The call fails if p2p is disabled.
@@ -144,8 +142,7 @@ impl OpNodeClient {
     }
 
     fn query<T: DeserializeOwned>(&self, method: &str) -> Result<T, RpcError> {
-        self.endpoint
-            .call(method, &json!([]), Retry::WhileOverloaded)
+        self.endpoint.read(method, &json!([]))
     }
 }
 
@@ -177,14 +174,13 @@ impl OpNodeControl {
     /// Stops the sequencer, and returns the hash of its last block. op-node first completes the
     /// block that it is building.
     pub(crate) fn stop_sequencer(&self) -> Result<Hash, RpcError> {
-        self.endpoint
-            .call("admin_stopSequencer", &json!([]), Retry::Never)
+        self.endpoint.call_once("admin_stopSequencer", &json!([]))
     }
 
     /// Starts the sequencer on `unsafe_head`, which must be the hash of op-node's latest block.
     pub(crate) fn start_sequencer(&self, unsafe_head: Hash) -> Result<(), RpcError> {
         self.endpoint
-            .call("admin_startSequencer", &json!([unsafe_head]), Retry::Never)
+            .call_once("admin_startSequencer", &json!([unsafe_head]))
     }
 
     /// Requests a start that op-node always rejects. Unlike a real start, it is therefore repeated
@@ -192,7 +188,7 @@ impl OpNodeControl {
     pub(crate) fn start_on_nonexistent_block(&self) -> Result<(), RpcError> {
         let params = json!([NONEXISTENT_BLOCK_HASH]);
         self.endpoint
-            .call("admin_startSequencer", &params, Retry::WhileOverloaded)
+            .call_idempotent("admin_startSequencer", &params)
     }
 
     /// Makes op-node's event loop run once. Otherwise a sequencer that has just been started begins
@@ -200,10 +196,9 @@ impl OpNodeControl {
     /// (op-node/rollup/driver/driver.go eventLoop, BlockRefWithStatus)
     pub(crate) fn trigger_event_loop(&self) {
         // The block does not exist, so the response is always an error.
-        _ = self.client.endpoint.call::<IgnoredAny>(
-            "optimism_outputAtBlock",
-            &json!([NONEXISTENT_BLOCK]),
-            Retry::Never,
-        );
+        _ = self
+            .client
+            .endpoint
+            .call_once::<IgnoredAny>("optimism_outputAtBlock", &json!([NONEXISTENT_BLOCK]));
     }
 }

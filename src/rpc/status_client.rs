@@ -6,38 +6,22 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
-use ureq::http::Response;
-use ureq::unversioned::transport::DefaultConnector;
-use ureq::{Agent, Body};
 
 use super::address::RpcAddress;
-use super::error::{
-    CallError, JsonError, SERVICE_UNAVAILABLE, TOO_MANY_REQUESTS, tls_failure_reason,
-    truncate_message,
-};
+use super::error::{CallError, JsonError, tls_failure_reason, truncate_message};
 use super::identify_program::NodeProgram;
 use super::jsonrpc::{decode_result, request_object};
-use super::system_resolver::FixedResolver;
 use super::tls::TrustStore;
-use super::trace::trace_request;
-use super::transport::base_config;
+use super::transport::{OK, Request, Response, Route, SendRequest, Transport};
 use crate::text::check_json_size;
 
 /// The most bytes that are read of a response. A block's list of transaction hashes is the largest.
 const MAX_RESPONSE_LEN: u64 = 8 << 20;
-/// The code with which proxyd rejects a call, inside a batch whose HTTP status is 200.
-/// (proxyd/backend.go ErrOverRateLimit)
-const RATE_LIMIT_CODE: i64 = -32016;
-/// The pause before a query that a rate limit has rejected is repeated.
-const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
-/// The time for which such a query is repeated. Gateways count the requests of each second.
-const RATE_LIMIT_WINDOW: Duration = Duration::from_secs(1);
 
 /// A read-only call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -115,8 +99,6 @@ pub(crate) enum BatchError {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct BatchResponse {
     calls: BTreeMap<Query, Result<Value, CallError>>,
-    /// Whether a gateway has rejected any of the calls because of its rate limit.
-    is_rate_limited: bool,
     /// The server's time from the `Date` header, in seconds since the Unix epoch.
     pub clock: Option<i64>,
     /// The time by which `clock` was ahead of the local clock when the response arrived.
@@ -158,7 +140,6 @@ impl BatchResponse {
             let query = *queries.get(id)?;
             if let Some(message) = response.pointer("/error/message").and_then(Value::as_str) {
                 let code = response.pointer("/error/code").and_then(Value::as_i64);
-                decoded.is_rate_limited |= code == Some(RATE_LIMIT_CODE);
                 decoded
                     .calls
                     .insert(query, Err(CallError::new(code, message)));
@@ -181,8 +162,7 @@ impl BatchResponse {
     }
 }
 
-/// A client that can send nothing but the calls of [`Query`]. A query is repeated only if a rate
-/// limit may have rejected it.
+/// A client that can send nothing but the calls of [`Query`].
 #[derive(Debug)]
 pub(crate) struct StatusClient {
     timeout: Duration,
@@ -208,30 +188,10 @@ impl StatusClient {
         ips: &[IpAddr],
         queries: &[Query],
     ) -> Result<BatchResponse, BatchError> {
-        let started = Instant::now();
-        loop {
-            match self.query_once(address, ips, queries) {
-                Err(BatchError::HttpStatus(TOO_MANY_REQUESTS | SERVICE_UNAVAILABLE))
-                    if started.elapsed() < RATE_LIMIT_WINDOW =>
-                {
-                    sleep(RATE_LIMIT_PAUSE);
-                }
-                result => return result,
-            }
-        }
-    }
-
-    fn query_once(
-        &self,
-        address: &RpcAddress,
-        ips: &[IpAddr],
-        queries: &[Query],
-    ) -> Result<BatchResponse, BatchError> {
-        let (body, clock) = self.send(address, ips, &encode_queries(queries))?;
-        let decoded = BatchResponse::decode(queries, &body).ok_or(BatchError::InvalidResponse)?;
-        if decoded.is_rate_limited {
-            return Err(BatchError::HttpStatus(TOO_MANY_REQUESTS));
-        }
+        let response = self.send(address, ips, &encode_queries(queries), Transport::read)?;
+        let decoded =
+            BatchResponse::decode(queries, &response.body).ok_or(BatchError::InvalidResponse)?;
+        let clock = response.server_time();
         let now = Timestamp::now().as_second();
         Ok(BatchResponse {
             clock,
@@ -249,71 +209,44 @@ impl StatusClient {
         params: &Value,
     ) -> Result<Result<(), JsonError>, BatchError> {
         let request = request_object(0, method, params).to_string();
-        let (body, _) = self.send(address, ips, &request)?;
-        Ok(decode_result::<IgnoredAny>(&body).map(drop))
+        let response = self.send(address, ips, &request, Transport::send_once)?;
+        Ok(decode_result::<IgnoredAny>(&response.body).map(drop))
     }
 
-    /// Sends `body`, and returns that of the response together with the server's time.
+    /// Sends `body`, and returns the response if its status is 200.
     fn send(
         &self,
         address: &RpcAddress,
         ips: &[IpAddr],
         body: &str,
-    ) -> Result<(Vec<u8>, Option<i64>), BatchError> {
-        let start = Instant::now();
-        let result = self.post(address, ips, body);
-        let response = match &result {
-            Ok((body, _)) => Ok(body.as_slice()),
-            Err(error) => Err(format!("{error:?}")),
-        };
-        trace_request(address, body, start, response);
-        result
-    }
-
-    fn post(
-        &self,
-        address: &RpcAddress,
-        ips: &[IpAddr],
-        body: &str,
-    ) -> Result<(Vec<u8>, Option<i64>), BatchError> {
+        send: SendRequest,
+    ) -> Result<Response, BatchError> {
         if ips.is_empty() {
+            log::debug!("{address} has no IP address");
             return Err(BatchError::UnresolvedHost);
         }
-        let mut request = self
-            .agent(address, ips)
-            .post(address.request_url())
-            .header("content-type", "application/json");
-        for (name, value) in &address.headers {
-            request = request.header(name, value);
-        }
-        let mut response = request
-            .send(body)
+        let request = Request {
+            url: &address.request_url(),
+            target: address,
+            headers: &address.headers,
+            body,
+            max_response_len: MAX_RESPONSE_LEN,
+        };
+        let response = send(&self.transport(address, ips), &request)
             .map_err(|error| request_error(&error, address))?;
-        if response.status() != 200 {
-            return Err(BatchError::HttpStatus(response.status().as_u16()));
+        match response.status {
+            OK => Ok(response),
+            status => Err(BatchError::HttpStatus(status)),
         }
-        let body = response
-            .body_mut()
-            .with_config()
-            .limit(MAX_RESPONSE_LEN)
-            .read_to_vec()
-            .map_err(|error| request_error(&error, address))?;
-
-        Ok((body, server_time(&response)))
     }
 
-    fn agent(&self, address: &RpcAddress, ips: &[IpAddr]) -> Agent {
-        let mut config = base_config(self.timeout);
+    fn transport(&self, address: &RpcAddress, ips: &[IpAddr]) -> Transport {
+        let mut tls = None;
         if address.is_https() {
-            config =
-                config.tls_config(self.trust_store.load_tls_config(address.ca_file.as_deref()));
+            tls = Some(self.trust_store.load_tls_config(address.ca_file.as_deref()));
         }
-        let resolver = FixedResolver(
-            ips.iter()
-                .map(|ip| SocketAddr::new(*ip, address.port))
-                .collect(),
-        );
-        Agent::with_parts(config.build(), DefaultConnector::new(), resolver)
+        let addresses = ips.iter().map(|ip| SocketAddr::new(*ip, address.port));
+        Transport::new(Route::Resolved(addresses.collect()), self.timeout, tls)
     }
 }
 
@@ -348,17 +281,6 @@ fn request_error(error: &ureq::Error, address: &RpcAddress) -> BatchError {
         ureq::Error::Protocol(_) | ureq::Error::BodyExceedsLimit(_) => BatchError::InvalidResponse,
         _ => BatchError::ConnectionFailed,
     }
-}
-
-/// Returns the time in the `Date` header, in seconds since the Unix epoch.
-fn server_time(response: &Response<Body>) -> Option<i64> {
-    let date = response.headers().get("date")?.to_str().ok()?;
-    Some(
-        jiff::fmt::rfc2822::parse(date)
-            .ok()?
-            .timestamp()
-            .as_second(),
-    )
 }
 
 #[cfg(test)]

@@ -2,19 +2,19 @@
 
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener, TcpStream, ToSocketAddrs};
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::Duration;
 
 use rustix::io::Errno;
 use serde_json::json;
 
-use super::endpoint::Retry;
 use super::proxy_settings::ProxySettings;
 use super::*;
 use crate::head::{self, Source, UnsafeHead};
-use crate::http_server::{Request, Response, format_response, serve_connections, serve_tls};
+use crate::http_server::{Request, Response, format_response, serve, serve_connections, serve_tls};
 use crate::payload::Envelope;
 
 const BLOCK_JSON: &str = include_str!("../../tests/vectors/payload/v4-3-txs.block.json");
@@ -105,7 +105,7 @@ fn error_for_response(response: String) -> String {
 
 /// Calls a method that returns a number.
 fn call_test_method(endpoint: &Endpoint) -> Result<u64, RpcError> {
-    endpoint.call("admin_x", &json!([7]), Retry::Never)
+    endpoint.call_once("admin_x", &json!([7]))
 }
 
 #[test]
@@ -644,6 +644,50 @@ fn status_client_connects_to_the_address_that_the_caller_resolves() {
     );
 }
 
+/// Starts a server that sends `rejection` twice, and then the result true. Returns its URL and the
+/// number of its requests.
+fn start_overloaded_server(rejection: &str) -> (String, Arc<AtomicUsize>) {
+    let request_count = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&request_count);
+    let rejection = rejection.to_owned();
+    let address = serve(move |_| match counter.fetch_add(1, Ordering::SeqCst) {
+        0 | 1 => Response::Raw(rejection.clone()),
+        _ => Response::Raw(leader_response()),
+    });
+    (format!("http://{address}"), request_count)
+}
+
+#[test]
+fn all_clients_repeat_a_rejected_read_but_not_a_change() {
+    let ips = [Ipv4Addr::LOCALHOST.into()];
+    let proxyd_error = r#"{"id":0,"error":{"code":-32016,"message":"over rate limit"}}"#;
+    for rejection in [
+        format_response("429 Too Many Requests", ""),
+        format_response("503 Service Unavailable", ""),
+        format_response("200 OK", proxyd_error),
+    ] {
+        let (url, _) = start_overloaded_server(&rejection);
+        let conductor = ConductorClient::new(Endpoint::new(&url, []).unwrap(), LONG_TIMEOUT);
+        assert!(conductor.is_leader().unwrap(), "{rejection}");
+
+        let (url, _) = start_overloaded_server(&rejection);
+        let address = RpcAddress::from_url(&url).unwrap();
+        let response = StatusClient::new(LONG_TIMEOUT).query(&address, &ips, &[Query::Leader]);
+        assert_eq!(response.unwrap().result(Query::Leader), Some(true));
+
+        let (url, request_count) = start_overloaded_server(&rejection);
+        let op_node = OpNodeControl::new(Endpoint::new(&url, []).unwrap(), LONG_TIMEOUT);
+        op_node.stop_sequencer().unwrap_err();
+        assert_eq!(request_count.load(Ordering::SeqCst), 1, "{rejection}");
+
+        let (url, request_count) = start_overloaded_server(&rejection);
+        let address = RpcAddress::from_url(&url).unwrap();
+        let replay = ReplayClient::new(LONG_TIMEOUT);
+        replay.reset(&address, &ips).unwrap_err();
+        assert_eq!(request_count.load(Ordering::SeqCst), 1, "{rejection}");
+    }
+}
+
 /// Starts an HTTPS server whose certificate the test CA has signed, and returns its URL.
 fn start_https_server(response: String) -> String {
     serve_tls(move |_| Response::Raw(response.clone()))
@@ -695,7 +739,5 @@ fn endpoint_trusts_its_ca_file() {
     let endpoint = endpoint
         .with_timeout(LONG_TIMEOUT)
         .with_ca_file(Some(format!("{TLS_DIR}/ca.pem").into()));
-    endpoint
-        .call_raw("conductor_leader", &json!([]), Retry::Never)
-        .unwrap();
+    endpoint.read_raw("conductor_leader", &json!([])).unwrap();
 }

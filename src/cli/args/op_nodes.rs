@@ -47,7 +47,8 @@ impl ListedOpNode {
         ClientAddress {
             server: Some(self.id.clone()),
             kind: ClientKind::OpNode,
-            endpoint: endpoint.map(|endpoint| endpoint.with_ca_file(self.ca_file.clone())),
+            endpoint: endpoint
+                .map(|endpoint| endpoint.without_proxy().with_ca_file(self.ca_file.clone())),
             is_requested: true,
         }
     }
