@@ -185,7 +185,6 @@ mod tests {
             "http://n1:0",
             "http://n1:",
             "http://:8547",
-            "http://me:p%40ss@n1",
         ] {
             assert_eq!(RpcAddress::from_url(url), None, "{url}");
             assert!(Endpoint::new(url, []).is_err(), "{url}");

@@ -39,13 +39,6 @@ pub enum RpcError {
     /// The text is not an `http` or `https` URL. It is not quoted, because it may be secret.
     #[error("invalid URL (expected http://host:port or https://host)")]
     Url,
-    /// The user information is percent-encoded. ureq does not decode it, so the server would
-    /// receive the wrong password.
-    #[error(
-        "the user name or password in the URL contains a percent sign, and percent-encoding is \
-         not supported"
-    )]
-    EncodedPassword,
     /// A header is malformed. It is identified by its position, counted from 1, because it may be
     /// secret.
     #[error("header {number}: expected 'Name: value'")]

@@ -30,11 +30,8 @@ impl Secrets {
             self.add_long_parts(user_info);
             self.add(if password.is_empty() { user } else { password });
             // Basic authentication sends the credentials in this form.
-            self.add(
-                BASE64_STANDARD
-                    .encode(format!("{user}:{password}"))
-                    .trim_end_matches('='),
-            );
+            let credentials = percent_decode(&format!("{user}:{password}"));
+            self.add(BASE64_STANDARD.encode(credentials).trim_end_matches('='));
         }
         let query = uri.query().unwrap_or_default();
         for text in [uri.path(), query] {

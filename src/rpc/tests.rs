@@ -262,11 +262,19 @@ fn credentials_in_the_url_are_sent_as_basic_authorization() {
 }
 
 #[test]
-fn percent_encoded_password_is_rejected() {
-    let result = Endpoint::new("http://name:p%40ss@127.0.0.1", []);
+fn percent_encoded_password_is_sent_decoded_and_is_redacted() {
+    // This is `name:p/ss@1` in base64.
+    let credentials = "bmFtZTpwL3NzQDE=";
+    let rejection = format!("no user {credentials} with p/ss@1");
+    let server = MockServer::responding(format_response("401 Unauthorized", &rejection));
+    let endpoint = Endpoint::new(&server.url.replace("//", "//name:p%2Fss%401@"), []).unwrap();
+    let error = call_test_method(&endpoint).unwrap_err().to_string();
+
+    let request = server.into_request();
+    assert!(request.contains(credentials), "{request}");
     assert!(
-        matches!(result, Err(RpcError::EncodedPassword)),
-        "{result:?}"
+        !error.contains("bmFt") && !error.contains("p/ss"),
+        "{error}"
     );
 }
 

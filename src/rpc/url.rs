@@ -23,12 +23,6 @@ impl RpcUrl {
 
         let url = RpcUrl(uri);
         url.check_port()?;
-        if url
-            .user_info()
-            .is_some_and(|user_info| user_info.contains('%'))
-        {
-            return Err(RpcError::EncodedPassword);
-        }
         Ok(url)
     }
 

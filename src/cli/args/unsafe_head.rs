@@ -366,9 +366,6 @@ pub(crate) fn resolve_endpoint(
 
     Endpoint::new(&url, header_lines.iter().map(Cow::as_ref)).map_err(|error| match error {
         RpcError::Header { .. } => Failure::new(error).context(HEADER_FLAG),
-        RpcError::EncodedPassword => Failure::new(error).context(flag).hint(
-            "pass the credentials as --rpc-header 'Authorization: Basic <base64 of name:password>'",
-        ),
         _ => Failure::new(error).context(flag),
     })
 }
