@@ -19,7 +19,7 @@ use super::inputs::input::Input;
 use super::plan_file::{
     Override, PlanFile, PlannedHead, PlannedInput, PlannedSource, describe_servers,
 };
-use crate::live_checks::find_other_leader;
+use crate::other_leader::find_other_leader;
 use crate::payload::Release;
 use crate::plan::Plan;
 use crate::report::{Finding, Severity, apply_allow_list};

@@ -12,8 +12,8 @@
 
 use std::collections::BTreeSet;
 
-use super::current_state::{CurrentCluster, CurrentServer};
-use super::lost_blocks::latest_members;
+use super::current_state::CurrentCluster;
+use crate::lost_blocks::{CurrentServer, latest_members};
 use crate::state::Node;
 use crate::state::entries::has_entry;
 

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The top-level modules, from the lowest layer to the highest. Each may use only those before it.
-const LAYERS: [&str; 27] = [
+const LAYERS: [&str; 28] = [
     "text",
     "report",
     "bolt",
@@ -24,13 +24,14 @@ const LAYERS: [&str; 27] = [
     "host",
     "clients",
     "state",
+    "lost_blocks",
     "plan",
     "verify",
     "generate",
     "backup",
     "salvage",
     "status",
-    "live_checks",
+    "other_leader",
     "restore",
     "recover",
     "handover",

@@ -6,7 +6,7 @@ use super::ApplyOptions;
 use super::applied_state::{AppliedState, applied_state};
 use crate::cluster::find_member_id;
 use crate::durable::{Presence, presence};
-use crate::live_checks::find_other_leader;
+use crate::other_leader::find_other_leader;
 use crate::payload::Head;
 use crate::recover::Error;
 use crate::recover::checks::client_checks::check_clients_for_apply;

@@ -10,7 +10,7 @@ use super::client_checks::ClientComparison;
 use super::lost_blocks::check_blocks_kept;
 use super::split_brain::check_split_brain;
 use crate::cluster::{ClusterSpec, unreachable_members};
-use crate::live_checks::{OtherLeader, explain_head_mismatch};
+use crate::other_leader::{OtherLeader, explain_head_mismatch};
 use crate::payload::{EnvelopeError, Head, Release, detect_layout};
 use crate::raft::{Index, Server};
 use crate::recover::choices::head_choice::{ChosenHead, ExecutionClient, SeenBlocks};

@@ -4,12 +4,16 @@
 //! It never concludes from a higher term that a block was not committed. An earlier restore may
 //! have forked the history, and both branches can then have committed entries at the same index.
 
+mod current_server;
+
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::current_state::{ChainTip, CurrentServer};
+use current_server::ChainTip;
+pub(crate) use current_server::CurrentServer;
+
 use crate::payload::{Ancestry, Fate, Head};
 use crate::raft::{Configuration, Index};
 use crate::report::{Finding, FindingId};
@@ -17,11 +21,11 @@ use crate::state::Node;
 use crate::state::entries::{self, Entries, block_head};
 
 /// The result of [`check_blocks_kept`].
-pub(super) struct BlockCheck {
+pub(crate) struct BlockCheck {
     /// An error for each discarded branch, and a note if a block could not be checked.
-    pub(super) findings: Vec<Finding>,
+    pub(crate) findings: Vec<Finding>,
     /// The worst fate of any block.
-    pub(super) fate: Fate,
+    pub(crate) fate: Fate,
 }
 
 /// Blocks of one branch that the restore would discard.
@@ -38,7 +42,7 @@ struct LostBranch<'a> {
 ///
 /// `is_foreign` selects the servers of another cluster than the backup's. Their blocks count as
 /// discarded unless the restored head provably descends from them.
-pub(super) fn check_blocks_kept(
+pub(crate) fn check_blocks_kept(
     servers: &[&CurrentServer],
     ancestry: &Ancestry,
     restored: &[Node],
@@ -154,7 +158,7 @@ fn fate_in_cluster(
 }
 
 /// Returns the members of the server with the most up-to-date log.
-pub(super) fn latest_members<'a>(
+pub(crate) fn latest_members<'a>(
     nodes: impl IntoIterator<Item = &'a Node>,
 ) -> Option<Arc<Configuration>> {
     let newest = nodes.into_iter().max_by_key(|node| {
@@ -205,7 +209,7 @@ fn has_same_entry(restored: &Node, tip: &ChainTip) -> bool {
 }
 
 /// Returns whether the first entry of `node` at or after `index` holds `block`.
-pub(super) fn log_contains_block(
+pub(crate) fn log_contains_block(
     node: &Node,
     index: Index,
     block: &Head,
