@@ -1,16 +1,13 @@
-//! The safety checks against a running system that `restore` and `recover` share.
+//! Finds the leader that a cluster still has, on behalf of `restore` and `recover`.
 //!
 //! A member's state is not replaced while another member is the leader (GUARD-013). Such a leader
 //! has every committed entry and replicates it, so the right repair is to re-add the server.
 //! Replacing its state would make it lose votes and entries while it remains a voter.
-//!
-//! The new unsafe head must also be one on which an execution client lets op-conductor start.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use crate::host::Processes;
-use crate::payload::Head;
 use crate::raft::Server;
 use crate::report::{Finding, FindingId};
 use crate::status::observation::{Observations, PortState, ServerObservation};
@@ -118,27 +115,6 @@ fn count_naming(observations: &Observations, id: &str) -> usize {
     responses
         .filter(|conductor| conductor.leader_id.as_deref() == Some(id))
         .count()
-}
-
-/// Explains why op-conductor cannot sequence on `head` with an execution client at `latest`, or
-/// returns `None` if it can.
-///
-/// `head_name` is how the message refers to the head.
-pub(crate) fn explain_head_mismatch(head: &Head, latest: &Head, head_name: &str) -> Option<String> {
-    if head.sequences_on(latest) {
-        return None;
-    }
-    let Head {
-        number,
-        hash,
-        parent_hash,
-        ..
-    } = head;
-    Some(format!(
-        "the execution client is at block {} ({}), which is neither {head_name}, block {number} \
-         ({hash}), nor its parent ({parent_hash}), so op-conductor could not start sequencing",
-        latest.number, latest.hash
-    ))
 }
 
 #[cfg(test)]

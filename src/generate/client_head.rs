@@ -1,32 +1,51 @@
-//! Takes the unsafe head of a new cluster from the execution clients, and checks that the cluster
-//! would continue the chain from it.
+//! Checks that a new cluster would continue the chain from its unsafe head, whether that comes from
+//! an execution client or from a file.
 //!
 //! A cluster that starts behind the chain replaces published blocks if its leader's client lags
 //! too, and otherwise never starts sequencing.
-
-use std::collections::BTreeSet;
+//!
+//! | The head is | Blocks that it discards | A running chain | A lagging initial leader |
+//! |---|---|---|---|
+//! | the latest block of the clients | refused | refused | refused |
+//! | saved, as in a file | refused | refused | a warning |
+//! | chosen by its number or hash | a warning | a warning | a warning |
+//! | in the output directory already | a warning | a warning | a warning |
+//!
+//! A lagging leader loses no block. It is refused only for the latest block, because the operator is
+//! then present and can choose another leader.
 
 use super::head_error::HeadError;
 use crate::clients::{
-    ClientAddress, ClientFit, ClientKind, ObservedClient, observe_latest_blocks, record_advances,
-    sorted_by_server,
+    ClientAddress, ClientComparison, ClientFit, ClientKind, Concern, ConcernKind, ObservedClient,
+    ancestry_of, check_server_ids, describe_clients, observe, observe_again, observe_branches,
+    require_answers,
 };
 use crate::cluster::{ClusterSpec, Election};
-use crate::head::{self, BlockId, Endpoint, Source, UnsafeHead, fetch_head};
-use crate::payload::{Ancestry, BlockRef, Head};
-use crate::report::{SharedMessage, group_by_key};
+use crate::head::{self, BlockId, Endpoint, Source, UnsafeHead};
+use crate::payload::Head;
+use crate::report::{Finding, FindingId, Severity, is_allowed};
 
-/// Options for [`fetch_unsafe_head`].
+const WRITTEN_HEAD_HINT: &str = "if the cluster has already started from this state, leave it \
+                                 running. Otherwise, do not start it until the unsafe head fits \
+                                 the clients";
+
+/// Options for [`fetch_unsafe_head`] and [`check_unsafe_head`].
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct HeadOptions<'a> {
     /// The clients to read the unsafe head from, and to compare it with.
     pub clients: &'a [ClientAddress],
-    /// The block to use. [`BlockId::Latest`] is the highest block of the execution clients. Any
+    /// The block to fetch. [`BlockId::Latest`] is the highest block of the execution clients. Any
     /// other block is the caller's choice, which is not refused.
     pub block: BlockId,
-    /// Whether the hash of the block is verified.
+    /// Whether the hash of the fetched block is verified.
     pub check_hash: bool,
+    /// The ids of the safety checks to override. GUARD-004 accepts the loss of the clients' blocks.
+    pub allow: &'a [String],
+    /// Whether `block` was saved in the settings of a deployment, and may be as outdated as a file.
+    pub(crate) is_block_saved: bool,
+    /// Whether the state with this head exists already, so that the command changes nothing.
+    pub(crate) is_written: bool,
 }
 
 impl<'a> HeadOptions<'a> {
@@ -36,6 +55,9 @@ impl<'a> HeadOptions<'a> {
             clients,
             block: BlockId::Latest,
             check_hash: true,
+            allow: &[],
+            is_block_saved: false,
+            is_written: false,
         }
     }
 }
@@ -46,21 +68,23 @@ impl<'a> HeadOptions<'a> {
 pub struct FetchedHead {
     /// The block.
     pub unsafe_head: UnsafeHead,
-    /// The reasons why the cluster would not continue the chain from a block that the caller has
-    /// chosen. The latest block is refused for these reasons instead.
+    /// The reasons why the cluster would not continue the chain from the block, as far as they do
+    /// not refuse it.
     pub conflicts: Vec<String>,
     /// The checks that could not be made.
     pub unchecked: Vec<String>,
     /// The content of `unchecked` and `conflicts`, for the text output.
-    pub(crate) warnings: Vec<ClientWarning>,
+    pub(crate) warnings: Vec<Finding>,
     pub(crate) clients: Vec<(ObservedClient, ClientFit)>,
 }
 
-/// A warning about a client, with the form in which several clients can share it.
-#[derive(Debug)]
-pub(crate) struct ClientWarning {
-    pub message: String,
-    pub shared: Option<SharedMessage>,
+/// How the head was selected. The module's documentation says what follows from that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum HeadOrigin {
+    Latest,
+    Saved,
+    Chosen,
+    Written,
 }
 
 /// Fetches the unsafe head for the cluster `spec`, and compares it with all clients. For the latest
@@ -74,49 +98,66 @@ pub fn fetch_unsafe_head(
     spec: &ClusterSpec,
     options: &HeadOptions<'_>,
 ) -> Result<FetchedHead, HeadError> {
-    let addresses = options.clients;
+    check_client_ids(spec, options.clients)?;
+    let origin = match options.block {
+        BlockId::Latest => HeadOrigin::Latest,
+        _ if options.is_block_saved => HeadOrigin::Saved,
+        _ => HeadOrigin::Chosen,
+    };
+
     // A client without a server id dictates the head, so its failure ends the command at once.
-    let bare_endpoint = addresses
+    let bare_endpoint = options
+        .clients
         .iter()
         .find(|address| address.server.is_none())
         .and_then(|address| address.endpoint.as_ref().ok());
-    let dictated = match bare_endpoint {
-        Some(endpoint) => Some((endpoint, load(endpoint, options.block, options)?)),
-        None => None,
+    let Some(endpoint) = bare_endpoint else {
+        let clients = observe(options.clients);
+        let unsafe_head = load_from_named_clients(spec, &clients, options)?;
+        return compare(spec, unsafe_head, origin, clients, options);
     };
-    let mut clients = observe_latest_blocks(addresses);
-    let (source, unsafe_head) = match dictated {
-        Some(dictated) => dictated,
-        None => load_from_named_clients(spec, &clients, options)?,
-    };
-    let head = &unsafe_head.head;
-    record_ancestors(&mut clients, addresses, head);
-
-    let is_latest = options.block == BlockId::Latest;
-    if is_latest {
-        record_advances(&mut clients, addresses);
-        check_chain_is_halted(source, &clients, head)?;
+    let unsafe_head = load(endpoint, options.block, options)?;
+    let mut clients = observe(options.clients);
+    if origin == HeadOrigin::Latest
+        && let Some(bare) = clients.iter_mut().find(|client| client.server.is_none())
+    {
+        // The head is that client's first answer, and any other block shows a running chain.
+        bare.latest = Ok((&unsafe_head.head).into());
     }
-    let comparison = Comparison::new(spec, head, sorted_by_server(clients));
-    if is_latest {
-        comparison.check()?;
-    }
-    let conflicts = comparison.conflicts();
-    let unchecked = comparison.unchecked();
-    Ok(FetchedHead {
-        conflicts: messages(&conflicts),
-        unchecked: messages(&unchecked),
-        warnings: unchecked.into_iter().chain(conflicts).collect(),
-        clients: comparison.clients,
-        unsafe_head,
-    })
+    compare(spec, unsafe_head, origin, clients, options)
 }
 
-fn messages(warnings: &[ClientWarning]) -> Vec<String> {
-    warnings
+/// Compares an unsafe head that was saved earlier, as in a file, with all clients. If one responds,
+/// this waits until a running chain would have produced the next block.
+///
+/// # Errors
+/// Refuses the head if the chain is running, or if a client has a block that the cluster `spec` would
+/// discard. No client needs to respond.
+pub fn check_unsafe_head(
+    spec: &ClusterSpec,
+    unsafe_head: UnsafeHead,
+    options: &HeadOptions<'_>,
+) -> Result<FetchedHead, HeadError> {
+    check_client_ids(spec, options.clients)?;
+    let origin = if options.is_written {
+        HeadOrigin::Written
+    } else {
+        HeadOrigin::Saved
+    };
+    compare(spec, unsafe_head, origin, observe(options.clients), options)
+}
+
+/// Checks the ids of the execution clients. A server that the new cluster leaves out can still have
+/// the latest blocks, so one whose op-node is listed counts too.
+fn check_client_ids(spec: &ClusterSpec, clients: &[ClientAddress]) -> Result<(), HeadError> {
+    let members = spec.configuration().servers.iter();
+    let op_nodes = clients
         .iter()
-        .map(|warning| warning.message.clone())
-        .collect()
+        .filter(|address| address.kind == ClientKind::OpNode);
+    let known_ids = members
+        .map(|member| member.id.as_str())
+        .chain(op_nodes.filter_map(|address| address.server.as_deref()));
+    Ok(check_server_ids(clients, known_ids)?)
 }
 
 fn load(
@@ -127,288 +168,213 @@ fn load(
     head::load(&Source::Rpc(endpoint.clone(), block), options.check_hash)
 }
 
-/// Loads the head from the first execution client that provides it, and returns that client too.
-/// The initial leader's client is asked first, so it decides between branches.
-fn load_from_named_clients<'a>(
+/// Loads the head from the first requested execution client that provides it. The initial leader's
+/// client is asked first, so it decides between branches.
+fn load_from_named_clients(
     spec: &ClusterSpec,
     clients: &[ObservedClient],
-    options: &HeadOptions<'a>,
-) -> Result<(&'a Endpoint, UnsafeHead), HeadError> {
-    let mut sources = Vec::new();
-    let mut failures = Vec::new();
-    for (client, address) in clients.iter().zip(options.clients) {
-        if client.kind != ClientKind::ExecutionClient {
-            continue;
-        }
-        match (&client.latest, &address.endpoint) {
-            (Ok(latest), Ok(endpoint)) => sources.push((client, latest.number, endpoint)),
-            (Err(reason), _) | (_, Err(reason)) => failures.push((client, reason.clone())),
-        }
-    }
-    sources.sort_by_key(|(client, ..)| !belongs_to(client, &spec.leader().id));
+    options: &HeadOptions<'_>,
+) -> Result<UnsafeHead, HeadError> {
+    let mut candidates = clients.to_vec();
+    candidates.retain(|client| client.is_requested && client.kind == ClientKind::ExecutionClient);
+    require_answers(&candidates)?;
+    candidates.sort_by_key(|client| !client.belongs_to(&spec.leader().id));
+    let mut sources: Vec<(u64, &Endpoint)> = candidates
+        .iter()
+        .filter_map(|client| {
+            Some((
+                client.latest.as_ref().ok()?.number,
+                client.endpoint.as_ref()?,
+            ))
+        })
+        .collect();
 
     let mut block = options.block;
     if block == BlockId::Latest
-        && let Some(highest) = sources.iter().map(|(_, number, _)| *number).max()
+        && let Some(highest) = sources.iter().map(|(number, _)| *number).max()
     {
-        sources.retain(|(_, number, _)| *number == highest);
+        sources.retain(|(number, _)| *number == highest);
         block = BlockId::Number(highest);
     }
 
     let mut first_error = None;
-    for (_, _, endpoint) in sources {
+    for (_, endpoint) in sources {
         match load(endpoint, block, options) {
-            Ok(unsafe_head) => return Ok((endpoint, unsafe_head)),
+            Ok(unsafe_head) => return Ok(unsafe_head),
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Err(match first_error {
-        Some(error) => HeadError::Load(error),
-        None => HeadError::NoClientResponded {
-            has_tls_failure: failures.iter().any(|(client, _)| client.has_tls_failure),
-            failures: describe_clients(failures, ":", ":"),
-        },
+    Err(first_error.map_or(HeadError::NoExecutionClient, HeadError::Load))
+}
+
+/// Completes the observation of `clients`, and refuses the head or lists the warnings about it.
+fn compare(
+    spec: &ClusterSpec,
+    unsafe_head: UnsafeHead,
+    origin: HeadOrigin,
+    mut clients: Vec<ObservedClient>,
+    options: &HeadOptions<'_>,
+) -> Result<FetchedHead, HeadError> {
+    let head = &unsafe_head.head;
+    observe_branches(&mut clients, &head.into());
+    if matches!(origin, HeadOrigin::Latest | HeadOrigin::Saved) {
+        observe_again(&mut clients);
+    }
+    let comparison = ClientComparison {
+        clients: &clients,
+        ancestry: &ancestry_of(&clients),
+        head,
+    };
+
+    // The table of clients shows any other server that is behind.
+    let mut concerns = comparison.concerns();
+    concerns.retain(|concern| {
+        !matches!(concern.kind, ConcernKind::Behind { .. })
+            || initial_leader(spec).is_some_and(|id| concern.client.belongs_to(id))
+    });
+
+    let accepts_loss = is_allowed(options.allow, FindingId::RestoreLosesEntries.code());
+    match origin {
+        HeadOrigin::Latest => {
+            // Silence would not prove a halt.
+            require_answers(&clients)?;
+            check_chain_is_halted(&concerns)?;
+            if !accepts_loss {
+                check_no_block_is_discarded(&concerns, head)?;
+            }
+            check_leader_can_start(&concerns, &comparison, spec)?;
+        }
+        HeadOrigin::Saved if !accepts_loss => check_head_is_current(&concerns, head)?,
+        HeadOrigin::Saved | HeadOrigin::Chosen | HeadOrigin::Written => {}
+    }
+
+    let (unanswered, conflicts): (Vec<_>, Vec<_>) =
+        concerns.into_iter().partition(Concern::is_unanswered);
+    let mut unchecked: Vec<Finding> = unanswered.iter().map(to_warning).collect();
+    unchecked.extend(check_leader_is_listed(spec, &clients));
+    let mut conflicts: Vec<Finding> = conflicts.iter().map(to_warning).collect();
+    if origin == HeadOrigin::Written {
+        // The usual hints would stop or roll back a chain that may have continued from this state.
+        for conflict in &mut conflicts {
+            conflict.hint = Some(WRITTEN_HEAD_HINT.to_owned());
+        }
+    }
+    Ok(FetchedHead {
+        conflicts: messages(&conflicts),
+        unchecked: messages(&unchecked),
+        warnings: [unchecked, conflicts].concat(),
+        clients: comparison.fits(),
+        unsafe_head,
     })
 }
 
-/// Returns one line for each statement, which begins with the clients for which it holds. The
-/// text `singular` follows one client, and `plural` follows several.
-fn describe_clients(
-    statements: Vec<(&ObservedClient, String)>,
-    singular: &str,
-    plural: &str,
-) -> Vec<String> {
-    let keyed = statements.into_iter().map(|(client, statement)| {
-        let key = (client.kind, client.server.is_some(), statement);
-        (key, client)
-    });
-    let mut lines = Vec::new();
-    for ((kind, _, statement), clients) in group_by_key(keyed) {
-        let ids: Vec<&str> = clients
-            .iter()
-            .filter_map(|client| client.server.as_deref())
-            .collect();
-        lines.push(match ids.as_slice() {
-            [] => format!("the {kind}{singular} {statement}"),
-            [id] => format!("the {kind} of {id}{singular} {statement}"),
-            _ => format!("the {kind}s of {}{plural} {statement}", ids.join(", ")),
-        });
-    }
-    lines
+fn messages(findings: &[Finding]) -> Vec<String> {
+    let findings = findings.iter();
+    findings.map(|finding| finding.message.clone()).collect()
 }
 
-/// Asks each client for its blocks at the heights of `head` and of the other clients. That relates
-/// these blocks however far apart they are.
-fn record_ancestors(clients: &mut [ObservedClient], addresses: &[ClientAddress], head: &Head) {
-    let blocks = clients.iter().flat_map(ObservedClient::blocks);
-    let mut heights: BTreeSet<u64> = blocks.map(|block| block.number).collect();
-    heights.insert(head.number);
-    for (client, address) in clients.iter_mut().zip(addresses) {
-        if let Ok(latest) = client.latest {
-            client.ancestors = address.ancestors(latest, &heights);
-        }
-    }
-}
-
-/// Refuses `head` if a client has advanced past it, or if it is no longer the latest block of its
-/// `source`. That client must still respond, because its silence would not prove a halt.
-fn check_chain_is_halted(
-    source: &Endpoint,
-    clients: &[ObservedClient],
-    head: &Head,
-) -> Result<(), HeadError> {
-    let advanced_to = clients
-        .iter()
-        .filter(|client| client.has_advanced_past(head))
-        .find_map(|client| client.advanced_to);
-    let latest = match advanced_to {
-        Some(block) => block,
-        None => BlockRef::from(&fetch_head(source, BlockId::Latest)?),
+fn to_warning(concern: &Concern<'_>) -> Finding {
+    let id = match concern.kind {
+        _ if concern.is_unanswered() => FindingId::ClientNotChecked,
+        ConcernKind::Behind { .. } => FindingId::ExecutionClientMismatch,
+        _ => FindingId::RestoreLosesEntries,
     };
-    if latest.hash == head.hash {
+    concern.to_finding(id, Severity::Warning)
+}
+
+/// Returns the server that must win the first election, if there is one.
+fn initial_leader(spec: &ClusterSpec) -> Option<&str> {
+    match spec.election() {
+        Election::Named => Some(&spec.leader().id),
+        Election::Open => None,
+    }
+}
+
+fn check_chain_is_halted(concerns: &[Concern<'_>]) -> Result<(), HeadError> {
+    match concerns.iter().find(|concern| shows_running_chain(concern)) {
+        Some(concern) => Err(HeadError::ChainIsRunning {
+            reason: concern.message(),
+        }),
+        None => Ok(()),
+    }
+}
+
+fn shows_running_chain(concern: &Concern<'_>) -> bool {
+    matches!(
+        concern.kind,
+        ConcernKind::Advancing { .. } | ConcernKind::Sequencing
+    )
+}
+
+fn check_no_block_is_discarded(concerns: &[Concern<'_>], head: &Head) -> Result<(), HeadError> {
+    let discarded = describe_discarded_blocks(concerns);
+    if discarded.is_empty() {
         return Ok(());
     }
-    Err(HeadError::ChainIsRunning {
-        head: head.number,
-        latest: latest.number,
+    Err(HeadError::DiscardsBlocks {
+        head: *head,
+        discarded,
     })
 }
 
-fn belongs_to(client: &ObservedClient, id: &str) -> bool {
-    client.server.as_deref() == Some(id)
+/// Names the blocks of each client that is ahead of the head or on another branch.
+fn describe_discarded_blocks(concerns: &[Concern<'_>]) -> Vec<String> {
+    let statements = concerns.iter().filter_map(|concern| match &concern.kind {
+        ConcernKind::Discards { blocks, .. } => Some((concern.client, blocks.clone())),
+        _ => None,
+    });
+    describe_clients(statements, " has", " have")
 }
 
-/// The clients of a new cluster, each with its position relative to the unsafe head.
-struct Comparison<'a> {
-    spec: &'a ClusterSpec,
-    head: &'a Head,
-    ancestry: Ancestry,
-    clients: Vec<(ObservedClient, ClientFit)>,
-}
-
-impl<'a> Comparison<'a> {
-    fn new(spec: &'a ClusterSpec, head: &'a Head, observed: Vec<ObservedClient>) -> Comparison<'a> {
-        let mut ancestry = Ancestry::default();
-        for client in &observed {
-            ancestry.insert_branch(client.blocks());
-        }
-        let mut clients = Vec::new();
-        for client in observed {
-            let fit = client.fit(&ancestry, head);
-            clients.push((client, fit));
-        }
-        Comparison {
-            spec,
-            head,
-            ancestry,
-            clients,
-        }
+/// Refuses a saved head that the chain has left, or can leave at any moment.
+fn check_head_is_current(concerns: &[Concern<'_>], head: &Head) -> Result<(), HeadError> {
+    let mut reasons = describe_discarded_blocks(concerns);
+    let running = concerns
+        .iter()
+        .filter(|concern| shows_running_chain(concern));
+    reasons.extend(running.map(Concern::message));
+    if reasons.is_empty() {
+        return Ok(());
     }
+    Err(HeadError::Outdated {
+        head: *head,
+        reasons,
+    })
+}
 
-    /// Refuses a head from which the cluster would not continue the chain.
-    fn check(&self) -> Result<(), HeadError> {
-        let mut clients = self.clients.iter().map(|(client, _)| client);
-        if let Some(client) = clients.find(|client| client.is_sequencing == Some(true)) {
-            return Err(HeadError::Sequencing {
-                client: client.to_string(),
-            });
-        }
-
-        let discarded = describe_clients(self.discarded_blocks(), " has", " have");
-        if !discarded.is_empty() {
-            return Err(HeadError::DiscardsBlocks {
-                head: *self.head,
-                discarded,
-            });
-        }
-
-        match self.lagging_leader() {
-            Some((client, latest)) => Err(HeadError::LeaderIsBehind {
-                reason: self.describe_lag(client, latest),
+/// Refuses a head that the initial leader lacks. `concerns` must list no other client as behind.
+fn check_leader_can_start(
+    concerns: &[Concern<'_>],
+    comparison: &ClientComparison<'_>,
+    spec: &ClusterSpec,
+) -> Result<(), HeadError> {
+    for concern in concerns {
+        if let ConcernKind::Behind { latest, .. } = concern.kind {
+            let ready_voters = comparison.ready_voters(spec.configuration());
+            return Err(HeadError::LeaderIsBehind {
+                reason: concern.message(),
                 latest_hash: latest.hash,
-                ready_voter: self.ready_voter().map(str::to_owned),
-            }),
-            None => Ok(()),
-        }
-    }
-
-    /// Describes what [`Comparison::check`] refuses, as warnings about a block that the user has
-    /// chosen.
-    fn conflicts(&self) -> Vec<ClientWarning> {
-        let consequence = format!(
-            "Its server cannot start sequencing until the client is rolled back to the unsafe \
-             head, block {}",
-            self.head.number
-        );
-        let mut conflicts = Vec::new();
-        for (client, blocks) in self.discarded_blocks() {
-            conflicts.push(ClientWarning {
-                message: format!("{client} has {blocks}. {consequence}"),
-                shared: client.shared_message(
-                    &format!("has blocks that the cluster discards. {consequence}"),
-                    Some(blocks),
-                ),
+                ready_voter: ready_voters.first().map(|id| (*id).to_owned()),
             });
         }
-        if let Some((client, latest)) = self.lagging_leader() {
-            conflicts.push(ClientWarning {
-                message: self.describe_lag(client, latest),
-                shared: None,
-            });
-        }
-        conflicts
     }
+    Ok(())
+}
 
-    /// Describes the questions that the clients have not answered.
-    fn unchecked(&self) -> Vec<ClientWarning> {
-        let mut unchecked = Vec::new();
-        for (client, _) in &self.clients {
-            if let Err(reason) = &client.latest {
-                unchecked.push(ClientWarning {
-                    message: format!("{client} was not checked: {reason}"),
-                    shared: client.shared_message("was not checked", Some(reason.clone())),
-                });
-            } else if client.kind == ClientKind::OpNode && client.is_sequencing.is_none() {
-                let predicate = "did not answer admin_sequencerActive. Make sure that this op-node \
-                                 is not sequencing";
-                unchecked.push(ClientWarning {
-                    message: format!("{client} {predicate}"),
-                    shared: client.shared_message(predicate, None),
-                });
-            }
-        }
-
-        // A bare URL may be the leader's. Otherwise, the list is incomplete or has a misspelled id.
-        if let Some(leader) = self.initial_leader()
-            && !self
-                .clients
-                .iter()
-                .any(|(client, _)| client.server.is_none() || belongs_to(client, leader))
-        {
-            let message = format!(
-                "the execution client of the initial leader {leader} was not checked, because it \
-                 is not listed"
-            );
-            unchecked.push(ClientWarning {
-                message,
-                shared: None,
-            });
-        }
-        unchecked
+/// Warns if the user has listed clients, but not that of the initial leader. A bare URL may be that
+/// client.
+fn check_leader_is_listed(spec: &ClusterSpec, clients: &[ObservedClient]) -> Option<Finding> {
+    let leader = initial_leader(spec)?;
+    let has_list = clients.iter().any(|client| client.is_requested);
+    let has_leader = clients
+        .iter()
+        .any(|client| client.server.is_none() || client.belongs_to(leader));
+    if !has_list || has_leader {
+        return None;
     }
-
-    /// Names the blocks of each client that is ahead of the head or on another branch.
-    fn discarded_blocks(&self) -> Vec<(&ObservedClient, String)> {
-        let mut discarded = Vec::new();
-        for (client, fit) in &self.clients {
-            if let (Ok(latest), ClientFit::Ahead | ClientFit::OtherBranch) = (&client.latest, fit) {
-                let blocks = self.ancestry.describe_discarded(*latest, self.head.into());
-                discarded.push((client, blocks));
-            }
-        }
-        discarded
-    }
-
-    /// Returns the server that must win the first election, if there is one.
-    fn initial_leader(&self) -> Option<&'a str> {
-        match self.spec.election() {
-            Election::Named => Some(&self.spec.leader().id),
-            Election::Open => None,
-        }
-    }
-
-    /// Returns a client of the initial leader that is more than one block behind, and its latest
-    /// block.
-    fn lagging_leader(&self) -> Option<(&ObservedClient, BlockRef)> {
-        let leader = self.initial_leader()?;
-        let (client, _) = self
-            .clients
-            .iter()
-            .find(|(client, fit)| belongs_to(client, leader) && *fit == ClientFit::Behind)?;
-        Some((client, *client.latest.as_ref().ok()?))
-    }
-
-    fn describe_lag(&self, client: &ObservedClient, latest: BlockRef) -> String {
-        format!(
-            "{client} is at block {}, so the initial leader cannot start sequencing on block {}",
-            latest.number, self.head.number
-        )
-    }
-
-    /// Returns a voter that is known to be able to start sequencing on the head.
-    fn ready_voter(&self) -> Option<&'a str> {
-        let mut ids = self
-            .spec
-            .configuration()
-            .voters()
-            .map(|voter| voter.id.as_str());
-        ids.find(|id| self.has_fit(id, ClientFit::Ready) && !self.has_fit(id, ClientFit::Behind))
-    }
-
-    /// Returns whether any client of the server `id` has this position.
-    fn has_fit(&self, id: &str, wanted: ClientFit) -> bool {
-        self.clients
-            .iter()
-            .any(|(client, fit)| belongs_to(client, id) && *fit == wanted)
-    }
+    let message = format!(
+        "the execution client of the initial leader {leader} was not checked, because it is not \
+         listed"
+    );
+    Some(Finding::warning(FindingId::ClientNotChecked, message))
 }

@@ -1,13 +1,11 @@
-//! The errors of taking the unsafe head from the execution clients, and the hints for them.
+//! The errors of comparing the unsafe head with the clients, and the hints for them.
 
+use crate::clients::{ClientError, ROLLBACK_RUNBOOK};
 use crate::head;
 use crate::payload::{Hash, Head};
-use crate::rpc::CERTIFICATE_HINT;
 use crate::text::indented_lines;
 
-const ROLLBACK_RUNBOOK: &str = "`explain \"Roll back an execution client\"`";
-
-/// The reason why the clients provide no unsafe head from which a new cluster can continue.
+/// The reason why there is no unsafe head from which a new cluster can continue.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what the fields are")]
@@ -15,31 +13,34 @@ pub enum HeadError {
     /// The block cannot be loaded.
     #[error(transparent)]
     Load(#[from] head::Error),
-    /// None of the execution clients has reported its latest block.
-    #[error("no execution client responded:{}", indented_lines(failures))]
-    NoClientResponded {
-        failures: Vec<String>,
-        has_tls_failure: bool,
-    },
-    /// A client has received another block while it was observed.
+    /// The clients cannot be compared with the block.
+    #[error(transparent)]
+    Clients(#[from] ClientError),
+    /// The clients include no execution client, and an op-node cannot provide a block.
+    #[error("no execution client was given")]
+    NoExecutionClient,
+    /// A client has received another block while it was observed, or is the active sequencer.
+    #[error("{reason}. op-conductor cannot start sequencing from an outdated unsafe head")]
+    ChainIsRunning { reason: String },
+    /// The chain has left a head that was saved earlier, or can leave it at any moment.
     #[error(
-        "the chain is still producing blocks (block {latest} followed block {head}), and \
-         op-conductor cannot start sequencing from an outdated unsafe head"
+        "the unsafe head, block {}, is outdated, so the cluster would discard blocks that users may \
+         have seen (GUARD-004):{}",
+        head.number,
+        indented_lines(reasons)
     )]
-    ChainIsRunning { head: u64, latest: u64 },
-    /// An op-node is the active sequencer.
-    #[error("{client} is the active sequencer, so the chain can still advance")]
-    Sequencing { client: String },
+    Outdated { head: Head, reasons: Vec<String> },
     /// Clients are ahead of the head, or on another branch.
     #[error(
-        "a cluster that starts at block {} would discard blocks that users may have seen:{}",
+        "a cluster that starts at block {} would discard blocks that users may have seen \
+         (GUARD-004):{}",
         head.number,
         indented_lines(discarded)
     )]
     DiscardsBlocks { head: Head, discarded: Vec<String> },
     /// A client of the initial leader is more than one block behind. `latest_hash` identifies its
     /// latest block, and `ready_voter` is a server that could lead instead.
-    #[error("{reason}")]
+    #[error("the initial leader could not produce blocks, because {reason}")]
     LeaderIsBehind {
         reason: String,
         latest_hash: Hash,
@@ -51,12 +52,19 @@ impl HeadError {
     /// Returns the user's next step, if one is known.
     pub fn hint(&self) -> Option<String> {
         match self {
-            HeadError::NoClientResponded {
-                has_tls_failure: true,
-                ..
-            } => Some(CERTIFICATE_HINT.to_owned()),
-            HeadError::Load(_) | HeadError::NoClientResponded { .. } => None,
-            HeadError::ChainIsRunning { .. } | HeadError::Sequencing { .. } => Some(
+            HeadError::Clients(error) => Some(error.hint().to_owned()),
+            HeadError::Load(_) | HeadError::NoExecutionClient => None,
+            HeadError::Outdated { head, .. } => Some(format!(
+                "if this cluster has produced these blocks, keep its state, and start the servers \
+                 that have it. A server without state joins when they have a leader. Otherwise, \
+                 stop sequencing, stop every server, and move the generated state aside on every \
+                 host. Only then correct the unsafe head on all hosts, with the latest block of the \
+                 highest client, and repeat the first start. If the rollback is intended, roll \
+                 those clients back to block {} (`{ROLLBACK_RUNBOOK}`) and try again, or add \
+                 --allow GUARD-004",
+                head.number
+            )),
+            HeadError::ChainIsRunning { .. } => Some(
                 "to keep the chain running, omit --execution-rpc and use `handover` (`explain \
                  guides/migrate-to-ha`). Otherwise stop the sequencer first with \
                  admin_stopSequencer, which halts the chain, and wait until the clients have synced"
@@ -65,7 +73,7 @@ impl HeadError {
             HeadError::DiscardsBlocks { head, .. } => Some(format!(
                 "to keep the latest blocks, wait until the clients have synced, or pass every \
                  server's client as --execution-rpc ID=URL. To discard these blocks on purpose, \
-                 add --block {}, and roll those clients back ({ROLLBACK_RUNBOOK}). To keep another \
+                 add --block {}, and roll those clients back (`{ROLLBACK_RUNBOOK}`). To keep another \
                  branch, pass the hash of its last block instead",
                 head.hash
             )),
@@ -81,7 +89,7 @@ impl HeadError {
                 Some(format!(
                     "wait until the client has synced, or {other_leader}. To discard the later \
                      blocks on purpose, add --block {latest_hash}, and roll the other clients back \
-                     ({ROLLBACK_RUNBOOK})"
+                     (`{ROLLBACK_RUNBOOK}`)"
                 ))
             }
         }
@@ -89,17 +97,18 @@ impl HeadError {
 
     /// Returns whether the message may have several lines. Such a message escapes the names in it.
     pub(crate) fn is_multiline(&self) -> bool {
-        matches!(
-            self,
-            HeadError::NoClientResponded { .. } | HeadError::DiscardsBlocks { .. }
-        )
+        match self {
+            HeadError::Clients(error) => error.is_multiline(),
+            HeadError::DiscardsBlocks { .. } | HeadError::Outdated { .. } => true,
+            _ => false,
+        }
     }
 
     /// Returns whether the head was refused, as opposed to being unavailable.
     pub fn is_refusal(&self) -> bool {
         !matches!(
             self,
-            HeadError::Load(_) | HeadError::NoClientResponded { .. }
+            HeadError::Load(_) | HeadError::Clients(_) | HeadError::NoExecutionClient
         )
     }
 }

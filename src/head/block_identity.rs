@@ -2,7 +2,6 @@
 
 use serde::Deserialize;
 
-use super::Error;
 use crate::payload::{Hash, Head, Uint, Version, withdrawals_root};
 use crate::rpc::{BlockId, Endpoint, ExecutionClient, RpcError};
 
@@ -33,7 +32,7 @@ impl BlockIdentity {
 
 /// Requests the identity of a block from an execution client. The transactions are not requested
 /// and the hash is not verified, so the block may belong to any fork of the OP Stack.
-pub(crate) fn fetch_head(endpoint: &Endpoint, requested: BlockId) -> Result<Head, Error> {
+pub(crate) fn fetch_head(endpoint: &Endpoint, requested: BlockId) -> Result<Head, RpcError> {
     let block: BlockIdentity = ExecutionClient::new(endpoint).block_header(requested)?;
     let head = Head {
         version: block.version(),

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use super::conductor_flags::ConductorFlags;
 use super::conductor_process::ConductorProcess;
-use super::discovery::flags_from_own_environment;
 use super::own_address::is_own_address;
 use super::processes::Processes;
 use super::resolver::NameResolver;
@@ -67,24 +66,14 @@ impl ConductorProcess {
 impl Processes {
     /// Returns the loopback address that the server `id` in `storage_dir` would use with `members`
     /// on other hosts.
-    ///
-    /// A systemd service has the complete flags. Without one, the environment of this process is
-    /// taken for that of op-conductor, unless it names another server.
     pub(crate) fn find_loopback_fault_before_start(
         &self,
         id: &str,
         storage_dir: &Path,
         members: &Configuration,
     ) -> Option<LoopbackFault> {
-        let conductors = self.conductors_using(&[storage_dir]);
-        if let Some(conductor) = conductors.iter().find(|conductor| conductor.id == id) {
-            return conductor.find_loopback_fault(members);
-        }
-        let flags = flags_from_own_environment();
-        if flags.get("raft.server.id").is_some_and(|other| other != id) {
-            return None;
-        }
-        find_loopback_fault(id, &flags, Path::new("/"), members)
+        let (flags, root) = self.settings_before_start(id, storage_dir)?;
+        find_loopback_fault(id, &flags, &root, members)
     }
 }
 

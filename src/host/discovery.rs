@@ -1,6 +1,6 @@
 //! Lists the op-conductors of this host, and the reasons why that list may be incomplete.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fmt};
 
@@ -101,6 +101,27 @@ impl Processes {
         conductors
     }
 
+    /// Returns the flags with which the server `id` in `storage_dir` would start, and the root of its
+    /// file system.
+    ///
+    /// A systemd service has the complete flags. Without one, the environment of this process is
+    /// taken for that of op-conductor, unless it names another server.
+    pub(crate) fn settings_before_start(
+        &self,
+        id: &str,
+        storage_dir: &Path,
+    ) -> Option<(ConductorFlags, PathBuf)> {
+        let mut conductors = self.conductors_using(&[storage_dir]).into_iter();
+        if let Some(conductor) = conductors.find(|conductor| conductor.id == id) {
+            return Some((conductor.flags, conductor.root));
+        }
+        let flags = flags_from_own_environment();
+        if flags.get("raft.server.id").is_some_and(|other| other != id) {
+            return None;
+        }
+        Some((flags, "/".into()))
+    }
+
     /// Returns a warning if this user cannot inspect all processes that may write to a database.
     pub(crate) fn visibility_warning(&self) -> Option<String> {
         let gaps = self.process_gaps(&self.running_conductors());
@@ -192,7 +213,7 @@ fn add_if_new(conductors: &mut Vec<ConductorProcess>, candidate: ConductorProces
 }
 
 /// Returns the flags that op-conductor would read from the environment of this process.
-pub(super) fn flags_from_own_environment() -> ConductorFlags {
+fn flags_from_own_environment() -> ConductorFlags {
     let mut env_vars = Vec::new();
     for (name, value) in env::vars_os() {
         let name = name.to_string_lossy();

@@ -26,6 +26,7 @@ mod unit_environment;
 mod wildcard;
 
 pub(crate) use accounts::{UserAccount, find_group_id};
+pub(crate) use conductor_flags::ConductorFlags;
 #[cfg(feature = "gate")]
 pub(crate) use conductor_flags::SWITCHES;
 pub(crate) use conductor_process::{ConductorProcess, StartupStage};

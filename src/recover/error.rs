@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use const_hex::FromHexError;
 
+use crate::clients::ClientError;
 use crate::cluster::SpecErrors;
 use crate::durable::{IoError, ReadError};
 use crate::payload::{EnvelopeError, Head, UPGRADE_HINT};
@@ -135,9 +136,9 @@ pub enum Error {
     /// A server's databases cannot be created.
     #[error("creating the databases of {id:?}")]
     Bolt { id: String, source: bolt::Error },
-    /// An execution client that must respond cannot be queried.
-    #[error("{reason}")]
-    ExecutionClient { reason: String },
+    /// The clients cannot be compared with the plan.
+    #[error(transparent)]
+    Clients(#[from] ClientError),
     /// The safety checks refuse the plan, or the checks against the running cluster and its clients
     /// refuse to apply it. `refused_by` has the ids of the failed checks, and `findings` has the
     /// results of all.
@@ -299,10 +300,11 @@ impl Error {
                 "if it is an archive, unpack it and pass the directory. If it is empty, copy it \
                  again. Otherwise, leave it out"
             }
-            Error::UnknownMember { .. } => {
+            Error::UnknownMember { .. } | Error::Clients(ClientError::UnknownServer { .. }) => {
                 "check the id. If the server has joined after a backup was made, add it with --add \
                  ID=HOST:PORT, or list all members with --members FILE"
             }
+            Error::Clients(error) => error.hint(),
             Error::StateLost { .. } => {
                 "replace the server with `member remove` and `member add`. If it has not run since \
                  the plan was created, apply the plan to it with --only ID"
@@ -330,6 +332,7 @@ impl Error {
     pub(crate) fn is_multiline(&self) -> bool {
         match self {
             Error::Members(_) => true,
+            Error::Clients(error) => error.is_multiline(),
             Error::Backup(error) => error.is_multiline(),
             Error::State(error) => error.is_multiline(),
             Error::Durable(error) => error.is_multiline(),
@@ -379,7 +382,7 @@ impl Error {
             | Error::Staged { .. }
             | Error::Unverified { .. }
             | Error::Bolt { .. }
-            | Error::ExecutionClient { .. } => false,
+            | Error::Clients(_) => false,
         }
     }
 }

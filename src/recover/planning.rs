@@ -4,20 +4,22 @@ use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use super::Error;
-use super::checks::client_checks::ClientComparison;
 use super::checks::foreign_inputs::find_foreign_inputs;
 use super::checks::lost_blocks::{first_replayable_index, keeps_all_blocks};
 use super::checks::safety_checks::{DraftPlan, PlanRemedy, choose_plan_remedy};
 use super::choices::head_choice::{ExecutionClient, HeadChoice, SeenBlocks, choose_head};
-use super::choices::members::{Members, build_cluster_spec, require_member};
+use super::choices::members::{Members, build_cluster_spec};
 use super::choices::snapshot_position::choose_snapshot_position;
 use super::classification::quorum_coverage::Coverage;
 use super::classification::witness::ClientTip;
 use super::classification::{Classification, ClassifiedInput};
-use super::clients::{ClientAddress, ClientFit, ClientKind, ObservedClient, observe_clients};
 use super::inputs::input::Input;
 use super::plan_file::{
     Override, PlanFile, PlannedHead, PlannedInput, PlannedSource, describe_servers,
+};
+use crate::clients::{
+    ClientAddress, ClientFit, KnownBlocks, ObservedClient, Rollback, check_server_ids, observe,
+    observe_again, observe_branches, require_bare_answer,
 };
 use crate::other_leader::find_other_leader;
 use crate::payload::Release;
@@ -35,7 +37,7 @@ pub struct PlanOptions<'a> {
     pub leader: Option<&'a str>,
     /// Where the unsafe head comes from.
     pub head: &'a HeadChoice,
-    /// An execution client to compare the unsafe head with.
+    /// An execution client that the caller has queried, to compare the unsafe head with.
     pub client: Option<ExecutionClient>,
     /// The release of op-conductor that will run on the recovered state.
     pub release: Option<Release>,
@@ -79,6 +81,8 @@ pub struct PlanOutcome {
     pub(crate) remedy: Option<PlanRemedy>,
     /// Each client that was queried, and how it compares with the planned head.
     pub(crate) clients: Vec<(ObservedClient, ClientFit)>,
+    /// The clients that have blocks which the plan discards.
+    pub(crate) rollbacks: Vec<Rollback>,
 }
 
 impl PlanOutcome {
@@ -144,27 +148,23 @@ pub fn plan(mut inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<PlanOut
         .map(PathBuf::as_path)
         .collect();
     let other_leader = find_other_leader(&leader_dirs, &[]);
-    let clients = observe_clients(
-        options.clients,
-        &inputs,
-        options.head.given_block().as_ref(),
-    );
+    let clients = observe_clients(&inputs, options)?;
 
     sort_and_deduplicate(&mut inputs);
     let mut draft = draft_plan(&inputs, &clients, options)?;
 
-    let mut findings = draft.run_safety_checks(options.release, options.client);
+    let mut findings = draft.run_safety_checks(options.release);
     let refused_by = apply_allow_list(&mut findings, options.allow, |finding| {
         finding.severity == Severity::Error
     });
 
     // The head can drop a block that a quorum has, and another input can contradict the quorum.
     let head = (&draft.chosen_head.head).into();
-    let comparison = ClientComparison::new(&draft.seen, &draft.chosen_head.head);
+    let comparison = draft.seen.compare_clients(&draft.chosen_head.head);
     if !keeps_all_blocks(&draft.seen, head) {
         draft
             .coverage
-            .withdraw_promise(comparison.highest_advance_past_head());
+            .withdraw_promise(comparison.highest_advance());
     }
     let remedy = choose_plan_remedy(
         &refused_by,
@@ -172,10 +172,8 @@ pub fn plan(mut inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<PlanOut
         first_replayable_index(&draft.seen, head),
         &comparison,
     );
-    let client_fits = clients
-        .iter()
-        .map(|client| (client.clone(), comparison.fit(client)))
-        .collect();
+    let client_fits = comparison.fits();
+    let rollbacks = comparison.rollbacks();
     let file = build_plan_file(
         draft,
         options.release,
@@ -194,7 +192,46 @@ pub fn plan(mut inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<PlanOut
         refused_by,
         remedy,
         clients: client_fits,
+        rollbacks,
     })
+}
+
+/// Queries the clients for their latest blocks, and for those that relate them to the `inputs`.
+fn observe_clients(
+    inputs: &[Input],
+    options: &PlanOptions<'_>,
+) -> Result<Vec<ObservedClient>, Error> {
+    let mut clients = observe(options.clients);
+    require_bare_answer(&clients)?;
+    if !clients.is_empty() {
+        observe_branches(&mut clients, &known_blocks(inputs, options.head));
+    }
+    // The head can be the latest block of any server's client. A bare URL provides it by itself.
+    for client in clients.iter_mut().filter(|client| client.server.is_some()) {
+        client.fetch_payload();
+    }
+    observe_again(&mut clients);
+
+    if let Some(queried) = options.client {
+        clients.insert(0, ObservedClient::from_latest(&queried.head));
+    }
+    Ok(clients)
+}
+
+/// Returns the blocks of the `inputs`, and the block that the caller provides as the `head`.
+fn known_blocks(inputs: &[Input], head: &HeadChoice) -> KnownBlocks {
+    let tips = inputs.iter().filter_map(|input| Some(input.tip()?.number));
+    let stored = inputs.iter().flat_map(|input| input.recent_blocks.iter());
+    KnownBlocks {
+        heights: tips
+            .chain(head.given_block().map(|block| block.number))
+            .collect(),
+        hashes: stored
+            .clone()
+            .flat_map(|block| [block.hash, block.parent_hash])
+            .collect(),
+        oldest_height: stored.map(|block| block.number.saturating_sub(1)).min(),
+    }
 }
 
 /// Decides on the source server, the snapshot's position, the members, the unsafe head and the
@@ -208,21 +245,16 @@ fn draft_plan<'a>(
         inputs.is_sorted_by_key(|input| Reverse(input.facts.last_log_id())),
         "ties are broken by the order of the inputs"
     );
-    let classification = Classification::new(inputs, highest_client_block(clients, options))?;
+    let classification = Classification::new(inputs, ClientTip::find_highest(clients))?;
     let source = classification.source;
     let foreign_inputs = find_foreign_inputs(&classification)?;
     let snapshot = choose_snapshot_position(&classification)?;
     let members = options.members.resolve(classification.members.as_ref())?;
 
-    // The client of any former member still counts, but any other id is probably misspelled.
+    // The client of any former member still counts.
     let old_members = source.facts().members().unwrap_or_default();
-    for client in clients {
-        if let (Some(id), ClientKind::ExecutionClient) = (&client.server, client.kind)
-            && old_members.server(id).is_none()
-        {
-            require_member(id, &members)?;
-        }
-    }
+    let known = members.servers.iter().chain(&old_members.servers);
+    check_server_ids(options.clients, known.map(|server| server.id.as_str()))?;
 
     let mut seen = SeenBlocks::new(inputs, &classification, clients);
     let chosen_head = choose_head(&seen, options.head);
@@ -230,7 +262,7 @@ fn draft_plan<'a>(
         seen.ancestry.index_chain((&chosen.head).into());
     }
     let ready_voters = match &chosen_head {
-        Ok(chosen) => ClientComparison::new(&seen, &chosen.head).ready_voters(&members),
+        Ok(chosen) => seen.compare_clients(&chosen.head).ready_voters(&members),
         // An error in the members is reported first, so that it is found without a head too.
         Err(_) => Vec::new(),
     };
@@ -252,21 +284,6 @@ fn draft_plan<'a>(
         chosen_head: chosen_head?,
         seen,
     })
-}
-
-/// Returns the highest block of the clients that were queried, and of [`PlanOptions::client`].
-fn highest_client_block(
-    clients: &[ObservedClient],
-    options: &PlanOptions<'_>,
-) -> Option<ClientTip> {
-    let given = options.client.map(|client| ClientTip {
-        client: "the execution client".to_owned(),
-        number: client.head.number,
-    });
-    given
-        .into_iter()
-        .chain(ClientTip::find_highest(clients))
-        .max_by_key(|tip| tip.number)
 }
 
 /// Describes the draft as a plan file, with the hashes of the state that it would write.

@@ -235,6 +235,12 @@ pub(crate) fn sort_by_severity(findings: &mut [Finding]) {
     });
 }
 
+/// Returns whether `--allow` lists the safety check `id`.
+pub(crate) fn is_allowed(allowed_ids: &[String], id: &str) -> bool {
+    let mut allowed_ids = allowed_ids.iter();
+    allowed_ids.any(|allowed| allowed.eq_ignore_ascii_case(id))
+}
+
 /// Applies `--allow`, and returns the ids of the findings that still block the operation.
 ///
 /// `is_blocking` selects the findings that block. Those whose id is in `allowed_ids` are downgraded
@@ -246,10 +252,7 @@ pub(crate) fn apply_allow_list(
 ) -> Vec<&'static str> {
     let mut blocking_ids = Vec::new();
     for finding in findings.iter_mut().filter(|finding| is_blocking(finding)) {
-        if allowed_ids
-            .iter()
-            .any(|id| id.eq_ignore_ascii_case(finding.id))
-        {
+        if is_allowed(allowed_ids, finding.id) {
             finding.severity = Severity::Warning;
         } else {
             blocking_ids.push(finding.id);

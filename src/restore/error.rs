@@ -3,12 +3,13 @@
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
+use crate::clients::ClientError;
 use crate::cluster::NameError;
 use crate::durable::IoError;
 use crate::raft::{ConfigurationError, Server};
 use crate::report::Finding;
 use crate::state::{self, dir};
-use crate::{backup, bolt, durable, head};
+use crate::{backup, bolt, durable};
 
 /// An error from a restore. No error changes the state, except [`durable::Error::Unfinished`].
 #[derive(Debug, thiserror::Error)]
@@ -90,10 +91,10 @@ pub enum Error {
         path: PathBuf,
         undo_points: Vec<String>,
     },
-    /// The latest block of the execution client cannot be fetched.
+    /// The clients cannot be compared with the backup.
     #[error(transparent)]
-    ExecutionClient(Box<head::Error>),
-    /// The execution client is neither at the restored unsafe head nor at its parent.
+    Clients(#[from] ClientError),
+    /// The clients that the caller has listed could not start sequencing on the restored head.
     #[error("{reason} (nothing was changed)")]
     ClientMismatch { reason: String },
     /// The safety checks refuse the restore. `refused_by` has the ids of the failed checks, and
@@ -119,6 +120,7 @@ impl Error {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Error::Backup(error) => error.hint(),
+            Error::Clients(error) => Some(error.hint()),
             Error::Durable(durable::Error::MountPoint { .. }) => Some(
                 "a restore cannot replace several volumes together. Pass the current state and the \
                  backup to `recover plan` instead. If the cluster has a single server, pass the \
@@ -182,6 +184,7 @@ impl Error {
     pub(crate) fn is_multiline(&self) -> bool {
         match self {
             Error::Backup(error) => error.is_multiline(),
+            Error::Clients(error) => error.is_multiline(),
             Error::State(error) => error.is_multiline(),
             Error::Durable(error) => error.is_multiline(),
             _ => false,
@@ -213,7 +216,7 @@ impl Error {
             | Error::Bolt { .. }
             | Error::UnknownNode { .. }
             | Error::UnknownName { .. }
-            | Error::ExecutionClient(_) => false,
+            | Error::Clients(_) => false,
         }
     }
 }

@@ -83,6 +83,7 @@ pub(super) fn prepare(
         reverses_mistake: false,
         suggested_rename: restore.suggest_rename(),
         is_corrupt: staged.is_corrupt(),
+        restored_nodes: staged.report.nodes,
         stage: Some(staged.stage),
         operation: Operation::Restore,
         is_lossless_undo: false,

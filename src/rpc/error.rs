@@ -7,6 +7,7 @@ use const_hex::FromHexError;
 
 use super::block_id::BlockId;
 use super::rejection::{StartRejection, is_sequencer_rejection};
+use super::tls::CERTIFICATE_HINT;
 use crate::payload::Hash;
 use crate::text::format_limit;
 
@@ -298,6 +299,17 @@ impl RpcError {
             return false;
         };
         url.starts_with("https:") && tls_failure_reason(error).is_some()
+    }
+
+    /// Returns the fix, if the failure shows its cause.
+    pub(crate) fn hint(&self) -> Option<&'static str> {
+        match self {
+            _ if self.is_tls_failure() => Some(CERTIFICATE_HINT),
+            RpcError::Exchange { proxy: Some(_), .. } | RpcError::Proxy { .. } => {
+                Some("to reach this host without the proxy, add it to no_proxy")
+            }
+            _ => None,
+        }
     }
 
     /// Returns whether a gateway is temporarily overloaded (HTTP status 429 or 503).

@@ -1,21 +1,77 @@
 //! Compares a report's unsafe head with the latest blocks of the execution clients.
 
+use std::slice;
+
 use super::Report;
 use super::advice::faulty_servers;
-use super::forecast::sequencing::{client_ahead_note, client_below_bound_finding, has_diverged};
+use super::forecast::sequencing::{client_ahead_note, client_below_bound_finding};
 use super::forecast::{ClientHead, Sequencing};
-use super::log_reread::relation_in_log;
+use super::log_reread::{ancestry_with_log, relation_in_log};
 use super::node_queries::{
     find_node, highest_readable_block, is_voter, last_log_id, most_up_to_date, unsafe_head,
     without_foreign,
 };
-use crate::payload::{Head, Relation};
+use crate::clients::{
+    ClientAddress, ClientError, ClientFit, Concern, ObservedClient, check_server_ids, observe,
+    observe_branches, require_answers,
+};
+use crate::payload::{Ancestry, BlockRef, Head, Relation};
 use crate::raft::Configuration;
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 
+/// The answers of the clients from just before the state is read.
+pub(crate) struct ClientQuery {
+    addresses: Vec<ClientAddress>,
+    before: Vec<ObservedClient>,
+}
+
+impl ClientQuery {
+    pub(crate) fn start(addresses: Vec<ClientAddress>) -> Result<ClientQuery, ClientError> {
+        let before = observe(&addresses);
+        require_answers(&before)?;
+        Ok(ClientQuery { addresses, before })
+    }
+
+    /// Returns the clients as they were at the moment when the state of `report` was read.
+    ///
+    /// On a running chain, the first answers are outdated. If any of them does not fit the unsafe
+    /// head, the clients are therefore queried again. A client that has passed the unsafe head
+    /// between the two queries counts as being at that head.
+    pub(crate) fn finish(self, report: &Report) -> Result<Vec<ObservedClient>, ClientError> {
+        let members = report.configuration();
+        let member_ids = members.servers.iter().map(|member| member.id.as_str());
+        check_server_ids(&self.addresses, member_ids)?;
+        let Some(head) = report.forecast.sequencing.head() else {
+            return Ok(self.before);
+        };
+        let mut before = self.before.iter();
+        if before.all(|client| client.latest.is_err() || can_start_on(client, &head)) {
+            return Ok(self.before);
+        }
+
+        let mut clients = observe(&self.addresses);
+        require_answers(&clients)?;
+        observe_branches(&mut clients, &(&head).into());
+        for (client, earlier) in clients.iter_mut().zip(&self.before) {
+            if let (Ok(from), Ok(to)) = (&earlier.latest, &client.latest)
+                && has_client_passed(&report.nodes, &head, *from, *to)
+            {
+                client.latest = Ok((&head).into());
+                client.ancestors.clear();
+            }
+        }
+        Ok(clients)
+    }
+}
+
+/// Returns whether `client` is at `head` or at its parent.
+fn can_start_on(client: &ObservedClient, head: &Head) -> bool {
+    client.fit(&Ancestry::default(), head) == ClientFit::Ready
+}
+
 /// The result of comparing the unsafe head with the execution clients.
-pub(super) struct ClientComparison {
+pub(super) struct ClientForecast {
     /// The clients whose position decides whether their server can sequence.
     pub clients: Vec<ClientHead>,
     /// Whether the leader produces blocks, given those clients.
@@ -24,7 +80,7 @@ pub(super) struct ClientComparison {
 }
 
 /// Compares the unsafe head of `report` with the latest blocks of `clients`.
-pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparison {
+pub(super) fn compare(report: &Report, clients: &[ObservedClient]) -> ClientForecast {
     let forecast = &report.forecast;
     let members = report.configuration();
     let sees_part_of_cluster = forecast.is_single_server && members.voters().count() > 1;
@@ -32,16 +88,26 @@ pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparis
     let mut findings = Vec::new();
     let mut compared = Vec::new();
     for client in clients {
-        // The unchecked servers may have committed more blocks while this one was down.
-        // The chain has also continued since a backup was made.
-        if (sees_part_of_cluster || report.has_separate_backups)
-            && let Some(head) = forecast.sequencing.head()
-            && client.latest.number > head.number
-        {
-            findings.push(client_ahead_note(&head, client));
-        } else {
-            compared.push(align_with_cluster_head(report, client, &members));
+        if let Some(concern) = Concern::not_checked(client) {
+            findings.push(concern.to_finding(FindingId::ClientNotChecked, Severity::Warning));
         }
+        let Ok(latest) = client.latest else { continue };
+        let mut position = ClientHead {
+            server: client.server.clone(),
+            latest,
+            fit: ClientFit::NotChecked,
+        };
+        if let Some(head) = forecast.sequencing.head() {
+            // The unchecked servers may have committed more blocks while this one was down.
+            // The chain has also continued since a backup was made.
+            if (sees_part_of_cluster || report.has_separate_backups) && latest.number > head.number
+            {
+                findings.push(client_ahead_note(&head, &position));
+                continue;
+            }
+            position.fit = fit_in_cluster(report, client, &head, &members);
+        }
+        compared.push(position);
     }
 
     let sequencing = forecast
@@ -51,8 +117,8 @@ pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparis
     if sequencing == Sequencing::UnknownHead {
         findings.extend(compare_with_lower_bound(report, &compared, &members));
     }
-    findings.extend(sequencing.client_findings(&compared, &report.nodes));
-    ClientComparison {
+    findings.extend(sequencing.client_findings(&compared));
+    ClientForecast {
         clients: compared,
         sequencing,
         findings,
@@ -130,34 +196,37 @@ fn can_be_elected(report: &Report, id: &String, members: &Configuration) -> bool
     }
 }
 
-/// Returns `client`, treated as being at the cluster's unsafe head if it matches the unsafe head of
-/// its own server and that server can be elected. That server would then sequence.
-fn align_with_cluster_head(
+/// Returns where `client` stands, relative to the cluster's unsafe `head`. It also counts as ready if
+/// it matches the unsafe head of its own server and that server can be elected, because that server
+/// would then sequence.
+fn fit_in_cluster(
     report: &Report,
-    client: &ClientHead,
+    client: &ObservedClient,
+    head: &Head,
     members: &Configuration,
-) -> ClientHead {
+) -> ClientFit {
     if let Some(id) = &client.server
         && can_be_elected(report, id, members)
         && let Some(own_head) = find_node(&report.nodes, id).and_then(unsafe_head)
-        && let Some(cluster_head) = report.forecast.sequencing.head()
-        && own_head.sequences_on(&client.latest)
+        && can_start_on(client, &own_head)
     {
-        return ClientHead {
-            latest: cluster_head,
-            ..client.clone()
-        };
+        return ClientFit::Ready;
     }
-    client.clone()
+    let newest = most_up_to_date(&report.nodes);
+    client.fit(
+        &ancestry_with_log(slice::from_ref(client), head, newest),
+        head,
+    )
 }
 
 /// Returns whether a client that moved from block `from` to block `to` can have been at `head` or
 /// its parent on the way, according to the logs of `nodes`.
-pub(crate) fn has_client_passed(nodes: &[Node], head: &Head, from: &Head, to: &Head) -> bool {
+fn has_client_passed(nodes: &[Node], head: &Head, from: BlockRef, to: BlockRef) -> bool {
+    let newest = most_up_to_date(nodes);
     from != to
         && (from.number..=to.number.saturating_add(1)).contains(&head.number)
-        && !has_diverged(from, head, nodes)
-        && !has_diverged(to, head, nodes)
+        && relation_in_log(newest, from, head) != Relation::Diverged
+        && relation_in_log(newest, to, head) != Relation::Diverged
 }
 
 /// Returns a server whose log has the blocks that the execution clients lack, and the number of the
@@ -178,7 +247,7 @@ pub(crate) fn blocks_for_clients(report: &Report) -> Option<(&Node, u64)> {
             .filter(|node| !faulty.contains(&node.id)),
     )?;
     // Replaying blocks cannot move a client from another branch.
-    if relation_in_log(Some(source), &lowest, &unsafe_head(source)?) != Relation::Ancestor {
+    if relation_in_log(Some(source), lowest, &unsafe_head(source)?) != Relation::Ancestor {
         return None;
     }
     Some((source, lowest.number.saturating_add(1)))
@@ -205,20 +274,20 @@ mod tests {
         assert!(has_client_passed(
             &[],
             &head,
-            &block(8, 8, 7),
-            &block(11, 11, 10)
+            (&block(8, 8, 7)).into(),
+            (&block(11, 11, 10)).into()
         ));
         assert!(!has_client_passed(
             &[],
             &head,
-            &block(8, 8, 7),
-            &block(11, 111, 110)
+            (&block(8, 8, 7)).into(),
+            (&block(11, 111, 110)).into()
         ));
         assert!(!has_client_passed(
             &[],
             &head,
-            &block(9, 109, 8),
-            &block(12, 112, 111)
+            (&block(9, 109, 8)).into(),
+            (&block(12, 112, 111)).into()
         ));
     }
 }

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use crate::payload::{Ancestry, Head, Relation};
+use crate::clients::{ObservedClient, ancestry_of};
+use crate::payload::{Ancestry, BlockRef, Head, Relation};
 use crate::raft::{Index, Log};
 use crate::state::Node;
 use crate::state::entries::{Entries, block_head};
@@ -27,27 +28,46 @@ fn read_blocks(dir: &Path, start: Index) -> impl Iterator<Item = Head> + use<> {
     map_entries(entries, block_head).flatten()
 }
 
-/// Returns what `block` is to `other`, given the blocks between them in the log of `node`.
-pub(super) fn relation_in_log(node: Option<&Node>, block: &Head, other: &Head) -> Relation {
+/// Returns what `block` is to `head`, given the blocks between them in the log of `node`.
+pub(super) fn relation_in_log(node: Option<&Node>, block: BlockRef, head: &Head) -> Relation {
     let mut ancestry = Ancestry::default();
-    let lower = block.number.min(other.number);
-    let higher = block.number.max(other.number);
-    if let Some(node) = node
-        && ancestry.relation(block, other) == Relation::Unknown
-    {
-        let (last_index, _) = node.last();
-        for start in [last_index.0.saturating_sub(RECENT_ENTRY_COUNT), 0] {
-            let mut has_reached_lower = false;
-            for head in read_blocks(&node.path, Index(start)) {
-                has_reached_lower |= head.number <= lower;
-                if (lower..higher).contains(&head.number) {
-                    ancestry.insert(&head);
-                }
-            }
-            if has_reached_lower {
-                break;
+    link_from_log(&mut ancestry, node, block, head);
+    ancestry.relation(block, head)
+}
+
+/// Returns the ancestry that `clients` show, together with the blocks in the log of `node` that
+/// relate their latest blocks to `head`.
+pub(crate) fn ancestry_with_log(
+    clients: &[ObservedClient],
+    head: &Head,
+    node: Option<&Node>,
+) -> Ancestry {
+    let mut ancestry = ancestry_of(clients);
+    for latest in clients.iter().flat_map(|client| &client.latest) {
+        link_from_log(&mut ancestry, node, *latest, head);
+    }
+    ancestry
+}
+
+/// Adds the blocks between `block` and `head` in the log of `node`, unless their relation is known.
+fn link_from_log(ancestry: &mut Ancestry, node: Option<&Node>, block: BlockRef, head: &Head) {
+    let Some(node) = node else { return };
+    if ancestry.relation(block, head) != Relation::Unknown {
+        return;
+    }
+    let lower = block.number.min(head.number);
+    let higher = block.number.max(head.number);
+    let (last_index, _) = node.last();
+    for start in [last_index.0.saturating_sub(RECENT_ENTRY_COUNT), 0] {
+        let mut has_reached_lower = false;
+        for stored in read_blocks(&node.path, Index(start)) {
+            has_reached_lower |= stored.number <= lower;
+            if (lower..higher).contains(&stored.number) {
+                ancestry.insert(&stored);
             }
         }
+        if has_reached_lower {
+            break;
+        }
     }
-    ancestry.relation(block, other)
 }

@@ -9,11 +9,12 @@ use super::benign_causes::{self, Cause};
 use super::checks::permissions::User;
 use super::checks::replaced_state::ClusterPosition;
 use super::execution_clients;
-use super::forecast::{ClientHead, Sequencing, StartupForecast};
+use super::forecast::{Sequencing, StartupForecast};
 use super::history::ServerLogs;
 use super::node_queries::{current_configuration, members_of, without_foreign};
 use super::preflight::{HostCheck, HostProblem};
 use super::term_history::TermHistory;
+use crate::clients::ObservedClient;
 use crate::payload::Release;
 use crate::raft::{Configuration, ConfigurationAt};
 use crate::report::{Finding, FindingId, Severity, sort_by_severity};
@@ -57,7 +58,7 @@ pub(crate) struct ExternalFacts {
     /// The problems of the host, unless it was not checked.
     pub host: Option<HostCheck>,
     /// The latest blocks of the execution clients.
-    pub clients: Vec<ClientHead>,
+    pub clients: Vec<ObservedClient>,
 }
 
 impl Report {
@@ -138,7 +139,7 @@ impl Report {
 
     /// Compares the unsafe head with the latest blocks of `clients`, and updates the findings and
     /// the forecast.
-    fn compare_clients(&mut self, clients: &[ClientHead]) {
+    fn compare_clients(&mut self, clients: &[ObservedClient]) {
         let comparison = execution_clients::compare(self, clients);
         if !matches!(comparison.sequencing, Sequencing::Reorged { .. }) {
             // A client that has the unsafe head disproves the reorg.

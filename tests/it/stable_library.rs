@@ -10,7 +10,7 @@ use op_conductor_init::backup::{self, BackupFormat};
 use op_conductor_init::bolt::{self, BulkWriter, Db, Reader};
 use op_conductor_init::cluster::{ClusterSpec, SpecText};
 use op_conductor_init::durable::{self, Root};
-use op_conductor_init::generate::{self, WriteOptions};
+use op_conductor_init::generate::{self, HeadOptions, WriteOptions};
 use op_conductor_init::handover::nodes::OpNode;
 use op_conductor_init::handover::{self, Nodes, Step, Timeouts, Watcher};
 use op_conductor_init::head::{self, Endpoint, Source};
@@ -43,6 +43,7 @@ fn generate_cluster(dir: &Path) -> TestResult<PathBuf> {
     let text = SpecText::new("n1:50050,n2:50050,n3:50050", "n1,n2,n3", "n2");
     let spec = ClusterSpec::parse(&text)?;
     let head = head::load(&Source::File(HEAD_FILE.into()), true)?;
+    let head = generate::check_unsafe_head(&spec, head, &HeadOptions::new(&[]))?.unsafe_head;
     let state = dir.join("state");
     let root = Root::open(&state, None, LOCK_TIMEOUT)?;
     let plan = Plan::new(&spec).with_payload(&head.bytes);

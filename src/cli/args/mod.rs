@@ -18,6 +18,7 @@
 
 pub(crate) mod aliases;
 pub(crate) mod argv;
+pub(crate) mod clients;
 pub(crate) mod cluster;
 mod config;
 pub(crate) mod default_directory;

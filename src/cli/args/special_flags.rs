@@ -31,6 +31,11 @@ pub(super) const MEMBERS_FILE_FLAG: &str = "members";
 /// The flags that list the members on the command line.
 pub(super) const MEMBER_LIST_FLAGS: [&str; 2] = ["nodes", "server-ids"];
 
+/// The flag for execution clients, which overrides a setting for [`HEAD_FILE_FLAG`].
+pub(super) const CLIENTS_FLAG: &str = "execution-rpc";
+/// The flag for a file with the unsafe head.
+pub(super) const HEAD_FILE_FLAG: &str = "unsafe-head";
+
 /// The flags that filter the findings of state files. They are often set once for all invocations,
 /// so for a running cluster they are refused only if they are on the command line.
 pub(crate) const FINDING_FILTER_FLAGS: [&str; 2] = ["--ignore", "--fail-on"];
@@ -58,6 +63,8 @@ mod tests {
             FORCE_FLAG,
             HEADER_FLAG,
             MEMBERS_FILE_FLAG,
+            CLIENTS_FLAG,
+            HEAD_FILE_FLAG,
         ];
         for long in SERVER_ID_FLAGS
             .into_iter()

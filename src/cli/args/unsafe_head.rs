@@ -1,26 +1,22 @@
 //! The flags that read the unsafe head from a file or from execution clients.
 
-use std::borrow::Cow;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
+use clap::builder::Resettable;
+use clap::{Arg, ArgAction};
 
-use super::secret::{self, Secret};
+use super::clients::{EXECUTION_RPC_FLAG, HEADER_FLAG, resolve_clients, resolve_endpoint};
+use super::secret::Secret;
 use super::standard_streams::STREAM_PATH;
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
-use crate::clients::{ClientAddress, ClientKind};
+use crate::clients::{ClientAddress, split_client_list};
 use crate::cluster::ClusterSpec;
 use crate::generate::{self, FetchedHead, HeadError};
-use crate::head::{
-    BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, fetch_head, load,
-};
+use crate::head::{BlockId, Endpoint, Error, JsonError, Source, UnsafeHead, load};
 use crate::payload::{EnvelopeError, HashMatch, Head, UPGRADE_HINT};
-use crate::rpc::CERTIFICATE_HINT;
-
-const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
-const HEADER_FLAG: &str = "--rpc-header";
 
 const EXECUTION_RPC_HELP: &str = "Execution client to read the unsafe head from";
 
@@ -51,11 +47,10 @@ pub(crate) struct HeadOptions {
     #[arg(long, value_name = "FILE", conflicts_with = "execution_rpc")]
     unsafe_head: Option<PathBuf>,
 
-    // `generate` and `recover plan` make this flag repeatable, and replace its help.
     #[arg(
         long,
         value_name = "URL",
-        action = clap::ArgAction::Set,
+        action = ArgAction::Set,
         help = EXECUTION_RPC_HELP,
         long_help = format!("{EXECUTION_RPC_HELP}\n\n{EXECUTION_RPC_DETAILS}")
     )]
@@ -78,9 +73,18 @@ pub(crate) struct HeadOptions {
     no_hash_check: bool,
 }
 
+/// Adapts a flag of [`HeadOptions`] to a command that compares its head with the clients of all
+/// servers, also if the head comes from a file.
+pub(crate) fn accept_client_list(arg: Arg) -> Arg {
+    match arg.get_id().as_str() {
+        "execution_rpc" => arg.action(ArgAction::Append),
+        "unsafe_head" | "rpc_header" => arg.conflicts_with(Resettable::Reset),
+        _ => arg,
+    }
+}
+
 impl HeadOptions {
     /// Returns whether a source for the unsafe head was given.
-    #[cfg(feature = "gate")]
     pub(crate) fn is_given(&self) -> bool {
         self.unsafe_head.is_some() || !self.execution_rpc.is_empty()
     }
@@ -100,9 +104,7 @@ impl HeadOptions {
     pub(crate) fn without_named_clients(&self) -> Result<HeadOptions, Failure> {
         self.check_single_bare_url()?;
         let mut options = self.clone();
-        options
-            .execution_rpc
-            .retain(|value| split_server_id(value.expose()).0.is_none());
+        options.execution_rpc.retain(is_bare_url);
         if options.execution_rpc.is_empty() {
             options.rpc_header.clear();
         }
@@ -112,7 +114,7 @@ impl HeadOptions {
     /// Fails if several URLs have no server id, because each of them would dictate the head.
     fn check_single_bare_url(&self) -> Result<(), Failure> {
         let values = self.execution_rpc.iter();
-        let bare_urls = values.filter(|value| split_server_id(value.expose()).0.is_none());
+        let bare_urls = values.filter(|value| is_bare_url(value));
         if bare_urls.count() > 1 {
             let error = anyhow!("{EXECUTION_RPC_FLAG}: only one URL can be without a server id");
             return Err(Failure::new(error).hint("pass each server's client as ID=URL"));
@@ -137,33 +139,37 @@ impl HeadOptions {
 
     /// Loads the selected block, if a source was given.
     pub(crate) fn load(&self) -> Result<Option<UnsafeHead>, Failure> {
-        let source = match (&self.unsafe_head, self.endpoint()?) {
-            (Some(path), _) => file_source(path)?,
-            (None, Some(endpoint)) => Source::Rpc(endpoint, self.block.unwrap_or(BlockId::Latest)),
-            (None, None) => return Ok(None),
-        };
-        let head = load(&source, !self.no_hash_check).map_err(|error| self.load_failure(error))?;
-        warn_if_incomplete(&head);
-        Ok(Some(head))
+        match self.endpoint()? {
+            Some(endpoint) if self.unsafe_head.is_none() => {
+                let block = self.block.unwrap_or(BlockId::Latest);
+                self.load_from(&Source::Rpc(endpoint, block)).map(Some)
+            }
+            _ => self.load_file(),
+        }
     }
 
-    /// Fetches the selected block for the new cluster `spec`, and compares it with the execution
-    /// clients and with `op_nodes`. Returns `None` if no execution client was given.
+    fn load_from(&self, source: &Source) -> Result<UnsafeHead, Failure> {
+        let head = load(source, !self.no_hash_check).map_err(|error| self.load_failure(error))?;
+        warn_if_incomplete(&head);
+        Ok(head)
+    }
+
+    /// Loads the block in the file of `--unsafe-head`, if that flag was given.
+    pub(crate) fn load_file(&self) -> Result<Option<UnsafeHead>, Failure> {
+        let Some(path) = &self.unsafe_head else {
+            return Ok(None);
+        };
+        self.load_from(&file_source(path)?).map(Some)
+    }
+
+    /// Fetches the selected block for the new cluster `spec`, and compares it with the clients of
+    /// `options`.
     pub(crate) fn fetch_for_new_cluster(
         &self,
         spec: &ClusterSpec,
-        op_nodes: Vec<ClientAddress>,
-    ) -> Result<Option<FetchedHead>, Failure> {
-        if self.execution_rpc.is_empty() {
-            return Ok(None);
-        }
+        mut options: generate::HeadOptions<'_>,
+    ) -> Result<FetchedHead, Failure> {
         self.check_single_bare_url()?;
-        let mut clients = self.clients()?;
-        if self.selects_latest_block() {
-            clients.extend(op_nodes);
-        }
-
-        let mut options = generate::HeadOptions::new(&clients);
         options.block = self.block.unwrap_or(BlockId::Latest);
         options.check_hash = !self.no_hash_check;
         let fetched = generate::fetch_unsafe_head(spec, &options).map_err(|error| match error {
@@ -171,7 +177,7 @@ impl HeadOptions {
             error => error.into(),
         })?;
         warn_if_incomplete(&fetched.unsafe_head);
-        Ok(Some(fetched))
+        Ok(fetched)
     }
 
     /// Reads the identity of the block in the file of `--unsafe-head`. Returns `None` for other
@@ -189,23 +195,25 @@ impl HeadOptions {
         Ok(Some(block.head))
     }
 
-    /// Fetches the identity of the latest block whatever `--block` selects, if an execution client
-    /// was given.
-    pub(crate) fn fetch_latest(&self) -> Result<Option<Head>, Failure> {
-        self.endpoint()?.as_ref().map(fetch_latest_head).transpose()
+    /// Returns the execution client, if one was given.
+    fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
+        self.refuse_unused_flags()?;
+        let url = self.execution_rpc.first();
+        url.map(|url| resolve_endpoint(EXECUTION_RPC_FLAG, url, &self.rpc_header))
+            .transpose()
     }
 
-    /// Returns the execution client, if one was given. Fails if other flags require a missing one.
-    fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
-        if let Some(url) = self.execution_rpc.first() {
-            return resolve_endpoint(EXECUTION_RPC_FLAG, url, &self.rpc_header).map(Some);
+    /// Fails if a flag requires an execution client, and none was given.
+    pub(crate) fn refuse_unused_flags(&self) -> Result<(), Failure> {
+        if !self.execution_rpc.is_empty() {
+            return Ok(());
         }
         let dependent_flag = if self.block.is_some() {
             "--block"
         } else if !self.rpc_header.is_empty() {
             HEADER_FLAG
         } else {
-            return Ok(None);
+            return Ok(());
         };
         Err(Failure::new(anyhow!(
             "{dependent_flag} requires {EXECUTION_RPC_FLAG} URL"
@@ -221,6 +229,10 @@ impl HeadOptions {
     }
 }
 
+fn is_bare_url(value: &Secret) -> bool {
+    matches!(split_client_list(value.expose())[..], [(None, _)])
+}
+
 /// Warns if op-conductor cannot store the block completely.
 fn warn_if_incomplete(head: &UnsafeHead) {
     if head.hash == Some(HashMatch::OnlyAsIsthmus) {
@@ -230,156 +242,6 @@ fn warn_if_incomplete(head: &UnsafeHead) {
              If a client is at the parent block, op-node rejects the block that op-conductor posts",
         );
     }
-}
-
-/// The flags of the execution client that `restore` compares the unsafe head with.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ClientOptions {
-    /// Execution client to compare the restored unsafe head with. The restore is refused unless
-    /// the client is at that block or at its parent
-    #[arg(long, value_name = "URL")]
-    execution_rpc: Option<Secret>,
-
-    /// HTTP header for --execution-rpc. Pass 'Name: value', or @FILE with one header per line.
-    /// Repeatable
-    #[arg(long, value_name = "HEADER", requires = "execution_rpc")]
-    rpc_header: Vec<Secret>,
-}
-
-impl ClientOptions {
-    pub(crate) fn is_given(&self) -> bool {
-        self.execution_rpc.is_some()
-    }
-
-    /// Returns the execution client, if one was given.
-    pub(crate) fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
-        match &self.execution_rpc {
-            Some(url) if split_clients(url).iter().any(|(id, _)| id.is_some()) => {
-                let error = anyhow!("{EXECUTION_RPC_FLAG}: expected one URL without a server id");
-                Err(Failure::new(error).hint("pass the client of the server with the latest block"))
-            }
-            Some(url) => resolve_endpoint(EXECUTION_RPC_FLAG, url, &self.rpc_header).map(Some),
-            None => Ok(None),
-        }
-    }
-}
-
-/// The flags of the execution clients that `verify` compares the unsafe head with.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ClientListOptions {
-    /// Execution client to compare the stored unsafe head with. Pass ID=URL for the client of one
-    /// server. It is an error if the client is neither at that block nor at its parent,
-    /// because a new leader cannot start sequencing then. Repeatable
-    #[arg(long, value_name = "URL")]
-    execution_rpc: Vec<Secret>,
-
-    /// HTTP header for every --execution-rpc, or for the op-conductor URLs. Pass 'Name: value', or
-    /// @FILE with one header per line. Repeatable
-    #[arg(long, value_name = "HEADER")]
-    rpc_header: Vec<Secret>,
-}
-
-impl ClientListOptions {
-    /// Returns whether at least one execution client was given.
-    pub(crate) fn is_given(&self) -> bool {
-        !self.execution_rpc.is_empty()
-    }
-
-    /// Returns the values of `--rpc-header`.
-    pub(crate) fn headers(&self) -> &[Secret] {
-        &self.rpc_header
-    }
-
-    /// Fetches the latest block of each client, paired with the id of its server if one was given.
-    pub(crate) fn fetch_latest(&self) -> Result<Vec<(Option<String>, Head)>, Failure> {
-        let mut blocks = Vec::new();
-        for (server_id, url) in self.execution_rpc.iter().flat_map(split_clients) {
-            let block = fetch_latest_block(&Secret::from(url.to_owned()), &self.rpc_header)?;
-            blocks.push((server_id.map(str::to_owned), block));
-        }
-        Ok(blocks)
-    }
-}
-
-/// Resolves the `[ID=]URL` values of `--execution-rpc`.
-pub(crate) fn resolve_clients(
-    values: &[Secret],
-    headers: &[Secret],
-) -> Result<Vec<ClientAddress>, Failure> {
-    let mut clients = Vec::new();
-    for (server_id, url) in values.iter().flat_map(split_clients) {
-        let url = Secret::from(url.to_owned());
-        clients.push(ClientAddress {
-            server: server_id.map(str::to_owned),
-            kind: ClientKind::ExecutionClient,
-            is_requested: true,
-            endpoint: Ok(resolve_endpoint(EXECUTION_RPC_FLAG, &url, headers)?),
-        });
-    }
-    Ok(clients)
-}
-
-/// Splits a value into server ids and URLs. A URL can contain commas, so they separate clients only
-/// if every part has the form `ID=URL`.
-fn split_clients(value: &Secret) -> Vec<(Option<&str>, &str)> {
-    let parts = value
-        .expose()
-        .split(',')
-        .map(str::trim)
-        .filter(|part| !part.is_empty());
-    let clients: Vec<_> = parts.map(split_server_id).collect();
-    let is_list = !clients.is_empty()
-        && clients
-            .iter()
-            .all(|(id, url)| id.is_some() && (url.contains("://") || url.starts_with('@')));
-    if is_list {
-        return clients;
-    }
-    vec![split_server_id(value.expose())]
-}
-
-/// Splits `[ID=]URL` into the server id and the URL.
-fn split_server_id(value: &str) -> (Option<&str>, &str) {
-    match value.split_once('=') {
-        // A URL or an `@FILE` can also contain `=`.
-        Some((id, url)) if !id.contains([':', '/', '?']) && !id.starts_with('@') => (Some(id), url),
-        _ => (None, value),
-    }
-}
-
-/// Creates an endpoint from the URL that `flag` gave and from `headers`, each of which may be an
-/// `@FILE`. Errors never repeat these values.
-pub(crate) fn resolve_endpoint(
-    flag: &'static str,
-    url: &Secret,
-    headers: &[Secret],
-) -> Result<Endpoint, Failure> {
-    if url.expose().trim().is_empty() {
-        return Err(Failure::new(anyhow!("{flag}: the value is empty"))
-            .hint("if it comes from a variable such as CLIENTS, set that in this shell"));
-    }
-    let url = secret::resolve_one(flag, url.expose())?;
-    let mut header_lines = Vec::new();
-    for header in headers {
-        header_lines.extend(secret::resolve_all(HEADER_FLAG, header.expose())?);
-    }
-
-    Endpoint::new(&url, header_lines.iter().map(Cow::as_ref)).map_err(|error| match error {
-        RpcError::Header { .. } => Failure::new(error).context(HEADER_FLAG),
-        _ => Failure::new(error).context(flag),
-    })
-}
-
-/// Fetches the identity of the latest block of the execution client at `url`.
-fn fetch_latest_block(url: &Secret, headers: &[Secret]) -> Result<Head, Failure> {
-    fetch_latest_head(&resolve_endpoint(EXECUTION_RPC_FLAG, url, headers)?)
-}
-
-/// Fetches the identity of an execution client's latest block, which is all that a comparison
-/// needs.
-fn fetch_latest_head(endpoint: &Endpoint) -> Result<Head, Failure> {
-    fetch_head(endpoint, BlockId::Latest)
-        .map_err(|error| Failure::new(error).context(EXECUTION_RPC_FLAG))
 }
 
 /// Returns the source for the value of `--unsafe-head`.
@@ -408,7 +270,7 @@ fn hint_for_load_error(error: &Error) -> Option<&'static str> {
              support. After a hard fork, upgrade op-conductor-init, because this release would \
              leave out the new fields. To accept the block anyway, add --no-hash-check",
         ),
-        Error::Rpc(error) if error.is_tls_failure() => Some(CERTIFICATE_HINT),
+        Error::Rpc(error) => error.hint(),
         Error::Envelope(EnvelopeError::NewerLayout { .. }) => Some(UPGRADE_HINT),
         Error::UnencodableTransaction { .. } => Some(
             "check that the block is from the L2 chain, and not from L1. If so, \

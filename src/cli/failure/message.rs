@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::fmt;
 
+use crate::clients::ClientError;
 use crate::state::dir;
 use crate::text::one_line;
 use crate::{backup, durable, generate, recover, restore};
@@ -139,6 +140,7 @@ fn is_multiline(cause: &(dyn Error + 'static)) -> bool {
             .downcast_ref::<Box<durable::Error>>()
             .is_some_and(|error| error.is_multiline())
         || cause.downcast_ref().is_some_and(dir::Error::is_multiline)
+        || cause.downcast_ref().is_some_and(ClientError::is_multiline)
         || cause
             .downcast_ref()
             .is_some_and(backup::Error::is_multiline)

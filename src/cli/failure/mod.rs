@@ -8,6 +8,7 @@ pub(crate) use message::Message;
 use rustix::process::geteuid;
 use serde::Serialize;
 
+use crate::clients::ClientError;
 use crate::state::dir;
 use crate::{backup, durable, generate, recover, restore};
 
@@ -122,6 +123,13 @@ impl_from_library_errors!(
     recover::Error,
     restore::Error
 );
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Failure {
+        let hint = error.hint();
+        Failure::new(error).hint(hint)
+    }
+}
 
 impl Failure {
     /// Creates the failure of a command that could not finish (exit status 2).

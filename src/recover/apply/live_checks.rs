@@ -4,13 +4,16 @@ use std::path::{Path, PathBuf};
 
 use super::ApplyOptions;
 use super::applied_state::{AppliedState, applied_state};
+use crate::clients::{
+    ObservedClient, check_server_ids, find_local_clients, observe, observe_branches,
+    require_bare_answer,
+};
 use crate::cluster::find_member_id;
 use crate::durable::{Presence, presence};
 use crate::other_leader::find_other_leader;
 use crate::payload::Head;
 use crate::recover::Error;
 use crate::recover::checks::client_checks::check_clients_for_apply;
-use crate::recover::clients::{ObservedClient, find_local_clients, observe_clients_for_apply};
 use crate::recover::plan_file::PlanFile;
 use crate::report::{Finding, FindingId, apply_allow_list};
 use crate::state::{CheckLevel, Node, StateDir, is_server};
@@ -52,7 +55,7 @@ pub(super) fn run_live_checks(
     let mut findings = Vec::new();
     if checks_clients {
         let head = plan.head.decode()?;
-        let clients = query_clients(&pending_dirs, &head, options)?;
+        let clients = query_clients(plan, &pending_dirs, &head, options)?;
         let leader_id = leader.as_ref().map(|leader| leader.leader_id.as_str());
         findings.extend(check_clients_for_apply(&clients, &head, leader_id));
     }
@@ -70,33 +73,30 @@ pub(super) fn run_live_checks(
     Ok(findings)
 }
 
-/// Queries the clients in `options`, and the local client of each other server in `dirs`.
+/// Queries the clients in `options`, and the local client of each server in `dirs`.
 fn query_clients(
+    plan: &PlanFile,
     dirs: &[&Path],
     head: &Head,
     options: &ApplyOptions<'_>,
 ) -> Result<Vec<ObservedClient>, Error> {
-    let mut addresses = Vec::new();
-    if options.check_local_clients {
-        addresses = find_local_clients(dirs);
+    // The client of any former member still counts.
+    let mut known = [&plan.members[..], &plan.members_before].concat();
+    for input in &plan.inputs {
+        known.extend(input.facts.members().unwrap_or_default().servers);
     }
-    addresses.retain(|local| {
-        options
-            .clients
-            .iter()
-            .all(|given| given.server != local.server)
-    });
-    addresses.extend_from_slice(options.clients);
+    check_server_ids(
+        options.clients,
+        known.iter().map(|server| server.id.as_str()),
+    )?;
 
-    let clients = observe_clients_for_apply(&addresses, head);
-    // The client of a server may be lost with its host, but a client without a server must respond.
-    for client in &clients {
-        if let (None, Err(reason)) = (&client.server, &client.latest) {
-            return Err(Error::ExecutionClient {
-                reason: reason.clone(),
-            });
-        }
+    let mut addresses = options.clients.to_vec();
+    if options.check_local_clients {
+        addresses.extend(find_local_clients(dirs));
     }
+    let mut clients = observe(&addresses);
+    require_bare_answer(&clients)?;
+    observe_branches(&mut clients, &head.into());
     Ok(clients)
 }
 

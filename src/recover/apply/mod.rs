@@ -16,8 +16,8 @@ use staging::{find_difference, stage_group};
 use target_group::{TargetGroup, TargetServer, is_mount_point};
 
 use super::Error;
-use super::clients::ClientAddress;
 use super::plan_file::PlanFile;
+use crate::clients::ClientAddress;
 use crate::durable::{Committed, LOCK_TIMEOUT, Owner, Recovery, parent};
 use crate::plan::Plan;
 use crate::report::Finding;

@@ -5,12 +5,12 @@
 //! clients. It also tests the source server against those blocks, whether or not the inputs were
 //! classified as a quorum.
 
+use crate::clients::ObservedClient;
 use crate::payload::{BlockRef, Fate, Relation};
 use crate::raft::Index;
 use crate::recover::choices::head_choice::{OtherTip, SeenBlocks};
 use crate::recover::classification::block_lead::find_block_beyond;
 use crate::recover::classification::commitment::Commitment;
-use crate::recover::clients::ObservedClient;
 use crate::report::{Finding, FindingId, Severity};
 
 const OTHER_CHAIN_HINT: &str = "the chain was reset, or an input belongs to another network. Plan \

@@ -6,20 +6,20 @@
 
 use std::collections::BTreeSet;
 
-use super::client_checks::ClientComparison;
+use super::client_checks::check_clients_for_plan;
 use super::lost_blocks::check_blocks_kept;
 use super::split_brain::check_split_brain;
+use crate::clients::{ClientComparison, ClientFit, ObservedClient};
 use crate::cluster::{ClusterSpec, unreachable_members};
-use crate::other_leader::{OtherLeader, explain_head_mismatch};
+use crate::other_leader::OtherLeader;
 use crate::payload::{EnvelopeError, Head, Release, detect_layout};
 use crate::raft::{Index, Server};
-use crate::recover::choices::head_choice::{ChosenHead, ExecutionClient, SeenBlocks};
+use crate::recover::choices::head_choice::{ChosenHead, SeenBlocks};
 use crate::recover::classification::quorum_coverage::{Coverage, describe_missing_proof};
 use crate::recover::classification::source_server::SourceServer;
 use crate::recover::classification::trust::Exclusion;
 use crate::recover::classification::witness::{ClientTip, Witness};
 use crate::recover::classification::{Classification, ClassifiedInput, Quorum};
-use crate::recover::clients::ObservedClient;
 use crate::recover::inputs::facts::Position;
 use crate::recover::inputs::input::Input;
 use crate::report::{Finding, FindingId};
@@ -55,11 +55,7 @@ pub(crate) struct DraftPlan<'a> {
 
 impl DraftPlan<'_> {
     /// Returns the findings of all safety checks, before any is overridden.
-    pub(crate) fn run_safety_checks(
-        &self,
-        release: Option<Release>,
-        client: Option<ExecutionClient>,
-    ) -> Vec<Finding> {
+    pub(crate) fn run_safety_checks(&self, release: Option<Release>) -> Vec<Finding> {
         let DraftPlan {
             inputs,
             classification,
@@ -79,7 +75,7 @@ impl DraftPlan<'_> {
         ));
         findings.extend(check_any_client_answered(self.seen.clients));
         // A client that responds shows that the leader's host has survived.
-        let clients = ClientComparison::new(&self.seen, head);
+        let clients = self.seen.compare_clients(head);
         let ready_voters = clients.ready_voters(spec.configuration());
         if !ready_voters.contains(&spec.leader().id.as_str()) {
             findings.extend(check_leader_has_state(inputs, spec));
@@ -88,9 +84,6 @@ impl DraftPlan<'_> {
         // op-conductor must be able to sequence on the head.
         findings.extend(check_head_not_stale(&self.chosen_head, source));
         findings.extend(check_release_decodes_head(&self.chosen_head, release));
-        if let Some(client) = client {
-            findings.extend(check_execution_client(head, client));
-        }
 
         // The members must reach each other, and every input must be trustworthy.
         findings.extend(check_members_reachable(spec));
@@ -109,7 +102,7 @@ impl DraftPlan<'_> {
 
         // Whatever was decided above, no block that was seen is discarded silently.
         findings.extend(check_blocks_kept(&self.seen, head.into()));
-        findings.extend(clients.check_for_plan(spec.configuration()));
+        findings.extend(check_clients_for_plan(&clients, spec.configuration()));
         findings
     }
 }
@@ -503,15 +496,6 @@ fn check_release_decodes_head(chosen: &ChosenHead, release: Option<Release>) -> 
     Some(Finding::error(FindingId::RecoveryHeadUnreadableByRelease, message).hint(hint))
 }
 
-/// Refuses a head unless the execution client is at that block or at its parent, because
-/// op-conductor could not start sequencing otherwise (RECOVER-007).
-fn check_execution_client(head: &Head, client: ExecutionClient) -> Option<Finding> {
-    let message = explain_head_mismatch(head, &client.head, "the planned head")?;
-    let hint = "stop sequencing, and use the execution client's latest block as the head, by \
-                leaving out --head and --block";
-    Some(Finding::error(FindingId::RecoveryExecutionClientMismatch, message).hint(hint))
-}
-
 /// Refuses inputs whose servers are running (RECOVER-008).
 ///
 /// A running server can acknowledge entries after its state was read, and the plan would lack them.
@@ -561,7 +545,7 @@ pub(crate) fn choose_plan_remedy(
         return Some(PlanRemedy::RepairFromLeader);
     }
     if refused_by.contains(&FindingId::RecoveryServerRunning.code())
-        && clients.check_chain_is_halted().is_some()
+        && clients.highest_advance().is_some()
     {
         return Some(PlanRemedy::CheckRunningChain);
     }
@@ -570,8 +554,9 @@ pub(crate) fn choose_plan_remedy(
     {
         return Some(PlanRemedy::ReplayBlocks { from });
     }
+    let mut fits = clients.clients.iter().map(|client| clients.fit(client));
     if refused_by.contains(&FindingId::RecoveryExecutionClientMismatch.code())
-        && clients.is_any_behind()
+        && fits.any(|fit| fit == ClientFit::Behind)
     {
         return Some(PlanRemedy::CatchUpClients);
     }

@@ -5,12 +5,12 @@
 
 use std::cmp::Reverse;
 
+use crate::clients::{ClientComparison, ObservedClient};
 use crate::payload::{Ancestry, BlockRef, Envelope, EnvelopeError, Fate, Head};
 use crate::recover::Error;
 use crate::recover::classification::commitment::{BlockVotes, Commitment, judge_commitment};
 use crate::recover::classification::source_server::SourceServer;
 use crate::recover::classification::{Classification, Quorum};
-use crate::recover::clients::ObservedClient;
 use crate::recover::inputs::facts::ServerFacts;
 use crate::recover::inputs::input::{Input, WhichHead};
 use crate::recover::inputs::logged_block::LoggedBlock;
@@ -328,6 +328,15 @@ impl<'a> SeenBlocks<'a> {
             has_proven_quorum: classification.quorum() == Quorum::Proven,
             clients,
             ancestry,
+        }
+    }
+
+    /// Returns the comparison of the clients with `head`.
+    pub(crate) fn compare_clients<'s>(&'s self, head: &'s Head) -> ClientComparison<'s> {
+        ClientComparison {
+            clients: self.clients,
+            ancestry: &self.ancestry,
+            head,
         }
     }
 

@@ -132,7 +132,7 @@ fn resolve_id<'a>(typed_id: &'a str, members: &'a Configuration) -> &'a str {
     find_member_id(typed_id, ids).unwrap_or(typed_id)
 }
 
-pub(crate) fn require_member(id: &str, members: &Configuration) -> Result<(), Error> {
+fn require_member(id: &str, members: &Configuration) -> Result<(), Error> {
     if members.server(id).is_some() {
         return Ok(());
     }

@@ -6,7 +6,7 @@
 //! ends.
 
 use super::block_lead::lacks_parent_of;
-use crate::recover::clients::ObservedClient;
+use crate::clients::ObservedClient;
 use crate::recover::inputs::input::Input;
 
 /// The highest block that a client has reported.

@@ -140,6 +140,7 @@ finding_ids! {
     ExecutionClientMismatch = "PAY-010", Chain, Other;
     ChainReorged = "PAY-011", Chain, Other;
     NewerPayloadFormat = "PAY-012", Chain, Other;
+    ClientNotChecked = "PAY-013", Chain, Other;
 
     RestoreServerRunning = "GUARD-001", RestoreCheck, Other;
     RestoreLowersTerm = "GUARD-002", RestoreCheck, Other;

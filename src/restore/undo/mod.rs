@@ -283,6 +283,7 @@ impl Undo {
             reverses_mistake: restore.raises_head(),
             suggested_rename: None,
             is_corrupt: staged.is_corrupt(),
+            restored_nodes: staged.report.nodes,
             stage: Some(staged.stage),
             operation: Operation::Undo,
             is_lossless_undo: evidence.proves_lossless(),

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::clients::ClientFit;
 use crate::report::{Category, Finding, FindingId, Severity};
 use crate::verify::Report;
 use crate::verify::forecast::Sequencing;
-use crate::verify::forecast::sequencing::can_catch_up;
 use crate::verify::node_queries::node_ids;
 
 /// Returns whether the finding is an error in the Raft state, as opposed to an error of the host,
@@ -77,10 +77,8 @@ pub(super) enum HeadProblem {
 pub(super) fn head_problem(report: &Report) -> Option<HeadProblem> {
     match &report.forecast.sequencing {
         // No execution client of a possible leader is at the unsafe head or its parent.
-        Sequencing::ClientMismatch { head, clients } => {
-            let all_can_catch_up = clients
-                .iter()
-                .all(|client| can_catch_up(&client.latest, head, &report.nodes));
+        Sequencing::ClientMismatch { clients, .. } => {
+            let all_can_catch_up = clients.iter().all(|client| client.fit == ClientFit::Behind);
             if all_can_catch_up {
                 Some(HeadProblem::ClientsLag)
             } else {

@@ -25,6 +25,7 @@ use self::capability::ClientPosition;
 use self::election::{InferredLogs, forecast_election, infer_unchecked_logs};
 use super::history::ServerLogs;
 use super::node_queries::{members_of, unsafe_head};
+use crate::clients::ClientFit;
 use crate::payload::{Head, Release};
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity};
@@ -210,11 +211,11 @@ impl StartupForecast {
             "clients cannot change the stored unsafe head"
         );
         self.sequencing = sequencing;
-        let Some(head) = self.sequencing.head() else {
+        if self.sequencing.head().is_none() {
             return;
-        };
+        }
         self.capabilities.set_clients(clients.iter().map(|client| {
-            let position = if head.sequences_on(&client.latest) {
+            let position = if client.fit == ClientFit::Ready {
                 ClientPosition::AtHead
             } else {
                 ClientPosition::Elsewhere

@@ -3,16 +3,15 @@
 //! op-conductor starts sequencing only if it has an unsafe head, and its execution client's latest
 //! block is that head or its parent.
 
-use std::cmp::Ordering;
 use std::fs;
 
-use crate::payload::{BlockRef, Fault, Head, Relation, Release};
+use crate::clients::ClientFit;
+use crate::payload::{BlockRef, Fault, Head, Release};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity, SharedMessage};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::entries::Entries;
-use crate::verify::log_reread::relation_in_log;
 use crate::verify::node_queries::{highest_head, most_up_to_date, unsafe_head};
 
 /// The clause that describes a leader whose execution client is at neither the unsafe head nor its parent.
@@ -65,7 +64,9 @@ pub struct ClientHead {
     /// The id of the server that the client belongs to, if it is known.
     pub server: Option<String>,
     /// The client's latest block.
-    pub latest: Head,
+    pub(crate) latest: BlockRef,
+    /// Where that block is, relative to the stored unsafe head.
+    pub(crate) fit: ClientFit,
 }
 
 impl Sequencing {
@@ -134,9 +135,7 @@ impl Sequencing {
             .filter(|client| can_be_leader(client))
             .cloned()
             .collect();
-        let has_matching_client = clients
-            .iter()
-            .any(|client| head.sequences_on(&client.latest));
+        let has_matching_client = clients.iter().any(|client| client.fit == ClientFit::Ready);
         if has_matching_client {
             // The leader with that client produces blocks, even after a reorg.
             return Sequencing::Continues { head };
@@ -151,7 +150,7 @@ impl Sequencing {
 
     /// Reports each client that is at neither the unsafe head nor its parent. The findings are
     /// errors if no leader would produce blocks, and warnings otherwise.
-    pub(crate) fn client_findings(&self, clients: &[ClientHead], nodes: &[Node]) -> Vec<Finding> {
+    pub(crate) fn client_findings(&self, clients: &[ClientHead]) -> Vec<Finding> {
         let (head, severity) = match self {
             // Some possible leader produces blocks.
             Sequencing::Continues { head } => (head, Severity::Warning),
@@ -161,8 +160,8 @@ impl Sequencing {
         };
         clients
             .iter()
-            .filter(|client| !head.sequences_on(&client.latest))
-            .map(|client| client_mismatch_finding(head, client, severity, nodes))
+            .filter(|client| client.fit != ClientFit::Ready)
+            .map(|client| client_mismatch_finding(head, client, severity))
             .collect()
     }
 
@@ -200,23 +199,17 @@ fn can_decode_head(release: Release, head: &Head, leaders: &[&Node]) -> bool {
 
 /// Returns the finding about a `client` that is at neither the unsafe `head` nor its parent. The
 /// hint depends on whether the client can still catch up.
-fn client_mismatch_finding(
-    head: &Head,
-    client: &ClientHead,
-    severity: Severity,
-    nodes: &[Node],
-) -> Finding {
-    let Head { number, hash, .. } = client.latest;
-    let has_diverged = has_diverged(&client.latest, head, nodes);
-    let can_catch_up = number < head.number && !has_diverged;
-    let relation = match number.cmp(&head.number) {
-        Ordering::Equal => "a different block at the same height as",
-        _ if BlockRef::from(head).is_of_other_chain((&client.latest).into()) => {
+fn client_mismatch_finding(head: &Head, client: &ClientHead, severity: Severity) -> Finding {
+    let BlockRef { number, hash, .. } = client.latest;
+    let can_catch_up = client.fit == ClientFit::Behind;
+    let relation = match client.fit {
+        ClientFit::Behind => "behind",
+        ClientFit::Ahead => "ahead of",
+        _ if number == head.number => "a different block at the same height as",
+        _ if client.latest.is_of_other_chain(head.into()) => {
             "on another chain, as after a reset, than"
         }
-        _ if has_diverged => "on a different branch than",
-        Ordering::Less => "behind",
-        Ordering::Greater => "ahead of",
+        _ => "on a different branch than",
     };
     let leader = match &client.server {
         Some(id) => format!("as the leader, {id}"),
@@ -306,22 +299,12 @@ fn attach_server(finding: Finding, client: &ClientHead, statement: String) -> Fi
     let Some(id) = &client.server else {
         return finding;
     };
-    let Head { number, hash, .. } = client.latest;
+    let BlockRef { number, hash, .. } = client.latest;
     finding.in_node(id).shared_as(Some(SharedMessage {
         server: id.clone(),
         statement,
         detail: Some(format!("at block {number} ({hash})")),
     }))
-}
-
-/// Returns whether a client at `block` is behind `head`, and is not known to be on another branch.
-pub(crate) fn can_catch_up(block: &Head, head: &Head, nodes: &[Node]) -> bool {
-    block.number < head.number && !has_diverged(block, head, nodes)
-}
-
-/// Returns whether the newest log proves that `block` and `head` are on different branches.
-pub(crate) fn has_diverged(block: &Head, head: &Head, nodes: &[Node]) -> bool {
-    relation_in_log(most_up_to_date(nodes), block, head) == Relation::Diverged
 }
 
 /// Returns [`Sequencing::Reorged`] if the last block in the log is below the server's unsafe head.
@@ -403,7 +386,8 @@ fn crashed_snapshot_name(node: &Node, release: Option<Release>) -> Option<&str> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::payload::{Hash, Version};
+    use crate::clients::ObservedClient;
+    use crate::payload::{Ancestry, Hash, Version};
 
     const UNSAFE_HEAD: Head = block(10, 10, 9);
 
@@ -421,7 +405,8 @@ mod tests {
     fn client(server: &str, latest: Head) -> ClientHead {
         ClientHead {
             server: Some(server.to_owned()),
-            latest,
+            latest: (&latest).into(),
+            fit: ObservedClient::from_latest(&latest).fit(&Ancestry::default(), &UNSAFE_HEAD),
         }
     }
 
@@ -430,7 +415,7 @@ mod tests {
     fn mismatch_message(latest: Head) -> Option<String> {
         let clients = [client("a", latest)];
         let forecast = Sequencing::Continues { head: UNSAFE_HEAD }.with_clients(&clients, |_| true);
-        let findings = forecast.client_findings(&clients, &[]);
+        let findings = forecast.client_findings(&clients);
         assert_eq!(
             findings.is_empty(),
             matches!(forecast, Sequencing::Continues { .. })
@@ -484,7 +469,7 @@ mod tests {
             let forecast = Sequencing::Continues { head: UNSAFE_HEAD }
                 .with_clients(&clients, |client| client.server.as_deref() == Some(leader));
             let severities: Vec<Severity> = forecast
-                .client_findings(&clients, &[])
+                .client_findings(&clients)
                 .iter()
                 .map(|finding| finding.severity)
                 .collect();

@@ -11,9 +11,10 @@ use op_conductor_init::payload::Envelope;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::output::RunOutput;
+use crate::common::command::command;
+use crate::common::output::{Capture, RunOutput};
 use crate::common::temp_dir;
-use crate::fixtures::command_line::run_line;
+use crate::fixtures::command_line::{run_line, split_args};
 use crate::fixtures::execution_client::start_rpc_server;
 use crate::recover::kept_blocks::{
     answer_for_block, main_branch, other_branch, start_client, start_dead_client, start_op_node,
@@ -158,8 +159,8 @@ fn client_that_does_not_respond_is_listed_as_not_checked() {
         .expect_in_stdout("not checked")
         .expect_in_stderr("op-node of a");
 
-    let misspelled = format!("{NODES} --execution-rpc A={} --dry-run", client_at(103));
-    generate(&temp_dir(), &misspelled)
+    let without_leader = format!("{NODES} --execution-rpc b={} --dry-run", client_at(103));
+    generate(&temp_dir(), &without_leader)
         .expect_exit(0)
         .expect_in_stderr("initial leader a");
 }
@@ -201,6 +202,45 @@ fn chosen_block_is_kept_with_a_warning_if_the_client_is_ahead() {
         let output = generate(&temp_dir(), &flags).expect_exit(0);
         assert_eq!(output.stderr.contains("105"), has_warning, "{output}");
     }
+}
+
+#[test]
+fn head_from_a_file_is_compared_with_the_op_nodes_until_it_is_written() {
+    let dir = temp_dir();
+    fs::write(dir.path().join("head"), main_branch(103)[3].encode()).unwrap();
+    let flags = "--members config.toml --unsafe-head head";
+    let current = stopped_op_node(main_branch(103));
+    let ahead = stopped_op_node(main_branch(106));
+
+    with_op_nodes(&dir, [current.clone(), ahead.clone(), ahead.clone()]);
+    generate(&dir, flags)
+        .expect_exit(1)
+        .expect_in_stderr("op-nodes of b, c have blocks 104 to 106");
+    assert!(!dir.path().join("raft-state").exists());
+
+    with_op_nodes(&dir, IDS.map(|_| current.clone()));
+    generate(&dir, flags).expect_exit(0);
+
+    // The cluster has started, and a script repeats the command.
+    with_op_nodes(&dir, IDS.map(|_| ahead.clone()));
+    generate(&dir, flags)
+        .expect_exit(0)
+        .expect_in_stdout("the same state already exists")
+        .expect_in_stderr("leave it running");
+}
+
+#[test]
+fn clients_on_the_command_line_override_a_variable_with_a_file() {
+    let dir = temp_dir();
+    fs::write(dir.path().join("head"), main_branch(100)[0].encode()).unwrap();
+    let line = format!(
+        "generate --initial-leader a {NODES} --json --execution-rpc {}",
+        client_at(103)
+    );
+    let output = command(dir.path(), &split_args(&line))
+        .env("OP_CONDUCTOR_INIT_UNSAFE_HEAD", "head")
+        .capture();
+    assert_eq!(output.expect_exit(0).json()["unsafe_head"]["number"], 103);
 }
 
 /// Starts a client whose blocks have old timestamps, and which gains one every 250 ms from the

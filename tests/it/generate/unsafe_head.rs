@@ -282,7 +282,7 @@ fn block_or_header_without_an_execution_client_is_a_usage_error() {
             let error = dry_run(&[source, &extra].concat(), &[])
                 .expect_exit(2)
                 .stderr;
-            let related_flag = if source.is_empty() {
+            let related_flag = if source.is_empty() || extra[0] == "--rpc-header" {
                 "--execution-rpc"
             } else {
                 "--unsafe-head"

@@ -10,11 +10,11 @@ use super::{ABC, FOUR_SERVERS, Volume, read_files};
 use crate::common::http_server::{Response, serve};
 
 /// The leader id that op-conductor reports while there is no leader.
-const NO_LEADER: &str = "";
+pub(super) const NO_LEADER: &str = "";
 
 /// Starts a mock op-conductor whose cluster has the members `ids`, and returns its URL. Successive
 /// queries for the leader return `leaders` in order, and the last one from then on.
-fn start_mock_conductor(ids: &[&str], leaders: &[&str]) -> String {
+pub(super) fn start_mock_conductor(ids: &[&str], leaders: &[&str]) -> String {
     let servers: Vec<Value> = ids
         .iter()
         .map(|id| json!({"id": id, "addr": format!("{id}.example:50050"), "suffrage": 0}))

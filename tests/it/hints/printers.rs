@@ -26,10 +26,20 @@ const RECOVER: &[&str] = &["recover plan", "recover apply", "recover collect"];
 const MODULES: &[(&str, Printers)] = &[
     ("backups/verify", All(&["backups verify"])),
     ("backups", All(&["backups prune"])),
+    (
+        "clients",
+        All(&[
+            "generate",
+            "verify",
+            "restore",
+            "recover plan",
+            "recover apply",
+        ]),
+    ),
     ("gate", All(&["gate"])),
     ("generate", All(&["generate"])),
     ("handover", All(&["handover"])),
-    ("live_checks", All(&["restore", "recover apply"])),
+    ("other_leader", All(&["restore", "recover apply"])),
     ("log/cut", All(&["log cut"])),
     ("log/export", All(&["log export"])),
     ("log/import", All(&["log import"])),

@@ -387,6 +387,33 @@ fn operator_chooses_the_branch_of_a_fork() {
 }
 
 #[test]
+fn plan_that_discards_blocks_of_a_client_prints_its_rollback_before_the_apply() {
+    let cluster = StoppedCluster::new();
+    fs::write(cluster.path("head"), main_branch(101)[1].encode()).unwrap();
+    let current = start_client(main_branch(101));
+    let forked = start_client(other_branch(101));
+    let ahead = start_client(main_branch(102));
+    let line = format!(
+        "recover plan state --unsafe-head head --output plan.json \
+         --execution-rpc a={current},b={forked},c={ahead} --allow {CLIENT_BLOCKS_DISCARDED}"
+    );
+    let stdout = run_line(cluster.dir.path(), &line).expect_exit(0).stdout;
+    let (before_apply, _) = stdout.split_once("recover apply").unwrap();
+    for step in ["client of b to block 100.", "client of c to block 101."] {
+        assert!(before_apply.contains(step), "{stdout}");
+    }
+    let runbook = "Roll back an execution client";
+    assert!(before_apply.contains(&format!("explain \"{runbook}\"")));
+    run_in(cluster.dir.path(), &["explain", runbook]).expect_in_stdout("debug_setHead");
+
+    let at_parent = start_client(main_branch(100));
+    let clients = format!("a={current},b={at_parent},c={current}");
+    cluster
+        .recover(&format!("apply plan.json state --execution-rpc {clients}"))
+        .expect_exit(0);
+}
+
+#[test]
 fn dead_bare_url_second_bare_url_and_unknown_id_are_errors() {
     let cluster = StoppedCluster::new();
     let url = start_client(main_branch(101));

@@ -163,11 +163,11 @@ fn restore_is_committed_only_if_the_client_fits_its_head() {
     let destination = cluster.dir.path().join("restored");
 
     for (latest, fits) in [(103, false), (101, true)] {
-        let client = client_at(latest);
+        let clients = [ClientAddress::execution_client("a", client_at(latest))];
         let mut options = RestoreOptions::new(&backup, &destination);
-        options.execution_client = Some(&client);
+        options.clients = &clients;
         let prepared = restore::prepare(&options, &()).unwrap();
-        assert_eq!(prepared.client_mismatch.is_none(), fits);
+        assert_eq!(prepared.plan.refused_by.is_empty(), fits);
 
         let restored = prepared.apply();
         assert_eq!(restored.is_ok(), fits, "{restored:?}");

@@ -32,7 +32,9 @@ use names::{ENV_PREFIX, all_flag_names, env_var_for_key, flag_names, to_env_case
 use super::argv::{Argv, is_repeatable};
 use super::config::{self, ConfigEntry};
 use super::normalize::split_flag_value;
-use super::special_flags::{FORCE_FLAG, HEADER_FLAG, MEMBER_LIST_FLAGS, MEMBERS_FILE_FLAG};
+use super::special_flags::{
+    CLIENTS_FLAG, FORCE_FLAG, HEAD_FILE_FLAG, HEADER_FLAG, MEMBER_LIST_FLAGS, MEMBERS_FILE_FLAG,
+};
 use crate::cli::failure::Failure;
 
 /// The variable that turns the trace on. It has no flag and no config key.
@@ -288,7 +290,11 @@ fn given_args<'a>(argv: &Argv<'a>) -> Vec<&'a Arg> {
 /// Returns whether the `given` flag overrides a setting for `other`, because it is the same flag or
 /// an alternative to it.
 fn overrides(command: &Command, given: &Arg, other: &Arg) -> bool {
+    // Both flags can be given together, but a leftover file must not replace the clients' head.
+    let is_clients_and_head_file =
+        given.get_long() == Some(CLIENTS_FLAG) && other.get_long() == Some(HEAD_FILE_FLAG);
     given.get_id() == other.get_id()
+        || is_clients_and_head_file
         || excludes(command, given, other)
         || excludes(command, other, given)
         || command

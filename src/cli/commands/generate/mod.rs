@@ -1,5 +1,6 @@
 //! The `generate` subcommand, which writes the initial state of a new cluster.
 
+mod head;
 mod if_absent;
 mod spec;
 mod text;
@@ -7,28 +8,28 @@ mod text;
 use std::path::PathBuf;
 
 use anyhow::anyhow;
+use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::{ArgAction, Args};
 
 #[cfg(feature = "gate")]
 pub(super) use self::spec::parse_spec;
 use self::spec::{MemberSource, spec_failure};
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
-use crate::cli::args::unsafe_head::{EXECUTION_RPC_DETAILS, HeadOptions};
+use crate::cli::args::unsafe_head::{EXECUTION_RPC_DETAILS, HeadOptions, accept_client_list};
 use crate::cli::args::values;
 use crate::cli::failure::Failure;
+use crate::cli::render::findings::findings_text;
 use crate::cli::render::json::generate::{GenerateOutput, MISSING_HEAD_WARNING};
 use crate::cli::render::output::{error_if_quiet, notice, print_error, warn_even_if_quiet};
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_unchanged,
 };
-use crate::cli::render::server_lists::shared_message_text;
 use crate::cli::render::text::shell_quote_path;
 use crate::cluster::{ClusterSpec, Election};
 use crate::durable::{self, Presence, Root, presence};
 use crate::generate::{self, Error, FetchedHead, Generated, WriteOptions};
 use crate::plan::Plan;
-use crate::report::group_by_key;
+use crate::report::{Finding, FindingId};
 
 /// The usage lines. clap cannot express that one of two groups of flags is required.
 const USAGE: &str = "\
@@ -41,6 +42,10 @@ Examples:
     op-conductor-init generate \\
       --nodes seq-1=10.0.0.1:50050,seq-2=10.0.0.2:50050,seq-3=10.0.0.3:50050 \\
       --initial-leader seq-1 --execution-rpc http://10.0.0.1:8545
+
+  Take the unsafe head from a file, and check it against the chain:
+    op-conductor-init generate --members cluster.json --unsafe-head head.json \\
+      --execution-rpc seq-1=http://10.0.0.1:8545,seq-2=http://10.0.0.2:8545
 
   Generate one server's state in an init container, at every pod start:
     op-conductor-init generate --if-absent --only \"$POD_NAME\" \\
@@ -65,12 +70,16 @@ Exit status:
 const EXECUTION_RPC_HELP: &str = "\
 Execution client to read the unsafe head from, or the clients of all servers as ID=URL,...";
 const EXECUTION_RPC_CHECKS: &str = "\
-Sequencing must be stopped. The highest block of the clients becomes the unsafe head. It is \
-compared with all of these clients, and with the op-nodes of --members. The block is refused \
-if the chain is still producing blocks, if a client is ahead, on another branch or sequencing, or \
-if the initial leader's client is more than one block behind. A client that does not respond is \
-listed as not checked. One URL without an id makes that client's block the unsafe head, and that \
-client must respond. A block that --block selects by number or hash is never refused.";
+Sequencing must be stopped. The highest block of the clients becomes the unsafe head, unless \
+--unsafe-head provides it. One URL without an id makes that client's block the unsafe head, and that client must \
+respond.
+
+Every unsafe head is compared with these clients, with the op-nodes of --members, and with the \
+client of a local op-conductor that uses the output directory. It is refused if the chain is still \
+producing blocks, or if a client is ahead, on another branch or sequencing. The highest block is \
+also refused if the initial leader's client is more than one block behind. A client that does not \
+respond is listed as not checked. A block that --block selects by number or hash is refused for \
+the clients only with --if-absent.";
 
 /// Generate the initial Raft state for every server of a new cluster
 ///
@@ -84,9 +93,9 @@ client must respond. A block that --block selects by number or hash is never ref
 #[command(
     after_help = HELP,
     override_usage = USAGE,
+    mut_args = accept_client_list,
     mut_arg("execution_rpc", |arg| {
-        arg.action(ArgAction::Append)
-            .help(EXECUTION_RPC_HELP)
+        arg.help(EXECUTION_RPC_HELP)
             .long_help(format!(
                 "{EXECUTION_RPC_HELP}\n\n{EXECUTION_RPC_CHECKS}\n\n{EXECUTION_RPC_DETAILS}"
             ))
@@ -145,6 +154,11 @@ pub(crate) struct Options {
     #[arg(long)]
     force: bool,
 
+    /// Override the safety check with this id. GUARD-004 accepts an unsafe head that discards
+    /// blocks
+    #[arg(long, value_name = "ID", value_parser = [FindingId::RestoreLosesEntries.code()], ignore_case = true, value_delimiter = ',')]
+    allow: Vec<String>,
+
     #[command(flatten)]
     owner: OwnerOption,
 
@@ -175,25 +189,32 @@ impl Options {
         for warning in spec.warnings() {
             notice(format_args!("warning: {warning}"));
         }
-        if self.init_container.if_absent
-            && let Some(id) = &self.only
+        let absent_id = self.only.as_ref().filter(|_| self.init_container.if_absent);
+        if let Some(id) = absent_id
             && let Some(skipped) = self.check_if_absent(id, &spec)?
         {
             self.warn_of_other_owner(&spec);
             return self.print_skipped(id, &skipped);
         }
 
-        let fetched = self.head.fetch_for_new_cluster(&spec, op_nodes)?;
-        let head = match &fetched {
-            Some(fetched) => {
-                report_comparison(fetched);
-                Some(fetched.unsafe_head.clone())
+        let clients = self.list_clients(&spec, op_nodes)?;
+        let fetched = match self.choose_head(&spec, &clients) {
+            Ok(fetched) => fetched,
+            Err(failure) => {
+                // The other servers may have started the chain while the clients were queried.
+                if let Some(id) = absent_id
+                    && failure.is_refusal()
+                    && let Ok(Some(skipped)) = self.check_if_absent(id, &spec)
+                {
+                    return self.print_skipped(id, &skipped);
+                }
+                return Err(failure);
             }
-            None => self.head.load()?,
         };
         let mut plan = Plan::new(&spec);
-        if let Some(head) = &head {
-            plan = plan.with_payload(&head.bytes);
+        if let Some(fetched) = &fetched {
+            report_findings(&fetched.warnings);
+            plan = plan.with_payload(&fetched.unsafe_head.bytes);
         }
 
         generate::check_server_in_plan(&plan, self.only.as_deref())
@@ -303,27 +324,10 @@ impl Options {
     }
 }
 
-/// Prints the warnings about the clients that were compared with the unsafe head.
-fn report_comparison(fetched: &FetchedHead) {
-    let by_statement = fetched.warnings.iter().map(|warning| {
-        let shared = warning.shared.as_ref();
-        (
-            shared.map_or(&warning.message, |shared| &shared.statement),
-            warning,
-        )
-    });
-    for (_, warnings) in group_by_key(by_statement) {
-        let shared: Vec<_> = warnings
-            .iter()
-            .filter_map(|warning| warning.shared.as_ref())
-            .collect();
-        if shared.len() > 1 {
-            print_error(shared_message_text("warning: ", &shared).trim_end());
-        } else {
-            for warning in warnings {
-                warn_even_if_quiet(format_args!("warning: {}", warning.message));
-            }
-        }
+/// Prints the findings that have not refused the command, even with `--quiet`.
+fn report_findings(findings: &[Finding]) {
+    if !findings.is_empty() {
+        print_error(findings_text(findings).trim_end());
     }
 }
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 use clap::Args;
 
 use self::step_recorder::StepRecorder;
+use crate::cli::args::clients::resolve_endpoint;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::FormatOption;
-use crate::cli::args::unsafe_head::resolve_endpoint;
 use crate::cli::args::values::{self, Format};
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::json::handover::HandoverOutput;

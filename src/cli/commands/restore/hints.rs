@@ -268,7 +268,6 @@ pub(super) fn restore_failure(error: Error, invocation: &Invocation<'_>) -> Fail
     }
     match error {
         Error::UnknownNode { .. } => Failure::from(error).context("--node"),
-        Error::ExecutionClient(cause) => Failure::new(*cause).context("--execution-rpc"),
         error => error.into(),
     }
 }

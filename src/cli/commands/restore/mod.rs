@@ -16,8 +16,8 @@ use self::hints::{Invocation, restore_failure};
 pub(crate) use self::positional::assign_backup_argument;
 use super::discard_replaced::discard_replaced;
 use crate::backup::SkippedBackup;
+use crate::cli::args::clients::ClientOptions;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption, StateDirOption};
-use crate::cli::args::unsafe_head::ClientOptions;
 use crate::cli::args::values::{self, Format};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::set_quiet_findings;
@@ -30,11 +30,11 @@ use crate::cli::render::replacement_notices::{
 };
 use crate::cli::render::skipped_backups::report_skipped;
 use crate::cli::render::text::name_list;
+use crate::clients::ClientAddress;
 use crate::restore::{
     self, BackupChoice, Error, LatestBackup, PreparedRestore, Rename, RestoreOptions, RestorePlan,
     Restored, SAFETY_CHECKS,
 };
-use crate::rpc::Endpoint;
 use crate::state::{RunMode, Validity};
 
 const HELP: &str = "\
@@ -59,6 +59,7 @@ Examples:
 Safety checks refuse a restore that could lose blocks or cause a split brain.
 Each check has an id, such as GUARD-004. Run `explain ID` to learn about a
 check, and pass --allow ID to override it. --force only skips the prompt.
+The execution client of a local op-conductor is always compared with the backup.
 To bring back state that a command has replaced, use `undo`.
 
 Exit status:
@@ -219,6 +220,7 @@ impl RestoreFlags {
         options.allow = &self.allow;
         options.lock_timeout = self.lock_timeout.get();
         options.check_leader = true;
+        options.check_local_clients = true;
         options
     }
 
@@ -244,8 +246,7 @@ impl RestoreFlags {
         skipped: &[SkippedBackup],
     ) -> Result<Verdict, Failure> {
         self.ensure_can_confirm()?;
-        let client = self.client.endpoint()?;
-        let prepared = prepare(options, client.as_ref())
+        let prepared = prepare(options, &self.client.clients()?)
             .map_err(|error| restore_failure(error, &self.invocation(options)))?;
         self.conclude(prepared, options, skipped)
     }
@@ -255,7 +256,7 @@ impl RestoreFlags {
         &self,
         options: &RestoreOptions<'_>,
     ) -> Result<Option<PreparedRestore>, Failure> {
-        match prepare(options, self.client.endpoint()?.as_ref()) {
+        match prepare(options, &self.client.clients()?) {
             Ok(prepared) if !prepared.is_corrupt => Ok(Some(prepared)),
             Ok(_) | Err(Error::Backup(_)) => Ok(None),
             Err(error) => Err(restore_failure(error, &self.invocation(options))),
@@ -395,10 +396,10 @@ impl RestoreFlags {
 /// Stages the backup, and compares it with the current state.
 fn prepare(
     options: &RestoreOptions<'_>,
-    execution_client: Option<&Endpoint>,
+    clients: &[ClientAddress],
 ) -> Result<PreparedRestore, Error> {
     let options = RestoreOptions {
-        execution_client,
+        clients,
         ..*options
     };
     restore::prepare(&options, &ProgressBar::bytes("restore"))

@@ -1,7 +1,6 @@
 //! The `verify` command, which checks state files. Without an argument, it checks those of this
 //! host together with their running clusters. With a URL, it does the same as `status`.
 
-mod execution_clients;
 mod forecast;
 mod host_backups;
 mod html;

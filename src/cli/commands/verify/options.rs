@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use anyhow::anyhow;
 
 use crate::cli::args::argv::Argv;
+use crate::cli::args::clients::ClientListOptions;
 use crate::cli::args::expected::ExpectedCluster;
 use crate::cli::args::special_flags::FINDING_FILTER_FLAGS;
-use crate::cli::args::unsafe_head::ClientListOptions;
 use crate::cli::args::values;
 use crate::cli::args::values::FailOn;
 use crate::cli::commands::explain::parse_error_code;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::execution_clients::{clients_at_read_time, query_clients, refuse_unknown_servers};
 use super::host_backups::{are_separate_backups, sort_newest_first, verify_separately};
 use super::input_errors::read_failure;
 use super::options::CheckOptions;
@@ -26,8 +25,8 @@ use crate::host::{ConductorProcess, Processes, StoreUser, Supervisor};
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
 use crate::verify::{
-    ExternalFacts, HostCheck, HostEnvironment, HostProblem, Report, User, VolumeForecast,
-    is_hazard, verify_all,
+    ClientQuery, ExternalFacts, HostCheck, HostEnvironment, HostProblem, Report, User,
+    VolumeForecast, is_hazard, verify_all,
 };
 
 /// The results of all checks of the state files, before any running cluster is queried.
@@ -96,7 +95,7 @@ pub(super) fn check(
 ) -> Result<Verdict, Failure> {
     check_distinct_reports(options.junit.as_deref(), options.html.as_deref())?;
     let expected = options.read_expected()?;
-    let clients_before = query_clients(&options.clients)?;
+    let client_query = ClientQuery::start(options.clients.clients()?)?;
     // An unpacked backup is deleted when its source is dropped, so the sources live until the end.
     let sources = open_sources(options, dirs)?;
 
@@ -127,8 +126,7 @@ pub(super) fn check(
         local.checked,
         local.processes,
     )?;
-    let clients = clients_at_read_time(&options.clients, clients_before, &files)?;
-    refuse_unknown_servers(&clients, &files)?;
+    let clients = client_query.finish(&files)?;
     let mut other_backup_count = 0;
     if has_separate_backups {
         // Each backup has been compared with its manifest.

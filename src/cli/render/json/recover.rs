@@ -7,11 +7,9 @@ use serde::Serialize;
 use super::path_string;
 use crate::backup::SkippedBackup;
 use crate::cli::render::logged_warnings::logged_warnings;
+use crate::clients::{ClientFit, ClientKind, ObservedClient};
 use crate::payload::Hash;
-use crate::recover::{
-    ApplyOutcome, ClientFit, ClientKind, CollectedFile, Inputs, ObservedClient, PlanFile,
-    PlanOutcome, ServerOutcome,
-};
+use crate::recover::{ApplyOutcome, CollectedFile, Inputs, PlanFile, PlanOutcome, ServerOutcome};
 use crate::report::Finding;
 use crate::state::RunMode;
 

@@ -750,7 +750,7 @@ fn each_case_triggers_its_finding() {
 /// The findings without a case here are triggered elsewhere:
 ///
 /// - page findings in tests/it/bolt_corruption, and BOLT-025 by `info`
-/// - PAY-010 in tests/it/execution_client.rs
+/// - PAY-010 in tests/it/execution_client.rs, and PAY-013 in tests/it/client_verdicts
 /// - NODE-006 in tests/it/slow_volume.rs
 /// - host findings in tests/it/verify/preflight.rs, and NODE-036 in tests/it/local_host.rs
 /// - NODE-037 and NODE-038 in tests/it/recover/leftovers.rs
@@ -768,7 +768,16 @@ fn error_catalog_lists_exactly_the_tested_findings() {
             [6, 15, 16, 17, 32, 33, 36, 37, 38, 39, 40, 41]
                 .map(|number| format!("NODE-{number:03}")),
         )
-        .chain(["PAY-010", "CLUSTER-026", "CLUSTER-029", "CLUSTER-030"].map(str::to_owned));
+        .chain(
+            [
+                "PAY-010",
+                "PAY-013",
+                "CLUSTER-026",
+                "CLUSTER-029",
+                "CLUSTER-030",
+            ]
+            .map(str::to_owned),
+        );
     let tested: BTreeSet<String> = tested_here.chain(tested_elsewhere).collect();
 
     // Findings of other subcommands are triggered in the tests of those subcommands.

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use clap::ArgGroup;
 
+use crate::cli::args::clients::resolve_clients;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
-use crate::cli::args::unsafe_head::resolve_clients;
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::{findings_text, set_quiet_findings};
 use crate::cli::render::json::recover::ApplyOutput;
@@ -82,8 +82,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "ID")]
     only: Option<String>,
 
-    /// Execution client to compare with the plan, as URL or ID=URL. A client with an id may be
-    /// down. Repeatable [default: the client in the settings of the local op-conductor]
+    /// Execution client to compare with the plan, as URL or ID=URL,... A client with an id may be
+    /// down. The client of the local op-conductor is always compared. Repeatable
     #[arg(long, value_name = "URL")]
     execution_rpc: Vec<Secret>,
 
@@ -256,8 +256,10 @@ fn apply_failure(
             let text = format!("{error}\n\n{}", findings_text(findings).trim_end());
             Failure::refused(Message::from_rendered(&text)).hint(refusal_hint(refused_by))
         }
-        recover::Error::ExecutionClient { reason } => {
-            Failure::new(anyhow!("--execution-rpc: {reason}"))
+        // The hint of the library is about the flags of a plan.
+        recover::Error::Clients(cause) => {
+            let hint = cause.hint();
+            Failure::from(error).hint(hint)
         }
         _ => error.into(),
     }
@@ -272,9 +274,10 @@ fn refusal_hint(refused_by: &[&str]) -> Message {
         );
     }
     format!(
-        "create a new plan with the inputs and options of this one, and with --execution-rpc \
-         ID=URL for every server. If the recovered cluster has produced these blocks, or to \
-         discard them, add --allow {}",
+        "to keep these blocks, create a new plan with the inputs and options of this one, and with \
+         --execution-rpc ID=URL for every server. To discard them, roll those clients back, and run \
+         this command again. If the recovered cluster has produced these blocks, or if you roll the \
+         clients back later, add --allow {}",
         refused_by.join(",")
     )
     .into()

@@ -12,12 +12,12 @@ use std::path::PathBuf;
 
 use anyhow::anyhow;
 use clap::builder::PossibleValuesParser;
-use clap::{ArgAction, ArgGroup, ValueEnum};
+use clap::{ArgGroup, ValueEnum};
 
 use self::member_options::MemberOptions;
 use super::output_file;
 use crate::cli::args::shared::FormatOption;
-use crate::cli::args::unsafe_head::HeadOptions;
+use crate::cli::args::unsafe_head::{HeadOptions, accept_client_list};
 use crate::cli::commands::restore::other_leader_hint;
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::set_quiet_findings;
@@ -31,8 +31,7 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::durable::{Presence, presence};
 use crate::payload::Release;
 use crate::recover::{
-    self, ExecutionClient, HeadChoice, Inputs, PlanOptions, PlanOutcome, PlanRemedy, SAFETY_CHECKS,
-    WhichHead,
+    self, HeadChoice, Inputs, PlanOptions, PlanOutcome, PlanRemedy, SAFETY_CHECKS, WhichHead,
 };
 
 const HELP: &str = "\
@@ -96,9 +95,9 @@ loopback addresses.";
 #[command(
     after_help = HELP,
     group = ArgGroup::new("network_file").multiple(true).args(["members", "op_nodes"]),
+    mut_args = accept_client_list,
     mut_arg("execution_rpc", |arg| {
-        arg.action(ArgAction::Append)
-            .help(EXECUTION_RPC_HELP)
+        arg.help(EXECUTION_RPC_HELP)
             .long_help(format!("{EXECUTION_RPC_HELP}\n\n{EXECUTION_RPC_DETAILS}"))
     }),
 )]
@@ -241,7 +240,7 @@ impl Options {
         let members = self
             .members
             .choose_members(members_file.as_ref(), &inputs.list)?;
-        let (head, client) = self.choose_head()?;
+        let head = self.choose_head()?;
         let mut addresses = self.head_options.clients()?;
         addresses.extend(self.read_op_nodes(members_file.as_ref(), &inputs.list)?);
         if !addresses.iter().any(|address| address.is_requested)
@@ -254,7 +253,6 @@ impl Options {
 
         let mut options = PlanOptions::new(&members, &head);
         options.leader = self.members.initial_leader();
-        options.client = client;
         options.clients = &addresses;
         options.check_leader_of = &self.inputs;
         options.release = self.release;
@@ -262,39 +260,23 @@ impl Options {
         Ok(recover::plan(inputs.list.clone(), &options)?)
     }
 
-    /// Returns the choice of unsafe head, and the execution client's latest block if one was given.
-    fn choose_head(&self) -> Result<(HeadChoice, Option<ExecutionClient>), Failure> {
+    /// Returns the choice of unsafe head, with the block if a file or a bare URL provides it.
+    fn choose_head(&self) -> Result<HeadChoice, Failure> {
         let head_options = self.head_options.without_named_clients()?;
-        let source = head_options.describe_source();
-        // One response gives both results, because the latest block can change.
-        if self.head.is_none()
-            && head_options.selects_latest_block()
-            && let Some(latest) = head_options.load()?
-        {
-            let client = ExecutionClient { head: latest.head };
-            return Ok((
-                HeadChoice::Client {
-                    bytes: latest.bytes,
-                    source,
-                },
-                Some(client),
-            ));
-        }
-
-        let client = head_options
-            .fetch_latest()?
-            .map(|head| ExecutionClient { head });
+        head_options.refuse_unused_flags()?;
         if let Some(block) = self.head {
-            return Ok((HeadChoice::Base(Some(block.into())), client));
+            return Ok(HeadChoice::Base(Some(block.into())));
         }
-        let choice = match head_options.load()? {
-            Some(given) => HeadChoice::Given {
-                bytes: given.bytes,
-                source,
-            },
-            None => HeadChoice::Base(None),
+        let Some(given) = head_options.load()? else {
+            return Ok(HeadChoice::Base(None));
         };
-        Ok((choice, client))
+        let bytes = given.bytes;
+        let source = head_options.describe_source();
+        if head_options.selects_latest_block() {
+            Ok(HeadChoice::Client { bytes, source })
+        } else {
+            Ok(HeadChoice::Given { bytes, source })
+        }
     }
 }
 

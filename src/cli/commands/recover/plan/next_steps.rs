@@ -7,17 +7,19 @@ use crate::cli::render::output_file::unused_plan_name;
 use crate::cli::render::shell::{CLIENTS_FLAG, CLIENTS_NOTE};
 use crate::cli::render::text::{name_list, shell_quote, shell_quote_path};
 use crate::cli::render::verbosity::Verbosity;
+use crate::clients::{ClientFit, ObservedClient, ROLLBACK_RUNBOOK, Rollback};
 use crate::raft::Suffrage;
-use crate::recover::{ClientFit, ObservedClient, PlanFile};
+use crate::recover::{PlanFile, PlanOutcome};
+use crate::report::group_by_key;
 use crate::text::flag_with_value;
 
 /// Returns the steps that carry out a plan. `output` is the file that the plan was written to.
 pub(super) fn plan_steps(
-    file: &PlanFile,
-    clients: &[(ObservedClient, ClientFit)],
+    planned: &PlanOutcome,
     output: Option<&Path>,
     verbosity: Verbosity,
 ) -> Vec<NextStep> {
+    let file = &planned.file;
     let plan_path = output.map_or_else(unused_plan_name, shell_quote_path);
     let mut steps = Vec::new();
     if output.is_none() {
@@ -29,7 +31,8 @@ pub(super) fn plan_steps(
         "Keep every op-conductor and sequencer stopped. Never start the old state.",
     ));
     steps.extend(missing_members_step(file));
-    steps.extend(unchecked_clients_step(file, clients));
+    steps.extend(unchecked_clients_step(file, &planned.clients));
+    steps.extend(rollback_step(file, &planned.rollbacks));
     steps.push(apply_step(file, &plan_path));
     steps.push(
         start_step(file, verbosity).with_command("op-conductor-init status --wait 1m".to_owned()),
@@ -88,6 +91,31 @@ fn unchecked_clients_step(
         file.head.number,
         name_list(&unchecked)
     )))
+}
+
+/// Returns a step if clients have blocks that the plan discards. `recover apply` refuses until they
+/// are rolled back, and their servers could not start sequencing.
+fn rollback_step(file: &PlanFile, rollbacks: &[Rollback]) -> Option<NextStep> {
+    if rollbacks.is_empty() {
+        return None;
+    }
+    let mut step = NextStep::new("Roll back the execution clients whose blocks the plan discards.");
+    let by_target = rollbacks.iter().map(|rollback| {
+        let server = rollback.server.as_deref();
+        (rollback.target, server.unwrap_or("the URL without an id"))
+    });
+    for (target, servers) in group_by_key(by_target) {
+        let block = match target {
+            Some(number) => format!("block {number}"),
+            None => format!(
+                "the last block that it has in common with block {} of the plan",
+                file.head.number
+            ),
+        };
+        let servers = servers.join(", ");
+        step = step.with_line(format!("Roll back the client of {servers} to {block}."));
+    }
+    Some(step.with_command(format!("op-conductor-init {ROLLBACK_RUNBOOK}")))
 }
 
 /// Returns the step that applies the plan, with the runbook's command for the initial leader.

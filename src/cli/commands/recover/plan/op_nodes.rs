@@ -5,9 +5,9 @@ use std::path::Path;
 use anyhow::anyhow;
 
 use super::Options;
+use crate::cli::args::clients::resolve_endpoint;
 use crate::cli::args::members_file;
 use crate::cli::args::op_nodes::{ListedOpNode, NO_URL, listed_op_nodes};
-use crate::cli::args::unsafe_head::resolve_endpoint;
 use crate::cli::failure::Failure;
 use crate::cluster::MembersFile;
 use crate::recover::{ClientAddress, Input};

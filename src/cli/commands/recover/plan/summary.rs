@@ -3,7 +3,8 @@
 use super::tables::{describe_change, removed_members, role_name};
 use crate::cli::render::clients::describe_fit;
 use crate::cli::render::text::{name_list, or_dash, wrap};
-use crate::recover::{ClientFit, ClientKind, ObservedClient, PlanFile};
+use crate::clients::{ClientFit, ClientKind, ObservedClient};
+use crate::recover::PlanFile;
 use crate::report::group_by_key;
 
 /// Renders the unsafe head of each input, and why inputs do not count toward the quorum.

@@ -42,7 +42,7 @@ impl PlanReport<'_> {
             Verbosity::Verbose => self.tables() + &findings_text(&planned.findings),
         };
         if self.is_accepted() {
-            text += &next_steps(&plan_steps(file, &planned.clients, output, verbosity));
+            text += &next_steps(&plan_steps(planned, output, verbosity));
         }
         text
     }
