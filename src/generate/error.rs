@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use super::UsedState;
 use crate::cluster::SpecErrors;
+use crate::report::Finding;
 use crate::state::dir;
 use crate::text::{indented_lines, one_line};
 use crate::{bolt, durable, state};
@@ -39,6 +40,27 @@ pub enum Error {
         indented_lines(run)
     )]
     BesideRun { id: String, run: Vec<UsedState> },
+    /// The servers `ids` would get new state, while `directories` keep state of their cluster that may
+    /// have produced blocks. Their votes could then elect a leader that lacks committed blocks.
+    #[error(
+        "cannot generate state for {}, because the cluster has already run, and could lose the \
+         blocks in these directories:{}{}",
+        one_line(&ids.join(", ")),
+        indented_lines(run),
+        list_files(directories)
+    )]
+    BesideBlocks {
+        ids: Vec<String>,
+        directories: Vec<PathBuf>,
+        run: Vec<UsedState>,
+    },
+    /// The unsafe head would discard blocks of the replaced state. There is one of `findings` for
+    /// each branch.
+    #[error(
+        "refused by GUARD-004, because the new unsafe head discards stored blocks:{}",
+        list_messages(findings)
+    )]
+    DiscardsBlocks { findings: Vec<Finding> },
     /// The server `id`, which may have produced blocks, would get new state while the members
     /// `others` keep theirs. Its vote could then elect a leader that lacks committed blocks.
     #[error(
@@ -109,6 +131,17 @@ impl Error {
                  `member add`. If it is still a member, run `member remove` before you start it. \
                  If the cluster has lost its quorum, use `recover plan`"
             }
+            Error::BesideBlocks { .. } => {
+                "to repair one server, start it with an empty directory and run `member add`, as \
+                 `explain runbooks/replace-server` shows. If the cluster has lost its quorum, use \
+                 `recover plan`. To start a new cluster, stop all servers, move these directories \
+                 out of the output directory, and run this command again"
+            }
+            Error::DiscardsBlocks { .. } => {
+                "to keep these blocks, start the servers on the current state, and send the blocks \
+                 to the execution clients with `replay`. If that state cannot start, use `recover \
+                 plan`. To discard them on purpose, add --allow GUARD-004"
+            }
             Error::PartOfCluster { .. } => {
                 "to repair one server, replace it as `explain runbooks/replace-server` shows. To \
                  start a new cluster, stop all servers, move the state aside on every host, and \
@@ -132,6 +165,8 @@ impl Error {
         match self {
             Error::Existing { .. }
             | Error::BesideRun { .. }
+            | Error::BesideBlocks { .. }
+            | Error::DiscardsBlocks { .. }
             | Error::Unreached(_)
             | Error::Unfit { .. } => true,
             Error::State(error) => error.is_multiline(),
@@ -150,11 +185,19 @@ impl Error {
                 error,
                 Error::Existing { .. }
                     | Error::BesideRun { .. }
+                    | Error::BesideBlocks { .. }
+                    | Error::DiscardsBlocks { .. }
                     | Error::PartOfCluster { .. }
                     | Error::Unfit { .. }
             ),
         }
     }
+}
+
+/// Formats the message of each finding as an indented line.
+fn list_messages(findings: &[Finding]) -> String {
+    let messages: Vec<&String> = findings.iter().map(|finding| &finding.message).collect();
+    indented_lines(&messages)
 }
 
 /// Formats the first [`MAX_LISTED_FILES`] files as indented lines, followed by the number of the

@@ -1,7 +1,9 @@
-//! Refuses to replace a part of a cluster that has produced blocks.
+//! Refuses to generate a part of a cluster that has produced blocks.
 //!
 //! A server with generated state has lost its log but still votes, so it can elect a leader that
-//! lacks committed blocks. Replacing all servers at once has no such risk.
+//! lacks committed blocks. Replacing all servers at once has no such risk. One check
+//! starts from the directories that stay, and the other from those that are replaced, whose cluster may
+//! have members on other hosts.
 //!
 //! A server with an unreadable log counts as unused if it still has the term of the generated state
 //! beside it, as in `verify`. That is wrong only if the other directories were generated again with
@@ -11,7 +13,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Error, WriteOptions};
+use super::{Change, Error, UsedState, WriteOptions};
 use crate::durable::Root;
 use crate::plan::Plan;
 use crate::raft::{Configuration, Index, Term};
@@ -75,6 +77,12 @@ impl<'a> StoredServer<'a> {
         }
         server
     }
+
+    /// Returns whether the members in this state are known, and include the server `id`.
+    fn lists(&self, id: &str) -> bool {
+        let mut members = self.members.iter();
+        members.any(|members| members.server(id).is_some())
+    }
 }
 
 /// Returns the terms of the planned members that have freshly generated state in `root`.
@@ -102,6 +110,61 @@ fn history_of(node: &Node) -> History {
     } else {
         History::Started
     }
+}
+
+/// Refuses to write a server beside a directory that stays, may have produced blocks, and lists that
+/// server. `changes` has one item for each server of `plan`, and `foreign_names` are the other entries
+/// of `root`.
+///
+/// op-conductor opens the directory that has its id, so one such as `b.old` is no server.
+pub(super) fn check_no_member_with_blocks_stays(
+    plan: &Plan<'_>,
+    root: &Root,
+    changes: &[Change],
+    foreign_names: &[String],
+) -> Result<(), Error> {
+    let mut written_ids = Vec::new();
+    let mut staying_names: Vec<&str> = foreign_names.iter().map(String::as_str).collect();
+    for ((server, _), change) in plan.roles().zip(changes) {
+        if *change == Change::Written {
+            written_ids.push(server.id.as_str());
+        } else {
+            staying_names.push(&server.id);
+        }
+    }
+    staying_names.sort_unstable();
+
+    let generated_terms = OnceCell::new();
+    let mut directories = Vec::new();
+    let mut run = Vec::new();
+    for name in staying_names {
+        let stored = StoredServer::read(plan, root, name, &generated_terms);
+        if stored.history < History::Unknown {
+            continue;
+        }
+        let is_planned = plan.spec().configuration().server(name).is_some();
+        let is_in_same_cluster = if stored.members.is_some() {
+            (is_planned || stored.lists(name)) && written_ids.iter().any(|id| stored.lists(id))
+        } else {
+            // Unreadable state belongs to the cluster that lists it.
+            let mut replaced = written_ids.iter();
+            is_planned
+                || replaced
+                    .any(|id| StoredServer::read(plan, root, id, &generated_terms).lists(name))
+        };
+        if is_in_same_cluster {
+            directories.push(root.path().join(name));
+            run.extend(UsedState::detect(name, &root.locate_after_recovery(name)));
+        }
+    }
+    if directories.is_empty() {
+        return Ok(());
+    }
+    Err(Error::BesideBlocks {
+        ids: written_ids.into_iter().map(str::to_owned).collect(),
+        directories,
+        run,
+    })
 }
 
 /// Refuses to replace the servers `replaced_ids` if one of them may have a produced block, unless

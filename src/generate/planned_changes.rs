@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use super::existing_files::{Comparison, compare_cluster_file, compare_server_dir};
-use super::partial_replacement::check_whole_cluster_is_replaced;
+use super::partial_replacement::{
+    check_no_member_with_blocks_stays, check_whole_cluster_is_replaced,
+};
 use super::{
     Change, Error, UsedState, WriteOptions, check_new_cluster, check_server_in_plan,
     planned_cluster_file,
@@ -20,6 +22,8 @@ pub(super) struct PlannedChanges {
     /// The change for each server, in the order of the plan.
     pub(super) servers: Vec<Change>,
     pub(super) cluster_file: Change,
+    /// The servers whose existing state would be replaced.
+    pub(super) replaced_ids: Vec<String>,
     /// The state that would be replaced although it has been used.
     pub(super) used_state: Vec<UsedState>,
     /// The names in the output directory that are not part of the cluster.
@@ -40,7 +44,7 @@ impl PlannedChanges {
     ///
     /// # Errors
     /// Refuses to replace other state, or to add one server beside used state, unless
-    /// `options.force` is set. Always refuses to replace a part of a cluster that has blocks.
+    /// `options.force` is set. Always refuses to write only a part of a cluster that has blocks.
     pub(super) fn new(
         plan: &Plan<'_>,
         root: &Root,
@@ -77,6 +81,7 @@ impl PlannedChanges {
             return Err(conflicts.into_error(root, &foreign_names));
         }
         if servers.contains(&Change::Written) {
+            check_no_member_with_blocks_stays(plan, root, &servers, &foreign_names)?;
             if !options.force
                 && let Some(only_id) = options.only
             {
@@ -88,6 +93,7 @@ impl PlannedChanges {
         Ok(PlannedChanges {
             servers,
             cluster_file,
+            replaced_ids: conflicts.server_ids,
             used_state: conflicts.used_state,
             foreign_names,
         })

@@ -32,6 +32,8 @@ fn parse_spec(text: &SpecText<'_>) -> ClusterSpec {
 const OPTIONS: WriteOptions<'_> = WriteOptions {
     only: None,
     force: false,
+    allow: &[],
+    clients: &[],
     page_size: 4096,
     lock_timeout: Duration::ZERO,
 };

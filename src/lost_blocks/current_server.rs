@@ -118,7 +118,7 @@ impl CurrentServer {
         }
     }
 
-    /// Returns whether the log ends in entries of an unknown format.
+    /// Returns whether the state has blocks in an unknown format.
     pub(crate) fn has_unknown_head(&self) -> bool {
         self.node.as_ref().is_some_and(Node::has_unknown_head)
     }

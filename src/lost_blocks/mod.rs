@@ -1,4 +1,5 @@
-//! The final safety check of a restore: every block that was seen must be kept (GUARD-004).
+//! The final safety check of `restore` and `generate --force`: every block that was seen must be kept
+//! (GUARD-004).
 //!
 //! The check compares only blocks, so it holds across regenerated, recovered and renamed clusters.
 //! It never concludes from a higher term that a block was not committed. An earlier restore may
@@ -20,6 +21,32 @@ use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::{self, Entries, block_head};
 
+/// The state that takes the place of the current one.
+#[derive(Clone, Copy)]
+pub(crate) enum NewState<'a> {
+    /// The servers of a backup or of an undo point, which each have their own log.
+    Restored(&'a [Node]),
+    /// Generated servers, which all have this unsafe head and no other block.
+    Generated(&'a Head),
+}
+
+impl<'a> NewState<'a> {
+    fn restored_nodes(self) -> &'a [Node] {
+        match self {
+            NewState::Restored(nodes) => nodes,
+            NewState::Generated(_) => &[],
+        }
+    }
+
+    /// Returns the subject of a sentence about the replacement.
+    fn subject(self) -> &'static str {
+        match self {
+            NewState::Restored(_) => "the restore",
+            NewState::Generated(_) => "the generated state",
+        }
+    }
+}
+
 /// The result of [`check_blocks_kept`].
 pub(crate) struct BlockCheck {
     /// An error for each discarded branch, and a note if a block could not be checked.
@@ -28,7 +55,7 @@ pub(crate) struct BlockCheck {
     pub(crate) fate: Fate,
 }
 
-/// Blocks of one branch that the restore would discard.
+/// Blocks of one branch that the new state would discard.
 struct LostBranch<'a> {
     tip: ChainTip,
     /// The unsafe head that takes their place.
@@ -38,14 +65,14 @@ struct LostBranch<'a> {
     is_tip_lower_bound: bool,
 }
 
-/// Checks that the `restored` servers keep the blocks of all `servers`, whose links are in `ancestry`.
+/// Checks that `new_state` keeps the blocks of all `servers`, whose links are in `ancestry`.
 ///
 /// `is_foreign` selects the servers of another cluster than the backup's. Their blocks count as
 /// discarded unless the restored head provably descends from them.
 pub(crate) fn check_blocks_kept(
     servers: &[&CurrentServer],
     ancestry: &Ancestry,
-    restored: &[Node],
+    new_state: NewState<'_>,
     is_foreign: impl Fn(&CurrentServer) -> bool,
 ) -> BlockCheck {
     let mut tips: Vec<(&CurrentServer, ChainTip)> = Vec::new();
@@ -57,7 +84,7 @@ pub(crate) fn check_blocks_kept(
 
     // Reading a restored log again is expensive, and rarely needed.
     let mut ancestry = Cow::Borrowed(ancestry);
-    for node in restored {
+    for node in new_state.restored_nodes() {
         if tips
             .iter()
             .any(|(_, tip)| needs_links(tip, node, &ancestry))
@@ -71,7 +98,10 @@ pub(crate) fn check_blocks_kept(
     let mut worst = Fate::Kept;
     for (server, tip) in tips {
         let name = server.name.as_str();
-        let (mut fate, restored_head) = fate_in_cluster(name, &tip, restored, &ancestry);
+        let (mut fate, restored_head) = match new_state {
+            NewState::Restored(nodes) => fate_in_cluster(name, &tip, nodes, &ancestry),
+            NewState::Generated(head) => (ancestry.fate(&tip.block, head), Some(*head)),
+        };
         if fate == Fate::Unknown && is_foreign(server) {
             fate = Fate::OtherChain;
         }
@@ -102,11 +132,11 @@ pub(crate) fn check_blocks_kept(
 
     let mut findings: Vec<Finding> = lost
         .iter()
-        .map(|branch| branch.to_finding(&ancestry, restored))
+        .map(|branch| branch.to_finding(&ancestry, new_state))
         .collect();
     if let Some((server, number)) = unchecked {
         let message = format!(
-            "it was not checked whether the restored unsafe head descends from block {number} of \
+            "it was not checked whether the new unsafe head descends from block {number} of \
              {server}, because no log has the blocks in between"
         );
         findings.push(Finding::note(FindingId::RestoreLosesEntries, message));
@@ -220,7 +250,7 @@ pub(crate) fn log_contains_block(
 }
 
 impl LostBranch<'_> {
-    /// Describes what the restore does to the branch, as a clause that follows "the restore".
+    /// Describes what the new state does to the branch, as the predicate of a sentence.
     fn describe_loss(&self, ancestry: &Ancestry, restored: &[Node]) -> String {
         let tip = &self.tip.block;
         let is_restored_head_unknown = restored.iter().any(|node| {
@@ -259,12 +289,13 @@ impl LostBranch<'_> {
         }
     }
 
-    fn to_finding(&self, ancestry: &Ancestry, restored: &[Node]) -> Finding {
+    fn to_finding(&self, ancestry: &Ancestry, new_state: NewState<'_>) -> Finding {
         let servers: Vec<&str> = self.servers.iter().copied().collect();
         let names = servers.join(", ");
-        let loss = self.describe_loss(ancestry, restored);
+        let loss = self.describe_loss(ancestry, new_state.restored_nodes());
+        let subject = new_state.subject();
         let message = format!(
-            "on {names}, the restore {loss}. A sequencer whose execution client has a discarded \
+            "on {names}, {subject} {loss}. A sequencer whose execution client has a discarded \
              block cannot start"
         );
         let mut finding = Finding::error(FindingId::RestoreLosesEntries, message);

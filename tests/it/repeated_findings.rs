@@ -114,7 +114,7 @@ fn generate_warns_once_about_clients_that_are_ahead() {
     assert_once(
         &run_line(dir.path(), &line).expect_exit(0),
         &[
-            "rolled back",
+            "roll the client back",
             "s2, s3, s4: blocks 104 to 105",
             "s5: blocks 104 to 106",
         ],
@@ -122,7 +122,7 @@ fn generate_warns_once_about_clients_that_are_ahead() {
 
     let report = run_line(dir.path(), &format!("{line} --json")).json();
     let warnings = report["warnings"].to_string();
-    assert_eq!(warnings.matches("rolled back").count(), 4, "{warnings}");
+    assert_eq!(warnings.matches("discards").count(), 4, "{warnings}");
 }
 
 #[test]

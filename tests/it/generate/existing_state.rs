@@ -153,15 +153,20 @@ fn host_of_b() -> Cluster {
     host
 }
 
+/// Like [`host_of_b`], on a host that also has the generated directories of `a` and `c`.
+fn host_of_b_with_unused_copies() -> Cluster {
+    let host = Cluster::new();
+    run_line(host.path(), FORCED_GENERATE).expect_exit(0);
+    fs::remove_dir_all(host.path().join("b")).unwrap();
+    fs::rename(host_of_b().path().join("b"), host.path().join("b")).unwrap();
+    host
+}
+
 #[test]
 fn force_does_not_replace_a_part_of_a_cluster_that_has_blocks() {
     let unreadable = host_of_b();
     zero_log_metas(&unreadable, "b");
-    let with_unused_copies = host_of_b();
-    for id in ["a", "c"] {
-        let line = format!("{FORCED_GENERATE} --only {id}");
-        run_line(with_unused_copies.path(), &line).expect_exit(0);
-    }
+    let with_unused_copies = host_of_b_with_unused_copies();
 
     for (host, flags) in [
         (host_of_b(), "--only b"),
@@ -178,7 +183,9 @@ fn force_does_not_replace_a_part_of_a_cluster_that_has_blocks() {
             .expect_in_stderr("runbooks/replace-server");
         assert!(read_file_tree(host.path()) == before, "{flags}");
 
-        fs::rename(host.path().join("b"), host.path().join("b.old")).unwrap();
+        for id in ["a", "b", "c"] {
+            _ = fs::rename(host.path().join(id), host.path().join(format!("{id}.old")));
+        }
         run_line(host.path(), &line).expect_exit(0);
     }
 }
@@ -195,10 +202,7 @@ fn force_does_not_replace_a_corrupt_server_that_has_run_beside_unused_copies() {
         },
     ];
     for corrupt in corruptions {
-        let host = host_of_b();
-        for id in ["a", "c"] {
-            run_line(host.path(), &format!("{FORCED_GENERATE} --only {id}")).expect_exit(0);
-        }
+        let host = host_of_b_with_unused_copies();
         corrupt(&host);
 
         let before = read_file_tree(host.path());
@@ -210,8 +214,8 @@ fn force_does_not_replace_a_corrupt_server_that_has_run_beside_unused_copies() {
 }
 
 #[test]
-fn force_replaces_a_whole_cluster_also_by_other_members() {
-    for nodes in ["a=a:1,b=b:1,c=c:1", "a=a:1,b=b:1,x=x:1,y=y:1,z=z:1"] {
+fn force_replaces_a_whole_cluster_also_by_more_members() {
+    for nodes in ["a=a:1,b=b:1,c=c:1", "a=a:1,b=b:1,c=c:1,y=y:1,z=z:1"] {
         let line = format!("generate --force --initial-leader a --output-dir . --nodes {nodes}");
         run_line(cluster_with_blocks().path(), &line).expect_exit(0);
     }

@@ -8,4 +8,5 @@ mod members_file;
 mod node_pairs;
 mod output;
 mod raw_transactions;
+mod replaced_blocks;
 mod unsafe_head;

@@ -161,7 +161,7 @@ fn single_server_is_not_generated_next_to_used_servers() {
         .generate(&fixture.state, &["--only", "a"])
         .expect_exit(0);
 
-    // A missing server must be re-added through the leader, unless `--force` is given.
+    // A missing server must be re-added through the leader, even with `--force`.
     fs::remove_dir_all(fixture.state.join("a")).unwrap();
     let before = read_file_tree(&fixture.state);
     let stderr = fixture
@@ -174,7 +174,8 @@ fn single_server_is_not_generated_next_to_used_servers() {
     assert_unchanged(&fixture.state, &before);
     fixture
         .generate(&fixture.state, &["--only", "a", "--force"])
-        .expect_exit(0);
+        .expect_exit(1);
+    assert_unchanged(&fixture.state, &before);
 }
 
 #[test]

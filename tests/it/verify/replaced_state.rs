@@ -255,7 +255,7 @@ fn generated_state_counts_unless_an_undo_has_replaced_it() {
             fs::write(cluster.path().join("head.ssz"), payload).unwrap();
             run(
                 "generate --nodes a=a.example:1,b=b.example:1,c=c.example:1 --initial-leader a \
-                 --output-dir state --unsafe-head head.ssz --force",
+                 --output-dir state --unsafe-head head.ssz --force --allow GUARD-004",
             );
         };
         generate(0);

@@ -4,7 +4,6 @@ use super::Options;
 use crate::cli::failure::Failure;
 use crate::clients::{ClientAddress, find_client_before_start, find_local_clients};
 use crate::cluster::ClusterSpec;
-use crate::durable::{self, Presence, Root, presence};
 use crate::generate::{self, Error, FetchedHead, HeadOptions};
 use crate::head::UnsafeHead;
 use crate::plan::Plan;
@@ -59,10 +58,9 @@ impl Options {
     }
 
     fn has_planned_state(&self, spec: &ClusterSpec, head: &UnsafeHead) -> Result<bool, Error> {
-        if presence(&self.output_dir).map_err(durable::Error::from)? == Presence::Absent {
+        let Some(root) = self.open_existing_root()? else {
             return Ok(false);
-        }
-        let root = Root::open(&self.output_dir, None, self.lock_timeout.get())?;
+        };
         let plan = Plan::new(spec).with_payload(&head.bytes);
         generate::has_planned_state(&plan, &root, &self.write_options())
     }

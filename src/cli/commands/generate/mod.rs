@@ -29,7 +29,7 @@ use crate::cluster::{ClusterSpec, Election};
 use crate::durable::{self, Presence, Root, presence};
 use crate::generate::{self, Error, FetchedHead, Generated, WriteOptions};
 use crate::plan::Plan;
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, Severity};
 
 /// The usage lines. clap cannot express that one of two groups of flags is required.
 const USAGE: &str = "\
@@ -58,13 +58,14 @@ state of all servers again, including the one that did not start.
 
 Replace the state of all servers or of none. --force refuses to replace only a
 part of a cluster that has produced blocks, because the cluster could lose them.
+It also refuses an unsafe head that discards stored blocks of the same chain.
 
 Exit status:
   0  the state was written, or the same state already exists. With --if-absent,
      also if the server has its own state or will join a running cluster
   1  refused, because different state exists (see --force), a server or the
-     chain is running, or the clients do not fit the unsafe head. With
-     --if-absent, also if the cluster may already have run
+     chain is running, or the unsafe head does not fit the clients or the
+     stored blocks. With --if-absent, also if the cluster may already have run
   2  invalid usage or an I/O error. Nothing was changed";
 
 const EXECUTION_RPC_HELP: &str = "\
@@ -219,40 +220,64 @@ impl Options {
 
         generate::check_server_in_plan(&plan, self.only.as_deref())
             .map_err(|error| self.generate_failure(error))?;
+        let options = WriteOptions {
+            clients: &clients,
+            ..self.write_options()
+        };
         if self.dry_run {
-            self.check_without_writing(&plan)
+            let findings = self
+                .check_without_writing(&plan, &options)
                 .map_err(|error| self.generate_failure(error))?;
-            return self.print_result(&plan, fetched.as_ref(), None);
+            report_findings(&findings);
+            return self.print_result(&plan, fetched.as_ref(), &findings, None);
         }
         let outcome = self
-            .write(&plan)
+            .write(&plan, &options)
             .map_err(|error| self.generate_failure(error))?;
+        report_findings(&outcome.findings);
         report_replacements(&outcome);
         self.warn_of_other_owner(&spec);
-        self.print_result(&plan, fetched.as_ref(), Some(&outcome))
+        self.print_result(&plan, fetched.as_ref(), &outcome.findings, Some(&outcome))
             .map_err(|failure| failure.after_success("the state was written"))
     }
 
-    /// Fails if a real run would be refused. A missing output directory is not created.
-    fn check_without_writing(&self, plan: &Plan<'_>) -> Result<(), Error> {
-        if presence(&self.output_dir).map_err(durable::Error::from)? == Presence::Absent {
-            return generate::check_new_cluster(plan);
+    /// Returns the findings of a real run, or its refusal. A missing output directory is not created.
+    fn check_without_writing(
+        &self,
+        plan: &Plan<'_>,
+        options: &WriteOptions<'_>,
+    ) -> Result<Vec<Finding>, Error> {
+        match self.open_existing_root()? {
+            Some(root) => generate::check_write(plan, &root, options),
+            None => generate::check_new_cluster(plan).map(|()| Vec::new()),
         }
-        let root = Root::open(&self.output_dir, None, self.lock_timeout.get())?;
-        generate::check_write(plan, &root, &self.write_options())
+    }
+
+    /// Opens the output directory for reading, if it exists.
+    fn open_existing_root(&self) -> Result<Option<Root>, Error> {
+        if presence(&self.output_dir).map_err(durable::Error::from)? == Presence::Absent {
+            return Ok(None);
+        }
+        Ok(Some(Root::open(
+            &self.output_dir,
+            None,
+            self.lock_timeout.get(),
+        )?))
     }
 
     /// Writes the planned state. Without `--owner`, the files get the owner of the state that they
     /// replace.
-    fn write(&self, plan: &Plan<'_>) -> Result<Generated, Error> {
+    fn write(&self, plan: &Plan<'_>, options: &WriteOptions<'_>) -> Result<Generated, Error> {
         let root = Root::open(&self.output_dir, self.owner.get(), self.lock_timeout.get())?;
-        generate::write(plan, root, &self.write_options())
+        generate::write(plan, root, options)
     }
 
     fn write_options(&self) -> WriteOptions<'_> {
         WriteOptions {
             only: self.only.as_deref(),
             force: self.force,
+            allow: &self.allow,
+            clients: &[],
             page_size: self.page_size,
             lock_timeout: self.lock_timeout.get(),
         }
@@ -283,11 +308,12 @@ impl Options {
         ));
     }
 
-    /// Prints the result. A dry run has no `outcome`.
+    /// Prints the result. `findings` are about the replaced state. A dry run has no `outcome`.
     fn print_result(
         &self,
         plan: &Plan<'_>,
         fetched: Option<&FetchedHead>,
+        findings: &[Finding],
         outcome: Option<&Generated>,
     ) -> Result<(), Failure> {
         // An init container runs at every start, and has no head during a migration.
@@ -296,7 +322,10 @@ impl Options {
         }
         self.format.print(
             || text::render(plan, self, fetched, outcome),
-            || GenerateOutput::new(plan, fetched, &self.output_dir, self.page_size, outcome),
+            || {
+                GenerateOutput::new(plan, fetched, &self.output_dir, self.page_size, outcome)
+                    .with_findings(findings)
+            },
         )
     }
 
@@ -324,10 +353,16 @@ impl Options {
     }
 }
 
-/// Prints the findings that have not refused the command, even with `--quiet`.
+/// Prints the findings that have not refused the command. `--quiet` hides only the notes.
 fn report_findings(findings: &[Finding]) {
-    if !findings.is_empty() {
-        print_error(findings_text(findings).trim_end());
+    let (notes, warnings): (Vec<&Finding>, Vec<&Finding>) = findings
+        .iter()
+        .partition(|finding| finding.severity == Severity::Note);
+    if !warnings.is_empty() {
+        print_error(findings_text(warnings).trim_end());
+    }
+    for note in notes {
+        notice(format_args!("note: {}", note.message));
     }
 }
 

@@ -12,6 +12,7 @@ use crate::generate::{Change, FetchedHead, Generated};
 use crate::payload::Head;
 use crate::plan::{NodePlan, Plan, Role};
 use crate::raft::{Index, Log, Suffrage, Term};
+use crate::report::Finding;
 use crate::state::Node;
 
 /// The warning PAY-002, which the text output shares.
@@ -86,6 +87,14 @@ impl<'a> GenerateOutput<'a> {
                 .unwrap_or_default(),
             warnings,
         }
+    }
+
+    /// Adds the findings about the replaced state to the warnings.
+    pub(crate) fn with_findings(mut self, findings: &[Finding]) -> Self {
+        for Finding { id, message, .. } in findings {
+            self.warnings.push(format!("{id}: {message}"));
+        }
+        self
     }
 }
 

@@ -1,0 +1,114 @@
+//! The final safety check of `generate --force`: the new unsafe head must keep every block of the
+//! replaced servers (GUARD-004). It is the check of `restore`, with two exceptions.
+//!
+//! - Blocks that provably belong to another chain are not counted, because resetting a devnet is what
+//!   `--force` is for.
+//! - State without an unsafe head starts no sequencer, and so replaces no block by itself. A warning
+//!   names the stored block, from which the operator must continue.
+
+use super::{Error, WriteOptions};
+use crate::clients::{KnownBlocks, ObservedClient, observe, observe_branches};
+use crate::durable::Root;
+use crate::lost_blocks::{CurrentServer, NewState, check_blocks_kept};
+use crate::payload::{Ancestry, BlockRef, Fate, Head};
+use crate::plan::Plan;
+use crate::report::{Finding, FindingId, Severity, apply_allow_list};
+
+/// Compares the head of `plan` with the blocks of the servers `replaced_ids` in `root`, and returns
+/// the warnings and notes.
+///
+/// # Errors
+/// Refuses a head that discards a block, unless `options` allow that.
+pub(super) fn check_replaced_blocks(
+    plan: &Plan<'_>,
+    root: &Root,
+    options: &WriteOptions<'_>,
+    replaced_ids: &[String],
+) -> Result<Vec<Finding>, Error> {
+    let mut ancestry = Ancestry::default();
+    let mut servers = Vec::new();
+    for id in replaced_ids {
+        let directory = root.locate_after_recovery(id);
+        servers.push(CurrentServer::read(&directory, id, &mut ancestry)?);
+    }
+    let mut findings = Vec::from_iter(unknown_head_warning(&servers));
+    let Some(head) = plan.payload().and_then(|payload| Head::peek(payload).ok()) else {
+        findings.extend(stored_head_warning(&servers));
+        return Ok(findings);
+    };
+
+    let new_branch = query_branch(&servers, &head, &ancestry, options);
+    ancestry.insert_branch(new_branch.iter().copied());
+    for server in &mut servers {
+        server.tips.retain(|tip| {
+            let block = BlockRef::from(&tip.block);
+            ancestry.fate(block, &head) != Fate::OtherChain
+                && !new_branch.iter().any(|new| new.is_of_other_chain(block))
+        });
+    }
+    let servers = Vec::from_iter(&servers);
+    let blocks = check_blocks_kept(&servers, &ancestry, NewState::Generated(&head), |_| false);
+    findings.extend(blocks.findings);
+
+    let refused_by = apply_allow_list(&mut findings, options.allow, |finding| {
+        finding.severity == Severity::Error
+    });
+    if refused_by.is_empty() {
+        return Ok(findings);
+    }
+    findings.retain(|finding| finding.severity == Severity::Error);
+    Err(Error::DiscardsBlocks { findings })
+}
+
+/// Asks the clients for the ancestors of `head` at the heights of the stored blocks that no log links
+/// to it. The result is empty if no client has `head`.
+fn query_branch(
+    servers: &[CurrentServer],
+    head: &Head,
+    ancestry: &Ancestry,
+    options: &WriteOptions<'_>,
+) -> Vec<BlockRef> {
+    let tips = servers.iter().flat_map(|server| &server.tips);
+    let unlinked: Vec<u64> = tips
+        .filter(|tip| ancestry.fate(&tip.block, head) == Fate::Unknown)
+        .map(|tip| tip.block.number)
+        .collect();
+    if unlinked.is_empty() {
+        return Vec::new();
+    }
+    // After a reset, the block below a stored one is the later of the two.
+    let mut known = KnownBlocks::from(head);
+    for number in unlinked {
+        known.heights.extend([number, number.saturating_sub(1)]);
+    }
+    let mut clients = observe(options.clients);
+    observe_branches(&mut clients, &known);
+    clients
+        .iter()
+        .filter(|client| client.blocks().any(|block| block.hash == head.hash))
+        .flat_map(ObservedClient::blocks)
+        .collect()
+}
+
+/// Names the highest block of `servers`, if they have one.
+fn stored_head_warning(servers: &[CurrentServer]) -> Option<Finding> {
+    let tips = servers.iter().flat_map(|server| &server.tips);
+    let Head { number, hash, .. } = tips.map(|tip| tip.block).max_by_key(|block| block.number)?;
+    let message = format!(
+        "the replaced state has block {number} ({hash}), and the new state has no unsafe head"
+    );
+    let hint = format!(
+        "unless the chain was reset, start sequencing only on an execution client that has block \
+         {number}. If no client has it, send it with `replay`, which also reads the old Raft log in \
+         .replaced-<time>"
+    );
+    Some(Finding::warning(FindingId::RestoreLosesEntries, message).hint(hint))
+}
+
+/// Warns if the latest blocks of any of `servers` cannot be read, and so cannot be compared.
+fn unknown_head_warning(servers: &[CurrentServer]) -> Option<Finding> {
+    let server = servers.iter().find(|server| server.has_unknown_head())?;
+    let message = "the replaced state has blocks in an unknown format, which were not \
+                   compared with the new state";
+    Some(Finding::warning(FindingId::CommandNotAPayload, message).in_node(&server.name))
+}
