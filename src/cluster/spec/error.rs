@@ -68,6 +68,17 @@ pub enum SpecError {
         item: String,
         reason: String,
     },
+    /// The address `item` of the server `id` has a host that is named after the server `other`.
+    #[error(
+        "item {position} {item:?} is named after {other:?}, but the order of the ids assigns it to \
+         {id:?}. Put both lists in the same order, or list every server as ID=HOST:PORT"
+    )]
+    HostOfOtherServer {
+        position: usize,
+        item: String,
+        id: String,
+        other: String,
+    },
     #[error(
         "item {position} {item:?} is the same as item {first} {other:?}{}",
         describe_difference(.item, .other)
@@ -100,9 +111,10 @@ impl SpecError {
     /// Returns the field of the description that has this error.
     pub fn field(&self) -> SpecField {
         match self {
-            SpecError::Lengths { .. } | SpecError::Address { .. } | SpecError::Unreached { .. } => {
-                SpecField::Nodes
-            }
+            SpecError::Lengths { .. }
+            | SpecError::Address { .. }
+            | SpecError::Unreached { .. }
+            | SpecError::HostOfOtherServer { .. } => SpecField::Nodes,
             SpecError::Id { .. } | SpecError::TooMany { .. } => SpecField::ServerIds,
             SpecError::Duplicate { field, .. } => *field,
             SpecError::UnknownNonvoter { .. } | SpecError::NoVoter => SpecField::Nonvoters,

@@ -4,6 +4,7 @@
 //! further checks.
 
 mod error;
+mod list_order;
 #[cfg(test)]
 mod tests;
 mod validate;
@@ -12,6 +13,7 @@ mod warning;
 use std::fmt;
 
 pub use error::{SpecError, SpecErrors, SpecField};
+pub(crate) use list_order::list_order_errors;
 use serde::{Deserialize, Serialize};
 use validate::UncheckedSpec;
 pub use warning::SpecWarning;
@@ -85,6 +87,8 @@ pub struct ClusterSpec {
     leader: usize,
     initial_term: Term,
     election: Election,
+    /// Whether only the order of two lists assigns the addresses to the ids.
+    is_from_two_lists: bool,
 }
 
 impl ClusterSpec {
@@ -93,6 +97,14 @@ impl ClusterSpec {
     /// # Errors
     /// Returns all problems with the input, not only the first.
     pub fn parse(text: &SpecText<'_>) -> Result<ClusterSpec, SpecErrors> {
+        Ok(ClusterSpec {
+            is_from_two_lists: true,
+            ..ClusterSpec::parse_paired(text)?
+        })
+    }
+
+    /// Like [`ClusterSpec::parse`], for lists that were made from pairs of an id and an address.
+    pub(crate) fn parse_paired(text: &SpecText<'_>) -> Result<ClusterSpec, SpecErrors> {
         let spec = UncheckedSpec::from_text(text).validate_user_input()?;
         Ok(spec.with_network(text.network))
     }
@@ -176,6 +188,17 @@ impl ClusterSpec {
             });
         }
         errors
+    }
+
+    /// Returns an error for each address that appears to belong to another id of the two lists.
+    ///
+    /// Existing state can have such addresses, so callers apply this check only when they create
+    /// new state.
+    pub(crate) fn order_errors(&self) -> Vec<SpecError> {
+        if !self.is_from_two_lists {
+            return Vec::new();
+        }
+        list_order_errors(&self.configuration)
     }
 
     /// Returns the name of the network. It is only a label, and has no effect on Raft.

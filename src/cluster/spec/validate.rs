@@ -106,6 +106,7 @@ impl<'a> UncheckedSpec<'a> {
                 leader,
                 initial_term: self.initial_term,
                 election: self.election,
+                is_from_two_lists: false,
             }),
             _ => Err(SpecErrors(errors)),
         }

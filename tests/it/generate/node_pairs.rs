@@ -1,6 +1,7 @@
 //! `--nodes` with `ID=HOST:PORT` pairs, in each command that has the flag.
 
 use crate::common::command::run_in;
+use crate::common::state::V3_PAYLOAD_PATH;
 use crate::common::state::read_file_tree;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{block_chain, identical_servers};
@@ -116,4 +117,36 @@ fn pairs_in_another_flag_lead_to_nodes() {
             .expect_exit(2)
             .expect_in_stderr("use --nodes");
     }
+}
+
+#[test]
+fn two_lists_must_not_give_a_server_the_host_of_another() {
+    let hosts = "n1.example:50050,N2.example:50050,n3:50050";
+    let swapped = format!("--nodes {hosts} --server-ids n1,n3,n2");
+    let pairs = "--nodes n1=n1.example:50050,n3=N2.example:50050,n2=n3:50050";
+    let generate = format!("generate --initial-leader n1 --unsafe-head {V3_PAYLOAD_PATH}");
+    let dir = temp_dir();
+    for flags in ["", "--dry-run", "--if-absent --first-start --only n1"] {
+        run_line(dir.path(), &format!("{generate} {swapped} {flags}"))
+            .expect_exit(2)
+            .expect_in_stderr("item 2 \"N2.example:50050\" is named after \"n2\"")
+            .expect_in_stderr("ID=HOST:PORT");
+    }
+    for accepted in [
+        format!("--nodes {hosts} --server-ids n1,n2,n3"),
+        "--nodes n1-a:1,n10:1,x.n1:1 --server-ids n3,n2,n1".to_owned(),
+        "--nodes 10.0.0.1:1,10.0.0.2:1,10.0.0.3:1 --server-ids n1,10,11".to_owned(),
+    ] {
+        run_line(dir.path(), &format!("{generate} {accepted} --dry-run")).expect_exit(0);
+    }
+
+    // Existing state must keep starting with the flags that generated it.
+    run_line(dir.path(), &format!("{generate} {pairs}")).expect_exit(0);
+    for flags in ["", "--if-absent --only n2"] {
+        run_line(dir.path(), &format!("{generate} {swapped} {flags}")).expect_exit(0);
+    }
+
+    let plan = "recover plan raft-state --allow RECOVER-001,RECOVER-002";
+    run_line(dir.path(), &format!("{plan} {swapped}")).expect_exit(2);
+    run_line(dir.path(), &format!("{plan} {pairs}")).expect_exit(0);
 }

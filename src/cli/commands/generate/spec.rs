@@ -156,7 +156,7 @@ pub(crate) fn parse_spec(text: &SpecText<'_>) -> Result<ClusterSpec, Failure> {
         server_ids: &pairs.ids.join(","),
         ..*text
     };
-    ClusterSpec::parse(&lists).map_err(|errors| spec_failure(&errors, MemberSource::Pairs))
+    ClusterSpec::parse_paired(&lists).map_err(|errors| spec_failure(&errors, MemberSource::Pairs))
 }
 
 /// Returns a failure with one line per error, which names the responsible flag or file.

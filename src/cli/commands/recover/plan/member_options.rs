@@ -8,7 +8,9 @@ use anyhow::anyhow;
 use crate::cli::args::node_pairs::NodePairs;
 use crate::cli::args::{members_file, values};
 use crate::cli::failure::Failure;
-use crate::cluster::{MemberList, MembersError, MembersFile, check_address, check_new_id};
+use crate::cluster::{
+    MemberList, MembersError, MembersFile, check_address, check_new_id, list_order_errors,
+};
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::recover::{Input, MemberChanges, Members};
 
@@ -122,9 +124,15 @@ fn voters_from_flags(
     ids: Option<&[String]>,
 ) -> Result<Vec<Arc<Server>>, Failure> {
     let id_list = ids.map(|ids| ids.join(","));
-    match NodePairs::parse(&nodes.join(","), id_list.as_deref())? {
-        Some(pairs) => voters_from_lists(&pairs.ids, &pairs.addresses),
-        None => voters_from_lists(ids.unwrap_or_default(), nodes),
+    if let Some(pairs) = NodePairs::parse(&nodes.join(","), id_list.as_deref())? {
+        return voters_from_lists(&pairs.ids, &pairs.addresses);
+    }
+    let members = Configuration {
+        servers: voters_from_lists(ids.unwrap_or_default(), nodes)?,
+    };
+    match list_order_errors(&members).first() {
+        Some(error) => Err(Failure::new(anyhow!("--nodes: {error}"))),
+        None => Ok(members.servers),
     }
 }
 
