@@ -88,6 +88,23 @@ first_start_needs_the_marker() {
     on_host 3 systemctl stop op-conductor
 }
 
+# The file has block 100. Only the client of the second host has block 101, and it listens on that host's address.
+first_start_refuses_a_head_that_another_client_has_left() {
+    install -m 644 tests/vectors/payload/v4.ssz "$SCRATCH/seq-2/etc/later-head.ssz"
+    on_host 2 systemd-run --unit=later-client /usr/local/bin/stub --addr "$SUBNET.2:8545" --head-file /etc/later-head.ssz
+    wait_until block 3 latest http://seq-2.example:8545
+    expect_status 1 follow_guide 3 "Start the cluster"
+    has_no_state 3
+    wait_until has_logged 3 "the execution client of sequencer-2 has block 101"
+    on_host 3 systemctl stop op-conductor
+    on_host 2 systemctl stop later-client
+}
+
+# has_logged HOST TEXT
+has_logged() {
+    on_host "$1" journalctl --unit=op-conductor --no-pager | grep --fixed-strings "$2"
+}
+
 initial_leader_wins_although_it_starts_last() {
     local host
     for host in 3 2 1; do
@@ -599,6 +616,7 @@ start_hosts
 
 for scenario in \
     first_start_needs_the_marker \
+    first_start_refuses_a_head_that_another_client_has_left \
     initial_leader_wins_although_it_starts_last \
     settings_of_a_running_server_are_printed \
     ports_listen_only_on_the_address_in_the_cluster \

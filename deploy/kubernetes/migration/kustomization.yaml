@@ -11,6 +11,7 @@ patches:
       data:
         OP_CONDUCTOR_INIT_GENERATE_INITIAL_LEADER: op-conductor-1
         OP_CONDUCTOR_INIT_GENERATE_UNSAFE_HEAD: null
+        OP_CONDUCTOR_INIT_GENERATE_EXECUTION_RPC: null
   # A paused op-conductor takes part in elections, but does not start or stop its sequencer.
   - patch: |-
       apiVersion: apps/v1

@@ -8,6 +8,7 @@ use super::{Volume, read_files};
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::launcher;
 use crate::common::state::V3_PAYLOAD_PATH;
+use crate::recover::kept_blocks::{main_branch, start_client};
 
 const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_INIT_GENERATE_";
 
@@ -21,13 +22,18 @@ fn closed_port_url() -> String {
     format!("http://{}", listener.local_addr().unwrap())
 }
 
-/// Returns the shipped state.env, with overrides for the output directory, head and peers.
+/// Returns the shipped state.env, with overrides for the output directory, head, peers and
+/// clients.
 fn state_env_for(volume: &Volume, peers_file: &Path) -> String {
     let mut text = read_deploy_file("systemd/state.env");
     for (name, value) in [
         ("OUTPUT_DIR", volume.data().to_str().unwrap()),
         ("UNSAFE_HEAD", V3_PAYLOAD_PATH),
         ("PEER_RPC", &format!("@{}", peers_file.display())),
+        (
+            "EXECUTION_RPC",
+            &format!("sequencer-2={}", closed_port_url()),
+        ),
     ] {
         assert!(
             text.contains(&format!("\n{VARIABLE_PREFIX}{name}='")),
@@ -52,7 +58,7 @@ fn run_exec_start_pre(config_dir: &Path) -> RunOutput {
     launcher("/bin/sh").args(["-c", &script]).capture()
 }
 
-/// The test uses the shipped files, and changes only the paths and the peers.
+/// The test uses the shipped files, and changes only the paths and the URLs.
 #[test]
 fn systemd_unit_generates_the_state_once_from_its_variables() {
     let volume = Volume::new();
@@ -91,6 +97,13 @@ fn systemd_unit_generates_the_state_once_from_its_variables() {
         assert!(read_files(&volume.data()).is_empty());
     }
 
+    // A head that the client of another server has left is refused.
+    let ahead = start_client(main_branch(103));
+    let clients = format!("{VARIABLE_PREFIX}EXECUTION_RPC='sequencer-3={ahead}'\n");
+    fs::write(&state_env, format!("{text}{clients}")).unwrap();
+    run_exec_start_pre(config_dir.path()).expect_exit(1);
+    assert!(read_files(&volume.data()).is_empty());
+
     // The first start generates the state.
     fs::write(&state_env, &text).unwrap();
     let first = run_exec_start_pre(config_dir.path()).expect_exit(0);
@@ -101,6 +114,31 @@ fn systemd_unit_generates_the_state_once_from_its_variables() {
     fs::remove_file(config_dir.path().join("first-start")).unwrap();
     run_exec_start_pre(config_dir.path()).expect_exit(0);
     assert!(read_files(&volume.data()) == state);
+}
+
+/// Returns the server ids in the list of pairs that follows `key` in the file at `path`.
+fn listed_ids(path: &str, key: &str) -> Vec<String> {
+    let text = fs::read_to_string(path).unwrap();
+    let (_, rest) = text.split_once(key).unwrap();
+    let pairs = rest.lines().next().unwrap().split(',');
+    pairs
+        .map(|pair| pair.split_once('=').unwrap().0.to_owned())
+        .collect()
+}
+
+#[test]
+fn every_deployment_lists_the_client_of_each_server() {
+    for (path, nodes_key, clients_key) in [
+        ("deploy/systemd/state.env", "_NODES='", "_EXECUTION_RPC='"),
+        (
+            "deploy/kubernetes/cluster.yaml",
+            "_NODES: ",
+            "_EXECUTION_RPC: ",
+        ),
+        ("docs/guides/ansible.md", "--nodes=", "--execution-rpc="),
+    ] {
+        assert_eq!(listed_ids(path, clients_key), listed_ids(path, nodes_key));
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod changed_addresses;
 mod changed_head;
 mod deployment;
 mod local_state;
+mod outdated_head;
 mod peers;
 mod volume_states;
 
