@@ -26,6 +26,7 @@ mod bolt_corruption;
 mod bolt_write_compatibility;
 mod ci_integration;
 mod cli;
+mod client_verdicts;
 #[cfg(target_os = "linux")]
 mod cluster_simulation;
 mod compact;

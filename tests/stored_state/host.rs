@@ -216,7 +216,8 @@ impl Outcome {
 
     /// Returns the `--allow` flag that the hint of a refusal offers, if any.
     pub(super) fn suggested_override(&self) -> Option<String> {
-        let hint = self.stderr.split("hint: ").nth(1)?;
+        let in_json = self.json["error"]["hint"].as_str();
+        let hint = in_json.or_else(|| self.stderr.split("hint: ").nth(1))?;
         let mut words = hint
             .split_whitespace()
             .skip_while(|word| *word != "--allow");

@@ -3,6 +3,7 @@
 use std::fs;
 
 use super::{Layout, Site};
+use crate::stored_state::chain::Block;
 use crate::stored_state::disk::Disk;
 use crate::stored_state::host::{Outcome, items, text};
 
@@ -11,6 +12,7 @@ impl Site<'_> {
     pub(super) fn generate_by_mistake(&mut self) {
         let before = self.now();
         let first_block = self.world().tree.branch(before.head).pop().unwrap();
+        self.try_first_start(first_block);
         self.generate(first_block, "--force");
         self.adopt(first_block);
         if self.world().inject("start before the undo", 2) {
@@ -46,6 +48,22 @@ impl Site<'_> {
         }
         self.check("undo: the old state is back", self.holds(&before));
         self.cluster.now = before;
+    }
+
+    /// Tries a first start with `head` on an empty disk, while the clients have the present chain.
+    fn try_first_start(&mut self, head: Block) {
+        let now = self.now();
+        let (_clients, flag) = self.start_clients(Some(now.head));
+        let file = self.world().write_block(head);
+        let outcome = self.run(&format!(
+            "generate {} --unsafe-head {file} {flag} --output-dir empty-disk --only {} --if-absent \
+             --first-start --dry-run",
+            now.exact_member_flags(),
+            now.disks[0].id
+        ));
+        let expected = i32::from(head != now.head);
+        let rule = "generate: a first start is refused exactly if the clients have left its head";
+        self.check(rule, outcome.status == Some(expected));
     }
 
     /// Restores the backup from before a start that has produced no block.

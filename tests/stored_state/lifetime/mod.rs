@@ -278,11 +278,36 @@ impl Site<'_> {
                 if is_refused {
                     outcome = self.replace_single_server(&disk.id, &command);
                 }
+            } else if flags == "--force" {
+                self.check_refusal_of_head(head, &outcome);
+                if let Some(allow) = outcome.suggested_override() {
+                    outcome = self.run(&format!("{command} {allow}"));
+                }
             }
             self.check(
                 "generate: stopped state can be replaced",
                 outcome.is_success(),
             );
+        }
+    }
+
+    /// Checks the `outcome` of replacing all servers by generated state with `head`.
+    ///
+    /// Exemption: the files do not show whether the last block of a log was acknowledged, so one that
+    /// was not may refuse the command too.
+    fn check_refusal_of_head(&mut self, head: Block, outcome: &Outcome) {
+        let now = self.now();
+        let kept = self.world().tree.branch(head);
+        let acknowledged = self.world().tree.branch(now.head);
+        let is_reset = kept.last() != acknowledged.last();
+        let stored: Vec<Block> = now.disks.iter().flat_map(Disk::blocks).collect();
+        if is_reset || stored.iter().all(|block| kept.contains(block)) {
+            let rule = "generate: a reset, or a head that keeps every block, needs no --allow";
+            self.check(rule, outcome.is_success());
+        } else if !kept.contains(&now.head) {
+            let allow = outcome.suggested_override();
+            let rule = "generate: discarding an acknowledged block needs --allow";
+            self.check(rule, allow.as_deref() == Some("--allow GUARD-004"));
         }
     }
 

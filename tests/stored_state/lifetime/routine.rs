@@ -5,6 +5,7 @@ use std::fs;
 
 use super::{Layout, Site};
 use crate::stored_state::backup::open_archive;
+use crate::stored_state::disk::Disk;
 use crate::stored_state::host::{Outcome, items, text};
 
 impl Site<'_> {
@@ -131,8 +132,36 @@ impl Site<'_> {
     /// Generates the state again at the latest block, which starts over with the terms and indexes.
     pub(super) fn generate_again(&mut self) {
         let head = self.now().head;
+        self.try_to_refill_lost_server();
         self.generate(head, "--force");
         self.adopt(head);
+    }
+
+    /// Tries to generate one server again in a copy of the storage directory that has lost it.
+    fn try_to_refill_lost_server(&mut self) {
+        let now = self.now();
+        let Some((lost, others)) = now.disks.split_first() else {
+            return;
+        };
+        let lists_lost_server = |disk: &Disk| {
+            let members = disk.members();
+            members.is_some_and(|(_, members)| members.server(&lost.id).is_some())
+        };
+        if !others
+            .iter()
+            .any(|disk| disk.has_appended_block() && lists_lost_server(disk))
+        {
+            return;
+        }
+        let dir = self.world().write_disks(others);
+        let file = self.world().write_block(now.head);
+        let outcome = self.run(&format!(
+            "generate {} --unsafe-head {file} --output-dir {dir} --only {} --force --allow GUARD-004",
+            now.exact_member_flags(),
+            lost.id
+        ));
+        let rule = "generate: no server is written beside members that have produced blocks";
+        self.check(rule, outcome.status == Some(1) && outcome.has_hint());
     }
 
     /// Starts a new chain under the same ids and addresses, as on a devnet.

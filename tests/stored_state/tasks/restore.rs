@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::stored_state::chain::Block;
+use crate::stored_state::client::Client;
 use crate::stored_state::disk::Disk;
 use crate::stored_state::host::Outcome;
 use crate::stored_state::world::World;
@@ -16,6 +18,8 @@ pub(super) fn restore(world: &mut World) {
     let Some(backup) = world.back_up(&source.disks) else {
         return;
     };
+
+    restore_beside_client(world, &backup, &source.disks);
 
     let dir = world.write_disks(&present.disks);
     let mut seen = BTreeSet::new();
@@ -102,6 +106,28 @@ pub(super) fn restore(world: &mut World) {
         if is_intact {
             undo(world, &dir, &done);
         }
+    }
+}
+
+/// Previews the restore of `backup`, which holds `disks`, on a host that has lost its state but not its
+/// execution client.
+fn restore_beside_client(world: &mut World, backup: &str, disks: &[Disk]) {
+    let latest = world.present().head;
+    let heads: BTreeSet<Block> = disks.iter().filter_map(Disk::head).collect();
+    let Some(&highest) = heads.last() else {
+        return;
+    };
+    let client = Client::start(&world.tree, Some(latest));
+    let url = client.url();
+    let outcome = world.run(&format!(
+        "restore {backup} empty-disk --dry-run --execution-rpc {url}"
+    ));
+    if heads.len() == 1 && highest == latest {
+        let rule = "restore: a client at the head of the backup refuses nothing";
+        world.check(rule, !outcome.refused_by().contains("GUARD-004"));
+    } else if highest.number < latest.number {
+        let rule = "restore: a client with blocks that the backup lacks needs --allow";
+        world.check(rule, !outcome.is_success());
     }
 }
 
