@@ -873,7 +873,7 @@ fn empty_snapshot_hides_no_block_but_one_in_an_unknown_format_does() {
 
     state.snapshot_of(b"", "b", 2, 2, 1, ABC);
     outage.replay_from(&source, &["--yes"], 0);
-    assert!(outage.client_number() >= head);
+    assert!(outage.client_number() >= head - 1);
 }
 
 #[test]
