@@ -138,13 +138,6 @@ impl<'a> ClusterView<'a> {
         self.leader?.is_sequencing()
     }
 
-    /// Returns whether the active sequencer does not derive, as with `--l2.follow.source`. Its
-    /// standbys then need not derive either.
-    pub(super) fn sequences_without_derivation(&self) -> bool {
-        let op_node = self.leader.and_then(|leader| leader.op_node.status());
-        op_node.is_some_and(|node| node.is_before_derivation && node.is_sequencing == Some(true))
-    }
-
     /// Returns whether any op-node is seen to sequence.
     pub(super) fn has_active_sequencer(&self) -> bool {
         self.servers()

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::common::command::{command, run_in};
 use crate::common::simulated_cluster::{
-    Block, Failure, Interference, Layout, Process, SimulatedCluster, World,
+    Block, Failure, FollowSource, Interference, Layout, Process, SimulatedCluster, World,
 };
 use crate::common::state::read_file_tree;
 use crate::common::{assert_matches_schema, temp_dir};
@@ -328,7 +328,7 @@ fn follower_catches_up_with_a_leader_whose_blocks_stay_old() {
 #[test]
 fn reset_without_effect_asks_for_a_restart() {
     let outage = Outage::new(|world| {
-        world.servers[1].node.reset_delay_ms = None;
+        world.servers[1].node.follow_source = FollowSource::Reached;
         kill_clients(world);
     });
     assert_eq!(
@@ -342,7 +342,7 @@ fn reset_without_effect_asks_for_a_restart() {
 #[test]
 fn watcher_reports_a_reset_without_effect_and_does_not_repeat_it() {
     let outage = Outage::new(|world| {
-        world.servers[1].node.reset_delay_ms = None;
+        world.servers[1].node.follow_source = FollowSource::Reached;
         kill_clients(world);
     });
     assert_eq!(
@@ -366,7 +366,7 @@ fn reset_is_reported_although_op_node_fails_afterwards() {
 #[test]
 fn slow_reset_is_awaited() {
     let outage = Outage::new(|world| {
-        world.servers[1].node.reset_delay_ms = Some(8_000);
+        world.servers[1].node.reset_delay_ms = 8_000;
         kill_clients(world);
     });
     assert_eq!(outage.replay(&["--yes"], 0)["result"], "replayed");

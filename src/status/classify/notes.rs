@@ -7,7 +7,7 @@ use super::clocks::{ClockSkew, find_large_skews};
 use super::server_problems::missing_flag_causes;
 use crate::report::group_by_key;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
-use crate::status::observation::{BackendHost, Observations, ServerObservation};
+use crate::status::observation::{BackendHost, Derivation, Observations, ServerObservation};
 use crate::status::problem::{Problem, ProblemCause};
 
 /// An unusual setting. It is displayed as a clause without a full stop.
@@ -24,6 +24,10 @@ pub(crate) enum Note<'a> {
     ClockSkew(ClockSkew),
     /// The log of the servers `ids` ends in entries of an unknown format.
     UnknownHead {
+        ids: Vec<&'a str>,
+    },
+    /// The op-nodes of the servers `ids` have had no response from their follow source.
+    FollowSourceNotReached {
         ids: Vec<&'a str>,
     },
 }
@@ -45,6 +49,12 @@ impl fmt::Display for Note<'_> {
                  compared with the chain",
                 ids.join(", ")
             ),
+            Note::FollowSourceNotReached { ids } => write!(
+                f,
+                "the op-node of {} has not reached its --l2.follow.source. It can sequence, but its \
+                 safe head does not advance",
+                ids.join(", ")
+            ),
         }
     }
 }
@@ -57,6 +67,7 @@ pub(crate) fn find_notes<'a>(
     let mut backends = Vec::new();
     let mut unknown_heads = Vec::new();
     let mut missing_flags = Vec::new();
+    let mut without_source = Vec::new();
     for server in &observations.servers {
         for (flag, host) in [
             ("--node.rpc", &server.op_node_host),
@@ -73,6 +84,13 @@ pub(crate) fn find_notes<'a>(
         {
             unknown_heads.push(server.id.as_str());
         }
+        if server
+            .op_node
+            .status()
+            .is_some_and(|op_node| op_node.derivation == Derivation::SourceNotReached)
+        {
+            without_source.push(server.id.as_str());
+        }
         if server.response().is_none() && status.production != BlockProduction::External {
             for cause in unreported_flags(server, status) {
                 missing_flags.push((cause, server.key()));
@@ -86,6 +104,11 @@ pub(crate) fn find_notes<'a>(
     }
     if !unknown_heads.is_empty() {
         notes.push(Note::UnknownHead { ids: unknown_heads });
+    }
+    if !without_source.is_empty() {
+        notes.push(Note::FollowSourceNotReached {
+            ids: without_source,
+        });
     }
     for (cause, servers) in group_by_key(missing_flags) {
         notes.push(Note::MissingFlag(Problem { cause, servers }));

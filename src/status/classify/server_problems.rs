@@ -5,8 +5,8 @@ use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::status::cluster_status::{BlockProduction, ConductorState};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
-    Backend, Branches, ChainProgress, ClientSync, ConductorObservation, LocalServer, NoResponse,
-    NodeApi, PortState, ServerObservation, StateCondition, Vantage,
+    Backend, Branches, ChainProgress, ClientSync, ConductorObservation, Derivation, LocalServer,
+    NoResponse, NodeApi, PortState, ServerObservation, StateCondition, Vantage,
 };
 use crate::status::problem::ProblemCause;
 
@@ -329,6 +329,7 @@ fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<P
         _ if server.client_sync == ClientSync::BehindChain && !view.is_forked() => {
             Some(ProblemCause::RecentBlockMissing)
         }
+        _ if awaits_derivation(view, server) => Some(ProblemCause::DerivationNotStarted),
         _ => None,
     }
 }
@@ -345,18 +346,29 @@ fn is_client_syncing(view: &ClusterView<'_>, server: &ServerObservation) -> bool
     if op_node.is_sequencing == Some(true) {
         return false;
     }
+    let is_in_first_sync = op_node.derivation == Derivation::AwaitingClientSync;
+    match server.client_sync {
+        ClientSync::BehindOpNode => is_in_first_sync || keeps_up(view, server),
+        ClientSync::Current | ClientSync::Unknown => is_in_first_sync && keeps_up(view, server),
+        ClientSync::BehindChain => false,
+    }
+}
+
+/// Returns whether the op-node of a standby follows the chain, but may be about to walk back to its
+/// safe head.
+fn awaits_derivation(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    server.op_node.status().is_some_and(|op_node| {
+        op_node.derivation == Derivation::NotStarted && op_node.is_sequencing != Some(true)
+    }) && keeps_up(view, server)
+}
+
+/// Returns whether the chain may be advancing, and the op-node of `server` is not seen to lag.
+fn keeps_up(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
     let may_chain_advance = matches!(
         view.observations.chain.progress,
         ChainProgress::Advancing | ChainProgress::Undecided
     );
-    let keeps_up = may_chain_advance && view.excessive_lag_seconds(server).is_none();
-    match server.client_sync {
-        ClientSync::BehindOpNode => op_node.is_before_derivation || keeps_up,
-        ClientSync::Current | ClientSync::Unknown => {
-            op_node.is_before_derivation && keeps_up && !view.sequences_without_derivation()
-        }
-        ClientSync::BehindChain => false,
-    }
+    may_chain_advance && view.excessive_lag_seconds(server).is_none()
 }
 
 /// Returns whether a server's op-node may be sequencing. One without an admin API does not tell, so

@@ -297,7 +297,8 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         | ProblemCause::P2pDisabled => {
             repair_dependency(view, status, &affected, Dependency::OpNodeFlags)
         }
-        ProblemCause::L1Stalled { .. } => {
+        // The next L1 block either starts derivation, or shows that op-node never derives.
+        ProblemCause::L1Stalled { .. } | ProblemCause::DerivationNotStarted => {
             repair_dependency(view, status, &affected, Dependency::L1)
         }
         ProblemCause::TooFewPeers { .. } => {

@@ -2,7 +2,7 @@
 
 use super::Action;
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::Observations;
+use crate::status::observation::{Derivation, Observations};
 
 /// A harmless explanation that the observations can neither prove nor rule out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,8 +37,7 @@ pub(crate) fn reason_to_wait(observations: &Observations, action: &Action) -> Op
     }
 }
 
-/// Returns whether the leader sequences before it derives, with a head that does not keep up. With
-/// `--l2.follow.source`, op-node never derives, so a real halt can look the same.
+/// Returns whether the leader sequences while it rewinds, with a head that does not keep up.
 fn may_leader_report_old_head(view: &ClusterView<'_>) -> bool {
     let Some(leader) = view.leader else {
         return false;
@@ -46,7 +45,7 @@ fn may_leader_report_old_head(view: &ClusterView<'_>) -> bool {
     leader
         .op_node
         .status()
-        .is_some_and(|op_node| op_node.is_rewinding)
+        .is_some_and(|op_node| op_node.derivation == Derivation::Rewinding)
         && leader.is_sequencing() == Some(true)
         && !leader.has_failed_backend()
         && (!view.is_advancing() || view.is_behind(leader))
@@ -68,7 +67,11 @@ mod tests {
     fn halt_before_derivation_stays_a_halt_but_advises_a_wait() {
         let stalled = Cluster::healthy().progress(ChainProgress::Stalled);
         assert_eq!(reason(&stalled), None);
-        let starting = stalled.op_node("a", |op_node| op_node.is_rewinding = true);
+        let without_source = stalled
+            .clone()
+            .derivation("a", Derivation::SourceNotReached);
+        assert_eq!(reason(&without_source), None);
+        let starting = stalled.derivation("a", Derivation::Rewinding);
         starting.assert_state(State::Halted, &["chain_halted"]);
         assert_eq!(reason(&starting), Some(WaitReason::OldHead));
         assert_eq!(reason(&starting.halted()), None);

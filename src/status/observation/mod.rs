@@ -17,8 +17,8 @@ pub(crate) use local::{
 };
 pub(crate) use server::{
     AddressConflict, AnnouncedAddress, Backend, BackendHost, ClientSync, ConductorObservation,
-    Identity, NoResponse, NodeApi, OpNodeObservation, PortState, ProxyState, Route, RpcEndpoint,
-    ServerObservation, SharedOpNode,
+    Derivation, Identity, NoResponse, NodeApi, OpNodeObservation, PortState, ProxyState, Route,
+    RpcEndpoint, ServerObservation, SharedOpNode,
 };
 
 use crate::raft::Server;

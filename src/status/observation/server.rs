@@ -465,11 +465,7 @@ pub(crate) struct OpNodeObservation {
     pub l1_head: Option<BlockRef>,
     /// The number of the L1 block that is the origin of the unsafe head.
     pub l1_origin: Option<u64>,
-    /// Whether derivation from L1 has not begun since op-node's start. With execution-layer sync,
-    /// it begins after the first sync, with a walk back to the safe head that prevents sequencing.
-    pub is_before_derivation: bool,
-    /// Whether `current_l1` is zero, as it is until op-node has rewound its derivation pipeline.
-    pub is_rewinding: bool,
+    pub derivation: Derivation,
     /// The responding server's time, in seconds since the Unix epoch.
     pub clock: Option<i64>,
     /// The time by which `clock` was ahead of the local clock. Unlike `clock`, this can be compared
@@ -502,6 +498,25 @@ impl OpNodeObservation {
     pub(crate) fn age_seconds(&self, block: &BlockRef) -> Option<i64> {
         Some(self.clock?.saturating_sub(block.timestamp))
     }
+}
+
+/// How far an op-node has come in finding its safe head since its start.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Derivation {
+    /// op-node derives from L1, or its response shows nothing else.
+    #[default]
+    Running,
+    /// op-node rewinds its derivation pipeline, and meanwhile reports its old unsafe head.
+    Rewinding,
+    /// op-node waits for the end of its execution client's first sync.
+    AwaitingClientSync,
+    /// op-node has a safe head, but neither derives nor has reached a follow source. After a sync
+    /// of its client, the next L1 block begins a walk back to that head, which prevents sequencing.
+    NotStarted,
+    /// op-node takes its safe head from `--l2.follow.source`, and never derives.
+    Following,
+    /// op-node has `--l2.follow.source`, and has not reached it. It can sequence all the same.
+    SourceNotReached,
 }
 
 /// An API of op-node that op-conductor depends on.

@@ -9,7 +9,8 @@ use crate::rpc::responses::{
 };
 use crate::rpc::{BatchError, BatchResponse, CallError, NodeProgram, Query};
 use crate::status::observation::{
-    Backend, BlockRef, ConductorObservation, NoResponse, NodeApi, OpNodeObservation, ProxyState,
+    Backend, BlockRef, ConductorObservation, Derivation, NoResponse, NodeApi, OpNodeObservation,
+    ProxyState,
 };
 
 /// The calls that op-conductor answers immediately, from its memory.
@@ -117,9 +118,6 @@ fn decode_op_node(response: &BatchResponse, program: NodeProgram) -> Option<OpNo
     if program != NodeProgram::OpNode {
         l1_head = l1_head.or(status.current_l1.filter(is_set));
     }
-    // The end of an execution-layer sync sets the safe head, but only derivation sets the pending
-    // one. (op-node/rollup/status/status.go OnEvent)
-    let derived_head = status.pending_safe_l2.or(status.safe_l2);
     Some(OpNodeObservation {
         program,
         unsafe_head: Some(status.unsafe_l2).filter(is_set)?,
@@ -128,10 +126,7 @@ fn decode_op_node(response: &BatchResponse, program: NodeProgram) -> Option<OpNo
         l1_origin: response
             .result::<UnsafeOrigin>(Query::SyncStatus)
             .map(|origin| origin.number()),
-        is_before_derivation: [derived_head, status.current_l1]
-            .iter()
-            .all(|block| block.is_some_and(|block| !is_set(&block))),
-        is_rewinding: status.current_l1.is_some_and(|block| !is_set(&block)),
+        derivation: decode_derivation(&status),
         clock: response.clock,
         clock_offset_seconds: response.clock_offset_seconds,
         is_conductor_enabled: response.result(Query::ConductorEnabled),
@@ -141,6 +136,31 @@ fn decode_op_node(response: &BatchResponse, program: NodeProgram) -> Option<OpNo
             .map(|stats| stats.connected),
         ..OpNodeObservation::default()
     })
+}
+
+/// Returns the stage of derivation that the zero blocks in a sync status show.
+///
+/// Only derivation sets `pending_safe_l2`, whereas the end of an execution-layer sync sets
+/// `safe_l2` too. A follow source supplies `current_l1`. (op-node/rollup/status/status.go OnEvent,
+/// op-node/rollup/driver/driver.go eventLoop)
+fn decode_derivation(status: &SyncStatus) -> Derivation {
+    let lacks_pending_head = is_zero(status.pending_safe_l2);
+    if !is_zero(status.current_l1) {
+        return if lacks_pending_head {
+            Derivation::Following
+        } else {
+            Derivation::Running
+        };
+    }
+    // kona-node has no `pending_safe_l2`.
+    let has_derived = status.pending_safe_l2.as_ref().is_some_and(is_set);
+    if is_zero(status.safe_l2) && !has_derived {
+        Derivation::AwaitingClientSync
+    } else if lacks_pending_head {
+        Derivation::NotStarted
+    } else {
+        Derivation::Rewinding
+    }
 }
 
 /// Decodes the response to [`OP_NODE_QUERIES`], and infers which APIs the node lacks.
@@ -214,6 +234,11 @@ pub(super) fn missing_head_reason(response: &BatchResponse) -> NoResponse {
 /// Returns whether a block is real. An op-node that is starting reports blocks that are all zeros.
 fn is_set(block: &BlockRef) -> bool {
     block.hash != Hash::default()
+}
+
+/// Returns whether a block is reported, and is all zeros.
+fn is_zero(block: Option<BlockRef>) -> bool {
+    block.is_some_and(|block| !is_set(&block))
 }
 
 /// The state of op-conductor's backends, according to the calls that it forwards.
@@ -412,23 +437,29 @@ mod tests {
     }
 
     #[test]
-    fn safe_head_from_an_execution_layer_sync_does_not_show_derivation() {
+    fn zero_blocks_show_the_stage_of_derivation() {
         let block = json!({"number": 7, "hash": Hash([1; 32]), "timestamp": 9});
         let zeros = json!({"number": 0, "hash": Hash([0; 32]), "timestamp": 0});
-        for (pending_safe, current_l1, expected) in [
-            (&zeros, &zeros, true),
-            (&block, &zeros, false),
-            (&zeros, &block, false),
+        let absent = Value::Null;
+        for (safe, pending_safe, current_l1, expected) in [
+            (&zeros, &zeros, &zeros, Derivation::AwaitingClientSync),
+            (&block, &zeros, &zeros, Derivation::NotStarted),
+            (&block, &block, &zeros, Derivation::Rewinding),
+            (&block, &block, &block, Derivation::Running),
+            (&block, &zeros, &block, Derivation::Following),
+            (&zeros, &absent, &zeros, Derivation::AwaitingClientSync),
+            (&block, &absent, &zeros, Derivation::Rewinding),
+            (&block, &absent, &block, Derivation::Running),
         ] {
             let status = json!({
                 "unsafe_l2": block,
-                "safe_l2": block,
+                "safe_l2": safe,
                 "pending_safe_l2": pending_safe,
                 "current_l1": current_l1,
             });
             let response = BatchResponse::from_calls([(Query::SyncStatus, Ok(status))]);
             let op_node = decode_direct(&response).unwrap();
-            assert_eq!(op_node.is_before_derivation, expected);
+            assert_eq!(op_node.derivation, expected);
         }
     }
 

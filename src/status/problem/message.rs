@@ -116,6 +116,10 @@ impl fmt::Display for Problem {
             ProblemCause::ExecutionClientSyncing => {
                 write!(f, "the execution client of {ids} is still syncing")
             }
+            ProblemCause::DerivationNotStarted => write!(
+                f,
+                "the op-node of {ids} has neither begun to derive from L1 nor reached a follow source"
+            ),
             ProblemCause::RecentBlockMissing => write!(
                 f,
                 "the execution client of {ids} lacks recent blocks, because it is syncing or its \

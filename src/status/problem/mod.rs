@@ -152,6 +152,8 @@ pub(crate) enum ProblemCause {
     ConductorPaused,
     /// op-node follows the chain, but its execution client has yet to fetch the blocks.
     ExecutionClientSyncing,
+    /// op-node follows the chain, but has neither begun to derive nor reached a follow source.
+    DerivationNotStarted,
     /// op-node has no peer-to-peer API, so every health check fails.
     P2pDisabled,
     /// The head is old. Either blocks are produced faster than time passes, or no sequencer is seen
@@ -267,6 +269,7 @@ impl ProblemCause {
             ProblemCause::ExecutionClientDown => "execution_client_down",
             ProblemCause::ExecutionClientBehind => "execution_client_behind",
             ProblemCause::ExecutionClientSyncing => "execution_client_syncing",
+            ProblemCause::DerivationNotStarted => "derivation_not_started",
             ProblemCause::RecentBlockMissing => "recent_block_missing",
             ProblemCause::OpNodeDown => "op_node_down",
             ProblemCause::OpNodeWithoutHead => "op_node_without_head",
@@ -360,6 +363,7 @@ impl ProblemCause {
             | ProblemCause::BackendUnresponsive
             | ProblemCause::AdminApiMissing
             | ProblemCause::ExecutionClientSyncing
+            | ProblemCause::DerivationNotStarted
             | ProblemCause::RecentBlockMissing
             | ProblemCause::OpNodeBehind { .. } => FailoverImpact::CannotStart,
             // Without L1 the sequencer still starts, and op-conductor then waits for it to become
@@ -446,6 +450,7 @@ impl ProblemCause {
             | ProblemCause::ExecutionClientDown
             | ProblemCause::ExecutionClientBehind
             | ProblemCause::ExecutionClientSyncing
+            | ProblemCause::DerivationNotStarted
             | ProblemCause::RecentBlockMissing
             | ProblemCause::OpNodeDown
             | ProblemCause::OpNodeWithoutHead
@@ -551,6 +556,7 @@ impl ProblemCause {
             | ProblemCause::P2pDisabled
             | ProblemCause::TooFewPeers { .. }
             | ProblemCause::ExecutionClientSyncing
+            | ProblemCause::DerivationNotStarted
             | ProblemCause::RecentBlockMissing
             | ProblemCause::GossipMissing
             | ProblemCause::OpNodeBehind { .. } => Scope::Server,

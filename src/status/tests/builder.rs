@@ -11,7 +11,7 @@ use crate::status::cluster_status::{ClusterStatus, State};
 use crate::status::next_step::{Action, ChosenStep, Dependency};
 use crate::status::observation::{
     Backend, BlockRef, Branches, ChainObservation, ChainProgress, ClientSync, ConductorObservation,
-    LocalServer, LogComparison, LogObservation, LogRelation, NoResponse, Observations,
+    Derivation, LocalServer, LogComparison, LogObservation, LogRelation, NoResponse, Observations,
     OpNodeObservation, PortState, ProxyState, RpcEndpoint, ServerKey, ServerObservation,
     StateCondition, Vantage,
 };
@@ -238,6 +238,11 @@ impl Cluster {
             .collect();
         ids.iter()
             .fold(self, |cluster, id| cluster.direct_op_node(id))
+    }
+
+    /// Sets the stage of an op-node's derivation.
+    pub(crate) fn derivation(self, id: &str, derivation: Derivation) -> Cluster {
+        self.op_node(id, |op_node| op_node.derivation = derivation)
     }
 
     /// Sets an op-node back by a number of blocks.

@@ -7,7 +7,9 @@ use crate::raft::Suffrage;
 use crate::status::cluster_status::State;
 use crate::status::cluster_view::ClusterView;
 use crate::status::next_step::{Action, Dependency};
-use crate::status::observation::{Backend, BlockRef, ChainProgress, ClientSync, NoResponse};
+use crate::status::observation::{
+    Backend, BlockRef, ChainProgress, ClientSync, Derivation, NoResponse,
+};
 use crate::status::takeover::{Takeover, check_takeover, standby_rank};
 
 /// The L1 origin of the chain's head.
@@ -37,7 +39,7 @@ impl Cluster {
 
     fn syncing(self, id: &str) -> Cluster {
         self.client(id, ClientSync::BehindOpNode)
-            .op_node(id, |op_node| op_node.is_before_derivation = true)
+            .derivation(id, Derivation::AwaitingClientSync)
     }
 
     fn could_take_over(&self, id: &str, takeover: Takeover) -> bool {
@@ -62,12 +64,32 @@ fn syncing_client_is_awaited_while_the_chain_advances() {
 }
 
 #[test]
-fn standby_need_not_derive_if_the_sequencer_does_not() {
-    cluster()
-        .op_node("a", |op_node| op_node.is_before_derivation = true)
-        .syncing("c")
-        .client("c", ClientSync::Current)
-        .assert_state(State::Healthy, &[]);
+fn standby_without_its_follow_source_can_take_over() {
+    let cluster = cluster().derivation("c", Derivation::SourceNotReached);
+    cluster
+        .assert_state(State::Healthy, &[])
+        .assert_tolerance(Some(1));
+    assert!(cluster.could_take_over("c", Takeover::Transfer));
+}
+
+#[test]
+fn blocks_that_a_client_has_lost_are_not_blamed_on_a_sync_for_lack_of_a_follow_source() {
+    for derivation in [Derivation::NotStarted, Derivation::SourceNotReached] {
+        let cluster = cluster()
+            .halted()
+            .derivation("a", derivation)
+            .client("a", ClientSync::BehindOpNode);
+        assert_eq!(cluster.status().problems[0].id(), "execution_client_behind");
+    }
+}
+
+#[test]
+fn standby_that_is_about_to_derive_cannot_take_over() {
+    let cluster = cluster().derivation("c", Derivation::NotStarted);
+    cluster
+        .assert_state(State::Degraded, &["derivation_not_started"])
+        .assert_tolerance(Some(0));
+    assert!(!cluster.could_take_over("c", Takeover::Transfer));
 }
 
 #[test]

@@ -11,6 +11,7 @@
 //! | No new block | After a block time and a failover |
 //! | Problems | When no problem has appeared or disappeared for a failover |
 //! | Problems that keep changing | After the time limit of 2 x (block time + failover) |
+//! | An op-node that has not begun to derive | After its next L1 block, or twice that limit |
 //!
 //! A sample is skipped if it lacks a response because a request was lost, or is still within its
 //! timeout. A [`Goal`] can ask more of health, as `status --wait` does.
@@ -21,6 +22,7 @@
 //! `status` takes five samples a second. An RPC outage of less than a second is ignored, unless it
 //! keeps recurring.
 
+mod follow_source;
 mod goal;
 mod history;
 mod leader_changes;
@@ -32,6 +34,7 @@ mod tests;
 
 use std::time::Duration;
 
+use follow_source::FollowSourceTracker;
 pub(crate) use goal::{Goal, HealthyPeriod, PeriodSource, Wait};
 use history::{LostRequests, ProblemHistory};
 use leader_changes::{LeaderTracker, named_leaders};
@@ -104,6 +107,7 @@ pub(super) struct Timeline {
     problems: ProblemHistory,
     lost_requests: LostRequests,
     logs: LogTracker,
+    follow_sources: FollowSourceTracker,
     sample_count: usize,
     has_seen_cluster: bool,
     /// The root cause of the latest sample that had problems.
@@ -128,6 +132,7 @@ impl Timeline {
             problems: ProblemHistory::default(),
             lost_requests: LostRequests::default(),
             logs: LogTracker::default(),
+            follow_sources: FollowSourceTracker::default(),
             sample_count: 0,
             has_seen_cluster: false,
             last_problem: None,
@@ -146,6 +151,7 @@ impl Timeline {
         self.has_seen_cluster |= !observations.is_empty();
         self.add_chain_progress(observations, now);
         self.add_log_growth(observations, now);
+        self.follow_sources.record(observations);
         if sample.has_open_requests {
             return Decision::SampleAgain(Awaited::Evidence);
         }
@@ -341,7 +347,11 @@ impl Timeline {
             !matches!(problem.cause, ProblemCause::ChainHalted { .. })
                 && self.problems.known_for(problem, now) < GLITCH
         });
-        if has_fresh_problem {
+        // The next L1 block tells whether an op-node is about to derive, or never derives.
+        let mut problems = status.problems.iter();
+        let awaits_l1_block =
+            problems.any(|problem| problem.cause == ProblemCause::DerivationNotStarted);
+        if has_fresh_problem || awaits_l1_block {
             return false;
         }
 

@@ -31,7 +31,7 @@ pub(crate) use conductor::{Health, NODE_PROXY_METHODS, TransferKind};
 use gateway::Hook;
 pub(crate) use gateway::{Call, Failure, Gateway, Interference};
 use jiff::Timestamp;
-pub(crate) use node::{Node, NodeFlags};
+pub(crate) use node::{FollowSource, Node, NodeFlags};
 pub(crate) use raft::Member;
 use serde_json::Value;
 use state_dirs::StateDirs;

@@ -50,6 +50,16 @@ impl NodeFlags {
     };
 }
 
+/// The state of a node's `--l2.follow.source`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FollowSource {
+    /// The node lacks the flag, and derives from L1.
+    None,
+    Reached,
+    /// The source has not responded since the start of the node.
+    NotReached,
+}
+
 /// The effect of an L1 reorg on one node.
 #[derive(Debug, Clone, Copy)]
 struct Reorg {
@@ -92,9 +102,10 @@ pub(crate) struct Node {
     pub(crate) swallows_first_block: bool,
     /// Whether the node reports a zero head, because it has received no block in that mode.
     pub(crate) awaits_first_block: bool,
+    pub(crate) follow_source: FollowSource,
     /// The time that `admin_resetDerivationPipeline` takes. op-node resets in its next derivation
-    /// step, which follows the next L1 block. With `--l2.follow.source`, there is no such step.
-    pub(crate) reset_delay_ms: Option<u64>,
+    /// step, which follows the next L1 block. With a follow source, there is no such step.
+    pub(crate) reset_delay_ms: u64,
     pub(super) reset_at_ms: Option<u64>,
     /// The time that the execution client takes to import a block from the queue.
     pub(crate) import_ms: u64,
@@ -139,7 +150,8 @@ impl Node {
             has_el_sync: false,
             swallows_first_block: true,
             awaits_first_block: false,
-            reset_delay_ms: Some(1_000),
+            follow_source: FollowSource::None,
+            reset_delay_ms: 1_000,
             reset_at_ms: None,
             import_ms: 0,
             next_import_at_ms: 0,
@@ -497,7 +509,9 @@ impl World {
             "admin_stopSequencer" => self.stop_sequencer(server),
             "admin_postUnsafePayload" => self.post_unsafe_payload(server, &params[0]),
             "admin_resetDerivationPipeline" => {
-                node.reset_at_ms = node.reset_delay_ms.map(|delay_ms| self.now_ms + delay_ms);
+                if node.follow_source == FollowSource::None {
+                    node.reset_at_ms = Some(self.now_ms + node.reset_delay_ms);
+                }
                 Ok(Value::Null)
             }
             "admin_overrideLeader" => {
@@ -543,8 +557,18 @@ impl World {
         let origin = l1_block_ref(self.unix_time(node.head.number * self.block_time_ms));
         status["unsafe_l2"]["l1origin"] = json!({"number": origin["number"]});
         if node.is_in_el_sync() {
+            status["safe_l2"] = zeros.clone();
+        }
+        // op-node copies this field from its follow source. (op-node/rollup/driver/driver.go)
+        if node.is_in_el_sync() || node.follow_source == FollowSource::NotReached {
             status["current_l1"] = zeros.clone();
-            status["safe_l2"] = zeros;
+        }
+        if !node.is_kona {
+            status["pending_safe_l2"] = if node.follow_source == FollowSource::None {
+                status["safe_l2"].clone()
+            } else {
+                zeros
+            };
         }
         status
     }

@@ -6,7 +6,9 @@ use super::history::{History, is_head_still};
 use super::run::{Violation, elements};
 use super::status::Observation;
 use super::truth::{is_forked, lag_ms};
-use crate::common::simulated_cluster::{Health, Liveness, Process, Server, TransferKind, World};
+use crate::common::simulated_cluster::{
+    FollowSource, Health, Liveness, Process, Server, TransferKind, World,
+};
 
 /// The age or lag below which no head may be called late.
 const PUNCTUAL_MS: u64 = 2_500;
@@ -190,6 +192,9 @@ fn is_true_of_server(
         "execution_client_down" => node.is_client_down,
         "execution_client_behind" => node.client_head.is_some(),
         "execution_client_syncing" => node.has_el_sync && node.client_head.is_some(),
+        "derivation_not_started" => {
+            node.follow_source == FollowSource::NotReached && node.is_l1_down
+        }
         "recent_block_missing" => node.client_head.is_some() || is_behind(world, server),
         "conductor_disabled" => !node.flags.has_conductor || !node.flags.has_sequencer,
         "admin_api_missing" => {

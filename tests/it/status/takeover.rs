@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::test_cluster::TestCluster;
 use super::{assert_state, run_json, status};
-use crate::common::simulated_cluster::{Failure, Interference, Process};
+use crate::common::simulated_cluster::{Failure, FollowSource, Interference, Process};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
 
@@ -41,6 +41,42 @@ fn syncing_client_is_no_standby_until_it_has_finished() {
 
     servers.state().world.finish_client_sync(1);
     assert_state(&status_with_members(&servers), "healthy", 0);
+}
+
+#[test]
+fn standby_without_its_follow_source_can_take_over() {
+    // While the flag is rolled out, the leader still derives.
+    for leader_source in [FollowSource::Reached, FollowSource::None] {
+        let servers = TestCluster::start();
+        servers.state().world.servers[0].node.follow_source = leader_source;
+        servers.state().world.servers[1].node.follow_source = FollowSource::NotReached;
+        let cluster = status_with_members(&servers);
+        assert_state(&cluster, "healthy", 0);
+        assert_eq!(cluster["fault_tolerance"], 1);
+        let text = cluster["text"].as_str().unwrap();
+        assert!(text.contains("--l2.follow.source"), "{text}");
+
+        let dir = temp_dir();
+        fs::write(dir.path().join("config.toml"), servers.ops_config()).unwrap();
+        let line = "member transfer n2 --dry-run --members config.toml --timeout 10s";
+        run_line(dir.path(), line).expect_exit(0);
+    }
+}
+
+#[test]
+fn syncing_client_is_no_standby_with_a_follow_source_either() {
+    let servers = TestCluster::start();
+    let mut state = servers.state();
+    for server in &mut state.world.servers {
+        server.node.follow_source = FollowSource::NotReached;
+    }
+    state.world.begin_client_sync(1, 50);
+    // Only op-node's sync status is left to show the sync.
+    for process in [Process::Conductor(1), Process::Node(1)] {
+        state.gateway(process).blocked_methods = vec![LOOKUP];
+    }
+    drop(state);
+    assert_standby_is_lost(&status_with_members(&servers), "execution_client_syncing");
 }
 
 #[test]

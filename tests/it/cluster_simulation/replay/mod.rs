@@ -16,7 +16,7 @@ use super::run::{Run, Violation, label};
 use super::scenario::Scenario;
 use super::truth::{lag_ms, produces_steadily};
 use crate::common::simulated_cluster::{
-    Block, Liveness, NodeFlags, Process, TICK_MS, TransferKind, World,
+    Block, FollowSource, Liveness, NodeFlags, Process, TICK_MS, TransferKind, World,
 };
 
 /// The value of `--raft.trailing-logs`. A rotation deletes the blocks in about ten seconds.
@@ -106,7 +106,10 @@ fn generate_scenario(run: &mut Run, incident: Incident) -> Scenario {
         server.node.has_el_sync = has_el_sync;
         server.node.swallows_first_block = swallows_first_block;
         server.node.fills_gaps = fills_gaps;
-        server.node.reset_delay_ms = reset_delay_ms;
+        match reset_delay_ms {
+            Some(delay_ms) => server.node.reset_delay_ms = delay_ms,
+            None => server.node.follow_source = FollowSource::Reached,
+        }
         server.node.import_ms = import_ms;
     }
     let variants = [
@@ -424,7 +427,8 @@ fn needs_restart(world: &World, server: usize) -> bool {
     let node = &world.servers[server].node;
     let raft_number = world.clusters[0].unsafe_head.map_or(0, |head| head.number);
     node.client_head.is_some_and(|client_head| {
-        node.reset_delay_ms.is_none() || node.head.number.max(raft_number) < client_head.number + 2
+        node.follow_source != FollowSource::None
+            || node.head.number.max(raft_number) < client_head.number + 2
     })
 }
 

@@ -261,7 +261,9 @@ pub(super) fn check_dependency(servers: &[ServerKey], dependency: Dependency) ->
             "Check that L1 is producing blocks, and that op-node on {ids} can reach its L1 RPC"
         ),
         Dependency::Batcher => {
-            "Check that op-batcher is running, and that its transactions reach L1".to_owned()
+            "Check that op-batcher is running, and that its transactions reach L1. If op-node has \
+             --l2.follow.source, also check that source"
+                .to_owned()
         }
         Dependency::Peers => format!("Check the peer-to-peer connections of op-node on {ids}"),
         Dependency::BlockGossip => format!(
