@@ -18,9 +18,9 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::Obstacle;
 use super::node::OpNodeState;
 use super::situation::Situation;
+use super::{Obstacle, SizeLimit};
 use crate::status::observe::{Producer, Survey};
 
 /// The number of blocks that an execution client must lack before its op-node is reset. If it lacks
@@ -87,8 +87,23 @@ pub(super) fn decide(situation: &Situation) -> Result<Plan, Obstacle> {
     let op_node = situation.op_node.clone()?;
     if plan.blocks.is_some() {
         plan.needs_reset = needs_reset(situation, &op_node)?;
+    } else if let Some(obstacle) = find_unpostable_head(situation, &plan) {
+        return Err(obstacle);
     }
     Ok(plan)
+}
+
+/// Returns the obstacle for a plan that leaves a block to op-conductor which op-node would refuse.
+/// The blocks before it are still worth posting, so that no more than necessary is given up.
+pub(super) fn find_unpostable_head(situation: &Situation, plan: &Plan) -> Option<Obstacle> {
+    let number = plan.left_to_conductor?;
+    if !situation.is_head_too_large || plan.assurance == Assurance::CatchUp {
+        return None;
+    }
+    Some(Obstacle::BlockTooLarge {
+        number,
+        limit: SizeLimit::OpNode,
+    })
 }
 
 /// Returns whether an op-node or this client has the last block of the Raft log as its head.

@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::decision::{Assurance, Plan, decide};
+use super::decision::{Assurance, Plan, decide, find_unpostable_head};
 use super::posting::Posting;
 use super::situation::{Examination, STANDSTILL, Situation};
 use super::{BlockRange, Obstacle, Replay};
@@ -43,6 +43,8 @@ struct Prepared {
     situation: Situation,
     trace: Trace,
     blocks: BlockRange,
+    /// The reason why the chain stays halted even if the client imports all of `blocks`.
+    final_obstacle: Option<Obstacle>,
 }
 
 /// Returns what [`run`] would do, and changes nothing.
@@ -103,7 +105,7 @@ pub(crate) fn run(
         let outcome = posting.run(prepared.trace, prepared.situation.client_head)?;
         report.has_begun = true;
         report.blocks = outcome.imported;
-        report.obstacle = outcome.obstacle;
+        report.obstacle = outcome.obstacle.or(prepared.final_obstacle);
         return Ok(report);
     }
 }
@@ -172,6 +174,7 @@ fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
     report.has_seen_cluster = servers.iter().any(|server| server.is_confirmed);
     report.resets_op_node = plan.needs_reset;
     report.needs_confirmation = plan.blocks.is_some() && plan.assurance != Assurance::CatchUp;
+    let final_obstacle = find_unpostable_head(&situation, &plan);
     if let Assurance::Doubt(doubt) = plan.assurance {
         report.doubt = Some(doubt);
     }
@@ -180,6 +183,7 @@ fn prepare(replay: &Replay) -> Result<(Report, Option<Prepared>), Error> {
         situation,
         trace,
         blocks,
+        final_obstacle,
     });
     Ok((report, prepared))
 }

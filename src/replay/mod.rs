@@ -18,6 +18,7 @@ mod node;
 mod obstacle;
 mod posting;
 mod situation;
+mod size_limit;
 #[cfg(test)]
 mod tests;
 pub(crate) mod watcher;
@@ -28,7 +29,7 @@ use std::time::Duration;
 pub(crate) use cluster::ClusterSource;
 pub(crate) use decision::BlockRange;
 pub(crate) use node::Node;
-pub(crate) use obstacle::Obstacle;
+pub(crate) use obstacle::{Obstacle, SizeLimit};
 
 use crate::raft::Index;
 use crate::state::raft_chain::{self, RaftChain};

@@ -32,8 +32,8 @@ pub(crate) enum Obstacle {
     NewerFormat,
     #[error("the execution client has not imported block {number}")]
     NotImported { number: u64 },
-    #[error("block {number} exceeds the size limit for a request to op-node (HTTP status 413)")]
-    BlockTooLarge { number: u64 },
+    #[error("block {number} is too large for {limit}")]
+    BlockTooLarge { number: u64, limit: SizeLimit },
 
     // The op-node that receives them, and its client.
     #[error("cannot query the execution client: {0}")]
@@ -96,6 +96,15 @@ pub(crate) enum Obstacle {
     BlocksDropped,
     #[error("the execution client still lacks blocks after several replays")]
     TooManyAttempts,
+}
+
+/// The limit that the request for a block exceeds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum SizeLimit {
+    #[error("op-node, which accepts requests of at most 5 MiB")]
+    OpNode,
+    #[error("a gateway in front of op-node (HTTP status 413)")]
+    Gateway,
 }
 
 impl Obstacle {
@@ -163,10 +172,20 @@ impl Obstacle {
                  `explain \"Discard invalid blocks\"`. If op-node is still starting or the \
                  client is slow, run `replay` again with a longer --timeout"
             }
-            Obstacle::BlockTooLarge { .. } => {
-                "raise the body limit of the gateway, or give op-node's own URL in --node-rpc. \
-                 op-node itself accepts 5 MiB"
+            Obstacle::BlockTooLarge {
+                limit: SizeLimit::OpNode,
+                ..
+            } => {
+                "limit the size of blocks, as op-reth's --rollup.max-uncompressed-block-size does, \
+                 because op-conductor's --rpc.http-body-limit-mb does not raise op-node's limit. If \
+                 the chain is halted, let the execution client sync this block from a server or a \
+                 replica that has it. For the steps, run `explain \"A block is too large for \
+                 op-node\"`"
             }
+            Obstacle::BlockTooLarge {
+                limit: SizeLimit::Gateway,
+                ..
+            } => "raise the body limit of the gateway, or give op-node's own URL in --node-rpc",
             Obstacle::ClientStateMissing { head } => &format!(
                 "back up the Raft state. On every server with this fault, stop op-node, call \
                  debug_setHead with op-geth's head (\"{head:#x}\" here), and restart op-geth. Only \

@@ -4,10 +4,11 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use super::node::OpNodeState;
+use super::size_limit::is_block_too_large;
 use super::{BlockRange, Obstacle, Replay};
 use crate::payload::{Block, EnvelopeError, Head};
 use crate::rpc::responses::BlockInfo;
-use crate::state::raft_chain::{BlockReader, Error, Position, RaftChain, Trace};
+use crate::state::raft_chain::{BlockReader, EncodedBlock, Error, Position, RaftChain, Trace};
 use crate::state::watcher::saved_blocks::Amount;
 use crate::status::observe::{Survey, survey_cluster};
 
@@ -21,6 +22,8 @@ pub(super) const STANDSTILL: Duration = Duration::from_secs(2);
 pub(super) struct Situation {
     pub raft_head: Head,
     pub is_head_in_snapshot: bool,
+    /// Whether op-node would refuse the request for Raft's head.
+    pub is_head_too_large: bool,
     /// Whether the log had a higher block than `raft_head` after the survey.
     pub has_log_grown: bool,
     pub client_head: BlockInfo,
@@ -222,6 +225,7 @@ impl Replay {
         Ok(Situation {
             raft_head: chain.head,
             is_head_in_snapshot: chain.is_head_in_snapshot,
+            is_head_too_large: read_head(chain).is_some_and(|head| is_block_too_large(&head.bytes)),
             has_log_grown: chain.has_grown()?,
             client_head,
             is_client_syncing: self.node.is_client_syncing(),
@@ -233,12 +237,15 @@ impl Replay {
     }
 }
 
-/// Returns the obstacle for a chain whose head has fields that this tool cannot post. A head that
-/// cannot be read is reported when it is saved or posted.
-pub(super) fn find_newer_format(chain: &RaftChain) -> Option<Obstacle> {
+/// Returns the head of `chain`. A head that cannot be read is reported when it is saved or posted.
+fn read_head(chain: &RaftChain) -> Option<EncodedBlock> {
     let trace = chain.trace(chain.head.number, Amount::UNLIMITED).ok()?;
-    let head = BlockReader::new(chain, trace).next_block().ok()??;
-    match Block::decode(&head.bytes) {
+    BlockReader::new(chain, trace).next_block().ok()?
+}
+
+/// Returns the obstacle for a chain whose head has fields that this tool cannot post.
+pub(super) fn find_newer_format(chain: &RaftChain) -> Option<Obstacle> {
+    match Block::decode(&read_head(chain)?.bytes) {
         Err(EnvelopeError::NewerLayout { .. }) => Some(Obstacle::NewerFormat),
         _ => None,
     }

@@ -42,6 +42,7 @@ pub(super) fn power_failure() -> Situation {
     Situation {
         raft_head: block(9),
         is_head_in_snapshot: false,
+        is_head_too_large: false,
         has_log_grown: false,
         client_head: info(block(4)),
         is_client_syncing: Some(false),

@@ -23,6 +23,7 @@ pub(crate) const ASSUMPTIONS: &[&str] = &[
     "client_storage",
     "l1_unchanged",
     "log_has_unwritten_blocks",
+    "blocks_fit_op_node",
 ];
 
 const RECORD_UNREADABLE_ID: &str = "record_unreadable";

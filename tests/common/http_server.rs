@@ -31,6 +31,10 @@ impl Request {
     /// Reads one request from `stream`, which may be a TLS connection.
     pub(crate) fn read(stream: impl Read) -> io::Result<Request> {
         let mut reader = BufReader::new(stream);
+        Request::read_head(&mut reader)?.read_body(reader)
+    }
+
+    fn read_head(reader: &mut impl BufRead) -> io::Result<Request> {
         let mut request = Request {
             head: String::new(),
             body: String::new(),
@@ -40,11 +44,19 @@ impl Request {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
         }
-        let body_len = request.header("content-length").unwrap_or("0");
-        let mut body = vec![0; body_len.parse().map_err(io::Error::other)?];
-        reader.read_exact(&mut body)?;
-        request.body = String::from_utf8(body).map_err(io::Error::other)?;
         Ok(request)
+    }
+
+    fn read_body(mut self, mut reader: impl Read) -> io::Result<Request> {
+        let mut body = vec![0; self.body_len()?];
+        reader.read_exact(&mut body)?;
+        self.body = String::from_utf8(body).map_err(io::Error::other)?;
+        Ok(self)
+    }
+
+    fn body_len(&self) -> io::Result<usize> {
+        let len = self.header("content-length").unwrap_or("0");
+        len.parse().map_err(io::Error::other)
     }
 
     /// Returns the value of the header `name`.
@@ -199,10 +211,29 @@ pub(crate) fn serve_tls(respond: impl Fn(&Request) -> Response + Send + Sync + '
 
 /// Reads one request from a connection, and responds to it.
 pub(crate) fn exchange(
-    mut stream: impl Read + Write,
+    stream: impl Read + Write,
     respond: impl FnOnce(&Request) -> Response,
 ) -> io::Result<()> {
-    match respond(&Request::read(&mut stream)?) {
+    exchange_with_limit(stream, usize::MAX, respond)
+}
+
+/// Like [`exchange`], but refuses a longer body than `max_body_len` without reading it. Closing the
+/// connection then resets it. (go-ethereum rpc/http.go validateRequest)
+pub(crate) fn exchange_with_limit(
+    mut stream: impl Read + Write,
+    max_body_len: usize,
+    respond: impl FnOnce(&Request) -> Response,
+) -> io::Result<()> {
+    let mut reader = BufReader::new(&mut stream);
+    let request = Request::read_head(&mut reader)?;
+    let body_len = request.body_len()?;
+    let response = if body_len > max_body_len {
+        let message = format!("content length too large ({body_len}>{max_body_len})\n");
+        Response::new("413 Request Entity Too Large", &message)
+    } else {
+        respond(&request.read_body(reader)?)
+    };
+    match response {
         Response::Raw(text) => stream
             .write_all(text.as_bytes())
             .and_then(|()| stream.flush()),

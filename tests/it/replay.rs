@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use crate::common::command::{command, run_in};
 use crate::common::simulated_cluster::{
-    Block, Failure, FollowSource, Interference, Layout, Process, SimulatedCluster, World,
+    Block, Failure, FollowSource, Interference, Layout, MAX_REQUEST_LEN, Process, SimulatedCluster,
+    World,
 };
 use crate::common::state::read_file_tree;
 use crate::common::{assert_matches_schema, temp_dir};
@@ -533,14 +534,50 @@ fn client_that_has_kept_blocks_without_their_state_is_recognized() {
     }
 }
 
+/// Returns a power failure in which the block that is `depth` below the last one is longer by
+/// `padding_len`.
+fn outage_with_large_block(depth: u64, padding_len: usize) -> Outage {
+    Outage::new(|world| {
+        let number = world.servers[0].node.head.number - depth;
+        world.padding_lens.insert(number, padding_len);
+        fail_power(world);
+        // Each change of leader would make the simulated cluster write the large block again.
+        for server in &mut world.servers {
+            server.conductor.is_paused = true;
+        }
+    })
+}
+
 #[test]
-fn body_limit_is_not_taken_for_a_stopped_op_node() {
+fn replay_ends_before_a_block_that_op_node_refuses_unread() {
+    // op-conductor would have to post the last block, and fail in the same way.
+    for depth in [5, 0] {
+        let outage = outage_with_large_block(depth, MAX_REQUEST_LEN / 2);
+        let report = outage.replay(&["--yes"], 1);
+        assert_eq!(report["reason"], "block_too_large", "{report:#}");
+        assert_eq!(outage.client_number(), outage.head.number - depth - 1);
+        assert!(!report["hint"].as_str().unwrap().contains("gateway"));
+        assert_eq!(outage.replay(&["--yes"], 1)["reason"], "block_too_large");
+    }
+}
+
+#[test]
+fn block_just_below_the_limit_of_op_node_is_replayed() {
+    let outage = outage_with_large_block(5, MAX_REQUEST_LEN / 2 - 2_000);
+    outage.replay(&["--yes"], 0);
+    assert!(outage.client_number() >= outage.head.number - 1);
+}
+
+#[test]
+fn body_limit_of_a_gateway_is_not_taken_for_a_stopped_op_node() {
     let outage = Outage::after_power_failure();
     outage.interfere(
         "admin_postUnsafePayload",
         Failure::Status("413 Content Too Large").into(),
     );
-    assert_eq!(outage.replay(&["--yes"], 1)["reason"], "block_too_large");
+    let report = outage.replay(&["--yes"], 1);
+    assert_eq!(report["reason"], "block_too_large");
+    assert!(report["hint"].as_str().unwrap().contains("gateway"));
 }
 
 #[test]

@@ -13,7 +13,9 @@ use tempfile::TempDir;
 use crate::common::command::command;
 use crate::common::output::{Capture, RunOutput};
 use crate::common::promtool::assert_metrics_serve_alert_group;
-use crate::common::simulated_cluster::{Failure, Layout, Process, SimulatedCluster, World};
+use crate::common::simulated_cluster::{
+    Failure, Layout, MAX_REQUEST_LEN, Process, SimulatedCluster, World,
+};
 use crate::common::{assert_matches_schema, temp_dir};
 use crate::fixtures::cluster::{block, identical_servers, patched};
 use crate::fixtures::watcher::Watcher;
@@ -339,6 +341,24 @@ fn assert_saves_only(reason: &str, fault: impl FnOnce(&mut World)) {
     let _watcher = host.start_watcher();
     let report = host.wait_for("reason", reason).expect_exit(0).json();
     assert_eq!(report["state"], "saves_only");
+}
+
+#[test]
+fn server_is_not_protected_while_its_client_can_lose_a_block_that_op_node_would_refuse() {
+    for (padding_len, later_ms, key, expected) in [
+        (MAX_REQUEST_LEN / 2, 90_000, "reason", "block_too_large"),
+        (MAX_REQUEST_LEN / 2, 200_000, "state", "protected"),
+        (MAX_REQUEST_LEN / 2 - 2_000, 10_000, "state", "protected"),
+    ] {
+        let host = Host::new(|world| {
+            let number = world.servers[0].node.head.number + 1;
+            world.padding_lens.insert(number, padding_len);
+            world.advance(later_ms);
+            world.use_real_hashes();
+        });
+        let _watcher = host.start_watcher();
+        host.wait_for(key, expected).expect_exit(0);
+    }
 }
 
 #[test]

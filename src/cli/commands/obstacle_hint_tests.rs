@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::member::{self, Confirmation, NO_LEADER_HINT, Request};
-use crate::replay::{self, BlockRange};
+use crate::replay::{self, BlockRange, SizeLimit};
 use crate::rpc::MemberCallError;
 use crate::status::observation::NoResponse;
 use crate::status::tests::builder::voter;
@@ -90,7 +90,14 @@ fn replay_obstacles() -> Vec<replay::Obstacle> {
         Obstacle::NewerFormat,
         Obstacle::NotImported { number: 1 },
         Obstacle::ClientDown(NoResponse::InvalidResponse),
-        Obstacle::BlockTooLarge { number: 1 },
+        Obstacle::BlockTooLarge {
+            number: 1,
+            limit: SizeLimit::OpNode,
+        },
+        Obstacle::BlockTooLarge {
+            number: 1,
+            limit: SizeLimit::Gateway,
+        },
         Obstacle::ClientStateMissing { head: 1 },
         Obstacle::OpNodeStarting,
         Obstacle::OpNodeWithoutHead,

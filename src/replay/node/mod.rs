@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::Obstacle;
+use super::size_limit::is_envelope_too_large;
+use super::{Obstacle, SizeLimit};
 use crate::host::NameFollower;
 use crate::payload::Hash;
 use crate::rpc::responses::{BlockInfo, ExecutionBlock, RollupConfig, SyncProgress, SyncStatus};
@@ -136,21 +137,13 @@ impl Node {
     pub(super) fn post_block(
         &self,
         number: u64,
-        envelope: Value,
+        envelope: &Value,
         timeout: Duration,
     ) -> Result<(), Obstacle> {
         let client = ReplayClient::new(timeout.max(QUERY_TIMEOUT));
         self.op_node
-            .send(|address, ips| client.post_block(address, ips, envelope))
-            .map_err(|error| match error {
-                ReplayCallError::BadBlockHash => Obstacle::CorruptBlock { number },
-                error => match call_obstacle(error) {
-                    Obstacle::OpNodeDown(NoResponse::HttpStatus(HTTP_CONTENT_TOO_LARGE)) => {
-                        Obstacle::BlockTooLarge { number }
-                    }
-                    obstacle => obstacle,
-                },
-            })
+            .send(|address, ips| client.post_block(address, ips, envelope.clone()))
+            .map_err(|error| post_obstacle(error, number, envelope))
     }
 
     pub(super) fn reset_op_node(&self) -> Result<(), Obstacle> {
@@ -167,6 +160,34 @@ fn decode_sequencer_active(response: &BatchResponse) -> Result<bool, Obstacle> {
             None => Obstacle::OpNodeDown(NoResponse::InvalidResponse),
         }
     })
+}
+
+/// Returns the obstacle for a failed post of the block `number`.
+///
+/// op-node answers a request above its limit before it has read it, and closes the connection. The
+/// sender then seldom gets that answer, and a gateway reports the failure with a status of its own.
+/// (go-ethereum rpc/http.go validateRequest)
+fn post_obstacle(error: ReplayCallError, number: u64, envelope: &Value) -> Obstacle {
+    if error == ReplayCallError::BadBlockHash {
+        return Obstacle::CorruptBlock { number };
+    }
+    match call_obstacle(error) {
+        Obstacle::OpNodeDown(NoResponse::ConnectionFailed | NoResponse::HttpStatus(_))
+            if is_envelope_too_large(envelope) =>
+        {
+            Obstacle::BlockTooLarge {
+                number,
+                limit: SizeLimit::OpNode,
+            }
+        }
+        Obstacle::OpNodeDown(NoResponse::HttpStatus(HTTP_CONTENT_TOO_LARGE)) => {
+            Obstacle::BlockTooLarge {
+                number,
+                limit: SizeLimit::Gateway,
+            }
+        }
+        obstacle => obstacle,
+    }
 }
 
 fn call_obstacle(error: ReplayCallError) -> Obstacle {

@@ -202,7 +202,7 @@ impl Posting<'_> {
             match self
                 .replay
                 .node
-                .post_block(number, envelope, self.replay.timeout)
+                .post_block(number, &envelope, self.replay.timeout)
             {
                 // The search for the head holds the lock that a post needs.
                 // (op-node/rollup/engine/engine_controller.go OnEvent, AddUnsafePayload)

@@ -10,7 +10,8 @@ use crate::raft::Index;
 use crate::replay::decision::{find_doubt, find_intervention, find_unseen_member};
 use crate::replay::history::History;
 use crate::replay::situation::find_newer_format;
-use crate::replay::{Obstacle, Replay};
+use crate::replay::size_limit::find_large_block;
+use crate::replay::{Obstacle, Replay, SizeLimit};
 use crate::state::entries::log_tail::tail_start;
 use crate::state::raft_chain::{self, BlockReader, RaftChain};
 use crate::state::watcher::saved_blocks::{Amount, COPY_LIMIT, SavedBlocks, UNFLUSHED_BLOCKS};
@@ -40,6 +41,8 @@ struct LogEnd {
     /// Whether that block fails its hash check. After a hard fork, this tool may lack the new rule,
     /// or op-conductor may have dropped the new fields.
     has_wrong_hash: bool,
+    /// The number of a block that a client can still lose, and that op-node would not take back.
+    large_block: Option<u64>,
 }
 
 impl<'a> SelfCheck<'a> {
@@ -88,7 +91,11 @@ impl<'a> SelfCheck<'a> {
             .or(client_head.err())
             .or_else(|| self.replay.node.op_node_state().err())
             .or_else(|| self.cluster_doubt())
-            .or_else(|| history?.stand_down_obstacle());
+            .or_else(|| history?.stand_down_obstacle())
+            .or(end.large_block.map(|number| Obstacle::BlockTooLarge {
+                number,
+                limit: SizeLimit::OpNode,
+            }));
         match obstacle {
             Some(obstacle) => Protection::SavesOnly(self.describe(&obstacle)),
             None if end.has_wrong_hash => Protection::SavesOnly(Reason::new(
@@ -133,11 +140,8 @@ impl<'a> SelfCheck<'a> {
 
     fn read_log_end(&self) -> Result<LogEnd, raft_chain::Error> {
         let dir = &self.replay.server_dir;
-        let start = if self.has_read_failed {
-            Index(0)
-        } else {
-            tail_start(dir)?
-        };
+        let tail = tail_start(dir)?;
+        let start = if self.has_read_failed { Index(0) } else { tail };
         let chain = RaftChain::read(dir, start)?;
         let mut head = None;
         if let Some(chain) = &chain {
@@ -152,6 +156,7 @@ impl<'a> SelfCheck<'a> {
                     .and_then(Block::check_hash)
                     .is_err()
             }),
+            large_block: find_large_block(dir, Index(tail.0.saturating_sub(UNFLUSHED_BLOCKS)))?,
         })
     }
 

@@ -248,9 +248,11 @@ impl World {
         if !self.can_import(server) || !self.servers[server].node.flags.has_admin_api {
             return Err("failed to reach the sequencer".into());
         }
+        let can_post = !self.is_too_large_to_post(head);
         let node = &mut self.servers[server].node;
         // op-conductor posts the block if op-node lacks only this one.
         if head.number == node.head.number + 1
+            && can_post
             && self.blocks.contains(head, node.head)
             && self.blocks.last_valid(head) == head
         {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use op_conductor_init::payload::{Envelope, EnvelopeError};
 
+use super::MAX_REQUEST_LEN;
 use super::chain::Block;
 use super::world::World;
 use crate::common::state::V3_PAYLOAD;
@@ -18,6 +19,7 @@ const STATE_ROOT: usize = PARENT_HASH + 52;
 const BLOCK_NUMBER: usize = PARENT_HASH + 404;
 const TIMESTAMP: usize = PARENT_HASH + 428;
 const BLOCK_HASH: usize = PARENT_HASH + 472;
+const WITHDRAWALS_OFFSET: usize = PARENT_HASH + 508;
 
 /// The hashes that match the content of their blocks.
 #[derive(Debug, Clone, Default)]
@@ -70,6 +72,12 @@ impl World {
         bytes
     }
 
+    /// Returns whether op-node refuses the request for a block, in which each byte takes two.
+    pub(super) fn is_too_large_to_post(&self, block: Block) -> bool {
+        let padding_len = self.padding_lens.get(&block.number);
+        padding_len.is_some_and(|len| 2 * (V3_PAYLOAD.len() + len) > MAX_REQUEST_LEN)
+    }
+
     /// Returns the envelope of a block, in which the block's own hash is not set yet.
     fn encode_content(&self, block: Block) -> Vec<u8> {
         let parent = self.blocks.ancestor(block, block.number - 1).unwrap();
@@ -80,6 +88,11 @@ impl World {
         write_hash(&mut bytes, STATE_ROOT, &block.hash());
         bytes[BLOCK_NUMBER..][..8].copy_from_slice(&block.number.to_le_bytes());
         bytes[TIMESTAMP..][..8].copy_from_slice(&timestamp.to_le_bytes());
+        // There are no withdrawals, so the last transaction ends where the envelope does.
+        let padding_len = self.padding_lens.get(&block.number).unwrap_or(&0);
+        bytes.resize(bytes.len() + padding_len, 0);
+        let payload_len = u32::try_from(bytes.len() - PARENT_HASH).unwrap();
+        bytes[WITHDRAWALS_OFFSET..][..4].copy_from_slice(&payload_len.to_le_bytes());
         bytes
     }
 }

@@ -38,8 +38,12 @@ use state_dirs::StateDirs;
 pub(crate) use world::{Liveness, Process, Server, TICK_MS, World};
 
 use super::http_server::{
-    ErrorObject, HttpServer, Request, Response, RpcResult, exchange, has_client_left, json_rpc_body,
+    ErrorObject, HttpServer, Request, Response, RpcResult, exchange_with_limit, has_client_left,
+    json_rpc_body,
 };
+
+/// The longest request that the programs read. (go-ethereum rpc/http.go defaultBodyLimit)
+pub(crate) const MAX_REQUEST_LEN: usize = 5 << 20;
 
 /// The addresses of the servers. In both layouts, the RPC addresses that `status` derives from the
 /// Raft addresses belong to this cluster.
@@ -198,7 +202,7 @@ impl SimulatedCluster {
         let request_count = AtomicUsize::new(0);
         HttpServer::start(address, move |stream| {
             let accepted_at = Instant::now();
-            exchange(stream, |request| {
+            exchange_with_limit(stream, MAX_REQUEST_LEN, |request| {
                 let Some(state) = state.upgrade() else {
                     return Response::Disconnect;
                 };

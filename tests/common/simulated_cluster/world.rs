@@ -2,6 +2,7 @@
 //!
 //! A world does no I/O and reads no clock. A check can therefore copy it, and see what happens next.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use serde_json::Value;
@@ -73,6 +74,8 @@ pub(crate) struct World {
     /// The value of `--raft.trailing-logs`, if the world [keeps logs](World::keep_logs).
     pub(super) trailing_logs: Option<u64>,
     pub(super) real_hashes: RealHashes,
+    /// The number of bytes by which the blocks with these numbers are longer than the others.
+    pub(crate) padding_lens: BTreeMap<u64, usize>,
     /// The time since the genesis block.
     pub(crate) now_ms: u64,
     /// The time of the genesis block, in seconds since the Unix epoch.
@@ -98,6 +101,7 @@ impl World {
             transfer_kind: TransferKind::LongestLog,
             trailing_logs: None,
             real_hashes: RealHashes::default(),
+            padding_lens: BTreeMap::new(),
             now_ms: head_number * block_time_ms,
             genesis_time: 0,
             max_producer_count: 0,
