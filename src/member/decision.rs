@@ -45,6 +45,9 @@ impl Situation<'_> {
         candidate: Option<&Candidate>,
     ) -> Result<Step, Obstacle> {
         check_single_cluster(&self.view, request.id())?;
+        if let Some(id) = request.id() {
+            self.check_managed(id)?;
+        }
 
         let unknown = Candidate::unknown();
         let candidate = candidate.unwrap_or(&unknown);

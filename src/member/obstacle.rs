@@ -9,6 +9,9 @@ pub(super) const RUN_STATUS: &str = "run `status`, and follow its next step";
 /// The fix for a call that a gateway has answered with HTTP status 401 or 403.
 pub(super) const ALLOW_IN_GATEWAY: &str = "check the credentials and the methods that the gateway \
     allows, or use the server's own URL";
+/// The hint for a request that names another operator's server.
+pub(super) const UNMANAGED_HINT: &str = "leave that server to its operator. If that operator \
+    agrees, give this command a members file that has the server's URLs instead of managed = false";
 /// The hint for a cluster without a responding leader, which `member list` prints too.
 pub(crate) const NO_LEADER_HINT: &str = "run `status`, and follow its next step. On the host of a \
                                          new server, name the cluster with --conductor-rpc or \
@@ -56,6 +59,8 @@ pub(crate) enum Obstacle {
     NothingResponds,
     #[error("no op-conductor responds as the leader")]
     NoLeader,
+    #[error("the leader is {0}, which has managed = false in the members file")]
+    UnmanagedLeader(String),
     #[error("the URL of {0} may lead to another server")]
     UncertainIdentity(String),
     #[error("the URLs lead to more than one cluster")]
@@ -92,6 +97,8 @@ pub(crate) enum Obstacle {
     // The server that the request names.
     #[error("{0} is not a member")]
     NotAMember(String),
+    #[error("the members file has managed = false for {0}")]
+    Unmanaged(String),
     #[error("{0} is not a voter")]
     NotAVoter(String),
     #[error("{0} is already a voter")]
@@ -169,6 +176,7 @@ impl Obstacle {
             Obstacle::NoStandby(_) => "no_standby",
             Obstacle::NotConfirmed(_) => "not_confirmed",
             Obstacle::NotAMember(_) => "not_a_member",
+            Obstacle::Unmanaged(_) | Obstacle::UnmanagedLeader(_) => "unmanaged",
             Obstacle::NotAVoter(_) => "not_a_voter",
             Obstacle::AlreadyAVoter(_) => "already_a_voter",
             Obstacle::ListedAsNonvoter(_) => "listed_as_nonvoter",
@@ -237,8 +245,8 @@ impl Obstacle {
             }
             Obstacle::QuorumUnproven { .. } => {
                 "run `status`, and repair or remove a failed voter first, or give every server's \
-                 URL in --members. If the voters listen only on loopback, and `status` on their \
-                 hosts shows that they follow the leader, add --allow quorum_unproven"
+                 URL in --members. If the voters listen only on loopback or are unmanaged, and \
+                 `status` on their hosts shows that they follow the leader, add --allow quorum_unproven"
             }
             Obstacle::VoterCannotWrite { .. } => {
                 "first free some space on that voter's volume, or repair the volume. Then run \
@@ -254,6 +262,11 @@ impl Obstacle {
                  --if-present"
             }
             Obstacle::NotAMember(_) => "compare the id with `member list`",
+            Obstacle::Unmanaged(_) => UNMANAGED_HINT,
+            Obstacle::UnmanagedLeader(_) => {
+                "ask the operator of that server to make the change, or to transfer leadership to \
+                 one of your servers"
+            }
             Obstacle::NotAVoter(_) => "promote it with `member add` first",
             Obstacle::AlreadyAVoter(_) => "to make it a nonvoter, run `member remove` first",
             Obstacle::OtherAddress { .. } => {

@@ -91,6 +91,9 @@ impl<'a> Situation<'a> {
         allowed: &'a [Risk],
     ) -> Result<Situation<'a>, Obstacle> {
         let view = ClusterView::new(observations);
+        if let Some(leader) = view.unmanaged_leader() {
+            return Err(Obstacle::UnmanagedLeader(leader.id.clone()));
+        }
         let leader = view.responding_leader().ok_or(Obstacle::NoLeader)?;
         if leader.identity == Identity::Guessed || leader.has_wrong_url {
             return Err(Obstacle::UncertainIdentity(leader.id.clone()));
@@ -108,6 +111,14 @@ impl<'a> Situation<'a> {
         server
             .filter(|server| server.member.is_some())
             .ok_or_else(|| Obstacle::NotAMember(id.to_owned()))
+    }
+
+    /// Checks that the member `id`, if there is one, may be contacted and changed from here.
+    pub(super) fn check_managed(&self, id: &str) -> Result<(), Obstacle> {
+        if self.member(id).is_ok_and(|server| server.is_unmanaged) {
+            return Err(Obstacle::Unmanaged(id.to_owned()));
+        }
+        Ok(())
     }
 
     /// Fails with `obstacle`, unless the operator has accepted it.

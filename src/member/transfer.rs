@@ -34,15 +34,18 @@ impl Situation<'_> {
         }
         Err(match best_obstacle {
             None => Obstacle::NoStandby("the leader is the only voter".to_owned()),
-            Some(obstacle @ (Obstacle::NotReady { .. } | Obstacle::ServerUnreachable { .. })) => {
-                Obstacle::NoStandby(obstacle.to_string())
-            }
+            Some(
+                obstacle @ (Obstacle::NotReady { .. }
+                | Obstacle::ServerUnreachable { .. }
+                | Obstacle::Unmanaged(_)),
+            ) => Obstacle::NoStandby(obstacle.to_string()),
             Some(obstacle) => obstacle,
         })
     }
 
     /// Returns the transfer to `target`, which is not the leader.
     pub(super) fn plan_transfer(&self, target: &ServerObservation) -> Result<MemberCall, Obstacle> {
+        self.check_managed(&target.id)?;
         let id = target.id.clone();
         let member = match &target.member {
             Some(member) if target.is_voter() => member,

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{fmt, fs};
 
-use crate::status::observe::{ClusterAccess, RpcTarget};
+use crate::status::observe::{ClusterAccess, NamedCluster};
 
 /// A function that returns the servers in a members file, or a message that has no secret.
-pub(crate) type MembersReader = Box<dyn Fn(&Path) -> Result<Vec<RpcTarget>, String> + Send>;
+pub(crate) type MembersReader = Box<dyn Fn(&Path) -> Result<NamedCluster, String> + Send>;
 
 /// The way to the cluster, according to the last valid version of the members file if there is one.
 #[derive(Debug)]
@@ -79,8 +79,8 @@ impl ClusterSource {
             return Ok(());
         }
         match (file.read)(&file.path) {
-            Ok(targets) => {
-                *access = ClusterAccess::Named(targets);
+            Ok(cluster) => {
+                *access = ClusterAccess::Named(cluster);
                 file.version = version;
                 file.last_error = None;
                 Ok(())
@@ -102,19 +102,20 @@ impl ClusterSource {
 mod tests {
     use super::*;
     use crate::rpc::RpcAddress;
+    use crate::status::observe::RpcTarget;
 
     /// Reads a file that holds a number of servers. Any other text is the error message.
-    fn read_members(path: &Path) -> Result<Vec<RpcTarget>, String> {
+    fn read_members(path: &Path) -> Result<NamedCluster, String> {
         let text = fs::read_to_string(path).unwrap();
         let count: usize = text.parse().map_err(|_| text)?;
         let target = RpcTarget::from_address(RpcAddress::new("127.0.0.1", 0));
-        Ok(vec![target; count])
+        Ok(NamedCluster::from_targets(vec![target; count]))
     }
 
     #[test]
     fn last_valid_members_stay_in_use_and_a_lasting_error_is_returned_once() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let source = ClusterSource::new(ClusterAccess::Named(Vec::new()));
+        let source = ClusterSource::new(ClusterAccess::Named(NamedCluster::default()));
         source.follow_file(file.path().to_owned(), Box::new(read_members));
 
         // The lengths differ, because two writes can get the same file time.
@@ -128,10 +129,10 @@ mod tests {
             fs::write(file.path(), text).unwrap();
             assert_eq!(source.refresh().err().as_deref(), error);
             assert_eq!(source.refresh(), Ok(()), "{text}");
-            let ClusterAccess::Named(targets) = source.access() else {
+            let ClusterAccess::Named(cluster) = source.access() else {
                 panic!("the members file is not used");
             };
-            assert_eq!(targets.len(), count, "{text}");
+            assert_eq!(cluster.targets.len(), count, "{text}");
         }
     }
 }

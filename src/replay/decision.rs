@@ -249,8 +249,13 @@ pub(super) fn find_unseen_member(cluster: &Survey) -> Option<Obstacle> {
     if members.peek().is_none() {
         return Some(Obstacle::MembersUnknown);
     }
-    let server = members.find(|member| !member.is_confirmed)?.name.clone();
-    Some(Obstacle::MemberUnreachable { server })
+    let member = members.find(|member| !member.is_confirmed)?;
+    let server = member.name.clone();
+    if member.is_unmanaged {
+        Some(Obstacle::MemberUnmanaged { server })
+    } else {
+        Some(Obstacle::MemberUnreachable { server })
+    }
 }
 
 /// Returns the first reason why a cluster without a producing leader may not be idle. A host that

@@ -71,6 +71,8 @@ pub(crate) enum Obstacle {
     MembersUnknown,
     #[error("op-conductor on {server} does not respond, or is not in this cluster")]
     MemberUnreachable { server: String },
+    #[error("{server} cannot be checked, because the members file has managed = false for it")]
+    MemberUnmanaged { server: String },
     #[error("op-conductor on {server} is paused")]
     ConductorPaused { server: String },
     #[error("{server} has a leader override")]
@@ -129,7 +131,9 @@ impl Obstacle {
             Obstacle::AdminApiMissing => "admin_api_missing",
             Obstacle::OpNodeAhead { .. } => "op_node_ahead",
             Obstacle::OpNodeSequencing => "op_node_sequencing",
-            Obstacle::MembersUnknown | Obstacle::MemberUnreachable { .. } => "voter_unreachable",
+            Obstacle::MembersUnknown
+            | Obstacle::MemberUnreachable { .. }
+            | Obstacle::MemberUnmanaged { .. } => "voter_unreachable",
             Obstacle::ConductorPaused { .. } => "conductor_paused",
             Obstacle::LeaderOverride { .. } => "leader_override",
             Obstacle::OpNodeUnknown { .. } => "op_node_unknown",
@@ -228,6 +232,10 @@ impl Obstacle {
             Obstacle::MemberUnreachable { .. } => &format!(
                 "start that server or, if its RPC has another address, give `replay` the URLs in \
                  --members. In a halt, {REPLAY_BY_HAND}"
+            ),
+            Obstacle::MemberUnmanaged { .. } => &format!(
+                "in a halt, ask the operator of that server whether it is sequencing. Then, \
+                 {REPLAY_BY_HAND}"
             ),
             Obstacle::ConductorPaused { .. } => &format!(
                 "run `member resume --all` once the pause is no longer needed. In a halt, \

@@ -15,7 +15,7 @@ use crate::payload::Head;
 use crate::rpc::RpcAddress;
 use crate::rpc::responses::BlockInfo;
 use crate::state::raft_chain::tests::{block, fork, write_log};
-use crate::status::observe::{ClusterAccess, Producer, Survey, SurveyedServer};
+use crate::status::observe::{ClusterAccess, NamedCluster, Producer, Survey, SurveyedServer};
 
 /// A change, and the id of the obstacle that it causes.
 type Case<T> = (fn(&mut T), &'static str);
@@ -370,7 +370,7 @@ pub(super) fn replay_to(dir: &Path, client: u64, op_node: u64) -> Replay {
         server_dir: dir.to_owned(),
         saved_dir: None,
         node: Node::new(address.clone(), address, None),
-        cluster: ClusterSource::new(ClusterAccess::Named(Vec::new())),
+        cluster: ClusterSource::new(ClusterAccess::Named(NamedCluster::default())),
         timeout: Duration::ZERO,
     }
 }

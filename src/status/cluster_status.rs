@@ -7,7 +7,7 @@ use crate::payload::Hash;
 /// The overall state of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum State {
-    /// The chain advances, there is one leader, every voter is up, and no other condition fails.
+    /// The chain advances, there is one leader, every managed voter is up, and no other condition fails.
     Healthy,
     /// Blocks are produced, but a condition fails.
     Degraded,
@@ -165,6 +165,7 @@ pub(crate) struct ClassifiedServer {
     pub address: Option<String>,
     /// Whether the server is on this host.
     pub is_local: bool,
+    pub is_unmanaged: bool,
     pub membership: MemberKind,
     pub role: RaftRole,
     pub conductor: ConductorState,
@@ -227,6 +228,8 @@ pub(crate) enum ConductorState {
     InOtherCluster,
     /// op-conductor does not respond, but may be running.
     Unreachable,
+    /// op-conductor belongs to another operator, and was not queried.
+    Unmanaged,
 }
 
 impl ConductorState {
@@ -237,7 +240,9 @@ impl ConductorState {
                 Some(true)
             }
             ConductorState::Stopped | ConductorState::Down => Some(false),
-            ConductorState::InOtherCluster | ConductorState::Unreachable => None,
+            ConductorState::InOtherCluster
+            | ConductorState::Unreachable
+            | ConductorState::Unmanaged => None,
         }
     }
 }

@@ -133,6 +133,11 @@ impl<'a> ClusterView<'a> {
         self.leader.filter(|leader| leader.responds_as_leader())
     }
 
+    /// Returns the leader if it belongs to another operator.
+    pub(crate) fn unmanaged_leader(&self) -> Option<&'a ServerObservation> {
+        self.leader.filter(|leader| leader.is_unmanaged)
+    }
+
     /// Returns whether the leader's op-node is sequencing, or `None` if that was not seen.
     pub(super) fn is_leader_sequencing(&self) -> Option<bool> {
         self.leader?.is_sequencing()
@@ -404,6 +409,9 @@ impl<'a> ClusterView<'a> {
         }
         if server.is_in_other_cluster() {
             return ConductorState::InOtherCluster;
+        }
+        if server.is_unmanaged {
+            return ConductorState::Unmanaged;
         }
         match (
             server.local.as_ref().map(|local| local.stage),

@@ -5,7 +5,7 @@
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
@@ -259,6 +259,7 @@ pub(crate) struct HttpServer {
     address: SocketAddr,
     handler: Arc<Handler>,
     is_closing: Arc<AtomicBool>,
+    connection_count: Arc<AtomicUsize>,
     /// The thread that accepts connections while the port is open. It returns its listener.
     acceptor: Option<JoinHandle<TcpListener>>,
     /// Both ends of a connection, which keeps the system from giving a closed port to another test.
@@ -276,6 +277,7 @@ impl HttpServer {
             address,
             handler: Arc::new(handler),
             is_closing: Arc::default(),
+            connection_count: Arc::default(),
             acceptor: None,
             reservation: None,
         };
@@ -285,6 +287,11 @@ impl HttpServer {
 
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Returns the number of connections that clients have opened.
+    pub(crate) fn connection_count(&self) -> usize {
+        self.connection_count.load(Ordering::SeqCst)
     }
 
     /// Makes the port accept connections, unless it does already.
@@ -297,12 +304,14 @@ impl HttpServer {
         self.is_closing.store(false, Ordering::SeqCst);
 
         let is_closing = Arc::clone(&self.is_closing);
+        let connection_count = Arc::clone(&self.connection_count);
         let handler = Arc::clone(&self.handler);
         self.acceptor = Some(thread::spawn(move || {
             for stream in listener.incoming() {
                 if is_closing.load(Ordering::SeqCst) {
                     break;
                 }
+                connection_count.fetch_add(1, Ordering::SeqCst);
                 // I/O errors are expected, because a client may give up at any time.
                 let handler = Arc::clone(&handler);
                 run_on_idle_thread(Box::new(move || handler(&stream?)));

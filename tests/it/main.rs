@@ -101,6 +101,7 @@ mod suites;
 mod text_output;
 mod undo;
 mod unknown_format;
+mod unmanaged_member;
 mod unsupported_stores;
 mod verdicts;
 mod verify;

@@ -83,7 +83,9 @@ pub(crate) fn refuse_ambiguous_default(argv: &Argv<'_>) -> Result<(), Failure> {
     };
     let networks = argv.values_of("--network");
     let network = networks.first().and_then(|name| name.to_str());
-    let targets = rpc_targets::from_members_file(path, network, &[])?.targets;
+    let targets = rpc_targets::from_members_file(path, network, &[])?
+        .cluster
+        .targets;
 
     let processes = Processes::for_discovery();
     for process in processes.conductors() {

@@ -8,13 +8,11 @@ use crate::cluster::MembersFile;
 use crate::raft::Server;
 use crate::rpc::Endpoint;
 
-/// The reason why an op-node without a URL is not checked.
-pub(crate) const NO_URL: &str = "the file has no node_rpc_url for it";
-
 /// The settings that a file lists for one server's op-node.
 pub(crate) struct ListedOpNode {
     pub(crate) id: String,
-    pub(crate) url: Option<String>,
+    /// The URL, or the reason why the op-node is not checked.
+    pub(crate) url: Result<String, &'static str>,
     ca_file: Option<PathBuf>,
 }
 
@@ -27,15 +25,21 @@ pub(crate) fn listed_op_nodes(
 ) -> Vec<ListedOpNode> {
     let mut op_nodes = Vec::new();
     for server in servers {
+        let reason = if file.is_unmanaged(&server.id) {
+            "the file has managed = false for it"
+        } else {
+            "the file has no node_rpc_url for it"
+        };
         op_nodes.push(ListedOpNode {
             id: server.id.clone(),
             url: file
-                .sequencer_setting(&server.id, "node_rpc_url")
-                .map(str::to_owned),
+                .sequencer_url(&server.id, "node_rpc_url")
+                .map(str::to_owned)
+                .ok_or(reason),
             ca_file: file.ca_file(path),
         });
     }
-    if op_nodes.iter().all(|op_node| op_node.url.is_none()) {
+    if op_nodes.iter().all(|op_node| op_node.url.is_err()) {
         return Vec::new();
     }
     op_nodes
@@ -57,8 +61,8 @@ impl ListedOpNode {
     pub(crate) fn to_unrequested_address(&self) -> ClientAddress {
         // The headers can hold credentials, which the user has not meant for these URLs.
         let endpoint = match &self.url {
-            Some(url) => Endpoint::new(url, []).map_err(|error| error.to_string()),
-            None => Err(NO_URL.to_owned()),
+            Ok(url) => Endpoint::new(url, []).map_err(|error| error.to_string()),
+            Err(reason) => Err((*reason).to_owned()),
         };
         ClientAddress {
             is_requested: false,

@@ -14,7 +14,7 @@ use crate::cli::render::shell::conductor_flag;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::member::ListedVoting;
 use crate::rpc::{RpcAddress, RpcError};
-use crate::status::observe::{RpcTarget, RpcTargetError};
+use crate::status::observe::{NamedCluster, RpcTarget, RpcTargetError};
 use crate::text::{redact_url, split_list};
 
 /// The RPC port of op-conductor in the manual, which is suggested for an address without a port.
@@ -29,7 +29,7 @@ const MEMBERS_FLAG: &str = "--members";
 pub(crate) struct RpcTargets {
     /// The name of the cluster in the output: its network, or else its first URL without secrets.
     pub(crate) name: String,
-    pub(crate) targets: Vec<RpcTarget>,
+    pub(crate) cluster: NamedCluster,
     pub(crate) voting: ListedVoting,
     /// The flags with which a printed `member` command finds the same cluster. This is `None` if they
     /// would show a secret.
@@ -39,7 +39,7 @@ pub(crate) struct RpcTargets {
 impl RpcTargets {
     /// Returns whether no cluster is named, so that those of this host are meant.
     pub(crate) fn is_local(&self) -> bool {
-        self.targets.is_empty()
+        self.cluster.targets.is_empty()
     }
 
     /// Returns the cluster of `targets`, which do not come from a members file.
@@ -50,7 +50,7 @@ impl RpcTargets {
             .collect();
         RpcTargets {
             name: first_address(&targets),
-            targets,
+            cluster: NamedCluster::from_targets(targets),
             voting: ListedVoting::default(),
             member_flags,
         }
@@ -232,15 +232,19 @@ pub(crate) fn from_members_file(
     let list = file
         .find_list_of_network(network)
         .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
-    let mut targets = RpcTarget::from_members_file(&file, list, &headers)
+    let mut cluster = NamedCluster::from_members_file(&file, list, &headers)
         .map_err(|error| members_failure(path, error))?;
-    for address in targets.iter_mut().flat_map(RpcTarget::addresses_mut) {
+    for address in cluster
+        .targets
+        .iter_mut()
+        .flat_map(RpcTarget::addresses_mut)
+    {
         address.ca_file = file.ca_file(path);
     }
     let name = list
         .network
         .clone()
-        .unwrap_or_else(|| first_address(&targets));
+        .unwrap_or_else(|| first_address(&cluster.targets));
     let mut member_flags = format!(" {MEMBERS_FLAG} {}", shell_quote_path(path));
     if let Some(network) = network {
         member_flags += &format!(" --network {}", shell_quote(network));
@@ -249,7 +253,7 @@ pub(crate) fn from_members_file(
     let can_repeat = headers.is_empty() && path.is_file();
     Ok(RpcTargets {
         name,
-        targets,
+        cluster,
         voting: ListedVoting::new(&file, list),
         member_flags: can_repeat.then_some(member_flags),
     })
@@ -286,10 +290,10 @@ fn members_failure(path: &Path, error: RpcTargetError) -> Failure {
         RpcTargetError::InvalidUrl { cause, .. } if matches!(*cause, RpcError::Header { .. }) => {
             Failure::new(*cause).context(HEADER_FLAG)
         }
-        RpcTargetError::InvalidUrl { .. } => Failure::new(error).context(context),
+        RpcTargetError::InvalidUrl { .. } | RpcTargetError::NothingManaged => Failure::new(error).context(context),
         RpcTargetError::MissingUrl { .. } => Failure::new(error).context(context).hint(
-            "give the config.toml of op-conductor-ops, with that URL filled in. \
-             `member list --format toml` drafts one. To compare the membership with another \
+            "give the config.toml of op-conductor-ops, with that URL filled in, or with \
+             managed = false for another operator's server. `member list --format toml` drafts one. To compare the membership with another \
              kind of file, use `status --expect`",
         ),
     }
@@ -322,7 +326,7 @@ mod tests {
                       raft_addr = 'a:1'\nconductor_rpc_url = 'https://a:2'\nnode_rpc_url = 'https://a:3'";
         std::fs::write(&path, config).unwrap();
 
-        let mut targets = from_members_file(&path, None, &[]).unwrap().targets;
+        let mut targets = from_members_file(&path, None, &[]).unwrap().cluster.targets;
         let ca_files: Vec<_> = targets[0]
             .addresses_mut()
             .map(|address| address.ca_file.clone())

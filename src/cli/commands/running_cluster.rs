@@ -110,13 +110,13 @@ impl RunningClusterCheck<'_> {
             }
             check_discovery(&discovery, saved)?;
             conductors = discovery.conductors;
-        } else if involves_local_host(&targets.targets) {
+        } else if involves_local_host(&targets.cluster.targets) {
             conductors = processes.conductors();
         }
         assign_saved_blocks(&mut conductors, saved);
 
         let netns_id = processes.own_netns_id();
-        match observe_clusters(&targets.targets, &conductors, netns_id, timeouts, request) {
+        match observe_clusters(&targets.cluster, &conductors, netns_id, timeouts, request) {
             ObservedClusters::Named(mut observations) => {
                 if !observations.is_empty() {
                     self.set_expected_members(&mut observations)?;

@@ -10,6 +10,7 @@ use crate::text::trim_pasted;
 const ID_KEYS: [&str; 2] = ["id", "server_id"];
 const ADDRESS_KEYS: [&str; 3] = ["address", "addr", "raft_addr"];
 const SUFFRAGE_KEY: &str = "suffrage";
+const MANAGED_KEY: &str = "managed";
 /// Boolean keys that are true for a nonvoter.
 const NONVOTER_FLAGS: [&str; 2] = ["non_voter", "is_non_voter"];
 /// Boolean keys that are true for a voter.
@@ -79,6 +80,7 @@ impl<'a> MemberEntry<'a> {
     ) -> Result<Server, MembersError> {
         let id = id.to_owned();
         let address = self.required_string("raft_addr", &["raft_addr"])?;
+        self.is_managed()?;
         if let Some(suffrage) = self.suffrage(&id)? {
             return Ok(Server {
                 suffrage,
@@ -106,6 +108,21 @@ impl<'a> MemberEntry<'a> {
             }),
             None => Err(self.invalid_field("voting", object.describe_keys())),
         }
+    }
+
+    /// Returns whether the server may be contacted and changed from here, which it may unless the
+    /// entry has `managed = false`. (op_conductor_ops/config.py read_config)
+    pub(super) fn is_managed(&self) -> Result<bool, MembersError> {
+        let Some(value) = self.object()?.get(MANAGED_KEY) else {
+            return Ok(true);
+        };
+        self.parse_flag(MANAGED_KEY, value)
+    }
+
+    fn parse_flag(&self, flag: &'static str, value: &Value) -> Result<bool, MembersError> {
+        parse_bool(value).ok_or_else(|| {
+            self.invalid_field(flag, format!("{value}, which is neither true nor false"))
+        })
     }
 
     /// Returns whether the entry has any key that states its suffrage.
@@ -185,11 +202,7 @@ impl<'a> MemberEntry<'a> {
             return Ok(None);
         }
 
-        let Some(is_set) = parse_bool(value) else {
-            return Err(
-                self.invalid_field(flag, format!("{value}, which is neither true nor false"))
-            );
-        };
+        let is_set = self.parse_flag(flag, value)?;
         let suffrage = if is_set == true_means_voter {
             Suffrage::Voter
         } else {

@@ -131,8 +131,24 @@ impl MembersFile {
         }
     }
 
-    /// Returns the string under `key` in the `[sequencers.ID]` table of op-conductor-ops.
-    pub(crate) fn sequencer_setting(&self, id: &str, key: &str) -> Option<&str> {
+    /// Returns whether the `[sequencers.ID]` table of op-conductor-ops has `managed = false`. Such a
+    /// server belongs to another operator, and is never contacted or changed.
+    pub(crate) fn is_unmanaged(&self, id: &str) -> bool {
+        let table = self.sequencer_tables.0.get(id);
+        table.is_some_and(|table| {
+            matches!(
+                MemberEntry::new(id.to_owned(), table).is_managed(),
+                Ok(false)
+            )
+        })
+    }
+
+    /// Returns the URL under `key` in the `[sequencers.ID]` table of op-conductor-ops. An unmanaged
+    /// server has none, whatever its table says.
+    pub(crate) fn sequencer_url(&self, id: &str, key: &str) -> Option<&str> {
+        if self.is_unmanaged(id) {
+            return None;
+        }
         let table = LenientObject::from_value(self.sequencer_tables.0.get(id)?)?;
         table.get(key)?.as_str().map(str::trim)
     }

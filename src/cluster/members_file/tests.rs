@@ -278,3 +278,24 @@ fn network_is_selected_by_name() {
     assert_eq!(first_id_in_network(peers, Some("any")), Ok("a".to_owned()));
     assert_eq!(first_id_in_network(peers, None), Ok("a".to_owned()));
 }
+
+#[test]
+fn unmanaged_member_has_no_url_and_the_key_must_be_a_boolean() {
+    let parse = |value: &str| {
+        MembersFile::parse(&format!(
+            "[networks.n]\nsequencers = ['a']\n[sequencers.a]\nraft_addr = 'a:1'\n\
+             node_rpc_url = 'http://a:2'\nmanaged = {value}"
+        ))
+    };
+    for (value, url) in [
+        ("true", Some("http://a:2")),
+        ("false", None),
+        ("'False'", None),
+    ] {
+        assert_eq!(
+            parse(value).unwrap().sequencer_url("a", "node_rpc_url"),
+            url
+        );
+    }
+    assert!(matches!(parse("'no'"), Err(MembersError::Member { .. })));
+}

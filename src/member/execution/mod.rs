@@ -208,7 +208,7 @@ impl Run<'_> {
     fn max_wait_for(&self, obstacle: &Obstacle) -> Duration {
         let has_begun = !self.report.calls.is_empty();
         match obstacle {
-            Obstacle::NoLeader if has_begun => self.task.wait,
+            Obstacle::NoLeader | Obstacle::UnmanagedLeader(_) if has_begun => self.task.wait,
             Obstacle::ServerUnreachable {
                 reason: NoResponse::Tls(_),
                 ..
@@ -257,6 +257,15 @@ impl Run<'_> {
         }
         self.pending = None;
 
+        // This precedes the queries to the server of the request, which need not be a member yet.
+        if let Some(id) = self.request.id() {
+            situation.check_managed(id)?;
+        }
+        if let Some(entry) = self.request.new_entry()
+            && self.connection.is_unmanaged(entry)
+        {
+            return Err(Obstacle::Unmanaged(entry.id.clone()));
+        }
         if let Request::Add(entry) = &self.request {
             task.voting.check_addition(entry, &self.report.members)?;
         }

@@ -93,19 +93,26 @@ pub(crate) fn find_selection(
     })
 }
 
-/// Returns the selected servers, of which there is at least one.
+/// Returns the selected servers, of which there is at least one. `--all` selects the managed ones.
 fn select_servers<'a>(
     view: &ClusterView<'a>,
     selection: &Selection,
 ) -> Result<Vec<&'a ServerObservation>, Obstacle> {
-    let mut servers: Vec<_> = view.servers().collect();
+    let mut servers: Vec<_> = view
+        .servers()
+        .filter(|server| !server.is_unmanaged)
+        .collect();
     if servers.iter().all(|server| server.response().is_none()) {
         check_tls(view)?;
         return Err(Obstacle::NothingResponds);
     }
     if let Selection::Ids(ids) = selection {
-        if let Some(id) = ids.iter().find(|id| view.observations.server(id).is_none()) {
-            return Err(Obstacle::NotAMember(id.clone()));
+        for id in ids {
+            match view.observations.server(id) {
+                None => return Err(Obstacle::NotAMember(id.clone())),
+                Some(server) if server.is_unmanaged => return Err(Obstacle::Unmanaged(id.clone())),
+                Some(_) => {}
+            }
         }
         servers.retain(|server| ids.contains(&server.id));
     }

@@ -102,6 +102,12 @@ impl PauseRun<'_> {
         let leader = ClusterView::new(observations).responding_leader();
         self.report.leader = leader.map(|leader| leader.id.clone());
         self.report.members = observations.members().cloned().collect();
+        if task.selection == Selection::All {
+            let unmanaged = observations
+                .all_servers()
+                .filter(|server| server.is_unmanaged);
+            self.report.unmanaged_ids = unmanaged.map(|server| server.id.clone()).collect();
+        }
 
         let status = classify(observations);
         if task.call == PauseCall::Resume {
@@ -268,7 +274,7 @@ fn agreed_state(responses: &[ConductorObservation]) -> Option<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::observe::StatusTimeouts;
+    use crate::status::observe::{NamedCluster, StatusTimeouts};
     use crate::status::tests::builder::{ALL, Cluster};
     use crate::status::tests::mock_cluster::{LONG_TIMEOUT, MockCluster, repeat_until};
 
@@ -286,7 +292,7 @@ mod tests {
     /// A [`Cluster`] has no routes, so calls are recorded but not sent.
     fn run_twice(task: &PauseTask, cluster: &Cluster) -> (usize, bool) {
         let mut run = PauseRun {
-            connection: &mut Connection::new(Vec::new(), StatusTimeouts::default()),
+            connection: &mut Connection::new(NamedCluster::default(), StatusTimeouts::default()),
             task,
             report: PauseReport::default(),
             duplicates: Vec::new(),

@@ -1,6 +1,6 @@
 //! The result of a pause or a resume.
 
-use crate::member::obstacle::{ALLOW_IN_GATEWAY, RUN_STATUS};
+use crate::member::obstacle::{ALLOW_IN_GATEWAY, RUN_STATUS, UNMANAGED_HINT};
 use crate::member::{Confirmation, Obstacle};
 use crate::raft::Server;
 use crate::rpc::{CERTIFICATE_HINT, MemberCallError};
@@ -47,6 +47,8 @@ pub(crate) struct PauseReport {
     pub confirmation: Option<Confirmation>,
     /// Whether a dry run has planned a resume that is safe only if the earlier ones have their effect.
     pub has_deferred_resume: bool,
+    /// The members that `--all` has left out, because they have `managed = false`.
+    pub unmanaged_ids: Vec<String>,
     /// The leader and the members at the last observation.
     pub leader: Option<String>,
     pub members: Vec<Server>,
@@ -103,6 +105,7 @@ impl PauseReport {
         Some(match self.obstacle()? {
             Obstacle::NotConfirmed(_) => "if that is so, add --yes",
             Obstacle::NotAMember(_) => "compare the id with `member list`",
+            Obstacle::Unmanaged(_) => UNMANAGED_HINT,
             Obstacle::SeveralClusters
             | Obstacle::UncertainIdentity(_)
             | Obstacle::ServerRpcUnknown(_) => {

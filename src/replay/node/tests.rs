@@ -17,7 +17,7 @@ use crate::replay::tests::info;
 use crate::replay::{ClusterSource, Replay};
 use crate::state::raft_chain::RaftChain;
 use crate::state::raft_chain::tests::{block, encode};
-use crate::status::observe::ClusterAccess;
+use crate::status::observe::{ClusterAccess, NamedCluster};
 
 /// The block number of an op-node that reports no head.
 pub(crate) const NO_HEAD: u64 = 0;
@@ -135,7 +135,7 @@ impl MockReplay {
             server_dir: dir.path().to_owned(),
             saved_dir: None,
             node: node_at(server.port()),
-            cluster: ClusterSource::new(ClusterAccess::Named(Vec::new())),
+            cluster: ClusterSource::new(ClusterAccess::Named(NamedCluster::default())),
             timeout: TIMEOUT,
         };
         MockReplay { replay, node, dir }

@@ -49,6 +49,9 @@ fn check_leadership(view: &ClusterView<'_>, problems: &mut ProblemList) {
         problems.add_for_cluster(ProblemCause::LeadershipRotating);
         return;
     }
+    if let Some(leader) = view.unmanaged_leader() {
+        problems.add(ProblemCause::UnmanagedLeader, leader);
+    }
     let leaders = view.self_declared_leaders();
     if leaders.len() > 1 {
         for leader in leaders {

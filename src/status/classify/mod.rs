@@ -1,7 +1,8 @@
 //! Classifies the observations of a cluster.
 //!
 //! Health must be proven. A cluster is healthy only if the chain is seen to advance, there is one
-//! leader, every voter is up, and no other condition is seen to fail.
+//! leader, every voter is up, and no other condition is seen to fail. A voter with
+//! `managed = false` is not checked. It counts in the size of the quorum, but never as up or ready.
 
 pub(crate) mod clocks;
 mod cluster_problems;
@@ -230,6 +231,10 @@ fn state(view: &ClusterView<'_>, production: BlockProduction, problems: &[Proble
     {
         return State::SplitBrain;
     }
+    // Neither the leader's sequencer nor its log can be seen.
+    if view.unmanaged_leader().is_some() {
+        return State::Unknown;
+    }
     match production {
         BlockProduction::Halted => State::Halted,
         BlockProduction::Unknown => State::Unknown,
@@ -289,6 +294,7 @@ fn server_status(
         id: server.id.clone(),
         address: server.member.as_ref().map(|member| member.address.clone()),
         is_local: server.local.is_some(),
+        is_unmanaged: server.is_unmanaged,
         membership,
         role: role(view, server),
         conductor: view.conductor_state(server),

@@ -17,7 +17,8 @@ pub(super) fn find(
     let mut not_checked = Vec::new();
     for check in OptionalCheck::ALL {
         let servers: Vec<String> = view
-            .voters()
+            .servers()
+            .filter(|server| server.is_voter() || server.is_unmanaged)
             .filter(|server| is_omitted_for_voter(view, problems, check, server))
             .map(|server| server.id.clone())
             .collect();

@@ -199,7 +199,8 @@ fn silence_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<P
         ConductorState::RaftPortOpen
         | ConductorState::Active
         | ConductorState::Paused
-        | ConductorState::InOtherCluster => None,
+        | ConductorState::InOtherCluster
+        | ConductorState::Unmanaged => None,
     }
 }
 

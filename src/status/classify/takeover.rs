@@ -93,7 +93,7 @@ pub(super) fn check_conditions(
     if let Some(problem) = problem {
         return Err(Unready::Problem(problem.clone()));
     }
-    if view.conductor_state(server) != ConductorState::Active {
+    if server.is_unmanaged || view.conductor_state(server) != ConductorState::Active {
         return Err(Unready::Unconfirmed(server.id.clone()));
     }
     Ok(())

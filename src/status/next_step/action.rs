@@ -133,6 +133,8 @@ pub(crate) enum Action {
     /// Bring back one of these voters, because the clients of the others are syncing. `status` on
     /// its host shows how.
     BringBackVoters { servers: Vec<ServerKey> },
+    /// Ask the operator of these servers, which have `managed = false`, to check them.
+    AskOtherOperator { servers: Vec<ServerKey> },
     /// Run `status` as root, because a local op-conductor cannot be inspected.
     RunStatusAsRoot,
     /// Check that the hosts of these servers are up and reachable, or pass one URL per server.

@@ -98,6 +98,7 @@ impl<'a> SequencerEffect<'a> {
             | Action::RunStatusOn { .. }
             | Action::CheckLink { .. }
             | Action::BringBackVoters { .. }
+            | Action::AskOtherOperator { .. }
             | Action::RunStatusAsRoot
             | Action::CheckReachability { .. }
             | Action::CheckCertificate { .. }
@@ -235,7 +236,8 @@ pub(crate) fn deposed_sequencer<'a>(
     (is_deposed && obeys_conductor && is_leader_waiting).then_some(server)
 }
 
-/// Returns whether each of the servers meets `condition`, and is known to be at its address.
+/// Returns whether each of the servers meets `condition`, is known to be at its address, and may be
+/// changed from here.
 fn holds_for_all(
     view: &ClusterView<'_>,
     keys: &[ServerKey],
@@ -243,7 +245,10 @@ fn holds_for_all(
 ) -> bool {
     keys.iter().all(|key| {
         view.observations.find(key).is_some_and(|server| {
-            server.identity != Identity::Guessed && !server.has_wrong_url && condition(server)
+            server.identity != Identity::Guessed
+                && !server.has_wrong_url
+                && !server.is_unmanaged
+                && condition(server)
         })
     })
 }

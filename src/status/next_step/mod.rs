@@ -75,7 +75,9 @@ pub(crate) fn choose_next_step(
         .iter()
         .filter(|problem| !is_irrelevant(&view, problem))
         .flat_map(|problem| actions_for(&view, status, problem))
-        .filter(|action| is_safe(&view, status, action))
+        .filter(|action| {
+            is_safe(&view, status, action) && !is_left_to_other_operator(&view, action)
+        })
         // A fault of the cluster comes before one that may be the observer's own.
         .min_by_key(|action| matches!(action, Action::CheckLink { .. }))
         .unwrap_or_else(|| action_without_cause(&view, status));
@@ -97,6 +99,14 @@ fn is_irrelevant(view: &ClusterView<'_>, problem: &Problem) -> bool {
         .sequencer_before_handover()
         .is_some_and(|sequencer| problem.servers == [sequencer.key()] && !view.is_forked());
     is_about_old_sequencer || view.is_about_dead_minority(problem)
+}
+
+/// Returns whether `action` could start a sequencer while another operator's server leads. Nothing
+/// then shows what that server does. Only the rescue of deleted databases cannot wait.
+fn is_left_to_other_operator(view: &ClusterView<'_>, action: &Action) -> bool {
+    view.unmanaged_leader().is_some()
+        && can_start_sequencer(action)
+        && !matches!(action, Action::RestoreDeletedDatabases { .. })
 }
 
 /// Returns whether the new blocks are known to be the leader's. If the leader has a problem that
@@ -267,6 +277,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             vec![Action::FollowRunbook(Runbook::ChangeMembership)]
         }
         ProblemCause::ProxyDisabled => vec![Action::ExposeOpNode],
+        ProblemCause::UnmanagedLeader => vec![Action::AskOtherOperator { servers }],
         ProblemCause::Intermittent { .. } => vec![Action::WatchCluster],
         // A halt is only a symptom. If no problem explains it, `action_without_cause` decides.
         ProblemCause::ChainHalted { .. } => Vec::new(),
@@ -403,6 +414,12 @@ fn action_without_cause(view: &ClusterView<'_>, status: &ClusterStatus) -> Actio
     {
         return Action::RunStatusAsRoot;
     }
+    let unmanaged: Vec<_> = view.voters().filter(|server| server.is_unmanaged).collect();
+    if !unmanaged.is_empty() && !view.is_quorum_up() {
+        return Action::AskOtherOperator {
+            servers: server_keys(&unmanaged),
+        };
+    }
     let is_sequencer_stuck =
         status.production == BlockProduction::Halted && view.is_leader_sequencing() == Some(true);
     match view.leader {
@@ -419,6 +436,11 @@ fn action_without_cause(view: &ClusterView<'_>, status: &ClusterStatus) -> Actio
 fn inspect_servers(servers: &[&ServerObservation]) -> Action {
     match servers.iter().find(|server| server.local.is_some()) {
         Some(server) => read_conductor_log(server),
+        None if servers.iter().all(|server| server.is_unmanaged) && !servers.is_empty() => {
+            Action::AskOtherOperator {
+                servers: server_keys(servers),
+            }
+        }
         None => Action::RunStatusOn {
             servers: server_keys(servers),
         },
@@ -455,9 +477,7 @@ fn stop_extra_sequencers(view: &ClusterView<'_>, sequencers: &[&ServerObservatio
         // The one sequencer that was seen may be the only one. The leader's host shows whether the
         // leader sequences too.
         if leader.is_sequencing().is_none() && leader.local.is_none() && sequencers.len() == 1 {
-            return vec![Action::RunStatusOn {
-                servers: vec![leader.key()],
-            }];
+            return vec![inspect_servers(&[leader])];
         }
         let others: Vec<_> = sequencers
             .iter()

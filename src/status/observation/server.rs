@@ -19,6 +19,8 @@ pub(crate) struct ServerObservation {
     pub identity: Identity,
     /// Whether a members file has an entry for the server.
     pub is_listed: bool,
+    /// Whether that entry has `managed = false`, so that the server is neither contacted nor changed.
+    pub is_unmanaged: bool,
     /// The server's name in the members file, if that is not its id.
     pub listed_as: Option<String>,
     /// Whether a URL that was given for this server leads to a program of another server.
@@ -79,6 +81,7 @@ impl ServerObservation {
             member,
             identity: Identity::Confirmed,
             is_listed: false,
+            is_unmanaged: false,
             listed_as: None,
             has_wrong_url: false,
             raft_endpoints: Vec::new(),

@@ -3,7 +3,7 @@
 use super::StatusTimeouts;
 use super::local_host::{LocalCluster, observe_local};
 use super::remote::observe_targets;
-use super::target::RpcTarget;
+use super::target::{NamedCluster, RpcTarget};
 use super::watch::CheckRequest;
 use crate::host::ConductorProcess;
 use crate::status::observation::Observations;
@@ -22,23 +22,23 @@ pub(crate) fn involves_local_host(targets: &[RpcTarget]) -> bool {
     targets.is_empty() || targets.iter().any(RpcTarget::is_listed)
 }
 
-/// Observes the cluster of `targets` or, without any, the clusters of the `conductors` of this host.
+/// Observes `cluster` or, if it has no targets, the clusters of the `conductors` of this host.
 /// `own_netns_id` identifies the network namespace of this process.
 pub(crate) fn observe_clusters(
-    targets: &[RpcTarget],
+    cluster: &NamedCluster,
     conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
     timeouts: StatusTimeouts,
     request: CheckRequest<'_>,
 ) -> ObservedClusters {
-    if targets.is_empty() {
+    if cluster.targets.is_empty() {
         return ObservedClusters::Local(observe_local(conductors, own_netns_id, timeouts, request));
     }
-    let locals = if involves_local_host(targets) {
+    let locals = if involves_local_host(&cluster.targets) {
         conductors
     } else {
         &[]
     };
-    let observations = observe_targets(targets, locals, own_netns_id, timeouts, request);
+    let observations = observe_targets(cluster, locals, own_netns_id, timeouts, request);
     ObservedClusters::Named(Box::new(observations))
 }

@@ -15,6 +15,7 @@ use crate::status::observation::{Identity, ServerObservation};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ConfirmedUrls {
     pub member: Server,
+    pub is_unmanaged: bool,
     pub conductor: Option<String>,
     pub op_node: Option<String>,
 }
@@ -38,6 +39,7 @@ impl UrlSources<'_> {
     pub(super) fn confirm(&self) -> ConfirmedUrls {
         let mut urls = ConfirmedUrls {
             member: self.member.clone(),
+            is_unmanaged: self.server.is_unmanaged,
             conductor: None,
             op_node: None,
         };

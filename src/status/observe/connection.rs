@@ -12,7 +12,7 @@ use super::local_server::run_beside;
 use super::network::NetworkView;
 use super::remote::{is_served_by, system_network};
 use super::responses::{CONDUCTOR_QUERIES, decode_conductor};
-use super::target::RpcTarget;
+use super::target::{NamedCluster, RpcTarget};
 use super::watch::CheckRequest;
 use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, Discovery, Processes, VisibilityGap};
@@ -74,9 +74,9 @@ impl Candidate {
 /// The way to the op-conductors of one cluster.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    /// If there are none, the cluster is that of this host.
-    targets: Vec<RpcTarget>,
-    /// The Raft addresses in the members file, by server id. `targets` can also have listings that
+    /// If this has no targets, the cluster is that of this host.
+    cluster: NamedCluster,
+    /// The Raft addresses in the members file, by server id. The targets can also have listings that
     /// only repeat the membership.
     listed_addresses: BTreeMap<String, String>,
     conductors: Vec<ConductorProcess>,
@@ -85,19 +85,25 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) fn new(targets: Vec<RpcTarget>, timeouts: StatusTimeouts) -> Connection {
-        let listed_addresses = targets
+    pub(crate) fn new(cluster: NamedCluster, timeouts: StatusTimeouts) -> Connection {
+        let listed_addresses = cluster
+            .targets
             .iter()
             .flat_map(|target| &target.listings)
             .map(|listing| (listing.id.clone(), listing.address.clone()))
             .collect();
         Connection {
-            targets,
+            cluster,
             listed_addresses,
             conductors: Vec::new(),
             own_netns_id: None,
             timeouts,
         }
+    }
+
+    /// Returns whether the members file forbids any contact with `server`, member or not.
+    pub(crate) fn is_unmanaged(&self, server: &Server) -> bool {
+        self.cluster.unmanaged.contains(server)
     }
 
     pub(crate) fn request_timeout(&self) -> Duration {
@@ -138,7 +144,7 @@ impl Connection {
             ..request
         };
         let observed = observe_clusters(
-            &self.targets,
+            &self.cluster,
             &self.conductors,
             self.own_netns_id,
             self.timeouts,
@@ -185,7 +191,11 @@ impl Connection {
             let sources = UrlSources {
                 member,
                 server,
-                listed: self.targets.iter().find(|target| target.lists(listed_name)),
+                listed: self
+                    .cluster
+                    .targets
+                    .iter()
+                    .find(|target| target.lists(listed_name)),
                 process: processes.find(|process| pid.is_some() && process.pid == pid),
                 is_in_other_namespace: observations.netns_pid(server).is_some(),
                 network: &network,
@@ -231,7 +241,7 @@ impl Connection {
         urls: &ServerUrls,
         network: &NetworkView,
     ) -> (Option<RpcTarget>, Option<&ConductorProcess>) {
-        let listed = self.targets.iter().find(|target| target.lists(id));
+        let listed = self.cluster.targets.iter().find(|target| target.lists(id));
         let running = || self.conductors.iter().filter(|local| local.pid.is_some());
         let is_in_reach = |process: &&ConductorProcess| process.netns_id == self.own_netns_id;
         let address = urls.conductor.as_ref().or(listed.map(RpcTarget::address));
@@ -246,7 +256,7 @@ impl Connection {
             // several clusters can have the same id, so the match must be unique.
             let mut namesakes = running()
                 .filter(|process| process.id == id)
-                .filter(|process| self.targets.is_empty() || is_in_reach(process));
+                .filter(|process| self.cluster.targets.is_empty() || is_in_reach(process));
             let (Some(process), None) = (namesakes.next(), namesakes.next()) else {
                 return (None, None);
             };
@@ -286,15 +296,15 @@ impl Connection {
         // Without targets, the RPC addresses of the other members are derived from the distance
         // between a local server's Raft and RPC ports. A new Raft port would change that distance,
         // so the addresses that have responded become targets.
-        if self.targets.is_empty() {
-            self.targets = observations.servers.iter().filter_map(to_target).collect();
+        if self.cluster.targets.is_empty() {
+            self.cluster.targets = observations.servers.iter().filter_map(to_target).collect();
         }
-        self.targets.retain(|other| {
+        self.cluster.targets.retain(|other| {
             !other.lists(&server.id)
                 && (other.is_listed()
                     || !network.is_same_program(&other.conductor, &target.conductor))
         });
-        self.targets.push(target);
+        self.cluster.targets.push(target);
         has_urls || !is_seen
     }
 

@@ -45,7 +45,7 @@ pub(crate) use state_probe::run_state_probe;
 #[cfg(test)]
 pub(crate) use survey::SurveyedServer;
 pub(crate) use survey::{ClusterAccess, Producer, Survey, survey_cluster};
-pub(crate) use target::{RpcTarget, RpcTargetError};
+pub(crate) use target::{NamedCluster, RpcTarget, RpcTargetError};
 pub(crate) use watch::{CheckRequest, DEADLINE_SAMPLE_INTERVAL};
 
 /// How long the observer waits.

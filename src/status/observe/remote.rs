@@ -6,7 +6,7 @@ use super::local_server::{LocalConductor, run_beside};
 use super::network::NetworkView;
 use super::roster::Roster;
 use super::sampler::Sampler;
-use super::target::RpcTarget;
+use super::target::{NamedCluster, RpcTarget};
 use super::watch::{CheckRequest, watch_status};
 use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, SYSTEM_LOOKUP_TIMEOUT, StartupStage};
@@ -18,7 +18,7 @@ use crate::status::observation::{Observations, Vantage};
 /// of this process. If a members file lists one of them, it is observed as it is without that file.
 /// Only this combination shows both the leader's log and every op-node.
 pub(super) fn observe_targets(
-    targets: &[RpcTarget],
+    cluster: &NamedCluster,
     local_conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
     timeouts: StatusTimeouts,
@@ -26,7 +26,7 @@ pub(super) fn observe_targets(
 ) -> Observations {
     with_target_sampler(
         &system_network(timeouts),
-        targets,
+        cluster,
         local_conductors,
         own_netns_id,
         timeouts,
@@ -37,20 +37,20 @@ pub(super) fn observe_targets(
     )
 }
 
-/// Runs `observe` with a sampler for the cluster of `targets`, and returns its result.
+/// Runs `observe` with a sampler for `cluster`, and returns its result.
 ///
 /// A target may be one of the `local_conductors`, which are the op-conductors of this host. Such a
 /// server is queried at the addresses in its own flags, and its files are read too. Local
 /// op-conductors that match no target are left out.
 pub(super) fn with_target_sampler<T>(
     network: &NetworkView,
-    targets: &[RpcTarget],
+    cluster: &NamedCluster,
     local_conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
     timeouts: StatusTimeouts,
     observe: impl FnOnce(Sampler<'_>) -> T,
 ) -> T {
-    let mut targets = distinct_targets(targets, network);
+    let mut targets = distinct_targets(&cluster.targets, network);
     let inspected = map_concurrently(local_conductors, |process| {
         let mut local = run_beside(process, own_netns_id, || {
             LocalConductor::inspect(process, timeouts)
@@ -79,7 +79,7 @@ pub(super) fn with_target_sampler<T>(
         members.clone_from(&local.members);
     }
 
-    let roster = Roster::new(members, targets);
+    let roster = Roster::new(members, targets).with_unmanaged(cluster.unmanaged.clone());
     observe(Sampler::new(network, roster, locals, vantage, timeouts))
 }
 

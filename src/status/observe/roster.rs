@@ -9,6 +9,8 @@
 //! 4. The name or the `raft_addr` in a members file.
 //! 5. The probable RPC address alone, and then the host alone.
 //! 6. Elimination, if as many URLs as members are left. Such an id is only assumed.
+//!
+//! A member with `managed = false` gets no derived address, and takes no part in the elimination.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -16,7 +18,7 @@ use std::sync::Arc;
 
 use super::load_balancer::BalancerDetector;
 use super::network::{NetworkView, raft_host_and_port};
-use super::target::{LocalAccess, RpcTarget};
+use super::target::{LocalAccess, RpcTarget, UnmanagedMembers};
 use crate::host::threads::map_concurrently;
 use crate::raft::Server;
 use crate::rpc::RpcAddress;
@@ -30,6 +32,7 @@ pub(super) struct Roster {
     members: Vec<Server>,
     /// The op-conductors that the user named, or that are on the local host.
     targets: Vec<RpcTarget>,
+    unmanaged: UnmanagedMembers,
     /// For each target, the id with which it has responded as the leader.
     leader_ids: Vec<Option<String>>,
     /// For each target, whether it leads to several servers. It then stands for none of them.
@@ -53,6 +56,7 @@ pub(super) struct Contact {
     pub(super) url_number: Option<usize>,
     pub(super) local: Option<Arc<LocalAccess>>,
     pub(super) is_listed: bool,
+    pub(super) is_unmanaged: bool,
     pub(super) listed_as: Option<String>,
     /// The member's Raft address according to its flags or a members file, if that is another one.
     pub(super) announced_address: Option<AnnouncedAddress>,
@@ -113,8 +117,13 @@ impl Roster {
             leader_ids: vec![None; targets.len()],
             balancers: vec![BalancerDetector::default(); targets.len()],
             skips_conductors: false,
+            unmanaged: UnmanagedMembers::default(),
             targets,
         }
+    }
+
+    pub(super) fn with_unmanaged(self, unmanaged: UnmanagedMembers) -> Roster {
+        Roster { unmanaged, ..self }
     }
 
     /// Creates a roster for a stopped server that knows no members. Its RPC port is not queried,
@@ -242,13 +251,16 @@ impl Roster {
 
         let mut contacts = Vec::new();
         for member in &self.members {
+            let is_unmanaged = self.unmanaged.contains(member);
             let mut contact = match targets
                 .iter()
                 .find(|target| target.id.as_ref() == Some(&member.id))
             {
                 Some(target) => target.clone(),
+                None if is_unmanaged => derived_contact(member, None, &targets),
                 None => derived_contact(member, port_offset, &targets),
             };
+            contact.is_unmanaged = is_unmanaged;
             contact.member = Some(member.clone());
             contact.announced_address = contact
                 .target_index
@@ -315,6 +327,7 @@ impl Roster {
             url_number: target.url_number,
             local: target.local.clone(),
             is_listed: target.is_listed(),
+            is_unmanaged: false,
             announced_address: None,
             listed_as: None,
             has_wrong_url: false,
@@ -471,7 +484,7 @@ impl Roster {
         let members: Vec<&Server> = self
             .members
             .iter()
-            .filter(|member| !is_assigned(&member.id, contacts))
+            .filter(|member| !is_assigned(&member.id, contacts) && !self.unmanaged.contains(member))
             .collect();
         if members.len() != leftovers.len() {
             return;
@@ -629,6 +642,7 @@ fn derived_contact(member: &Server, port_offset: Option<u16>, targets: &[Contact
         url_number: None,
         local: None,
         is_listed: false,
+        is_unmanaged: false,
         announced_address: None,
         listed_as: None,
         has_wrong_url: false,

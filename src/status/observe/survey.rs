@@ -11,7 +11,7 @@ use super::network::NetworkView;
 use super::remote::with_target_sampler;
 use super::roster::Roster;
 use super::sampler::{BlockLookup, Sampler};
-use super::target::RpcTarget;
+use super::target::NamedCluster;
 use super::watch::SAMPLE_INTERVAL;
 use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, SYSTEM_LOOKUP_TIMEOUT};
@@ -29,7 +29,7 @@ pub(crate) enum ClusterAccess {
     /// The cluster of an op-conductor whose network namespace the caller is in.
     Local(Box<ConductorProcess>),
     /// The cluster at the user's URLs, of which there may be none.
-    Named(Vec<RpcTarget>),
+    Named(NamedCluster),
 }
 
 /// What a cluster showed at one moment.
@@ -51,6 +51,7 @@ pub(crate) struct SurveyedServer {
     /// Whether the server is in the membership, as a voter or as a nonvoter.
     pub is_member: bool,
     pub is_voter: bool,
+    pub is_unmanaged: bool,
     /// Whether op-conductor runs and has responded as this member of this cluster.
     pub is_confirmed: bool,
     pub is_paused: bool,
@@ -101,16 +102,17 @@ pub(super) fn with_sampler(
                 timeouts,
             ))
         }
-        ClusterAccess::Named(targets) if targets.is_empty() => Survey::default(),
-        ClusterAccess::Named(targets) => {
+        ClusterAccess::Named(cluster) if cluster.targets.is_empty() => Survey::default(),
+        ClusterAccess::Named(cluster) => {
             let network = NetworkView::from_followed_names(SYSTEM_LOOKUP_TIMEOUT);
             // If DNS hangs, the timeouts of the first lookups must not add up.
-            let addresses: Vec<_> = targets
+            let addresses: Vec<_> = cluster
+                .targets
                 .iter()
                 .flat_map(|target| target.op_node.iter().chain([&target.conductor]))
                 .collect();
             map_concurrently(&addresses, |address| network.resolve(&address.host));
-            with_target_sampler(&network, targets, &[], None, timeouts, survey)
+            with_target_sampler(&network, cluster, &[], None, timeouts, survey)
         }
     }
 }
@@ -195,6 +197,7 @@ pub(super) fn identify_server(server: &ServerObservation) -> SurveyedServer {
         op_node_address: server.op_node_rpc.as_ref().map(|rpc| rpc.display.clone()),
         is_member: server.member.is_some(),
         is_voter: server.is_voter(),
+        is_unmanaged: server.is_unmanaged,
         is_confirmed: is_confirmed(server),
         is_paused: server.is_paused() == Some(true),
         has_override: server.has_override(),

@@ -3,10 +3,21 @@
 use std::sync::Arc;
 
 use super::network::NetworkView;
-use crate::cluster::{MemberList, MembersFile};
+use crate::cluster::{MemberList, MembersFile, is_same_endpoint};
 use crate::host::ConductorProcess;
 use crate::raft::Server;
 use crate::rpc::{RpcAddress, RpcError};
+
+/// A cluster as the user named it. The default names none.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct NamedCluster {
+    pub(crate) targets: Vec<RpcTarget>,
+    pub(crate) unmanaged: UnmanagedMembers,
+}
+
+/// The entries of a members file that have `managed = false`.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct UnmanagedMembers(Vec<Server>);
 
 /// An op-conductor that the user named. The user's headers are sent only to these addresses.
 #[derive(Debug, Clone)]
@@ -36,12 +47,63 @@ pub(super) struct LocalAccess {
 pub(crate) enum RpcTargetError {
     #[error("server {id:?} has no conductor_rpc_url")]
     MissingUrl { id: String },
+    #[error("every server has managed = false, so none can be queried")]
+    NothingManaged,
     #[error("{key} of server {id:?}: {cause}")]
     InvalidUrl {
         id: String,
         key: &'static str,
         cause: Box<RpcError>,
     },
+}
+
+impl NamedCluster {
+    /// Returns the cluster of `list`, which is one of the lists of `file`.
+    pub(crate) fn from_members_file(
+        file: &MembersFile,
+        list: &MemberList,
+        headers: &[&str],
+    ) -> Result<NamedCluster, RpcTargetError> {
+        let mut cluster = NamedCluster::default();
+        for server in &list.servers {
+            let id = &server.id;
+            if file.is_unmanaged(id) {
+                cluster.unmanaged.0.push(Server::clone(server));
+                continue;
+            }
+            let conductor = parse_member_url(file, id, "conductor_rpc_url", headers)?;
+            cluster.targets.push(RpcTarget {
+                listings: vec![Server::clone(server)],
+                local: None,
+                conductor: conductor
+                    .ok_or_else(|| RpcTargetError::MissingUrl { id: id.clone() })?,
+                op_node: parse_member_url(file, id, "node_rpc_url", headers)?,
+                url_number: None,
+            });
+        }
+        if cluster.targets.is_empty() {
+            return Err(RpcTargetError::NothingManaged);
+        }
+        Ok(cluster)
+    }
+
+    /// Returns the cluster of `targets`, which do not come from a members file.
+    pub(crate) fn from_targets(targets: Vec<RpcTarget>) -> NamedCluster {
+        NamedCluster {
+            targets,
+            unmanaged: UnmanagedMembers::default(),
+        }
+    }
+}
+
+impl UnmanagedMembers {
+    /// Returns whether an entry has the id or the Raft address of `server`. The names in a file need
+    /// not be the Raft ids.
+    pub(crate) fn contains(&self, server: &Server) -> bool {
+        self.0
+            .iter()
+            .any(|entry| entry.id == server.id || is_same_endpoint(&entry.address, &server.address))
+    }
 }
 
 impl RpcTarget {
@@ -59,28 +121,6 @@ impl RpcTarget {
             op_node: None,
             url_number: None,
         }
-    }
-
-    /// Returns a target for each member of `list`, which is one of the lists of `file`.
-    pub(crate) fn from_members_file(
-        file: &MembersFile,
-        list: &MemberList,
-        headers: &[&str],
-    ) -> Result<Vec<RpcTarget>, RpcTargetError> {
-        let mut targets = Vec::new();
-        for server in &list.servers {
-            let id = &server.id;
-            let conductor = parse_member_url(file, id, "conductor_rpc_url", headers)?;
-            targets.push(RpcTarget {
-                listings: vec![Server::clone(server)],
-                local: None,
-                conductor: conductor
-                    .ok_or_else(|| RpcTargetError::MissingUrl { id: id.clone() })?,
-                op_node: parse_member_url(file, id, "node_rpc_url", headers)?,
-                url_number: None,
-            });
-        }
-        Ok(targets)
     }
 
     /// Returns whether the target comes from a members file.
@@ -111,7 +151,7 @@ fn parse_member_url(
     key: &'static str,
     headers: &[&str],
 ) -> Result<Option<RpcAddress>, RpcTargetError> {
-    let Some(url) = file.sequencer_setting(id, key) else {
+    let Some(url) = file.sequencer_url(id, key) else {
         return Ok(None);
     };
     match RpcAddress::parse(url, headers) {
@@ -134,7 +174,8 @@ mod tests {
         );
         let file = MembersFile::parse(&text).unwrap();
         assert!(!format!("{file:?}").contains("secret"));
-        RpcTarget::from_members_file(&file, file.list_of_network(None).unwrap(), &[])
+        NamedCluster::from_members_file(&file, file.list_of_network(None).unwrap(), &[])
+            .map(|cluster| cluster.targets)
     }
 
     #[test]
@@ -148,6 +189,14 @@ mod tests {
             targets[0].op_node.as_ref().unwrap().to_string(),
             "http://b:2/..."
         );
+    }
+
+    #[test]
+    fn file_without_a_managed_member_does_not_stand_for_the_local_cluster() {
+        assert!(matches!(
+            parse_targets("managed = false\nconductor_rpc_url = 'http://a:1'"),
+            Err(RpcTargetError::NothingManaged)
+        ));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::remote::{observe_targets, system_network, with_target_sampler};
-use super::{CheckRequest, RpcTarget, StatusTimeouts};
+use super::{CheckRequest, NamedCluster, RpcTarget, StatusTimeouts};
 use crate::host::ConductorProcess;
 use crate::http_server::{ErrorObject, Response, serve};
 use crate::status::classify::classify;
@@ -22,7 +22,13 @@ fn observe(mock: &MockCluster, failover: Duration) -> Observations {
         failover,
         ..StatusTimeouts::default()
     };
-    observe_targets(&targets, &[], None, timeouts, CheckRequest::default())
+    observe_targets(
+        &NamedCluster::from_targets(targets.to_vec()),
+        &[],
+        None,
+        timeouts,
+        CheckRequest::default(),
+    )
 }
 
 #[test]
@@ -74,7 +80,7 @@ fn sample(targets: &[RpcTarget], processes: &[ConductorProcess]) -> Cluster {
     let network = system_network(timeouts);
     let observations = with_target_sampler(
         &network,
-        targets,
+        &NamedCluster::from_targets(targets.to_vec()),
         processes,
         None,
         timeouts,

@@ -293,6 +293,10 @@ impl fmt::Display for Problem {
                 f,
                 "the RPC proxy of {ids} is disabled (--rpc.enable-proxy), so no op-node can be seen"
             ),
+            ProblemCause::UnmanagedLeader => write!(
+                f,
+                "the leader, {ids}, cannot be checked, because it has managed = false"
+            ),
             ProblemCause::Intermittent { earlier } => write!(
                 f,
                 "the cluster did not stay healthy (the last problem was: {earlier})"

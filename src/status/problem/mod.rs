@@ -201,6 +201,8 @@ pub(crate) enum ProblemCause {
     MembershipMismatch,
     /// No op-node can be seen, because op-conductor does not forward requests.
     ProxyDisabled,
+    /// The leader belongs to another operator, so its sequencer cannot be seen.
+    UnmanagedLeader,
     /// The problem `earlier` is gone, but has kept a wait from succeeding before its deadline.
     Intermittent {
         earlier: String,
@@ -311,6 +313,7 @@ impl ProblemCause {
             ProblemCause::ServerUnhealthy => "server_unhealthy",
             ProblemCause::MembershipMismatch => "membership_mismatch",
             ProblemCause::ProxyDisabled => "proxy_disabled",
+            ProblemCause::UnmanagedLeader => "unmanaged_leader",
             ProblemCause::Intermittent { .. } => "intermittent_problem",
             ProblemCause::ChainHalted { .. } => "chain_halted",
             ProblemCause::LoopbackAdvertised(_) => "loopback_advertised",
@@ -322,6 +325,7 @@ impl ProblemCause {
         match self {
             ProblemCause::MembershipMismatch
             | ProblemCause::ProxyDisabled
+            | ProblemCause::UnmanagedLeader
             | ProblemCause::CatchingUp { .. }
             | ProblemCause::FallingBehind { .. }
             | ProblemCause::LoopbackAdvertised(_)
@@ -489,6 +493,7 @@ impl ProblemCause {
             | ProblemCause::ServerUnhealthy
             | ProblemCause::MembershipMismatch
             | ProblemCause::ProxyDisabled
+            | ProblemCause::UnmanagedLeader
             | ProblemCause::Intermittent { .. }
             | ProblemCause::ChainHalted { .. }
             | ProblemCause::LoopbackAdvertised(_) => false,
@@ -563,6 +568,7 @@ impl ProblemCause {
             ProblemCause::ServerUnhealthy
             | ProblemCause::MembershipMismatch
             | ProblemCause::ProxyDisabled
+            | ProblemCause::UnmanagedLeader
             | ProblemCause::Intermittent { .. }
             | ProblemCause::ChainHalted { .. }
             | ProblemCause::LoopbackAdvertised(_) => Scope::Symptom,

@@ -10,7 +10,7 @@ use crate::http_server::{ErrorObject, Response, RpcResult, serve};
 use crate::raft::Server;
 use crate::rpc::RpcAddress;
 use crate::status::observation::Route;
-use crate::status::observe::{Connection, RpcTarget, StatusTimeouts};
+use crate::status::observe::{Connection, NamedCluster, RpcTarget, StatusTimeouts};
 use crate::status::tests::builder::{ALL, Cluster, HEAD, NOW, block, voter};
 
 /// A timeout that a busy machine does not reach.
@@ -133,7 +133,7 @@ impl MockCluster {
             failover: Duration::from_millis(300),
             ..StatusTimeouts::from_request_timeout(LONG_TIMEOUT)
         };
-        Connection::new(targets.to_vec(), timeouts)
+        Connection::new(NamedCluster::from_targets(targets.to_vec()), timeouts)
     }
 
     /// Returns the observations of a healthy cluster, with the addresses of these servers.

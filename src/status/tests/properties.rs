@@ -363,6 +363,7 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
         | Action::WatchCluster
         | Action::CheckLeaderLog { .. }
         | Action::RunStatusOn { .. }
+        | Action::AskOtherOperator { .. }
         | Action::CheckLink { .. }
         | Action::BringBackVoters { .. }
         | Action::RunStatusAsRoot

@@ -104,10 +104,11 @@ impl Wait {
     }
 }
 
-/// Returns the op-nodes of all voters, or `None` unless each of them was seen.
+/// Returns the op-nodes of all managed voters, or `None` unless each of them was seen.
 fn op_nodes_of_voters(observations: &Observations) -> Option<Vec<&OpNodeObservation>> {
     ClusterView::new(observations)
         .voters()
+        .filter(|server| !server.is_unmanaged)
         .map(|server| server.op_node.status())
         .collect()
 }

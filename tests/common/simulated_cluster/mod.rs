@@ -221,6 +221,16 @@ impl SimulatedCluster {
         format!("http://{}", self.addresses[&process])
     }
 
+    /// Returns the number of connections to all ports of a server, including its Raft port.
+    pub(crate) fn connection_count(&self, server: usize) -> usize {
+        let state = self.state();
+        let ports = state.ports.iter();
+        ports
+            .filter(|(process, _)| process.server() == server)
+            .map(|(_, port)| port.connection_count())
+            .sum()
+    }
+
     /// Returns the state directory of a server, in a world that [keeps logs](World::keep_logs).
     /// The first call creates the directories of all servers.
     pub(crate) fn state_dir(&self, server: usize) -> PathBuf {

@@ -37,8 +37,8 @@ pub(super) struct ListOptions {
 
 impl ListOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
-        let cluster = self.cluster.rpc.resolve()?;
-        let mut connection = Connection::new(cluster.targets, self.cluster.timeouts());
+        let targets = self.cluster.rpc.resolve()?;
+        let mut connection = Connection::new(targets.cluster, self.cluster.timeouts());
         let observations = connection.observe(None).map_err(to_failure)?;
         let report = execution::list(&observations);
         if report.members.is_empty() {
@@ -52,7 +52,7 @@ impl ListOptions {
             ListFormat::Json => print_json(&ListOutput::new(&report))?,
             ListFormat::Toml => {
                 let servers = connection.confirm_urls(&observations);
-                self.print_draft(&cluster.name, &servers)?;
+                self.print_draft(&targets.name, &servers)?;
             }
         }
         if report.leader.is_some() {
@@ -71,6 +71,7 @@ impl ListOptions {
         print(&ops_config::render(network, servers))?;
         if servers
             .iter()
+            .filter(|urls| !urls.is_unmanaged)
             .any(|urls| urls.conductor.is_none() || urls.op_node.is_none())
         {
             notice("note: some URLs are not confirmed. Fill in the lines that are comments");

@@ -294,9 +294,9 @@ impl ClusterOptions {
 
     /// Returns the way to the cluster, and what the members file says about its voters.
     fn connect(&self) -> Result<(Connection, ListedVoting), Failure> {
-        let cluster = self.rpc.resolve()?;
-        let connection = Connection::new(cluster.targets, self.timeouts());
-        Ok((connection, cluster.voting))
+        let targets = self.rpc.resolve()?;
+        let connection = Connection::new(targets.cluster, self.timeouts());
+        Ok((connection, targets.voting))
     }
 
     fn timeouts(&self) -> StatusTimeouts {

@@ -19,8 +19,12 @@ pub(super) fn render(network: &str, servers: &[ConfirmedUrls]) -> String {
         let member = &urls.member;
         text += &format!("\n[sequencers.{}]\n", quote_key(&member.id));
         text += &format!("raft_addr = {}\n", quote(&member.address));
-        text += &url_line("conductor_rpc_url", urls.conductor.as_deref());
-        text += &url_line("node_rpc_url", urls.op_node.as_deref());
+        if urls.is_unmanaged {
+            text += "managed = false\n";
+        } else {
+            text += &url_line("conductor_rpc_url", urls.conductor.as_deref());
+            text += &url_line("node_rpc_url", urls.op_node.as_deref());
+        }
         text += &format!("voting = {}\n", member.suffrage == Suffrage::Voter);
     }
     text

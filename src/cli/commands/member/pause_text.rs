@@ -62,6 +62,14 @@ pub(super) fn render(task: &PauseTask, report: &PauseReport, summary: &str) -> S
     if report.has_unidentified_server() {
         text += "Not checked: whether each URL leads to a different server\n";
     }
+    if !report.unmanaged_ids.is_empty() {
+        let servers = join_with_and(&report.unmanaged_ids);
+        text += &wrap(
+            "Not checked: ",
+            2,
+            &format!("op-conductor on {servers}, which only its own operator can change"),
+        );
+    }
 
     let has_succeeded = report.obstacle().is_none();
     match task.call {

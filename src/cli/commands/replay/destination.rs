@@ -13,7 +13,7 @@ use crate::cli::render::text::shell_quote_path;
 use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::replay::{ClusterSource, Node};
 use crate::rpc::RpcAddress;
-use crate::status::observe::{ClusterAccess, RpcTarget, run_beside};
+use crate::status::observe::{ClusterAccess, NamedCluster, RpcTarget, run_beside};
 
 const GIVE_URLS: &str = "pass the state directory, --node-rpc, --execution-rpc and --conductor-rpc";
 
@@ -57,7 +57,7 @@ impl DestinationOptions {
             path.clone(),
             Box::new(move |path| {
                 rpc_targets::from_members_file(path, network.as_deref(), &headers)
-                    .map(|members| members.targets)
+                    .map(|members| members.cluster)
                     .map_err(|failure| failure.message_and_hint())
             }),
         );
@@ -66,12 +66,12 @@ impl DestinationOptions {
     /// Returns the given programs, or else those of a local op-conductor. If there are several,
     /// `state_dir` selects one.
     pub(super) fn resolve(&self, state_dir: Option<&Path>) -> Result<Destination, Failure> {
-        let targets = self.cluster.resolve()?.targets;
+        let named = self.cluster.resolve()?.cluster;
         if let (Some(op_node), Some(client)) = (&self.node_rpc, &self.execution_rpc) {
             return Ok(Destination {
                 op_node: self.cluster.address("--node-rpc", op_node)?,
                 client: self.cluster.address("--execution-rpc", client)?,
-                cluster: ClusterAccess::Named(targets),
+                cluster: ClusterAccess::Named(named),
                 local: None,
                 own_netns_id: None,
             });
@@ -82,10 +82,10 @@ impl DestinationOptions {
         Ok(Destination {
             op_node: flag_address(&process, "node.rpc")?,
             client: flag_address(&process, "execution.rpc")?,
-            cluster: if targets.is_empty() {
+            cluster: if named.targets.is_empty() {
                 ClusterAccess::Local(Box::new(process.clone()))
             } else {
-                ClusterAccess::Named(targets)
+                ClusterAccess::Named(named)
             },
             local: Some(process),
             own_netns_id: processes.own_netns_id(),
@@ -181,7 +181,8 @@ impl Destination {
             return Err(Failure::new(error).hint(GIVE_URLS));
         }
         if matches!(self.cluster, ClusterAccess::Local(_)) {
-            self.cluster = ClusterAccess::Named(vec![RpcTarget::from_address(process.rpc)]);
+            let targets = vec![RpcTarget::from_address(process.rpc)];
+            self.cluster = ClusterAccess::Named(NamedCluster::from_targets(targets));
         }
         Ok(self)
     }

@@ -53,6 +53,7 @@ struct ServerJson<'a> {
     role: Option<&'static str>,
     /// This is null for a server that is not a member.
     suffrage: Option<&'static str>,
+    managed: bool,
     #[serde(rename = "runs")]
     is_up: Option<bool>,
     paused: Option<bool>,
@@ -135,6 +136,7 @@ fn server_json(server: &ClassifiedServer) -> ServerJson<'_> {
             MemberKind::Nonvoter => Some("nonvoter"),
             MemberKind::NotAMember | MemberKind::Unknown => None,
         },
+        managed: !server.is_unmanaged,
         is_up: server.conductor.is_up(),
         paused: server.is_paused,
         healthy: server.is_healthy,

@@ -289,6 +289,7 @@ fn conductor_cell(state: ConductorState) -> &'static str {
         ConductorState::InOtherCluster => "other cluster",
         ConductorState::Down => "down",
         ConductorState::Unreachable => "unreachable",
+        ConductorState::Unmanaged => "unmanaged",
     }
 }
 
@@ -470,7 +471,15 @@ fn quorum_line(quorum: Quorum, status: &ClusterStatus, observations: &Observatio
         .not_checked
         .iter()
         .find(|entry| entry.check == OptionalCheck::ConductorState)
-        .map(|entry| format!(", {} not checked", entry.servers.len()))
+        .map(|entry| {
+            let servers = entry
+                .servers
+                .iter()
+                .filter_map(|id| observations.server(id));
+            servers.filter(|server| server.is_voter()).count()
+        })
+        .filter(|count| *count > 0)
+        .map(|count| format!(", {count} not checked"))
         .unwrap_or_default();
     let voters = pluralize(quorum.voters as u64, "voter", "voters");
     let tolerance = quorum

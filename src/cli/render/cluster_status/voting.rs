@@ -30,14 +30,17 @@ impl ClusterReport {
     /// Returns the step for the first nonvoter that the file lists as a voter, as after an interrupted
     /// `member add`. In the opposite case, the file may be the one that is wrong.
     fn promotion_step(&self, member_flags: Option<&str>) -> Option<RenderedStep> {
-        let mut mismatches = self.voting_mismatches.iter();
-        let nonvoter = mismatches.find(|member| member.suffrage != Suffrage::Voter)?;
+        let observations = self.observations()?;
+        let nonvoter = self.voting_mismatches.iter().find(|member| {
+            let server = observations.server(&member.id);
+            member.suffrage != Suffrage::Voter && server.is_some_and(|server| !server.is_unmanaged)
+        })?;
         let request = Request::Add(Server {
             suffrage: Suffrage::Voter,
             ..nonvoter.clone()
         });
         let mut command = None;
-        if is_accepted(&request, self.observations()?, self.status()?) {
+        if is_accepted(&request, observations, self.status()?) {
             let argument = format!("{}={}", nonvoter.id, nonvoter.address);
             command = member_flags.and_then(|flags| member_command("add", &argument, flags));
         }

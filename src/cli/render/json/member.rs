@@ -59,6 +59,8 @@ pub(crate) struct ChangeOutput<'a> {
     not_checked: Vec<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unseen_disks: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unmanaged: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     conductors: Option<Vec<ConductorJson<'a>>>,
 }
@@ -115,6 +117,7 @@ impl<'a> ChangeOutput<'a> {
             cluster: ListOutput::new(report),
             not_checked: not_checked.collect(),
             unseen_disks: report.unseen_disks.clone(),
+            unmanaged: Vec::new(),
             conductors: None,
         }
     }
@@ -157,6 +160,7 @@ impl<'a> ChangeOutput<'a> {
             cluster: ListOutput::from_members(report.leader.as_deref(), &report.members),
             not_checked,
             unseen_disks: Vec::new(),
+            unmanaged: report.unmanaged_ids.clone(),
             conductors: Some(conductors.collect()),
         }
     }

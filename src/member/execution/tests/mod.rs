@@ -11,7 +11,7 @@ use crate::rpc::MemberCallError::{
     AddressUnreachable, NotLeader, RateLimited, TransferInProgress, TransferTimeout, Unknown,
 };
 use crate::status::observation::{ChainProgress, NoResponse};
-use crate::status::observe::StatusTimeouts;
+use crate::status::observe::{NamedCluster, StatusTimeouts};
 use crate::status::tests::builder::{Cluster, HEAD, voter};
 
 const WAIT: Duration = Duration::from_secs(3600);
@@ -31,7 +31,7 @@ fn task(request: Request) -> Task {
 /// Passes a new run to `test`. A [`Cluster`] has no routes, so calls are recorded but not sent.
 fn with_run(task: &Task, test: impl FnOnce(&mut Run<'_>)) {
     test(&mut Run {
-        connection: &mut Connection::new(Vec::new(), StatusTimeouts::default()),
+        connection: &mut Connection::new(NamedCluster::default(), StatusTimeouts::default()),
         task,
         on_event: &mut |_| {},
         request: task.request.clone(),

@@ -10,7 +10,7 @@ use crate::status::observe::roster::Contact;
 impl Sampler<'_> {
     /// Returns whether `server` belongs on this host, but does not listen here.
     pub(super) fn is_absent_here(&self, contact: &Contact, server: &ServerObservation) -> bool {
-        if contact.local.is_some() || server.conductor.is_ok() {
+        if contact.local.is_some() || contact.is_unmanaged || server.conductor.is_ok() {
             return false;
         }
         if contact.member.is_some() {

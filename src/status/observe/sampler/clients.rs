@@ -401,6 +401,7 @@ mod tests {
             target_index: None,
             url_number: None,
             local: None,
+            is_unmanaged: false,
             is_listed: false,
             listed_as: None,
             announced_address: None,

@@ -334,6 +334,9 @@ impl<'a> Sampler<'a> {
             return;
         };
         server.raft_endpoints = self.network.raft_endpoints(member);
+        if contact.is_unmanaged {
+            return;
+        }
 
         // From a member's host, the Raft ports of the other members are always probed. The host's
         // own port is not, because behind NAT a host may be unable to reach its advertised address.
@@ -460,6 +463,7 @@ impl<'a> Sampler<'a> {
         ServerObservation {
             identity: contact.identity,
             is_listed: contact.is_listed,
+            is_unmanaged: contact.is_unmanaged,
             listed_as: contact.listed_as.clone(),
             has_wrong_url: contact.has_wrong_url,
             op_node_rpc: contact

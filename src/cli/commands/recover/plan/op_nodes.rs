@@ -7,7 +7,7 @@ use anyhow::anyhow;
 use super::Options;
 use crate::cli::args::clients::resolve_endpoint;
 use crate::cli::args::members_file;
-use crate::cli::args::op_nodes::{ListedOpNode, NO_URL, listed_op_nodes};
+use crate::cli::args::op_nodes::{ListedOpNode, listed_op_nodes};
 use crate::cli::failure::Failure;
 use crate::cluster::MembersFile;
 use crate::recover::{ClientAddress, Input};
@@ -35,12 +35,12 @@ impl Options {
         let mut addresses = Vec::new();
         for op_node in &requested {
             let endpoint = match &op_node.url {
-                Some(url) => Ok(resolve_endpoint(
+                Ok(url) => Ok(resolve_endpoint(
                     OP_NODES_FLAG,
                     &url.clone().into(),
                     headers,
                 )?),
-                None => Err(NO_URL.to_owned()),
+                Err(reason) => Err((*reason).to_owned()),
             };
             addresses.push(op_node.to_address(endpoint));
         }

@@ -104,6 +104,14 @@ pub(super) fn run_status_on(servers: &[ServerKey]) -> RenderedStep {
     manual_step(ActionId::VerifyOtherServers, &text)
 }
 
+pub(super) fn ask_other_operator(servers: &[ServerKey]) -> RenderedStep {
+    let text = format!(
+        "Ask the operator of {} to check the cluster from there",
+        join_with_and(servers)
+    );
+    manual_step(ActionId::VerifyOtherServers, &text)
+}
+
 pub(super) fn check_link(servers: &[ServerKey]) -> RenderedStep {
     let text = format!(
         "Run `op-conductor-init status` on {}, because the timeouts may be due to the network. If \

@@ -14,9 +14,9 @@ use calls::{
     transfer_leadership, update_raft_address,
 };
 use checks::{
-    bring_back_voters, check_certificate, check_dependency, check_leader_log, check_link,
-    check_raft_connectivity, check_reachability, check_urls, compare_heads, expose_op_node,
-    follow_runbook, keep_override, keep_paused, read_conductor_log, run_status_on,
+    ask_other_operator, bring_back_voters, check_certificate, check_dependency, check_leader_log,
+    check_link, check_raft_connectivity, check_reachability, check_urls, compare_heads,
+    expose_op_node, follow_runbook, keep_override, keep_paused, read_conductor_log, run_status_on,
     wait_for_catch_up, watch_cluster,
 };
 use fork::{abandon_other_branches, abandon_raft_branch, choose_branch};
@@ -171,6 +171,7 @@ fn render_action(
         Action::CompareHeads { unseen } => compare_heads(unseen),
         Action::CheckLeaderLog { leader } => check_leader_log(leader.as_ref(), status),
         Action::RunStatusOn { servers } => run_status_on(servers),
+        Action::AskOtherOperator { servers } => ask_other_operator(servers),
         Action::CheckLink { servers } => check_link(servers),
         Action::BringBackVoters { servers } => bring_back_voters(servers),
         Action::RunStatusAsRoot => run_as_root(),

@@ -33,7 +33,7 @@ fn unknown_values_of_an_unreachable_server_are_null() {
     let cluster = json_of(degraded());
     let expected = json!({
         "id": IDS[2], "address": "10.9.0.3:50050", "role": null, "suffrage": "voter",
-        "runs": null, "paused": null, "healthy": null, "sequencing": null,
+        "managed": true, "runs": null, "paused": null, "healthy": null, "sequencing": null,
     });
     assert_eq!(cluster["servers"][2], expected);
     assert_eq!(cluster["problems"][0]["id"], "server_unreachable");
