@@ -225,13 +225,15 @@ pub(crate) fn with_phrase_in(text: &str) -> Vec<&'static Symptom> {
 /// Returns the cause of a log line.
 ///
 /// Go appends the cause to the error that wraps it, so the phrase that ends last is chosen. Of two
-/// that end together, the longer one is, because "unsafe head is not progressing" has another cause
-/// than "safe head is not progressing". A general phrase is chosen only if there is no specific one.
+/// that end together, the longer one is. A general phrase is chosen only if there is no specific one.
 pub(crate) fn find_cause(line: &str) -> Option<Cause> {
     let (patterns, search) = &*PATTERNS;
     let mut best = None;
     let mut normal: Vec<&Pattern> = Vec::new();
     for found in search.find_overlapping_iter(line) {
+        if !is_whole_words(line, found) {
+            continue;
+        }
         let pattern = &patterns[found.pattern()];
         if pattern.evidence == Evidence::Normal {
             normal.push(pattern);
@@ -251,6 +253,23 @@ pub(crate) fn find_cause(line: &str) -> Option<Cause> {
         phrase: cause.phrase,
         is_normal,
     })
+}
+
+/// Returns whether a match neither begins nor ends inside a word, as "no leader" does in "no
+/// leadership transfer targets".
+fn is_whole_words(line: &str, found: Match) -> bool {
+    /// The escapes whose last letter can touch the first word of a message: a line break and a tab
+    /// in a quoted value, and the end of a color.
+    const ESCAPES: [&str; 3] = ["\\n", "\\t", "[0m"];
+
+    let (before, rest) = line.split_at(found.start());
+    let (phrase, after) = rest.split_at(found.len());
+    let begins_in_word = phrase.starts_with(char::is_alphanumeric)
+        && before.ends_with(char::is_alphanumeric)
+        && !ESCAPES.iter().any(|escape| before.ends_with(escape));
+    let ends_in_word =
+        phrase.ends_with(char::is_alphanumeric) && after.starts_with(char::is_alphanumeric);
+    !begins_in_word && !ends_in_word
 }
 
 /// Returns the key by which [`find_cause`] compares phrases. It ends with the pattern's position.
@@ -448,6 +467,19 @@ mod tests {
             for phrase in &symptom.phrases {
                 assert_eq!(titles(phrase), [symptom.phrases[0]], "{phrase}");
             }
+        }
+    }
+
+    #[test]
+    fn phrase_matches_only_whole_words() {
+        for (line, is_found) in [
+            ("there is no leader.", true),
+            (r#"err="failed\nno leader""#, true),
+            ("\x1b[33mWARN \x1b[0mno leader", true),
+            ("no leadership", false),
+            ("casino leader", false),
+        ] {
+            assert_eq!(find_cause(line).is_some(), is_found, "{line}");
         }
     }
 }
