@@ -53,6 +53,26 @@ const PHRASES_NOT_IN_SOURCE: &[&str] = &[
     // Messages of op-batcher.
     "Result of SetMaxDASize was false",
     "SetMaxDASize rpc unavailable or broken",
+    // Messages of op-conductor v0.9.5 to v0.9.9.
+    "failed to transfer leadership to target",
+    "no strategy target accepted, falling back to default leader transfer",
+    "all strategy targets failed",
+    "no leadership transfer targets selected",
+    "no eligible transfer targets",
+    "missing execution RPC",
+    "Ignoring deprecated op-conductor flag",
+    "persisting empty snapshot",
+    "persisting empty snapshot, no unsafe head has been committed yet",
+    "restoring empty snapshot, no unsafe head has been committed yet",
+    // Messages of later op-node releases, up to v1.22.0.
+    "Failed to get L1 origin",
+    "Failed to prefetch L1 receipts",
+    "Giving up on publishing block",
+    "Publish queue is full",
+    "Dropping block, it has aged out of the gossip window",
+    "Leader override is set",
+    "Conductor leader override set",
+    "Follow Source: local safe diverged from upstream",
     // Messages of later bbolt releases.
     "Page expected to be",
     "has unexpected type/flags",
