@@ -338,3 +338,29 @@ tests:
               summary: Committed blocks of main were replaced.
               runbook: docs/reference/status.md#replaced-blocks
       - { alertname: OpConductorBlocksReplaced, eval_time: 31m, exp_alerts: [] }
+
+  - name: an op-node that stays ahead of Raft fires, except on a standby site
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_unsafe_head_number{instance="bypassed",source="node"}', values: 1000+30x10 }
+      - { series: 'op_conductor_unsafe_head_number{instance="bypassed",source="raft"}', values: 1000x10 }
+      - { series: 'op_conductor_unsafe_head_number{instance="follower",source="node"}', values: 1002+30x10 }
+      - { series: 'op_conductor_unsafe_head_number{instance="follower",source="raft"}', values: 1000+30x10 }
+      - { series: 'op_conductor_unsafe_head_number{instance="lagging",source="node"}', values: 1000x10 }
+      - { series: 'op_conductor_unsafe_head_number{instance="lagging",source="raft"}', values: 1000+30x10 }
+      - { series: 'op_conductor_unsafe_head_number{instance="restarted",source="node"}', values: 1000+30x10 }
+      - { series: 'op_conductor_unsafe_head_number{instance="restarted",source="raft"}', values: 1000 1000 1060+30x8 }
+      - { series: 'op_conductor_unsafe_head_number{instance="site",source="node",standby="true"}', values: 1000+30x10 }
+      - { series: 'op_conductor_unsafe_head_number{instance="site",source="raft",standby="true"}', values: 1000x10 }
+    alert_rule_test:
+      - { alertname: OpConductorRaftBypassed, eval_time: 2m, exp_alerts: [] }
+      - alertname: OpConductorRaftBypassed
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { instance: bypassed, severity: warning }
+            exp_annotations:
+              summary: The op-node of bypassed has blocks that its Raft log lacks.
+              description: >-
+                If this holds for every server, the sequencer bypasses Raft, as after admin_overrideLeader, and no other server
+                can take over. If it holds for one server, that server receives no Raft entries.
+              runbook: docs/runbooks/chain-halted.md#return-to-raft-after-an-override

@@ -1,4 +1,4 @@
-# Alert rules for the metrics of `status` and `backups list`. See docs/guides/monitoring.md.
+# Alert rules for the metrics of `status`, `backups` and op-conductor. See docs/guides/monitoring.md.
 #
 # The durations assume that `status` runs every minute, and that a backup is created every day.
 #
@@ -151,6 +151,25 @@ groups:
         annotations:
           summary: Committed blocks of {{ $labels.cluster }} were replaced.
           runbook: docs/reference/status.md#replaced-blocks
+
+  # This group needs op-conductor's own metrics, which have the unsafe heads from v0.9.8.
+  - name: op-conductor-own-metrics
+    rules:
+      # Each health check sets both series. op-node gets a block only after Raft has committed it, but a
+      # follower can apply the entry a moment later. The op-nodes of a standby site follow another sequencer.
+      - alert: OpConductorRaftBypassed
+        expr: |
+          op_conductor_unsafe_head_number{source="node", standby!="true"}
+            - ignoring (source) op_conductor_unsafe_head_number{source="raft"} > 2
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The op-node of {{ $labels.instance }} has blocks that its Raft log lacks.
+          description: >-
+            If this holds for every server, the sequencer bypasses Raft, as after admin_overrideLeader, and no other server
+            can take over. If it holds for one server, that server receives no Raft entries.
+          runbook: docs/runbooks/chain-halted.md#return-to-raft-after-an-override
 
   - name: op-conductor-backups
     rules:

@@ -94,6 +94,11 @@ fn parse_alert((name, cells): Row) -> Option<Symptom> {
             "look up the [reason](../reference/watcher-checks.md#reasons) that `status` prints."
         }
         "BlocksReplaced" => "see the [possible causes](../reference/status.md#replaced-blocks).",
+        "RaftBypassed" => {
+            "if `status` reports `raft_bypassed` on the leader's host, \
+             [return to Raft](chain-halted.md#return-to-raft-after-an-override). Otherwise, follow \
+             the next step that it prints on the host of the alert."
+        }
         _ if subject.starts_with("Backup") => {
             "[create and verify a new backup](../guides/backup-restore.md)."
         }
