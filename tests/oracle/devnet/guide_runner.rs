@@ -22,8 +22,11 @@ const SSH_FUNCTION: &str = "ssh() { echo \"ssh $*\"; read -r reply; return \"$re
 /// A script that stands in for `systemctl` and for the long-running programs. It appends its host,
 /// name and arguments to the file `$STARTED`, so that the runner can start or stop the real program
 /// after the shell has exited.
-const SHIM_SCRIPT: &str =
-    "#!/bin/sh\n{ printf '%s\\t' \"$HOST\" \"${0##*/}\" \"$@\"; echo; } >>\"$STARTED\"\n";
+const SHIM_SCRIPT: &str = r#"#!/bin/sh
+# Only the arguments are passed on, so the one variable of the guides becomes its flag.
+[ -z "$OP_CONDUCTOR_ROLLUP_CONFIG" ] || set -- "$@" "--rollup.config=$OP_CONDUCTOR_ROLLUP_CONFIG"
+{ printf '%s\t' "$HOST" "${0##*/}" "$@"; echo; } >>"$STARTED"
+"#;
 
 /// Substrings that identify commands with side effects, which must not be retried.
 const SIDE_EFFECT_MARKERS: [&str; 8] = [
